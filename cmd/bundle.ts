@@ -19,15 +19,15 @@ export const PACKAGE_PARTS: Readonly<Record<string, readonly string[]>> = {
 const BASE: URL = new URL('../', import.meta.url);
 
 const requireInstalled: NodeJS.Require = createRequire(import.meta.url);
-// `require` is faster than `import` here, which evaluates every lazy export of a built-in module.
+// `require` is faster here because `import` evaluates every lazy export of a built-in module.
 const { closeSync, openSync, readSync, statSync } = requireInstalled('node:fs') as typeof import('node:fs');
 const { dirname } = requireInstalled('node:path') as typeof import('node:path');
 const { fileURLToPath } = requireInstalled('node:url') as typeof import('node:url');
 const vm = requireInstalled('node:vm') as typeof import('node:vm');
 
 /**
- * Large enough for the largest part or its cache. A buffer of tens of megabytes would trigger a full garbage collection
- * during startup.
+ * The minimum size of the scratch buffer, which is enough for the largest part or its cache. A buffer of tens of
+ * megabytes would trigger a full garbage collection during startup.
  */
 const SCRATCH_BYTES_MIN: number = 3 * 1024 * 1024;
 const WRAPPER_START = '(function (exports, require, module, __dirname) {';
@@ -38,18 +38,21 @@ type Part = Record<string, () => unknown>;
 
 type PartCode = (exports: Part, require: (path: string) => unknown, module: object, directory: string) => void;
 
-/** Flags that preload code, which may patch packages (for tracing, for example), or that require source positions. */
+/**
+ * Matches Node.js flags that need the original source positions, or that preload code that may patch packages (for
+ * tracing, for example).
+ */
 const MODULE_FLAGS = /(?:^|\s)(?:--enable-source-maps|--import|--require|-r|--loader|--experimental-loader)\b/;
 
 /**
- * Starts the bundled program. Returns false without starting it if this is a checkout that should run the unbundled
- * modules instead.
+ * Starts the bundled program. Returns false without starting it when running from a source checkout in which the
+ * unbundled modules should be used instead.
  */
 export function startBundle(name: string): boolean {
   const { execArgv, env } = process;
   const isObserved =
     MODULE_FLAGS.test([...execArgv, env['NODE_OPTIONS'] ?? ''].join(' ')) || env['NODE_V8_COVERAGE'] !== undefined;
-  // These two files and the unbundled modules exist only in a checkout.
+  // These two files and the unbundled modules exist only in a source checkout.
   const compiledAt = modifiedAt('.tsbuildinfo');
   if (compiledAt !== undefined && (isObserved || (modifiedAt('.bundled') ?? 0) < compiledAt)) return false;
   const runtime = requireInstalled('../bundle/runtime.cjs') as typeof import('../src/io/runtime.ts');
@@ -62,7 +65,10 @@ function modifiedAt(path: string): number | undefined {
   return statSync(new URL(path, BASE), { throwIfNoEntry: false })?.mtimeMs;
 }
 
-/** Packages that `packageParts` does not list are loaded from node_modules. */
+/**
+ * Returns a function that loads bundle parts. Packages that are not listed in `packageParts` are loaded from
+ * node_modules.
+ */
 function partLoader(packageParts: typeof PACKAGE_PARTS): (name: string) => Part {
   const parts = new Map<string, Part>();
   const scratchBuffer = scratchAllocator();
@@ -117,8 +123,8 @@ function compile(file: string, scratchBuffer: (bytes: number) => Buffer): Script
 }
 
 /**
- * Distinguishes runs that need different code, such as `status` and `--help`, without parsing the arguments. A wrong
- * guess only slows down startup.
+ * Guesses the command without fully parsing the arguments, to distinguish runs that execute different code, such as
+ * `status` and `--help`. A wrong guess only slows down startup.
  */
 function commandName(args: readonly string[]): string {
   const isWord = (arg: string, at: number): boolean =>

@@ -2,14 +2,14 @@
  * Caches the code that V8 compiled from a bundle, to speed up the user's next run.
  *
  * V8 barely validates a code cache. It accepts one that is corrupt, or that comes from another Node.js release or
- * architecture, and then crashes. A cache is therefore loaded only if this binary wrote it for this bundle with these
- * flags, its checksum is correct, and no other user could have written it.
+ * architecture, and then crashes. A cache is therefore loaded only if it was written by the same binary for the same
+ * bundle with the same flags, its checksum is correct, and no other user could have written it.
  */
 import type { Stats } from 'node:fs';
 import { createRequire } from 'node:module';
 import type { Script } from 'node:vm';
 
-// `require` is faster than `import` here, which evaluates every lazy export of a built-in module.
+// `require` is faster here because `import` evaluates every lazy export of a built-in module.
 const require: NodeJS.Require = createRequire(import.meta.url);
 const fs = require('node:fs') as typeof import('node:fs');
 const path = require('node:path') as typeof import('node:path');
@@ -19,7 +19,7 @@ const zlib = require('node:zlib') as typeof import('node:zlib');
 interface Header {
   readonly key: string;
   readonly checksum: number;
-  /** The commands whose code the cache holds. */
+  /** The commands whose compiled code is in the cache. */
   readonly commands: readonly string[];
 }
 
@@ -33,8 +33,8 @@ type Allocate = (bytes: number) => Buffer;
 const SAVE_AFTER_MS = 3_000;
 const COMMANDS_MAX = 64;
 /**
- * Each combination of installation and Node.js binary uses up to nine files. Beyond this limit, the oldest files are
- * deleted.
+ * The maximum number of cache files, beyond which the oldest are deleted. Each combination of installation and Node.js
+ * binary uses up to nine files.
  */
 const FILES_MAX = 48;
 const FILE_BYTES_MAX = 32 * 1024 * 1024;
@@ -47,7 +47,7 @@ export class CodeCache {
   readonly #key: string;
   #commands: readonly string[] = [];
 
-  /** `digest` identifies the content of the file `bundle`. */
+  /** `bundle` is the path of the bundle file, and `digest` identifies its content. */
   constructor(bundle: string, digest: string) {
     const { execPath, platform, arch, execArgv, env, version, versions } = process;
     const setup = JSON.stringify([bundle, execPath, platform, arch, execArgv, env['NODE_OPTIONS']]);
@@ -75,15 +75,16 @@ export class CodeCache {
   }
 
   /**
-   * V8 compiles functions when they are first called, so the cache is saved after `command` has run, unless it already
-   * holds that command's code.
+   * Schedules the cache to be saved after `command` has run, because V8 compiles functions only when they are first
+   * called. Does nothing if the cache already contains that command's code.
    */
   saveLater(script: Script, command: string): void {
     const isLoaded = script.cachedDataRejected === false;
     const known = isLoaded ? this.#commands : [];
     if (known.includes(command) || known.length >= COMMANDS_MAX) return;
     const onExit = (exitCode: number): void => {
-      // A failed command may have run little of its code, so the cache is saved again the next time it succeeds.
+      // A failed command may have run only a small part of its code, so the cache is saved again the next time the
+      // command succeeds.
       if (exitCode === 0) this.#save(script, [...known, command]);
       else if (!isLoaded) this.#save(script, known);
     };

@@ -18,7 +18,10 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Returns the key in `/<key>`, decoded to the form that the client hashed, or undefined if the URL is malformed. */
+/**
+ * Extracts the key from a `/<key>` URL and decodes it to the form that the client hashed. Returns undefined if the URL
+ * is malformed.
+ */
 function keyOf(url: string): string | undefined {
   try {
     return decodeURIComponent(new URL(url, 'http://any').pathname.split('/')[1] ?? '');
@@ -94,7 +97,7 @@ async function requestAllKeys(): Promise<Set<string>> {
 }
 
 say(`client: ${(await requestAllKeys()).size} nodes responded`);
-// The watched node stops, and the client switches to the other one.
+// Stop the node that the client is watching. The client switches to the other one.
 await a.stop();
 serverOfA.close();
 serverOfA.closeAllConnections();

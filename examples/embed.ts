@@ -30,7 +30,7 @@ function formatShares({ owners, ownerOf }: ShardMap): string {
 /** Starts a node, and resolves when it is Operational and the shard map has `nodes` owners. */
 async function startAndWait(node: FunkNode, nodes: number): Promise<void> {
   await node.start();
-  // With RxJS, an exception in a subscriber terminates the process, so catch errors inside the subscriber.
+  // With RxJS, an exception thrown by a subscriber terminates the process, so subscribers must catch their own errors.
   node.streams.states.subscribe((state) => say(`${node.id}: ${state}`));
   node.streams.shardMaps.subscribe((shards) => say(`${node.id}: map ${shards.version}, ${formatShares(shards)}`));
   const settled = node.streams.states.pipe(

@@ -1,10 +1,10 @@
 /**
- * State that moves with its shard. Two nodes keep a counter per shard in memory. When a shard moves, its old owner
- * finishes in-flight requests and hands over the counter, and the new owner loads it before it starts serving. After
- * building, run `node dist/examples/hand-over.js`. The example exits when it is done.
+ * Shows how state can move with its shard. Two nodes keep a counter per shard in memory. When a shard moves, its old
+ * owner finishes in-flight requests and hands over the counter, and the new owner loads it before it starts serving.
+ * After building, run `node dist/examples/hand-over.js`. The example exits when it is done.
  *
- * The handover is only an optimization, because a node that crashes hands over nothing. State that must not be lost
- * must also be written to a store, together with the fencing token. Here, `store` plays that role.
+ * The handover is only an optimization, because a node that crashes cannot hand over its state. State that must not be
+ * lost also has to be written to a store, together with the fencing token. Here, `store` plays that role.
  */
 import { filter, firstValueFrom, takeUntil, timer } from 'rxjs';
 import { FunkNode, type FunkNodeHooks, formatEndpoint, type NodeOptions } from '../src/index.ts';
@@ -76,7 +76,7 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Increments every shard's counter once, on its owner. */
+/** Increments every shard's counter once, on the node that owns the shard. */
 function countAll(services: readonly Service[]): string {
   const values = Array.from({ length: SHARDS }, (_, shard) => {
     for (const service of services) {

@@ -1,12 +1,13 @@
 /**
- * Runs every recipe in docs/recipes.md in turn, exactly as that page shows it. After building, run it with the client
- * endpoint of etcd or funknode: `node dist/examples/recipes.js 127.0.0.1:2379`. The example exits when it is done.
+ * Runs every recipe in docs/recipes.md in turn, exactly as shown on that page. After building, run it against the
+ * client endpoint of etcd or funknode: `node dist/examples/recipes.js 127.0.0.1:2379`. The example exits when it is
+ * done.
  */
 import { coordination, type QueueItem } from '../src/recipes.ts';
 
 const shared = coordination(process.argv[2] ?? '127.0.0.1:2379', { namespace: `example-${process.pid}` });
 
-/** A placeholder for the application's work, which only prints what it would do. */
+/** A placeholder for the application's work. It only prints what it would do. */
 async function work(what: string, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
   console.log(what);

@@ -1,7 +1,7 @@
 /**
- * A counter for each name, stored on the owner of the name's shard and reachable through any node. Two nodes run in one
- * process, each with an HTTP server. After building, run `node dist/examples/routing.js`. The example uses only
- * loopback and memory, and exits when it is done.
+ * Keeps a counter for each name. The counter is stored on the node that owns the name's shard, and can be reached
+ * through any node. Two nodes run in one process, each with an HTTP server. After building, run
+ * `node dist/examples/routing.js`. The example uses only loopback and memory, and exits when it is done.
  */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -21,14 +21,14 @@ function say(line: string): void {
 }
 
 /**
- * Returns the decoded name in `/<name>`, so that `ann@x.com` and `ann%40x.com` have the same owner. If this throws, the
- * router responds with 400.
+ * Extracts and decodes the name from a `/<name>` URL, so that `ann@x.com` and `ann%40x.com` have the same owner. If
+ * this throws, the router responds with 400.
  */
 function nameOf(url: string): string {
   return decodeURIComponent(new URL(url, 'http://any').pathname.split('/')[1] ?? '');
 }
 
-/** A node, its counters, and the server that accepts requests for all of them. */
+/** A node with its counters, and an HTTP server that accepts requests for any counter. */
 class CounterNode {
   readonly node: FunkNode;
   port = 0;

@@ -39,7 +39,8 @@ export async function buildPackage(root) {
   const lib = Object.assign({}, ESM_BUNDLE_SUPPORT, types, ...entries.map(entryFiles));
   writeDirectory(join(root, 'dist/lib'), lib);
   writeDirectory(join(root, 'dist/bundle'), files);
-  // `cmd/bundle.ts` uses this file's modification time to detect whether the compiler has run since.
+  // `cmd/bundle.ts` uses this file's modification time to detect whether the compiler has run since the bundle was
+  // built.
   writeFileSync(join(root, 'dist/.bundled'), '');
   return true;
 }
@@ -54,7 +55,10 @@ function entryFiles({ name, part, exports }) {
   };
 }
 
-/** Replaces the directory's contents with `files`. A process that starts in the meantime never reads a partial file. */
+/**
+ * Replaces the directory's contents with `files`. Each file is replaced atomically, so a process that starts in the
+ * meantime never reads a partial file.
+ */
 function writeDirectory(directory, files) {
   const paths = new Set();
   for (const [name, text] of Object.entries(files)) {

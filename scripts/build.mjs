@@ -1,10 +1,10 @@
 /**
- * Compiles the project, for `npm run build` and before every script that runs built code. Concurrent builds would write
- * the same files, so the second one waits and then finds nothing to do. `npx funkctl` in a checkout runs this script
- * every time, so it checks modification times before it starts the compiler.
+ * Compiles the project. It runs for `npm run build` and before every script that uses the built code. Concurrent builds
+ * would write the same files, so a second build waits for the first and then has nothing to do. In a checkout,
+ * `npx funkctl` runs this script every time, so the script checks modification times before it starts the compiler.
  *
- * With `--if-possible`, a checkout without TypeScript is left unbuilt. The `prepare` script, which npm runs in a
- * checkout and for a git URL, passes this flag.
+ * With `--if-possible`, the build is skipped if TypeScript is not installed. This flag is passed by the `prepare`
+ * script, which npm runs in a checkout and when installing from a git URL.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { buildPage } from './build-page.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
-/** A file whose modification time is the start of the last successful build. */
+/** A marker file whose modification time is the start time of the last successful build. */
 const marker = join(dist, '.built');
 const SOURCES = [
   'src',
@@ -31,8 +31,8 @@ const SOURCES = [
 ];
 
 /**
- * Returns whether no source was changed, added or deleted since the last build. Adding or deleting an entry updates its
- * directory's modification time.
+ * Returns true if no source file has been changed, added or deleted since the last build. Adding or deleting a file
+ * updates its directory's modification time.
  */
 function isBuilt() {
   const builtMs = statSync(marker, { throwIfNoEntry: false })?.mtimeMs ?? 0;

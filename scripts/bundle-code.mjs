@@ -10,8 +10,8 @@ import { pathToFileURL } from 'node:url';
 import { brotliCompressSync, constants } from 'node:zlib';
 
 /**
- * The entry points that do not need a node. They have their own part, so that an application's bundle of them stays
- * small.
+ * The entry points that do not need a node. They are in a separate part, so that applications that bundle only these
+ * stay small.
  */
 const CLIENT_ENTRIES = ['src/client.js', 'src/recipes.js', 'src/routing.js'];
 const NODE_WORKER = 'src/node/node-worker.js';
@@ -130,7 +130,7 @@ function moduleTable(names) {
   return table(names, './');
 }
 
-/** Copying the exports is safe, because no module exports a variable. */
+/** Re-exports a module from another part. Copying the exports is safe because no module exports a mutable variable. */
 function reexport(name, part, exports) {
   return `export const { ${exports.join(', ')} } = require('./${part}.cjs')['${name}']();`;
 }
@@ -183,8 +183,8 @@ function adapt(name, compiled, publicNames) {
   if (text.includes('import.meta') && !LOCATES_FILES.includes(name))
     throw new Error(`${name} uses import.meta, which has no meaning in a bundle`);
   if (/^cmd\/\w+\/main\.js$/.test(name)) return withoutTopLevelAwait(text);
-  // Preserve class names, which bundlers change. Errors are named after their class and cross threads by that name, and
-  // users see the names of public classes.
+  // Preserve class names, which bundlers would otherwise change. Errors are named after their class and are identified
+  // by that name when passed between threads. The names of public classes are also visible to users.
   return text.replace(/^(?:export )?class (\w+)(?: extends [\w.]+)? \{/gm, (head, own) =>
     own.endsWith('Error') || publicNames.has(own)
       ? `${head} static { Object.defineProperty(this, 'name', { value: '${own}' }); }`
@@ -192,7 +192,7 @@ function adapt(name, compiled, publicNames) {
   );
 }
 
-/** Wraps a program's final top-level await of its main function, which CommonJS does not allow. */
+/** Wraps a program's final `await main(...)` in an async function, because CommonJS does not allow top-level await. */
 function withoutTopLevelAwait(code) {
   const at = /^(?:process\.exitCode = )?await main\(/m.exec(code)?.index;
   if (at === undefined) throw new Error('a program must end with `await main(...)`');
@@ -212,7 +212,7 @@ function packedWorker(name, code) {
   return `${comment}\nmodule.exports = ${JSON.stringify(script)};\n`;
 }
 
-/** Embeds the packed WAL worker, because the node thread starts the disk log thread. */
+/** Embeds the packed WAL worker in the node worker's code, because the node thread starts the WAL thread. */
 function withPackedWalWorker(code, packedWalWorker) {
   const own = `(path) => path === './wal-worker-packed.cjs' ? wal.exports : require(path)`;
   return `const wal = {}; ((module) => {${packedWalWorker}})(wal); ((require) => {${code}\n})(${own});`;

@@ -1,7 +1,7 @@
 /**
- * Copies the declarations that are reachable from the entry points, as CommonJS. Copying whole files would include the
- * types of the protocol cores and double the size. The script relies on each statement in the compiler's output
- * starting in the first column. The install tests type-check the result.
+ * Copies the type declarations that are reachable from the entry points, in CommonJS format. Copying whole files would
+ * include the types of the protocol cores and double the size. The script assumes that each statement in the compiler's
+ * output starts in the first column. The install tests type-check the result.
  */
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -12,8 +12,8 @@ const NAMED =
   /^(?:import (?:type )?(?:\* as )?|(?:export )?(?:declare )?(?:abstract )?(?:class|interface|type|function|const) )([\w$]+)/;
 
 /**
- * Returns the text of each `.d.cts` file by its path. Modules are named by their paths relative to `dist`, without an
- * extension.
+ * Returns the text of each `.d.cts` file, keyed by path. Modules are named by their paths relative to `dist`, without
+ * an extension.
  */
 export function bundleTypes(dist, entries) {
   const modules = new Map();

@@ -1,6 +1,6 @@
 /**
- * Writes the protobuf definitions as modules, because reading the files in `proto/` takes ten times as long, and an
- * application's bundle does not include them.
+ * Writes the protobuf definitions as modules, because reading the files in `proto/` at run time takes ten times as
+ * long, and those files are not included in an application's bundle.
  */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

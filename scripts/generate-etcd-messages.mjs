@@ -1,6 +1,6 @@
 /**
- * Generates the code that the etcd server needs from the contracts in `proto/etcd`: a type for each message, and tables
- * of fields and methods. Unlike the types of the other contracts, these represent 64-bit IDs (the fields marked
+ * Generates the code that the etcd server needs from the protobuf files in `proto/etcd`: a type for each message, and
+ * tables of fields and methods. Unlike the other generated types, these represent 64-bit IDs (the fields marked
  * `JS_STRING`) as strings.
  */
 import { readdirSync, writeFileSync } from 'node:fs';
@@ -17,8 +17,8 @@ export function writeEtcdMessages(protoFolder, file) {
     { includeDirs: [protoFolder], keepCase: true, defaults: true },
   );
   /**
-   * The messages by name. `empty` is the message decoded from zero bytes, in which only the fields of oneof groups are
-   * missing.
+   * The messages, keyed by name. `empty` is the result of decoding an empty buffer, and contains every field except the
+   * members of oneof groups.
    */
   const messages = new Map();
   const enums = new Map();

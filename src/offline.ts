@@ -1,6 +1,6 @@
 /**
  * Offline tools for a stopped node's data directory. They inspect its contents, verify its integrity, and recover from
- * the loss of data or of the quorum.
+ * data loss or quorum loss.
  */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { adminCredential } from './io/offline/admin-credential.ts';

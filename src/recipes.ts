@@ -1,6 +1,6 @@
 /**
- * Locks, leader election, schedules and other coordination recipes for a funknode cluster or any etcd v3. To use them,
- * write `import { coordination } from 'funknode/recipes'`.
+ * Locks, leader election, schedules and other coordination recipes for a funknode cluster or any etcd v3 server. To use
+ * them, write `import { coordination } from 'funknode/recipes'`.
  */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';

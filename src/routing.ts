@@ -1,6 +1,6 @@
 /**
- * Routes requests from any node to the owners of their shards. To use it, write `import { ShardRouter, GrpcRouting }
- * from 'funknode/routing'`.
+ * Routes requests from any node to the node that owns the request's shard. To use it, write `import { ShardRouter,
+ * GrpcRouting } from 'funknode/routing'`.
  */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';

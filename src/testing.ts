@@ -1,5 +1,5 @@
 /**
- * The entry point of `funknode/testing`. Its `startCluster` function runs a cluster inside the test process, without
+ * The entry point for `funknode/testing`. Its `startCluster` function runs a cluster inside the test process, without
  * sockets or files.
  */
 export { InvalidArgumentError } from './base/arguments.ts';

@@ -4,7 +4,7 @@ import { formatDuration, formatExactDuration } from '../../src/model/text/durati
 import type { MemberStatus } from '../../src/model/member.ts';
 import * as rules from '../../src/model/verdict.ts';
 
-/** The result of a check. The values are listed in the order of the exit codes of monitoring plugins. */
+/** The result of a check. The values are listed in the order of the standard monitoring plugin exit codes. */
 export type Grade = 'ok' | 'warning' | 'critical' | 'unknown';
 export const GRADES: readonly Grade[] = ['ok', 'warning', 'critical', 'unknown'];
 
@@ -30,7 +30,7 @@ export interface NodeReading {
 
 export interface ClusterReading {
   readonly members: readonly ClusterMember[];
-  /** The readings by node ID. Nodes that did not respond are omitted. */
+  /** The readings, keyed by node ID. Nodes that did not respond are omitted. */
   readonly nodes: ReadonlyMap<string, NodeReading>;
   /** The owners in the active shard map. Empty until the first map exists. */
   readonly owners: readonly { readonly nodeId: string; readonly boot: number; readonly shardCount: number }[];
@@ -60,7 +60,10 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
   ];
 }
 
-/** The input of the health rules that `top` and the console also use. A node's own status is newer than its tags. */
+/**
+ * Builds the input for the health rules, which are shared with `top` and the console. A node's own status is preferred
+ * to its tags because it is more recent.
+ */
 function memberFacts({ members, nodes }: ClusterReading): rules.MemberFacts[] {
   return members.map(({ name, serfState, raftState, tags }) => ({
     name,
@@ -72,13 +75,13 @@ function memberFacts({ members, nodes }: ClusterReading): rules.MemberFacts[] {
   }));
 }
 
-/** The grade of findings for which there is no threshold option. */
+/** Returns the grade for findings that do not have a configurable threshold. */
 function gradeFor(found: readonly rules.Finding[]): Grade {
   if (found.some(({ severity }) => severity === 'fault')) return 'critical';
   return found.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
 }
 
-/** Drops the last period, because the summary line joins findings with semicolons. */
+/** Joins the sentences and drops the final period, because the summary line separates findings with semicolons. */
 function joinSentences(sentences: readonly (string | rules.Finding)[]): string {
   return sentences
     .map((sentence) => (typeof sentence === 'string' ? sentence : sentence.text))
@@ -104,8 +107,8 @@ function below(value: number, { warning, critical }: Limits): Grade {
 }
 
 /**
- * Uses the leader's view of the voters. Without a leader, it uses the view of the node that reports the most voters
- * down.
+ * Checks the voters as the leader sees them. If there is no leader, it uses the view of the node that reports the most
+ * voters as down.
  */
 function checkVoters(nodes: readonly NodeReading[], members: readonly rules.MemberFacts[], limits: Limits): Finding {
   const all = nodes.map(({ status }) => status).filter(({ voterCount }) => voterCount > 0);
@@ -117,7 +120,7 @@ function checkVoters(nodes: readonly NodeReading[], members: readonly rules.Memb
   const spare = rules.toleratedFailures(voterCount, votersDown);
   const hasLeader = all.some(({ role }) => role === 'Leader');
   const down = members.filter(({ isVoter, status }) => isVoter && status !== 'alive').map(({ name }) => name);
-  // A node without a quorum knows which voters are missing before gossip does.
+  // A node that has lost quorum knows which voters are missing before gossip detects their failure.
   const missing = first.waiting?.reason === 'quorum' ? first.waiting.nodes : spare < 0 ? down : [];
   const sentences: (string | rules.Finding)[] = [];
   if (missing.length > 0) sentences.push(rules.noQuorumText(missing, voterCount));

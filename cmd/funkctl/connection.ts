@@ -1,6 +1,7 @@
 /**
- * Connects to a node. It uses `--endpoint` if given. Otherwise it tries, in order, a node on this machine at the
- * default port, the nodes of the cluster that the user logged in to, and the first responsive node that mDNS finds.
+ * Connects to a node. If `--endpoint` is given, it uses that address. Otherwise it tries, in order, a node on this
+ * machine at the default port, the nodes in the cluster that the user is logged in to, and the first responsive node
+ * that mDNS finds.
  */
 import { lookup } from 'node:dns/promises';
 import {
@@ -21,16 +22,16 @@ import type { GlobalOptions } from './options.ts';
 import { printable } from './output.ts';
 import { connectAt, NoCredentialError } from './secured-connection.ts';
 
-/** The cluster name that is used without `--cluster-name`. */
+/** The cluster name to use when `--cluster-name` is not given. */
 export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
 /**
- * Even a busy node on this machine responds within this time. If nothing is listening, the connection is refused
- * immediately.
+ * The timeout for a node on this machine, which is long enough even for a busy node. If nothing is listening, the
+ * connection is refused immediately.
  */
 const LOCAL_MS = 5_000;
-/** The duration of an mDNS search, which is the same as in clusterfunk. */
+/** The duration of an mDNS search. clusterfunk uses the same value. */
 const MDNS_SEARCH_MS = 1_000;
-/** The maximum number of nodes found by mDNS to try concurrently. */
+/** The maximum number of mDNS-discovered nodes to try concurrently. */
 const CANDIDATES_MAX = 8;
 
 /**
@@ -38,7 +39,7 @@ const CANDIDATES_MAX = 8;
  */
 class RemovedNodeError extends Error {}
 
-/** Runs `work` with a connection, and closes it afterwards. */
+/** Runs `work` with a connection to a node, and closes the connection afterward. */
 export async function withNode<T>(options: GlobalOptions, work: (client: ManagementClient) => Promise<T>): Promise<T> {
   const client = await connect(options);
   try {
@@ -55,7 +56,7 @@ export async function withNode<T>(options: GlobalOptions, work: (client: Managem
 }
 
 /**
- * Returns an error that explains, from the node's status, why there is no leader. Calls that need a leader can fail
+ * Returns an error that uses the node's status to explain why there is no leader. Calls that require a leader can fail
  * with several different errors.
  */
 async function explainNoLeader(client: ManagementClient, error: unknown): Promise<ExitError | undefined> {
@@ -82,7 +83,7 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
   if (logged !== undefined) return logged;
   if (local instanceof NoCredentialError) throw local;
   if (!options.zeroconf) throw noNodeError(local);
-  // The first node found is usually sufficient. If it does not respond, search for the full duration.
+  // The first node found is usually sufficient. If it does not respond, search again until the timeout.
   for (const until of ['first', 'timeout'] as const) {
     const { searchMdns: look } = await import('./mdns.ts');
     const clusterName = options.clusterName ?? DEFAULT_CLUSTER_NAME;
@@ -102,10 +103,10 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
 }
 
 /**
- * Connects to the node on this machine at the default port, on loopback or at an address that a node would choose
- * automatically. It tries all addresses concurrently but picks the first one in the list that has a node, so that every
- * command reaches the same node. On failure, it returns a string that describes what was tried, or an error if it found
- * a node that requires a credential.
+ * Connects to a node on this machine at the default port, trying the loopback address and the addresses that a node
+ * would select automatically. All addresses are tried concurrently, but the first one in the list that responds is
+ * used, so that every command reaches the same node. On failure, it returns a string that describes what was tried, or
+ * an error if it found a node that requires a credential.
  */
 async function connectLocal(options: GlobalOptions): Promise<ManagementClient | NoCredentialError | string> {
   const endpoints = ownAddresses(options.interface).map((host) => ({ host, port: MANAGEMENT_PORT }));
@@ -185,7 +186,8 @@ async function explainWrongPort(endpoint: string, cause: unknown): Promise<ExitE
 }
 
 /**
- * Returns the endpoints stored with the user's credential for the named cluster, or with the user's only credential.
+ * Returns the endpoints stored with the user's credential for the named cluster. If no name is given and the user has
+ * only one credential, that credential is used.
  */
 function endpointsOfLogin(clusterName: string | undefined): readonly string[] {
   const { credentials } = readCredentials();
@@ -223,8 +225,8 @@ interface CallLimits {
 }
 
 /**
- * Connects and requests the status, because another program or a node of another cluster may be listening at the
- * address.
+ * Connects and checks the node's status, because the address may belong to another program or to a node in another
+ * cluster.
  */
 async function connectAndVerify(
   address: string | Endpoint,
@@ -248,7 +250,10 @@ async function connectAndVerify(
   }
 }
 
-/** Returns the cluster name from the node's status, or from the credential if the user may not read the status. */
+/**
+ * Returns the cluster name from the node's status, or from the credential if the user is not allowed to read the
+ * status.
+ */
 async function identifyCluster(
   client: ManagementClient,
   limits?: CallLimits,

@@ -9,7 +9,8 @@ export const EXIT_UNREACHABLE = 3;
 export const EXIT_TIMED_OUT = 4;
 
 /**
- * Used by `funkctl check`, which follows the convention of monitoring plugins: 0 OK, 1 warning, 2 critical, 3 unknown.
+ * The exit code for an unknown result of `funkctl check`, which follows the monitoring plugin convention: 0 OK, 1
+ * warning, 2 critical, 3 unknown.
  */
 export const EXIT_UNKNOWN = 3;
 

@@ -14,7 +14,7 @@ Examples:
   funkctl drain n2                     # move all shards off a node before maintenance
 `;
 
-/** Every command that is not hidden, with a one-line summary. */
+/** The visible commands by group, each with a one-line summary. */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   Inspect: {
     status: 'show the state of a node and its cluster',
@@ -72,7 +72,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 const OVERVIEW_OPTIONS: readonly string[] = ['--endpoint', '--cluster-name', '--timeout', '--json'];
 const FOOTER = 'Run "funkctl <command> --help" for details and all options, or "funkctl --help-all" for everything.\n';
 
-/** Maps commands that users of etcdctl, serf and consul are likely to type to their equivalents here. */
+/** Maps commands that etcdctl, serf and consul users are likely to type to their funknode equivalents. */
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'funkctl kv put': ['put', 'set'],
@@ -115,7 +115,7 @@ function formatDetails(command: Command, help: Help): string {
   return Help.prototype.formatHelp.call(help, command, help);
 }
 
-/** Returns the help of every command, with the global options listed once. */
+/** Returns the help text for every command, with the global options listed once. */
 export function fullHelp(funkctl: Command): string {
   const help = Object.assign(new Help(), { helpWidth: COLUMNS });
   const describe = (command: Command): string[] => [
@@ -128,7 +128,7 @@ export function fullHelp(funkctl: Command): string {
   return describe(funkctl).join('\n');
 }
 
-/** Adds a hint to commander's message about an unknown command or a surplus argument. */
+/** Adds a hint to Commander's error message about an unknown command or an extra argument. */
 export function withHint(message: string, command: Command): string {
   const [error = '', suggestion = ''] = message.split('\n');
   const unknown = /^error: unknown command '(.*)'$/.exec(error)?.[1];

@@ -1,6 +1,6 @@
 /**
- * Stores the addresses of a cluster's nodes with its credential, because any one node may be down or removed when the
- * credential is next used.
+ * Stores the addresses of a cluster's nodes with the credential for that cluster, because any single node may be down
+ * or removed by the time the credential is used again.
  */
 import { statSync } from 'node:fs';
 import type { ManagementClient } from '../../src/client.ts';
@@ -13,8 +13,8 @@ const DAY_MS = 24 * 3_600_000;
 const LOOKUP_TIMEOUT_MS = 1_000;
 
 /**
- * Updates the stored addresses, and never rejects. A user who may not list the members keeps the addresses that are
- * already known.
+ * Updates the stored addresses. It never rejects. If the user is not allowed to list the members, the existing
+ * addresses are kept.
  */
 export async function rememberNodes(client: ManagementClient): Promise<void> {
   const credential = client.credentials;
@@ -24,7 +24,7 @@ export async function rememberNodes(client: ManagementClient): Promise<void> {
     if (endpoints.length >= ENOUGH_ENDPOINTS && Date.now() - statSync(path).mtimeMs < DAY_MS) return;
     const { members } = await client.members({ status: 'alive' }, { timeoutMs: LOOKUP_TIMEOUT_MS });
     const found = members.map(({ managementAddress }) => managementAddress).filter((address) => address !== '');
-    // Known addresses stay in front, so the one that the user specified is tried first.
+    // Keep known addresses at the front of the list, so that the one that the user specified is tried first.
     const all = [...new Set([...endpoints.filter((one) => found.includes(one)), ...found])].slice(0, KEPT_MAX);
     if (all.length > 0 && all.join() !== endpoints.join()) writeCredential({ ...credential, endpoints: all }, path);
   } catch {

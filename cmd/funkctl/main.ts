@@ -14,11 +14,14 @@ import { addUsageHints, collectValues, globals, withNodeId, requireNodeId, verb 
 import { packageVersion } from '../../src/io/package-version.ts';
 import { printJson, printLine, printProblem } from '../terminal.ts';
 
-/** A drain waits until the node has released its shards. */
+/** The default timeout for a drain, which waits until the node has released its shards. */
 const DRAIN_TIMEOUT_MS = 120_000;
-/** All members respond over gossip, which takes longer in a large cluster. */
+/**
+ * The default timeout for key operations. Every member has to respond over gossip, which takes longer in a large
+ * cluster.
+ */
 const KEYS_TIMEOUT_MS = 60_000;
-/** The state can be many megabytes in size. */
+/** The default timeout for a backup, which can be many megabytes in size. */
 const BACKUP_TIMEOUT_MS = 120_000;
 
 const LIST_NODES = 'list the nodes with their Raft and Serf state, as the leader sees them';
@@ -442,7 +445,7 @@ interface QueryFlags {
 }
 
 async function main(): Promise<void> {
-  // The reader of a pipe may exit first (`funkctl watch | head`).
+  // When the output is piped, the reading process may exit first (`funkctl watch | head`).
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(EXIT_DONE);
     throw error;
@@ -452,7 +455,7 @@ async function main(): Promise<void> {
   process.stdout.write('', () => process.exit());
 }
 
-/** Resolves with the exit code. */
+/** Runs the command and resolves with the exit code. */
 async function run(): Promise<number> {
   try {
     await program().parseAsync(normalizeSwitches(process.argv.slice(2)), { from: 'user' });
@@ -463,7 +466,7 @@ async function run(): Promise<number> {
       return EXIT_USAGE;
     }
     const text = errorMessage(error);
-    // A command that has already printed its result throws an empty message, only to set the exit code.
+    // A command that has already printed its result throws an error with an empty message, just to set the exit code.
     if (text !== '') printProblem(`funkctl: ${text}`);
     return exitCodeOf(error);
   }

@@ -23,7 +23,8 @@ export async function searchMdns(
   const searches = interfacesFor(options).map((on) =>
     browse({
       interface: on,
-      // Unlike a node, this program does not need to be reachable at one address, so it can use nodes on any link.
+      // Unlike a node, funkctl does not have to be reachable at a single address, so it can use nodes on any network
+      // link.
       reach: options.interface === undefined ? 'every interface' : 'own interface',
       forMs,
       random: { next: () => Math.random() },
@@ -52,7 +53,7 @@ function interfacesFor(options: GlobalOptions): readonly HostInterface[] {
   const chosen = chooseInterface(options.interface, host);
   if (typeof chosen === 'string') throw new ExitError(EXIT_USAGE, `--interface ${options.interface ?? ''}: ${chosen}`);
   if (options.interface !== undefined) return [chosen];
-  // Test nodes often listen on loopback only.
+  // Also search on loopback, because test nodes often listen only there.
   const loopback = chooseInterface('127.0.0.1', host);
   return typeof loopback === 'string' || loopback.address === chosen.address ? [chosen] : [chosen, loopback];
 }

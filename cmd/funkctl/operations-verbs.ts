@@ -88,7 +88,7 @@ function parseShards(text: string): number {
   return count;
 }
 
-/** `0d` disables the threshold until the certificate has expired. */
+/** Parses a certificate expiry threshold. With `0d`, the alert is not raised until the certificate has expired. */
 function parseValidity(text: string): number {
   return /^0+d$/.test(text) ? 0 : parseTimeout(text);
 }

@@ -46,7 +46,9 @@ export function parseSwitch(text: string): boolean {
   throw new InvalidArgumentError('Expected true or false.');
 }
 
-/** Normalizes `--zeroconf`, whose value is optional. The next argument counts as its value only if it is a boolean. */
+/**
+ * Normalizes `--zeroconf`, whose value is optional. The next argument is treated as its value only if it is a boolean.
+ */
 export function normalizeSwitches(args: readonly string[]): string[] {
   return args.map((arg, at) => {
     const name = /^(-z|--zeroconf|--zero-conf)(?:=(.*))?$/.exec(arg);

@@ -1,4 +1,4 @@
-/** Prints results to stdout, as lines, tables or JSON. Control characters are escaped in all of them. */
+/** Prints results to stdout as lines, tables or JSON. Control characters are escaped in every format. */
 import Table from 'cli-table3';
 import { printable } from '../../src/model/text/printed-text.ts';
 import { colors } from './colors.ts';

@@ -20,14 +20,14 @@ export async function promptSecret(label: string): Promise<string> {
   }
 }
 
-/** Returns all of standard input, which may be a file that an editor or PowerShell wrote. */
+/** Returns all of standard input, which may be redirected from a file written by an editor or PowerShell. */
 export async function readSecretInput(): Promise<string> {
   const text = await readUserStream(process.stdin, SECRET_BYTES_MAX);
   if (typeof text !== 'string') throw new ExitError(EXIT_USAGE, `standard input ${text.problem}`);
   return text;
 }
 
-/** Reads a new password by prompting twice, or from the first line of stdin. */
+/** Reads a new password, either by prompting twice or from the first line of stdin. */
 export async function newPassword(user: string): Promise<string> {
   const isTyped = process.stdin.isTTY;
   const password = isTyped

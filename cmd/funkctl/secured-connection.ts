@@ -1,6 +1,6 @@
 /**
- * Connects to a node with the matching credential: the one given in the options, or otherwise the one stored by
- * `funkctl login` or by the cluster's first node.
+ * Connects to a node with the appropriate credential. A credential given in the options takes precedence over one
+ * stored by `funkctl login` or by the cluster's first node.
  */
 import {
   CallRefusedError,
@@ -31,13 +31,15 @@ type SecuredCluster = Extract<SeenCluster, { kind: 'secured' }>;
 
 const PROBE_TIMEOUT_MS = 3_000;
 const RENEWAL_MS = 2_000;
-/** A certificate with less than this time left is long overdue for renewal, so a failed renewal prints a warning. */
+/**
+ * A failed renewal prints a warning if the certificate expires within this time, because renewal is then long overdue.
+ */
 const WARN_MS: number = 14 * 24 * 3_600_000;
 const RECOVERY_ADVICE = 'if all credentials are lost, run "funknode recover admin DATA_DIR" on a voter\'s host';
 
 /**
- * The node belongs to a secured cluster, and either no local credential is valid for it or it does not respond. funkctl
- * does not fall back to another node that happens to respond.
+ * Thrown when the node belongs to a secured cluster, and either there is no valid local credential for it or it does
+ * not respond. In this case, funkctl does not fall back to another node that happens to respond.
  */
 export class NoCredentialError extends ExitError {
   constructor(what: string, options?: ErrorOptions & { readonly exitCode?: number }) {
@@ -82,7 +84,7 @@ export async function connectAt(
   if (endsAt < Date.now()) throw expiredCredentialError(credential, at);
   const client = await connectManagement(at, { ...connectOptions, credentials: { ...credential, ...asUser } }).catch(
     (error: unknown) => {
-      // Other nodes would reject the credential too, and the message explains what to do.
+      // Do not try other nodes, because they would reject the credential too. The error message explains what to do.
       throw error instanceof CallRefusedError ? new NoCredentialError(error.message, { cause: error }) : error;
     },
   );
@@ -102,8 +104,8 @@ function probeCluster(at: Endpoint): ReturnType<typeof findCredential> {
 }
 
 /**
- * Refuses to use plaintext with a node that is known to be secured. A man in the middle could impersonate the node and
- * would receive keys and values.
+ * Refuses to fall back to plaintext for a node that is known to be secured, because a man-in-the-middle attacker could
+ * then impersonate the node and receive keys and values.
  */
 function refuseDowngrade(at: Endpoint, credentials: readonly StoredCredential[], silence: string | undefined): void {
   const address = formatEndpoint(at);
@@ -138,7 +140,7 @@ function rotatedCaError({ path, clusterName }: StoredCredential, at: Endpoint): 
   return new NoCredentialError(`${what}: ${again} from an administrator; ${RECOVERY_ADVICE}`);
 }
 
-/** Renews the credential if renewal is due, so that anyone who uses it occasionally never has to log in again. */
+/** Renews the credential when it is due, so that even occasional users never have to log in again. */
 async function renewIfDue(
   credential: StoredCredential,
   at: Endpoint,

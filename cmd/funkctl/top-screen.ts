@@ -17,7 +17,7 @@ import { memberState } from './member-state.ts';
 import { printable } from './output.ts';
 import { WatchNarrator } from './watch-narrator.ts';
 
-/** The number of event lines that are retained. */
+/** The maximum number of event lines to retain. */
 const EVENT_LINES_MAX = 100;
 /** The number of event lines shown below the nodes, if there is enough space. */
 const EVENT_ROWS = 6;
@@ -35,7 +35,7 @@ export class TopState {
   readonly #members: Map<string, ClusterMember> = new Map();
   readonly #shards: Map<string, number> = new Map();
   readonly #eventLines: string[] = [];
-  /** The nodes that have lost all their shards, with the time at which they lost them. */
+  /** Maps each node that has lost all its shards to the time when that happened. */
   readonly #lostShardsAt: Map<string, number> = new Map();
   #narrator: WatchNarrator = new WatchNarrator();
   #status: NodeStatus | undefined;
@@ -93,7 +93,10 @@ export class TopState {
       .map(({ managementAddress }) => managementAddress);
   }
 
-  /** Returns undefined until the node has sent its initial state. `at` is in milliseconds since the Unix epoch. */
+  /**
+   * Returns the input for the health rules, or undefined until the node has sent its initial state. `at` is in
+   * milliseconds since the Unix epoch.
+   */
   facts(at: number): ClusterFacts | undefined {
     const status = this.#status;
     if (status === undefined) return undefined;
@@ -144,8 +147,8 @@ export class TopState {
       '',
     ];
     const recentEvents = this.#eventLines.slice(-EVENT_ROWS).map((line) => line.slice(0, columns));
-    // Count the rows of lines that the terminal wraps. Printing more rows than fit would scroll the health summary off
-    // the screen.
+    // Account for lines that the terminal wraps onto several rows. Printing more rows than fit would scroll the health
+    // summary off the screen.
     const headRows = head.reduce((sum, line) => sum + countRows(line, columns), 0);
     const available = Math.max(1, rows - headRows - recentEvents.length - 4);
     return [
@@ -157,7 +160,7 @@ export class TopState {
 
   #memberLines(available: number, columns: number): readonly string[] {
     const most = Math.max(1, ...this.#shards.values());
-    // List unresponsive nodes first, because thousands of nodes do not fit on the screen.
+    // List unresponsive nodes first, because a large cluster does not fit on the screen.
     const members = [...this.#members.values()].sort(
       (a, b) => Number(a.serfState === 'alive') - Number(b.serfState === 'alive') || (a.name < b.name ? -1 : 1),
     );
@@ -205,7 +208,7 @@ function factTexts(facts: ClusterFacts, { term, restartPermit }: NodeStatus): re
   ];
 }
 
-/** Joins the texts, putting as many on each line as fit. */
+/** Joins the texts into lines, fitting as many on each line as possible. */
 function joinToFit(texts: readonly string[], columns: number): readonly string[] {
   const lines: string[] = [];
   for (const text of texts) {

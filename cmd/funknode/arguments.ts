@@ -35,9 +35,12 @@ export interface SeedArguments {
 export interface Spelling {
   readonly key: OptionKey;
   readonly name: string;
-  /** The value that a switch with this name sets, or undefined if it accepts the option's own values. */
+  /**
+   * The fixed value that this name sets when used as a switch, or undefined if it accepts the same values as the
+   * option.
+   */
   readonly gives: string | undefined;
-  /** Converts a value given under this name to the option's value. */
+  /** Converts a value that was passed with this name to the option's value. */
   readonly meaning: (given: string) => string;
   readonly isSwitch: boolean;
 }
@@ -76,12 +79,13 @@ const PRINT_CONFIG: readonly string[] = ['--print-config', '-c'];
 const COMMANDS: readonly string[] = ['run', 'config', 'seed', 'version', 'help', 'help-all'];
 /** The commands that operate on the data directory of a stopped node. They have their own parser. */
 export const OFFLINE_COMMANDS: readonly string[] = ['wal', 'snap', 'recover', 'backup', 'restore'];
-/** Commands of funkctl that users are likely to try here. */
+/** Matches funkctl commands that users are likely to pass to `funknode` by mistake. */
 const FUNKCTL_COMMANDS = /^(?:status|members|nodes?|leader|kv|shards|top|check|drain|token|login|keygen)$/;
-/** The seed's flags that are not node settings. */
+/** The `funknode seed` flags that are not node settings. */
 const SEED_SWITCHES: readonly string[] = ['live-view', 'show-all-nodes'];
 /**
- * Maps the short endpoint flags of clusterfunk's seed to the equivalent flag and a function that converts the value.
+ * Maps each short endpoint flag of the clusterfunk seed program to the equivalent flag and a function that converts its
+ * value.
  */
 const SEED_ENDPOINTS: ReadonlyMap<string, { readonly flag: string; readonly valueOf: (value: string) => string }> =
   new Map([
@@ -114,7 +118,7 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   const words = (isSeed ? seedWords(argv) : argv)
     .flatMap(normalizeSwitch)
     .map((word) => EASEGRESS_ALIASES.get(word) ?? word.replace(/^--config-file=/, '--config='));
-  // Register only the options that are present, to save startup time.
+  // To save startup time, register only the options that appear on the command line.
   for (const name of new Set(words.map((word) => /^--([^=]+)/.exec(word)?.[1] ?? ''))) {
     const spelling = SPELLINGS.get(name);
     if (spelling !== undefined) program.addOption(createOption(spelling, flags));
@@ -161,8 +165,8 @@ function createOption({ key, name, gives, meaning, isSwitch }: Spelling, flags: 
 }
 
 /**
- * Translates options of clusterfunk's seed: `--serf-port 7946` → `--serf-endpoint :7946`, `--live-view=true` →
- * `--live-view`.
+ * Translates options from the clusterfunk seed program: `--serf-port 7946` → `--serf-endpoint :7946`,
+ * `--live-view=true` → `--live-view`.
  */
 function seedWords(argv: readonly string[]): string[] {
   const words: string[] = [];

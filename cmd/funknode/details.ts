@@ -1,4 +1,4 @@
-/** Formats the log lines that only `--verbose` shows, for frequent or less important events. */
+/** Formats log lines for frequent or less important events, which are shown only with `--verbose`. */
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 

@@ -6,18 +6,18 @@
 import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 
 const FLAG = '--heap-growing-percent';
-/** V8's own heuristic chooses values of up to 300. */
+/** The growth percentage for a busy process. V8's own heuristic chooses values of up to 300. */
 const PERCENT = 200;
 /**
- * The process counts as busy after `COLLECTIONS` full collections within `WITHIN_MS`. An idle process runs up to three
- * in a row to release memory.
+ * The process is considered busy after `COLLECTIONS` full collections within `WITHIN_MS`. Even an idle process runs up
+ * to three in a row to release memory.
  */
 const COLLECTIONS = 5;
 const WITHIN_MS = 5_000;
 
 /**
- * Only the `funknode` program calls this. The flag affects the whole process, and a library should not tune an
- * application's process.
+ * Raises the heap growth limit once the process is busy. Only the `funknode` program calls this, because the flag
+ * affects the whole process and a library should not tune the application that embeds it.
  */
 export function growHeapWhenBusy(): void {
   if (process.execArgv.some((flag) => flag.replaceAll('_', '-').startsWith(FLAG))) return;

@@ -1,4 +1,4 @@
-/** Prints the command that joins other nodes to a newly created secured cluster, including a new token. */
+/** Prints the command, including a new token, for adding other nodes to a newly created secured cluster. */
 import { joinOptions } from '../../src/config/join-options.ts';
 import type { NodeConfig } from '../../src/config/node-config.ts';
 import { programCommand } from '../../src/config/program-command.ts';
@@ -7,8 +7,8 @@ import type { Logger } from '../../src/model/ports/logger.ts';
 import type { Log } from './logging.ts';
 
 /**
- * Wraps a logger to call `onSecured` with the path of the first credential, which a node logs only once in the lifetime
- * of its cluster.
+ * Wraps a logger so that `onSecured` is called with the path of the first credential. This event is logged only once in
+ * the lifetime of a cluster.
  */
 export function interceptSecuredEvent(log: Logger, onSecured: (credential: string) => void): Logger {
   return {

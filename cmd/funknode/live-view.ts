@@ -19,14 +19,12 @@ export interface Screen {
   write(text: string): unknown;
 }
 
-/** Changes arrive in bursts, so they are coalesced into one redraw. */
+/** The redraw delay. Changes arrive in bursts, so they are coalesced into one redraw. */
 const DRAW_EVERY_MS = 250;
 /** The interval at which the displayed ages are refreshed. */
 const REDRAW_EVERY_MS = 5_000;
 const CLEAR = '\u001b[H\u001b[2J';
-/**
- * The number of lines that do not show a member: the title, the heading, blank lines, and the count of omitted members.
- */
+/** The number of lines reserved for the title, the column headings, blank lines, and the count of omitted members. */
 const RESERVED_LINES = 5;
 
 export class LiveView {

@@ -36,7 +36,7 @@ export class LogFile extends Writable {
       if (this.#bytes >= this.#bytesMax) this.#rotate();
       this.#bytes += typeof line === 'string' ? writeSync(this.#fd, line) : writeSync(this.#fd, line);
     } catch {
-      // This log is the only place where the error could be reported.
+      // Ignore the error, because the only place to report it is this same log.
     }
     done();
   }

@@ -10,7 +10,7 @@ export interface LogSettings {
   readonly format: LogFormat;
   /** Whether stderr is a terminal. */
   readonly isTerminal: boolean;
-  /** A directory to which a copy of the log is written. */
+  /** A directory that receives a copy of the log. */
   readonly folder?: string | undefined;
 }
 
@@ -111,12 +111,12 @@ function printableStack(stack: string): string {
     .join('\n');
 }
 
-/** Returns the `msg` field of a JSON line. */
+/** Returns the text for the `msg` field of a JSON log line. */
 export function formatMessage(event: string, { text }: Readonly<Record<string, unknown>>): string {
   return text === undefined ? (EVENT_TEXTS[event] ?? event) : formatValue(text);
 }
 
-/** Also writes the log to a file. The module that does so is loaded only if a log directory is set. */
+/** Copies the log to a file as well. The log file module is loaded only if a log directory is set. */
 async function withFile(sink: DestinationStream, folder: string, isText: boolean): Promise<DestinationStream> {
   const { LogFile } = await import('./log-file.ts');
   const file = new LogFile(folder);
@@ -129,12 +129,12 @@ async function withFile(sink: DestinationStream, folder: string, isText: boolean
   };
 }
 
-/** The maximum amount of output that is buffered while stderr is not writable. Further lines are dropped. */
+/** The maximum amount of output to buffer while stderr is not writable. Any further lines are dropped. */
 const UNWRITTEN_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Opens stderr so that write errors, such as a full disk, do not stop the node. Each new line also retries the buffered
- * lines.
+ * Opens stderr in such a way that write errors, such as a full disk, do not stop the node. Buffered lines are retried
+ * whenever a new line is written.
  */
 function openStderr(): DestinationStream {
   return destination({ fd: 2, sync: true, maxLength: UNWRITTEN_BYTES_MAX }).on('error', () => undefined);
@@ -157,7 +157,7 @@ async function prettyStream(
   });
 }
 
-/** The messages for events that servers log by name only. */
+/** The messages for events that the servers log with a name but no text. */
 const EVENT_TEXTS: Readonly<Record<string, string>> = {
   audit: 'management or user request',
   auditFailed: 'failed to write the audit log',

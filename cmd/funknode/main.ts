@@ -80,7 +80,8 @@ async function print(text: string): Promise<number> {
   return EXIT_DONE;
 }
 
-// The reader of stdout may exit first (`funknode config | head`). A failure to write the log must not stop the node.
+// When the output is piped, the reading process may exit first (`funknode config | head`). A failure to write the log
+// must not stop the node.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') process.exit(EXIT_DONE);
   throw error;

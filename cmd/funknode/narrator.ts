@@ -15,7 +15,7 @@ import type { Log } from './logging.ts';
 
 /** The part of a node handle that the narrator uses. */
 export interface NarratedNode {
-  /** Undefined when the node keeps its data in memory. */
+  /** The data directory, or undefined if the node keeps its data in memory. */
   readonly dataDir?: string | undefined;
   view(): NodeView;
   now(): number;
@@ -27,21 +27,21 @@ interface Line {
   readonly text: string;
 }
 
-/** The interval at which an ongoing wait is logged again. */
+/** How often to repeat the log message while the node is still waiting. */
 const WAIT_EVERY_MS = 10_000;
 const POLL_INTERVAL_MS = 500;
 /**
- * The number of polls after each event, because a wait may start several seconds after its cause. Without events there
- * is no polling, so an idle node can sleep.
+ * How many times to poll after each event. The node may not start waiting until several seconds after the event that
+ * caused it. Polling stops when there are no events, so that an idle node can sleep.
  */
 const POLLS_AFTER_EVENT = 20;
-/** A wait for a leader is logged only after this delay, so that normal elections are not reported. */
+/** How long the node must be waiting for a leader before this is logged, so that normal elections are not reported. */
 const LEADER_WAIT_LOG_DELAY_MS = 1_000;
 const HELD_MAX = 256;
-/** Repeated drops with the same reason are logged at this interval, with their count. */
+/** The minimum interval between log lines about messages dropped for the same reason. Each line includes a count. */
 const DROPPED_EVERY_MS = 10_000;
 const WARNED_EVERY_MS = 60_000;
-/** The number of owners that a shard map line lists by name. The rest are only counted. */
+/** The maximum number of owners listed by name in a shard map log line. The rest are shown as a count. */
 const OWNERS_SHOWN = 8;
 
 export class Narrator implements Disposable {
@@ -59,10 +59,10 @@ export class Narrator implements Disposable {
   #pollTimer: NodeJS.Timeout | undefined;
   #pollsLeft = 0;
   #hasStarted = false;
-  /** Set after a stop signal, when losing the lease is expected and not logged as a warning. */
+  /** Set after a stop signal. From then on, losing the lease is expected and is not logged as a warning. */
   isStopping = false;
   #hasLoggedLeaseLoss = false;
-  /** The events that are buffered until the banner is printed. Undefined after that. */
+  /** The events that are buffered until the banner is printed, or undefined once it has been printed. */
   #held: (() => void)[] | undefined = [];
 
   constructor(node: NarratedNode, log: Log) {
@@ -70,7 +70,7 @@ export class Narrator implements Disposable {
     this.#log = log;
   }
 
-  /** Starts buffering events until `tell` is called. */
+  /** Subscribes to the node's events, and buffers them until `startLogging` is called. */
   start(): void {
     this.#cleanups.push(this.#node.subscribe((event) => this.#onEvent(event)));
   }
@@ -84,7 +84,7 @@ export class Narrator implements Disposable {
     this.#keepPolling();
   }
 
-  /** Polls the view, because a wait can start without an event. */
+  /** Polls the view, because the node can start waiting without emitting an event. */
   #keepPolling(): void {
     this.#pollsLeft = POLLS_AFTER_EVENT;
     if (this.#pollTimer !== undefined || !this.#hasStarted) return;
@@ -161,7 +161,10 @@ export class Narrator implements Disposable {
     return info(`member ${event.node} has moved to ${formatEndpoint(event.endpoint)}`);
   }
 
-  /** Logs a wait when its reason changes, and then every ten seconds until it ends. */
+  /**
+   * Logs what the node is waiting for whenever the reason changes, and then every ten seconds while it is still
+   * waiting.
+   */
   #logNewWait(): void {
     const { waiting } = this.#node.view();
     const reason = waiting === undefined ? undefined : `${waiting.reason} ${waiting.nodes.join(',')}`;
@@ -218,8 +221,8 @@ export class Narrator implements Disposable {
 }
 
 /**
- * The messages for drops that an operator can fix, keyed by the `reason` label of the `funknode_swim_dropped_total`
- * metric.
+ * The log text for dropped messages whose cause an operator can fix, keyed by the `reason` label of the
+ * `funknode_swim_dropped_total` metric.
  */
 const DROP_MESSAGES: Readonly<Record<string, string>> = {
   noKeyFits:
@@ -237,7 +240,7 @@ const DROP_MESSAGES: Readonly<Record<string, string>> = {
 /** Drop reasons that are normal while members are still discovering each other. */
 const HARMLESS: readonly string[] = ['indirectPingForStranger'];
 
-/** Explains why the node cannot serve shards. Returns undefined if the view shows no cause. */
+/** Explains why the node cannot serve shards. Returns undefined if the view does not show a cause. */
 function describeOutage({
   id,
   waiting,
@@ -265,8 +268,8 @@ function leaseLostText(view: NodeView | undefined): string {
 }
 
 /**
- * Returns the log line for an event, or undefined if the event is logged only with `--verbose` or not at all. `node` is
- * used to add causes and paths.
+ * Returns the log line for an event, or undefined if the event is logged only with `--verbose` or not at all. `node`
+ * supplies details such as causes and paths.
  */
 export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | 'dataDir'>): Line | undefined {
   switch (event.kind) {

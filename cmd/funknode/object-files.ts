@@ -1,6 +1,6 @@
 /**
- * Reads the files given by `--initial-object-config-files`. Each contains YAML or JSON documents that have a `name`, or
- * a dump of earlier objects.
+ * Reads the files given by `--initial-object-config-files`. Each file contains either YAML or JSON documents that have
+ * a `name`, or a dump of previously stored objects.
  */
 import { basename } from 'node:path';
 import { readUserFile } from '../../src/io/user-file.ts';
@@ -12,8 +12,8 @@ export const OBJECT_FILE_BYTES_MAX: number = 16 << 20;
 const DUMP_NAME = /^running_objects(?:\.bak)?\.json$/;
 
 /**
- * Returns the JSON of each object by name. Invalid input is logged and skipped. If two objects have the same name, the
- * later one wins.
+ * Returns each object's JSON, keyed by name. Invalid input is logged and skipped. If two objects have the same name,
+ * the later one wins.
  */
 export function readObjects(paths: readonly string[], log: Pick<Log, 'say'>): ReadonlyMap<string, string> {
   const found = new Map<string, string>();

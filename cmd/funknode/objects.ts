@@ -1,6 +1,6 @@
 /**
- * Keeps objects in the key-value store as Easegress does, each as JSON under the key `/config/objects/NAME`. They are
- * created from files at startup, and periodically dumped to a file that a later start can load.
+ * Stores objects in the key-value store the way Easegress does, as JSON under the key `/config/objects/NAME`. They are
+ * created from files at startup, and periodically dumped to a file that can be loaded at a later startup.
  */
 import { isUtf8 } from 'node:buffer';
 import { readFile } from 'node:fs/promises';
@@ -14,14 +14,17 @@ import type { Log } from './logging.ts';
 import { OBJECT_FILE_BYTES_MAX } from './object-files.ts';
 
 const RETRY_MS = 2_000;
-/** Errors with which the store rejects the object itself. A retry would either fail again or delay smaller objects. */
+/**
+ * Error codes that mean the store rejected the object itself. Retrying would either fail again or delay smaller
+ * objects.
+ */
 const REFUSALS: readonly unknown[] = ['FUNK_TOO_LARGE', 'FUNK_INVALID_KV_REQUEST', 'FUNK_STORE_FULL'];
 const NAME_CHARS_LOGGED = 200;
-/** The usual mode for new files, so the umask determines the permissions. */
+/** The default mode for new files, which lets the umask determine the permissions. */
 const DUMP_MODE = 0o666;
 
 export interface ObjectTask {
-  /** The JSON of each object, by name. */
+  /** Each object's JSON, keyed by name. */
   readonly initial: ReadonlyMap<string, string>;
   /** The interval between dumps, or undefined to disable them. */
   readonly dumpEveryMs: number | undefined;
@@ -33,7 +36,7 @@ type Store = Pick<FunkNode, 'kv'>;
 type Say = Pick<Log, 'say'>;
 
 /**
- * Creates the initial objects and then writes dumps until the signal is aborted, when it rejects with the signal's
+ * Creates the initial objects and then writes periodic dumps. When the signal is aborted, it rejects with the abort
  * reason.
  */
 export async function keepObjects(node: Store, log: Say, task: ObjectTask): Promise<void> {
@@ -60,7 +63,7 @@ export async function keepObjects(node: Store, log: Say, task: ObjectTask): Prom
   }
 }
 
-/** Retries until the cluster has a leader. */
+/** Creates the object unless it already exists, retrying until the cluster has a leader. */
 async function createObject(
   { kv }: Store,
   log: Say,

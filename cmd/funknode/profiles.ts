@@ -14,8 +14,8 @@ export interface Profiles {
 }
 
 /**
- * Starts profiling. Throws {@link ConfigError} if a file is not writable, because it would be too late to report that
- * on exit.
+ * Starts profiling. Throws {@link ConfigError} if an output file is not writable, rather than failing on exit when it
+ * is too late.
  */
 export async function startProfiling({ processor, memory }: ProfileFiles): Promise<Profiles> {
   for (const path of [processor, memory]) if (path !== undefined) writeProfile(path, '');

@@ -7,7 +7,7 @@ export interface FileSetting {
   readonly name: string;
   /** The value, or undefined if it is `null`, which selects the default. */
   readonly value: unknown;
-  /** Whether a value is missing for the whole setting or for part of its list or map. */
+  /** Whether the whole value is missing, or only part of a list or map. */
   readonly lacks: 'all' | 'part' | undefined;
   /** The position in the file, such as `node.yaml:4:13`. */
   readonly place: string;
@@ -21,8 +21,8 @@ export interface FileSettings {
 
 const FILE_BYTES_MAX = 1 << 20;
 /**
- * This limit is several times the number of options. Finding suggestions for thousands of unknown names would stall the
- * node during a reload.
+ * The maximum number of settings in a file, which is several times the number of options. Computing suggestions for
+ * thousands of unknown names would stall the node during a reload.
  */
 const SETTINGS_MAX = 500;
 /** As in Compose files, keys with this prefix exist only to hold values for YAML aliases. */
@@ -88,8 +88,8 @@ function toRecord({ entries }: YamlMap): Record<string, string> {
 }
 
 /**
- * Converts a value to a string. Numbers keep their spelling, so that `0123` can be a name and `900` is a duration
- * without a unit.
+ * Converts a value to a string. Numbers are kept exactly as written, so that `0123` can be used as a name and `900` as
+ * a duration without a unit.
  */
 function toText(value: YamlValue): string {
   if (value.kind === 'list') return toJson(value);

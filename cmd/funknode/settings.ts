@@ -39,7 +39,7 @@ export interface Sources {
   /** The prefix of additional environment variables to read, such as `EASEGRESS`. */
   readonly environmentPrefix?: string | undefined;
   readonly file: string | undefined;
-  /** Whether a running node is reloading its settings. */
+  /** Whether the settings are being reloaded by a running node. */
   readonly isReload?: boolean;
 }
 
@@ -93,14 +93,17 @@ function resolveAgainstHome(home: string, given: Map<OptionKey, Setting>): void 
   }
 }
 
-/** Returns the value of an option that only the program has. The settings must already be validated. */
+/**
+ * Returns the value of an option that exists only in the program, not in the library. The settings must have been
+ * validated.
+ */
 export function programOption<Key extends keyof ProgramValues>(settings: Settings, key: Key): ProgramValues[Key] {
   const read = readOption(key, settings.given.get(key)?.value);
   if ('problem' in read) throw new ConfigError([read.problem]);
   return read.value;
 }
 
-/** @throws {ConfigError} with all problems from all sources. */
+/** @throws {ConfigError} listing the problems found in all sources. */
 export function resolveSettings(settings: Settings): NodeConfig {
   const options = Object.fromEntries([...settings.given].map(([key, { value }]) => [key, value]));
   return resolveNodeConfig(options, {
@@ -115,8 +118,8 @@ function fromFlags(flags: readonly GivenFlag[]): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   for (const { key, flag, value } of flags) {
     const before = found.get(key);
-    // Repeatable options collect all values. For other options the last value wins, so that flags can be appended to
-    // those of a script.
+    // Repeatable options collect all values. For other options, the last value wins, so that users can override a
+    // script's flags by appending their own.
     const isGathered = optionMeta(key).isRepeatable === true && before !== undefined;
     const gathered = isGathered ? [...(before.value as readonly string[]), value] : [value];
     found.set(key, { value: optionMeta(key).isRepeatable === true ? gathered : value, source: 'flag', place: flag });
@@ -190,7 +193,10 @@ function requiresExplicitValue(key: OptionKey): boolean {
   return key === 'clusterName' || optionMeta(key).group === 'Security';
 }
 
-/** Adds a setting given under any of its names. It is an error for one source to use two names of the same option. */
+/**
+ * Adds a setting that was specified by its canonical name or an alias. It is an error for one source to set the same
+ * option under two names.
+ */
 function addSetting(found: Map<OptionKey, Setting>, problems: string[], name: string, setting: Setting): void {
   const spelling = SPELLINGS.get(name);
   if (spelling === undefined) return;

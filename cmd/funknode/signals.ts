@@ -8,8 +8,8 @@ import { isatty } from 'node:tty';
 import { canSendSignals, type StopSignal, stopSignals } from '../../src/io/platform/signals.ts';
 
 /**
- * Signals within this time of the first are ignored, because under npm a Ctrl-C arrives twice: from npm and from the
- * terminal.
+ * Signals that arrive within this time after the first one are ignored. Under npm, a single Ctrl-C is delivered twice:
+ * once by npm and once by the terminal.
  */
 const ONE_PRESS_MS = 1000;
 const STDERR = 2;
@@ -27,7 +27,7 @@ export function isHangUp(): boolean {
 
 /**
  * Resolves with the first stop signal. A later signal calls `exitImmediately` with 128 plus the signal number. The
- * listeners are never removed, because a signal that npm forwards late must not kill the process.
+ * listeners are never removed, so that a delayed signal forwarded by npm does not kill the process.
  */
 export function listenForStop(
   source: NodeJS.EventEmitter,

@@ -7,7 +7,7 @@ import type { FunkNode, NodeEvent } from '../../src/index.ts';
 
 /** With two pings per watchdog timeout, a ping can be a full interval late before systemd kills the process. */
 const PINGS_PER_TIMEOUT = 2;
-/** States that last less than this are not reported, because an election passes through several. */
+/** How long a state must last before it is reported. An election passes through several short-lived states. */
 const SETTLED_MS = 500;
 const REPORTED_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>(['stateChanged', 'leaderChanged']);
 

@@ -1,4 +1,4 @@
-/** Writes a YAML value as JSON without rounding its numbers. */
+/** Converts a YAML value to JSON without rounding its numbers. */
 import type { YamlScalar, YamlValue } from './yaml-tree.ts';
 
 const DECIMAL = /^([-+]?)(\d*)(?:\.(\d*))?([eE][-+]?\d+)?$/;

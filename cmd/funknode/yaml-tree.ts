@@ -1,7 +1,7 @@
 /**
- * Parses user-written YAML files into trees in which aliases and merge keys are resolved, and every value keeps its
- * position and spelling. Error messages never quote the file, because the usual cause of an error is a secret that
- * should have been quoted.
+ * Parses user-written YAML files into trees. Aliases and merge keys are resolved, and every value keeps its position
+ * and source text. Error messages never include text from the file, because the usual cause of an error is a secret
+ * that is missing its quotes.
  */
 import { createRequire } from 'node:module';
 import type { CST, Document, Node, ParsedNode, YAMLError, YAMLMap } from 'yaml';
@@ -53,8 +53,8 @@ export function parseYaml(text: string, path: string): readonly YamlDocument[] {
     return `${path}:${line}:${col}`;
   };
   const builder = new TreeBuilder(yaml, placeAt);
-  // The library's check for duplicate keys takes quadratic time, and its merge keys apply only when it builds plain
-  // objects.
+  // Disable the library's duplicate key check, which takes quadratic time, and its merge key support, which works only
+  // when it builds plain objects.
   const options = { intAsBigInt: true, uniqueKeys: false, merge: false };
   try {
     const composer = new yaml.Composer(options);
@@ -91,7 +91,7 @@ function syntaxProblems(document: Document.Parsed, text: string, placeAt: (offse
   const errors = [...document.errors, ...document.warnings].slice(0, PROBLEMS_MAX);
   if (errors.length === 0) return [];
   const [start, , end] = document.range;
-  // YAML treats an unusual space as a letter, and reports the error at a different position.
+  // YAML treats an unusual space character as a letter, so the parser reports the error at a misleading position.
   const blank = UNUSUAL_BLANK.exec(text.slice(start, end));
   if (blank === null) return errors.map((error) => describe(error, placeAt));
   return [
@@ -104,7 +104,7 @@ function describe({ code, message, pos }: YAMLError, placeAt: (offset: number) =
   if (code === 'MULTILINE_IMPLICIT_KEY') return `${place}: expected "name: value"`;
   if (code === 'TAG_RESOLVE_FAILED') return `${place}: unknown YAML tag; quote a value that begins with "!"`;
   if (code === 'RESOURCE_EXHAUSTION') return `${place}: the values are nested too deeply`;
-  // The library quotes the offending text after a colon.
+  // Cut the message at the colon, because the library quotes the offending text after it.
   return `${place}: ${message.split(/\n|(?<=\w): /)[0]}`;
 }
 
@@ -149,7 +149,7 @@ class TreeBuilder {
     }
   }
 
-  /** `near` is the position to use for a missing node. */
+  /** Builds a value. `near` is the position to report if the node is missing. */
   #value(node: ParsedNode | null, near: string, depth: number): YamlValue {
     if (node === null) return { kind: 'scalar', value: null, source: '', place: near };
     const offset = (node as Node).range?.[0];

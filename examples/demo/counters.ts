@@ -1,7 +1,7 @@
 /**
- * The sessions that a node owns. They are served from memory, and every change is written to a store together with the
- * fencing token. The store rejects an owner that was paused and has since been replaced, which keeps the sessions
- * consistent.
+ * Manages the sessions that a node owns. They are served from memory, and every change is written to a store together
+ * with the fencing token. The store rejects writes from an owner that was paused and has since been replaced, which
+ * keeps the sessions consistent.
  */
 import type { Ownership } from '../../src/index.ts';
 
@@ -12,14 +12,16 @@ export interface Session {
 }
 
 interface Cached extends Session {
-  /** The fencing token under which the session was loaded. If the token differs, the session may have changed. */
+  /**
+   * The fencing token at the time the session was loaded. If the current token differs, the session may have changed.
+   */
   readonly token: number;
 }
 
 export class Counters {
   readonly #store: string;
   readonly #sessions: Map<string, Cached> = new Map();
-  /** The last pending addition for each session, used to run its additions sequentially. */
+  /** The most recent pending increment for each session, used to serialize that session's increments. */
   readonly #turns: Map<string, Promise<unknown>> = new Map();
 
   /** `store` is the URL of the {@link Store}. */
@@ -28,8 +30,8 @@ export class Counters {
   }
 
   /**
-   * Increments the session's counter, once per step. Rejects if the store refuses the write because the session has
-   * another owner.
+   * Increments the session's counter, at most once per step. Rejects if the store refuses the write because another
+   * node now owns the session.
    */
   add(session: string, step: number, { shard, epoch: token }: Ownership): Promise<Session> {
     const before = this.#turns.get(session) ?? Promise.resolve();

@@ -28,7 +28,7 @@ const CLUSTER = `demo-${process.pid}`;
 const SESSIONS = 300;
 const FORMED_WITHIN_MS = 60_000;
 const GONE_WITHIN_MS = 20_000;
-/** Requests within this time after an event count as affected. */
+/** Requests within this time after an event are considered affected by it. */
 const AFTERMATH_MS = 3_000;
 
 class Service {

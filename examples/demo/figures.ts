@@ -2,7 +2,7 @@
 import Table from 'cli-table3';
 import type { Sample } from './load.ts';
 
-/** The requests of one phase and kind. */
+/** The requests that belong to one phase and category. */
 export interface Group {
   readonly name: string;
   readonly samples: readonly Sample[];

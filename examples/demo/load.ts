@@ -1,7 +1,7 @@
 /**
  * Generates the demo's load. Many sessions repeatedly increment their counters, half over gRPC and half over HTTP, and
- * send each request directly to the owner of its shard. Requests are retried after a broken connection, which the step
- * number makes safe.
+ * send each request directly to the owner of its shard. Requests are retried after a broken connection, which is safe
+ * because each one carries a step number.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -33,7 +33,7 @@ const METHOD = '/demo.Counter/Add';
 
 export class Load {
   readonly samples: Sample[] = [];
-  /** The number of acknowledged additions for each session. */
+  /** The number of acknowledged increments for each session. */
   readonly acknowledged: Map<string, number> = new Map();
   readonly #reader: ClusterReader;
   readonly #calls: ReturnType<typeof shardCalls>;

@@ -1,4 +1,4 @@
-/** A progress bar on a terminal, with log lines above it. Without a terminal, only the log lines are printed. */
+/** Shows a progress bar with log lines above it. If the output is not a terminal, only the log lines are printed. */
 import { SingleBar } from 'cli-progress';
 
 const REDRAWN_EVERY_MS = 100;

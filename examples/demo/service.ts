@@ -1,7 +1,7 @@
 /**
- * One process of the demo: a node with a gRPC and HTTP service that forwards each request to the owner of its session.
- * The demo starts three of them. To start one manually, run `node dist/examples/demo/service.js --name a --store
- * http://127.0.0.1:9000`.
+ * A single demo process. It runs a node with a gRPC and HTTP service that forwards each request to the session's owner.
+ * The demo starts three of these processes. To start one manually, run `node dist/examples/demo/service.js --name a
+ * --store http://127.0.0.1:9000`.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';

@@ -3,8 +3,8 @@ import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { Timers } from '../model/ports/timers.ts';
 
 /**
- * Returns a promise that `begin` settles. If `signal` is aborted first, the promise rejects with the signal's reason,
- * and the function returned by `begin` is called to abandon the work.
+ * Returns a promise that is settled by `begin`. If `signal` is aborted first, the promise rejects with the abort
+ * reason, and the function returned by `begin` is called to abandon the work.
  */
 export function abortable<T>(
   signal: AbortSignal | undefined,
@@ -36,8 +36,8 @@ export function abortable<T>(
 }
 
 /**
- * Returns a promise that settles like `work`, or rejects with `late()` if `ms` milliseconds pass first. The work is not
- * canceled.
+ * Returns a promise that settles with the outcome of `work`, or rejects with `late()` if `ms` milliseconds pass first.
+ * The work is not canceled.
  */
 export function withTimeLimit<T>(
   work: Promise<T>,

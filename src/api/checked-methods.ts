@@ -23,8 +23,8 @@ export interface MethodChecks<T> {
   /** The checks for methods that return a promise, which rejects if a check fails. */
   readonly rejecting: { readonly [Key in MethodsWithParameters<T, 'promise'>]: ArgumentChecks };
   /**
-   * The checks for all other methods, which throw if a check fails. `inside` marks a method that checks its own
-   * arguments because it is called very frequently.
+   * The checks for all other methods, which throw if a check fails. `inside` marks a method that validates its
+   * arguments inline because it is called very frequently.
    */
   readonly throwing: { readonly [Key in MethodsWithParameters<T, 'value'>]: ArgumentChecks | 'inside' };
 }

@@ -4,7 +4,7 @@ import type { History } from '../model/ports/history.ts';
 import { type AccessControl, firstRefusal } from './access/access-control.ts';
 
 const LIMIT = 1_000;
-/** A larger number of events would not fit in one gRPC message. */
+/** The upper bound for the limit. More events would not fit in one gRPC message. */
 const LIMIT_MAX = 10_000;
 
 /** Corresponds to `funk.v1.ClusterEvent`. */
@@ -24,7 +24,7 @@ export interface EventQuery {
   readonly from: number;
   /** The kinds of events to include. An empty list selects all kinds. */
   readonly kinds: readonly string[];
-  /** The maximum number of events, counted from the newest. 0 means 1,000. */
+  /** The maximum number of events to return, starting from the newest. 0 selects the default of 1,000. */
   readonly limit: number;
 }
 

@@ -1,7 +1,10 @@
 /** Helpers for calling application code, which may throw. */
 import type { NodeEvent } from '../model/node-event.ts';
 
-/** Calls application code. If it throws, the error becomes an uncaught exception, and the result is undefined. */
+/**
+ * Calls application code. If it throws, the error is rethrown as an uncaught exception, and this function returns
+ * undefined.
+ */
 export function callGuarded<T>(call: () => T): T | undefined {
   try {
     return call();
@@ -14,8 +17,8 @@ export function callGuarded<T>(call: () => T): T | undefined {
 }
 
 /**
- * Calls a subscriber. If it throws, the error becomes an uncaught exception, and the turn and the other subscribers
- * continue.
+ * Calls a subscriber. If it throws, the error is rethrown as an uncaught exception, without interrupting the current
+ * turn or the other subscribers.
  */
 export function callListener(listener: (event: NodeEvent) => void, event: NodeEvent): void {
   callGuarded(() => listener(event));

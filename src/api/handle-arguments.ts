@@ -1,4 +1,4 @@
-/** The argument checks for a node's handle. Its requests are checked in `node-requests.ts` instead. */
+/** The argument checks for the methods of a node handle. Requests are checked separately, in `node-requests.ts`. */
 import { bytes, callback, type Check, fields, listOf, optional, text, yesOrNo } from '../base/arguments.ts';
 import type { MethodChecks } from './checked-methods.ts';
 import type { NodeHandle } from './node-handle.ts';

@@ -1,4 +1,4 @@
-/** The errors of requests to a node. Their `code` is stable. */
+/** Errors returned by requests to a node. Each has a stable `code`. */
 import { FunkError } from '../base/errors.ts';
 import type { NodeId } from '../model/ids.ts';
 
@@ -47,7 +47,8 @@ export class StorageShortError extends FunkError {
 }
 
 /**
- * Leadership was lost or the request timed out after it had been appended to the log. It may or may not take effect.
+ * Leadership was lost, or the request timed out, after the request had been appended to the log. The request may or may
+ * not take effect.
  */
 export class OutcomeUnknownError extends FunkError {
   readonly code = 'FUNK_OUTCOME_UNKNOWN';
@@ -59,8 +60,8 @@ export class JoinFailedError extends FunkError {
 }
 
 /**
- * The total size of the tags is too large, or a tag that every gossip message carries is too long. The tags are
- * unchanged.
+ * The tags exceed the total size limit, or a tag that is included in every gossip message is too long. The tags were
+ * not changed.
  */
 export class TagsTooLargeError extends FunkError {
   readonly code = 'FUNK_TAGS_TOO_LARGE';

@@ -10,7 +10,7 @@ export interface LocalCaller {
   readonly address: string;
   /** The certificate that the client presented for the connection, if any. */
   readonly certificate: PeerCertificate | undefined;
-  /** Returns a value that was sent with the request, such as `authorization` or `token`. */
+  /** Returns a header or metadata value from the request, such as `authorization` or `token`. */
   readonly sent: (name: string) => string | undefined;
 }
 

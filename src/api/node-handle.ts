@@ -1,6 +1,6 @@
 /**
- * The interface through which servers, tools and the application use a running node. Only values and promises cross it,
- * so the node can run in another thread.
+ * The interface that servers, tools and the application use to access a running node. It passes only values and
+ * promises, so the node can run in another thread.
  */
 import type { Backup } from '../model/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
@@ -33,12 +33,12 @@ export interface KvWaitOptions {
 }
 
 export interface JoinOptions extends CallOptions {
-  /** Also delivers user events that were sent before the join. Default: false, as in Serf. */
+  /** Whether to also deliver user events that were sent before the join. Default: false, as in Serf. */
   readonly replay?: boolean;
 }
 
 export abstract class NodeHandle {
-  /** Set for a node in a test cluster, which does not use the process's timers. */
+  /** The timers that a node in a test cluster uses instead of the system timers. Undefined for other nodes. */
   declare readonly timers?: Timers | undefined;
 
   /** Returns the latest view. This is cheap, and returns the same object until something changes. */
@@ -52,29 +52,30 @@ export abstract class NodeHandle {
    */
   abstract subscribe(listener: (event: NodeEvent) => void): () => void;
   /**
-   * Returns the ownership if this node is serving `shard` right now according to both clocks (O-1, O-2), and undefined
-   * otherwise.
+   * Returns the ownership if this node is currently serving `shard`, and undefined otherwise. The lease is checked
+   * against both the monotonic clock and the wall clock (O-1, O-2).
    */
   abstract owns(shard: ShardId): Ownership | undefined;
   /**
    * Reports that the application has stopped serving the shards listed in the `shardsReleasing` event with this
-   * version. A node without a release hook releases them immediately, without this call. `states` are sent to the next
-   * owners on a best-effort basis.
+   * version. If the node has no release hook, it releases the shards immediately and this call is not needed. `states`
+   * are sent to the next owners on a best-effort basis.
    */
   abstract released(version: number, states?: readonly ShardState[]): void;
-  /** Adds the counts that an application's router has collected since its last report to this node's metrics. */
+  /** Updates this node's metrics with the counts that an application's router has collected since its last report. */
   abstract routed(report: RoutingReport): void;
-  /** Handles a shard map acknowledgement that was received through clusterfunk's RPC. */
+  /** Handles a shard map acknowledgment received through the clusterfunk RPC. */
   abstract confirmShardMap(node: NodeId, version: number): { readonly success: boolean; readonly currentIndex: number };
   /**
-   * Reports the nodes that mDNS or DNS has found. A node without a cluster uses them to decide which node creates one.
+   * Reports the nodes that were discovered through mDNS or DNS. A node that is not yet in a cluster uses this list to
+   * decide which node should create one.
    */
   abstract discovered(found: Discovered): void;
 
   /**
    * Sends a request to the node. All requests go through this method, and the methods below are wrappers around it.
-   * Rejects with the errors that those methods list, with InvalidArgumentError or StoppedError, or with the reason of
-   * an aborted signal.
+   * Rejects with the errors documented for those methods, with InvalidArgumentError or StoppedError, or with the abort
+   * reason if the signal is aborted.
    */
   abstract ask<Name extends RequestName>(
     name: Name,
@@ -83,8 +84,8 @@ export abstract class NodeHandle {
   ): Promise<RequestAnswer<Name>>;
 
   /**
-   * Joins gossip by exchanging the full state with these addresses. Resolves with the number that responded. Rejects
-   * with JoinFailedError if none did.
+   * Joins the gossip network by performing a full state sync with each of these addresses. Resolves with the number of
+   * addresses that responded, and rejects with JoinFailedError if none did.
    */
   join(addresses: readonly Endpoint[], options?: JoinOptions): Promise<number> {
     return this.ask('join', { addresses, replay: options?.replay ?? false }, options);
@@ -115,8 +116,8 @@ export abstract class NodeHandle {
   }
 
   /**
-   * Removes `node` from the Raft group and the shard map, whether or not gossip knows it. It must be called on the
-   * leader. Rejects with the same errors as `addNode`.
+   * Removes `node` from the Raft group and the shard map, even if it is not a known gossip member. It must be called on
+   * the leader. Rejects with the same errors as `addNode`.
    */
   removeNode(node: NodeId, options?: CallOptions): Promise<void> {
     return this.ask('removeNode', { node }, options);
@@ -131,25 +132,25 @@ export abstract class NodeHandle {
   }
 
   /**
-   * Moves this node's shards to other nodes, and resolves when they have moved. The node gets no shards until `undrain`
-   * is called or it restarts. Rejects with RefusedError if no other node can take the shards or the drain is canceled.
-   * Aborting the call does not cancel the drain.
+   * Moves this node's shards to other nodes, and resolves when they have moved. No shards are assigned to the node
+   * until `undrain` is called or the node restarts. Rejects with RefusedError if no other node can take the shards or
+   * the drain is canceled. Aborting the call does not cancel the drain.
    */
   drain(options?: CallOptions): Promise<void> {
     return this.ask('drain', {}, options);
   }
 
   /**
-   * Cancels a drain. Resolves when this node can get shards again, or immediately if it was not drained. Rejects with
-   * RefusedError if the node is stopping.
+   * Cancels a drain. Resolves when shards can be assigned to this node again, or immediately if it was not drained.
+   * Rejects with RefusedError if the node is stopping.
    */
   undrain(options?: CallOptions): Promise<void> {
     return this.ask('undrain', {}, options);
   }
 
   /**
-   * Acquires the cluster's only restart permit, and resolves when that is committed. It must be called on the leader.
-   * If the current holder calls it again, the permit's lease restarts.
+   * Acquires the cluster-wide restart permit, and resolves once the change is committed. It must be called on the
+   * leader. If the current holder calls it again, the permit's lease is renewed.
    *
    * Rejects with NotLeaderError, or with a RefusedError that gives the reason: someone else holds the permit, a voter
    * is missing, or shards are moving. Retry the call after an OutcomeUnknownError.
@@ -159,7 +160,7 @@ export abstract class NodeHandle {
   }
 
   /**
-   * Releases the restart permit before it expires. It must be called on the leader, and also resolves if the permit is
+   * Releases the restart permit before it expires. It must be called on the leader, and succeeds even if the permit is
    * not held. Rejects with NotLeaderError, or with RefusedError if someone else holds the permit.
    */
   releaseRestartPermit(holder: string, options?: CallOptions): Promise<void> {
@@ -172,23 +173,23 @@ export abstract class NodeHandle {
   }
 
   /**
-   * Sends a request to the key-value store, which the node forwards to the leader. Resolves with the result and its
+   * Sends a request to the key-value store. The node forwards it to the leader. Resolves with the result and its
    * revision.
    *
    * Rejects with the errors in `kv-errors.ts`, each of which indicates whether anything has changed. It can also reject
-   * with OutcomeUnknownError if that is unknown, with RefusedError if the node does not belong to a cluster, or with
-   * StorageShortError.
+   * with OutcomeUnknownError if the outcome cannot be determined, with RefusedError if the node does not belong to a
+   * cluster, or with StorageShortError.
    *
-   * The store shares the bytes of the request and the response. Do not modify the request's bytes before the promise
-   * settles, and never modify the response's.
+   * The request and response bytes are shared with the store rather than copied. Do not modify the request's bytes
+   * before the promise settles, and never modify the response's bytes.
    */
   kv(request: KvRequest, options?: CallOptions & KvWaitOptions): Promise<KvDone> {
     return this.ask('kv', { request, leaderWaitMs: options?.leaderWaitMs }, options);
   }
 
   /**
-   * Resolves with the plan that the leader would make under the given conditions, without changing anything. It must be
-   * called on the leader. If there is no plan, it rejects with a RefusedError that gives the reason.
+   * Resolves with the plan that the leader would compute under the given conditions, without changing anything. It must
+   * be called on the leader. If no plan is possible, it rejects with a RefusedError that gives the reason.
    */
   planShards(question: ShardWhatIf, options?: CallOptions): Promise<ShardPlanReport> {
     return this.ask('planShards', { question }, options);
@@ -214,8 +215,10 @@ export abstract class NodeHandle {
 export interface Discovered {
   /** The gossip endpoints of other nodes that have the same cluster name. */
   readonly gossip: readonly Endpoint[];
-  /** Whether the search has run long enough to conclude that nodes that have not responded do not exist. */
+  /** Whether the search has run long enough to conclude that there are no other nodes to discover. */
   readonly searched: boolean;
-  /** The names given to `--join`, each with its addresses, which also appear in `gossip`. */
+  /**
+   * The names given to `--join`, each with the addresses that it resolved to. These addresses also appear in `gossip`.
+   */
   readonly named?: readonly JoinName[];
 }

@@ -1,4 +1,4 @@
-/** Defines the input, the response and the input validation of each request to a node. */
+/** Defines the input, response and validation for each type of request to a node. */
 import {
   type ArgumentChecks,
   bytes,
@@ -27,7 +27,7 @@ import type { KvDone } from './kv/kv-errors.ts';
 import { count, endpoint, number, signalOptions } from './shared-checks.ts';
 
 export interface PermitRequest {
-  /** A name of 1 to 64 bytes, which is also needed to release the permit. */
+  /** The name of the holder, from 1 to 64 bytes long. The same name is needed to release the permit. */
   readonly holder: string;
   /**
    * The node to restart. The permit is released automatically when the node has restarted and the cluster is healthy.
@@ -70,7 +70,7 @@ const nodeId: Check = kind(
   (value) => typeof value === 'string' && isNodeId(value),
 );
 
-/** The checks for the parameters of an outgoing query, which ends after its `timeoutMs`. */
+/** The checks for the parameters of an outgoing query, which stays open for `timeoutMs`. */
 export const queryParameters: ArgumentChecks = {
   nodes: optional(listOf(text)),
   tags: optional(mapOf(text)),

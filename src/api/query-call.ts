@@ -14,13 +14,13 @@ export interface QueryCounts {
   readonly responses: number;
 }
 
-/** Query numbers are random, because several threads choose them independently. */
+/** The upper bound for query IDs. IDs are random because several threads generate them independently. */
 const NUMBERS = 2 ** 47;
 
 /**
  * Yields acks and responses as they arrive, at most one of each per member, and returns their counts when the query
- * times out. Breaking out of the loop closes the query. Throws RefusedError if the query was not sent, StoppedError, or
- * the reason of an aborted signal.
+ * times out. Breaking out of the loop closes the query. Throws RefusedError if the query was not sent, StoppedError if
+ * the node has stopped, or the abort reason if the signal is aborted.
  */
 export async function* askQuery(
   handle: NodeHandle,
@@ -60,7 +60,8 @@ export async function* askQuery(
     }
   } finally {
     unsubscribe();
-    // The caller left the loop early. Closing the query fails if the node has stopped, but that also ends the query.
+    // The caller exited the loop early, so close the query. This fails if the node has stopped, but in that case the
+    // query has already ended.
     if (outcome === undefined) handle.gossip({ kind: 'closeQuery', query }).catch(() => undefined);
   }
 }

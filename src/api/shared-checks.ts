@@ -1,4 +1,4 @@
-/** The checks that several argument tables share. */
+/** Checks that are shared by several argument tables. */
 import {
   type Check,
   either,
@@ -26,7 +26,7 @@ export const endpointName: Check = (value, name) => {
 
 const numbering: Check = optional(fields({ shardCount: optional(wholeNumber()) }));
 
-/** This runs on every request, so the common case is checked first. */
+/** Validates a shard number. This runs on every request, so the common case is checked first. */
 export function checkShard(shard: number, of?: { readonly shardCount?: number }): void {
   if (!Number.isInteger(shard) || shard < 0) count(shard, 'shard');
   if (of !== undefined) numbering(of, 'of');

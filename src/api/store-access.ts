@@ -1,9 +1,9 @@
 /**
- * The interface through which the etcd API server accesses the node, in the node's thread. It uses callbacks instead of
- * promises because a node serves tens of thousands of requests per second.
+ * The interface that the etcd API server uses to access the node, from within the node's thread. It uses callbacks
+ * instead of promises because a node serves tens of thousands of requests per second.
  *
  * The bytes of a request must not be modified until the response arrives. The bytes of responses and events must never
- * be modified, because the store holds them.
+ * be modified, because they are shared with the store.
  */
 import type { AuthView } from '../model/auth.ts';
 import type { Revision } from '../model/kv.ts';
@@ -13,8 +13,8 @@ import type { ReportFailure } from '../model/contained-failures.ts';
 export type StoreWatchOutcome =
   | WatchOutcome
   /**
-   * The watch was canceled because its client lost permission for it. Only stores that serve a single caller report
-   * this.
+   * The watch was canceled because its client no longer has the required permission. This is reported only by stores
+   * that serve a single caller.
    */
   | { readonly kind: 'refused'; readonly reason: string };
 
@@ -44,8 +44,8 @@ export interface StoreWatch {
   /** The revision up to which the watch has received all events. */
   readonly progress: Revision;
   /**
-   * Pauses the watch for a client that is not reading. No events are buffered until `resume` is called, and none are
-   * lost. Events that were already pending are still delivered.
+   * Pauses the watch while its client is not reading. Events are not buffered during the pause, but none are lost: the
+   * watch catches up after `resume`. Events that were already pending are still delivered.
    */
   pause(): void;
   resume(): void;

@@ -1,7 +1,7 @@
 import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { Timers } from '../model/ports/timers.ts';
 
-/** Returns the timers of a node or of an object that reads from one, falling back to the system timers. */
+/** Returns the timers used by a node or by an object that reads from a node, falling back to the system timers. */
 export function timersOf(owner: { readonly timers?: Timers | undefined } | undefined): Timers {
   return owner?.timers ?? SYSTEM_TIMERS;
 }

@@ -8,7 +8,7 @@ import { type EndpointChange, EndpointTable, currentEndpoints } from '../model/e
 import type { Timer } from '../model/ports/timers.ts';
 import { timersOf } from './timers-of.ts';
 
-/** A source that can end. Iterators over it finish when it does. */
+/** A source that can be closed. Iterators over it finish when it ends. */
 export interface EndingSource extends ClusterSource {
   readonly hasEnded: boolean;
 }
@@ -20,15 +20,16 @@ export interface FollowOptions {
 
 export interface EndpointFollowOptions extends FollowOptions {
   /**
-   * Reports only endpoints with this name, which can be given with or without the `ep.` prefix. By default, all
-   * endpoints are reported.
+   * Restricts the results to endpoints with this name. The `ep.` prefix is optional. By default, all endpoints are
+   * reported.
    */
   readonly name?: string;
 }
 
 /**
- * Yields the values that `take` returns. When it returns undefined, waits for `subscribe` to report a change. Finishes
- * when no values are left and `hasEnded` returns true, and throws the signal's reason if it is aborted.
+ * Yields the values that `take` returns. When `take` returns undefined, the generator waits for `subscribe` to report a
+ * change. It finishes when no values are left and `hasEnded` returns true, and throws the abort reason if the signal is
+ * aborted.
  */
 export async function* pulled<T extends object>(
   { take, hasEnded, subscribe }: PulledFrom<T>,

@@ -7,7 +7,7 @@ import { FunkError } from './errors.ts';
 import { TIMER_MS_MAX } from './timer-limit.ts';
 
 /**
- * Thrown when an argument is invalid. The message names the argument and states what was expected. The call had no
+ * Thrown when an argument is invalid. The message identifies the argument and states what was expected. The call had no
  * effect.
  */
 export class InvalidArgumentError extends FunkError {
@@ -30,7 +30,10 @@ export function checkCall(checks: ArgumentChecks, ...values: readonly unknown[])
 
 // Checks for single values.
 
-/** Matches an unpaired surrogate. It is rejected because it is not a character, and UTF-8 encoding would replace it. */
+/**
+ * Matches an unpaired surrogate, which is rejected because it is not a valid character and would be replaced during
+ * UTF-8 encoding.
+ */
 const UNPAIRED_SURROGATE = /[\ud800-\udfff]/u;
 
 export const text: Check = (value, name) => {

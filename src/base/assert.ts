@@ -1,6 +1,6 @@
 /**
- * Assertions for invariants. A failed assertion means that a proof was wrong, and stops the process. Never assert on
- * data that a peer sent.
+ * Assertions for invariants. A failed assertion indicates a bug and stops the process. Never assert on data received
+ * from a peer.
  */
 
 export class InvariantError extends Error {

@@ -8,8 +8,8 @@ const BLOCK_BYTES = 16_384;
 const POOLED_BYTES_MAX = 4_096;
 
 /**
- * A pool that never reuses memory. Each allocation keeps its whole block alive, and must not be transferred to another
- * thread.
+ * A pool that never reuses memory. Each allocation keeps its whole block from being garbage collected, and must not be
+ * transferred to another thread.
  */
 export class BytePool {
   #block: ArrayBuffer = new ArrayBuffer(0);

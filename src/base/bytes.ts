@@ -3,7 +3,10 @@ import { assert } from './assert.ts';
 import { DecodeError } from './errors.ts';
 
 const TWO_32 = 0x1_0000_0000;
-/** The maximum number of arguments in one call. A few thousand are safe with any stack size. */
+/**
+ * The maximum number of arguments to pass to `String.fromCharCode` in one call. A few thousand are safe with any stack
+ * size.
+ */
 const CHARACTERS_PER_CALL = 1_024;
 const textEncoder: InstanceType<typeof TextEncoder> = new TextEncoder();
 const textDecoder: InstanceType<typeof TextDecoder> = new TextDecoder('utf-8', { fatal: true });
@@ -15,8 +18,8 @@ const float: DataView = new DataView(new ArrayBuffer(8));
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
 /**
- * Longer strings and non-ASCII strings use the platform's encoder, which is slower for short strings such as names and
- * tags.
+ * The length limit for the ASCII fast path. Longer or non-ASCII strings use the platform's encoder, which is slower for
+ * short strings such as names and tags.
  */
 const SHORT_TEXT = 64;
 
@@ -31,19 +34,22 @@ export function utf8(text: string): Uint8Array {
   return bytes;
 }
 
-/** Returns a copy of the same class. Calling `slice` is not enough, because on a Buffer it returns a view. */
+/**
+ * Returns a copy that has the same class as the input. Calling `slice` is not enough, because on a Buffer it returns a
+ * view.
+ */
 export function copyBytes(bytes: Uint8Array): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes);
 }
 
-/** Encodes text as UTF-8 and copies bytes, so that the caller may reuse its buffer immediately. */
+/** Encodes a string as UTF-8, or copies a byte array so that the caller may reuse its buffer immediately. */
 export function toOwnBytes(value: string | Uint8Array): Uint8Array {
   return typeof value === 'string' ? utf8(value) : new Uint8Array(value);
 }
 
 /**
- * Returns the bytes in a buffer of their own, copying them if necessary. Cloning a view would clone its whole
- * underlying buffer.
+ * Returns the bytes in a dedicated buffer, copying them if necessary. Cloning a view would clone its whole underlying
+ * buffer.
  */
 export function compactBytes(bytes: Uint8Array): Uint8Array {
   return bytes.byteLength === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
@@ -69,8 +75,8 @@ export function fromUtf8(bytes: Uint8Array): string {
 }
 
 /**
- * Detects a leading byte order mark. {@link fromUtf8} drops it, so such a string does not survive a round trip. It must
- * not enter the replicated state, or a replica that restored a snapshot would differ from the others.
+ * Detects a leading byte order mark. {@link fromUtf8} drops it, so such a string does not survive a round trip. The
+ * string must be kept out of the replicated state, or a replica restored from a snapshot would diverge from the others.
  */
 export function startsWithByteOrderMark(text: string): boolean {
   return text.startsWith('\uFEFF');
@@ -112,7 +118,10 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** Returns a string with one character per byte. It can serve as a map key, and `<` orders it like the bytes. */
+/**
+ * Returns a string with one character per byte. It can be used as a map key, and sorts in the same order as the bytes
+ * when compared with `<`.
+ */
 export function binaryText(bytes: Uint8Array): string {
   if (bytes.length <= CHARACTERS_PER_CALL) return String.fromCharCode(...bytes);
   let text = '';
@@ -334,7 +343,7 @@ export class ByteReader {
     return this.raw(count);
   }
 
-  /** Reads what {@link ByteWriter.section} wrote. */
+  /** Reads a section written by {@link ByteWriter.section}. */
   section(): Uint8Array {
     return this.raw(this.u64());
   }

@@ -1,4 +1,7 @@
-/** A binary heap of (deadline, key) pairs that holds a core's timers. Setting a key again replaces its deadline. */
+/**
+ * A binary heap of (deadline, key) pairs that the state machines in `src/core` use for their timers. Setting a key
+ * again replaces its deadline.
+ */
 import { present } from './assert.ts';
 
 interface Slot<Key> {

@@ -1,5 +1,5 @@
 /**
- * The base class of errors that callers can handle. `code` is stable, whereas the message is meant for humans and may
+ * The base class for errors that callers can handle. `code` is stable, whereas the message is meant for humans and may
  * change.
  */
 export abstract class FunkError extends Error {

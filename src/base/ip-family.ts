@@ -1,6 +1,6 @@
 /**
- * Detects IPv6 in a string that is known to be an IP address or a host name. It avoids `isIPv6` from `node:net`, which
- * compiles a large regular expression and slows down startup.
+ * Returns true if the host is an IPv6 address. The string must be a valid IP address or host name. This avoids `isIPv6`
+ * from `node:net`, which compiles a large regular expression and slows down startup.
  */
 export function isIPv6Address(host: string): boolean {
   return host.includes(':');

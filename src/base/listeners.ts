@@ -1,4 +1,4 @@
-/** The listeners of an event. They can be added and removed at any time, even from within a listener. */
+/** A set of event listeners. Listeners can be added and removed at any time, even from within a listener. */
 export class Listeners<Arguments extends readonly unknown[] = []> {
   readonly #all: Set<{ readonly listener: (...args: Arguments) => void }> = new Set();
 

@@ -19,7 +19,7 @@ interface Flags {
   readonly dotAll: boolean;
 }
 
-/** These limits are the same as RE2's. */
+/** The maximum repetition count, which is the same as in RE2. */
 const REPEAT_MAX = 1_000;
 const DEPTH_MAX = 64;
 const NO_FLAGS: Flags = { ignoreCase: false, multiLine: false, dotAll: false };

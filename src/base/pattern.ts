@@ -1,14 +1,18 @@
 /**
- * Matches the regular expressions of query filters, which use Go's RE2 syntax. They come from peers and run on every
- * node, so matching takes time linear in the text and never backtracks (Thompson 1968: simulate all states of the
- * automaton in parallel). A filter with an invalid or unsupported pattern matches no node. See serf-wire.md 13.6.
+ * Matches the regular expressions in query filters, which use Go's RE2 syntax. The patterns come from peers and run on
+ * every node, so matching never backtracks and takes time linear in the length of the text (Thompson 1968: simulate all
+ * states of the automaton in parallel). A filter with an invalid or unsupported pattern does not match any node. See
+ * serf-wire.md 13.6.
  */
 import { unreachable } from './assert.ts';
 import { parsePattern, type PatternNode, type PatternSet } from './pattern-syntax.ts';
 
 /** The maximum length of a pattern, in UTF-16 code units. */
 export const PATTERN_LENGTH_MAX = 256;
-/** Patterns that compile to more instructions are rejected, because nested repetitions multiply the program size. */
+/**
+ * The maximum number of instructions that a pattern may compile to. The limit is needed because nested repetitions
+ * multiply the program size.
+ */
 const PROGRAM_LENGTH_MAX = 1_000;
 
 type Instruction =
@@ -76,7 +80,7 @@ function emitRepeat(node: PatternNode & { readonly kind: 'repeat' }, program: In
   const before = program.length;
   for (let i = 0; i < node.least; i++) {
     if (!emit(node.body, program)) return false;
-    // Compile an empty body only once. It could otherwise be repeated a billion times without reaching the limit.
+    // Compile an empty body only once. Otherwise, it could be repeated a billion times without reaching the size limit.
     if (program.length === before) break;
   }
   if (node.most === Number.POSITIVE_INFINITY) {

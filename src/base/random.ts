@@ -1,6 +1,6 @@
 /**
- * A source of random numbers, injected so that runs are reproducible. A node seeds it from the operating system, and
- * the simulator from its own seed.
+ * A source of random numbers, injected so that runs are reproducible. A real node seeds it from the operating system,
+ * while the simulator uses its own seed.
  */
 
 export interface Random {

@@ -34,8 +34,8 @@ export function readUserText(bytes: Uint8Array): string | TextProblem {
 }
 
 /**
- * Detects the encoding from the byte order mark. Without one, UTF-16 is recognized by the zero byte in every Latin
- * letter.
+ * Detects the encoding from the byte order mark. If there is none, UTF-16 is recognized by the zero byte that it uses
+ * for every Latin letter.
  */
 function detectEncoding(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   const startsWith = (mark: readonly number[]): boolean => mark.every((byte, at) => bytes[at] === byte);

@@ -24,7 +24,7 @@ import { callUnary } from '../api/management/unary-call.ts';
 import { CallRefusedError } from './client-errors.ts';
 
 const CALL_MS = 10_000;
-/** The statuses for which a retry, or another node, may give a different result. */
+/** The gRPC statuses for which retrying, possibly on another node, may succeed. */
 const TRANSIENT: readonly grpcStatus[] = [
   grpcStatus.UNAVAILABLE,
   grpcStatus.DEADLINE_EXCEEDED,
@@ -35,42 +35,42 @@ const TRANSIENT: readonly grpcStatus[] = [
 export interface CertificateSubject {
   /** The node's ID, or empty for a user. */
   readonly nodeId: string;
-  /** The hosts at which clients reach the node, in addition to `localhost`. */
+  /** The hosts that clients use to reach the node, in addition to `localhost`. */
   readonly hosts: readonly string[];
   /** The node's role, or undefined for a user. The request is rejected if the token allows only a lower role. */
   readonly nodeRole?: NodeKind;
-  /** The cluster ID in the node's data. Any other cluster rejects the request. */
+  /** The cluster ID stored in the node's data directory. A cluster with a different ID rejects the request. */
   readonly clusterId?: ClusterId | undefined;
   /** The request is rejected if the cluster has a different name. An empty string accepts any name. */
   readonly clusterName: string;
-  /** The domain of the node's previous certificate. The request is not sent to any other cluster. */
+  /** The domain in the node's previous certificate. The request is sent only to the cluster with that domain. */
   readonly domain?: string;
 }
 
 export interface IssuedCertificate {
   readonly material: TlsMaterial;
-  /** The CA, which only voters receive, so that they can issue certificates. */
+  /** The CA. Only voters receive it, so that they can issue certificates. */
   readonly authority: Authority | undefined;
   /** The next CA, which voters receive during a CA rotation. */
   readonly nextAuthority: Authority | undefined;
-  /** The gossip keys, which only nodes receive. The primary key comes first. */
+  /** The gossip keys, with the primary key first. Only nodes receive them. */
   readonly gossipKeys: readonly Uint8Array[];
   readonly clusterName: string;
   /** How the cluster's nodes treat connections without TLS. */
   readonly plainConnections: PlainConnections;
   /**
-   * How far the cluster's clock is ahead of this machine's, in milliseconds, or a negative number if it is behind. It
-   * is accurate to a few seconds.
+   * How far the cluster's clock is ahead of this machine's, in milliseconds. The value is negative if the cluster's
+   * clock is behind, and is accurate to within a few seconds.
    */
   readonly clockAheadMs: number;
 }
 
 /**
- * Requests a certificate with a token. `at` is a node's gossip or management port. The token is sent only to a node
- * whose CA matches the fingerprint in the token.
+ * Requests a certificate using a token. `at` is a node's gossip or management endpoint. The token is sent only to a
+ * node whose CA matches the fingerprint in the token.
  *
- * Rejects with NodeNotReachedError (which is retryable), WrongAuthorityError, CallRefusedError, or the reason of the
- * signal.
+ * Rejects with NodeNotReachedError (which is retryable), WrongAuthorityError, CallRefusedError, or the signal's abort
+ * reason.
  */
 export async function certificateByToken(
   at: Endpoint,
@@ -97,7 +97,7 @@ export async function certificateByToken(
 }
 
 /**
- * Requests a new certificate with a new key for the owner of `material`. `at` is a voter's management port. Rejects
+ * Requests a new certificate and key for the identity in `material`. `at` is a voter's management endpoint. Rejects
  * with the same errors as {@link certificateByToken}.
  */
 export async function requestRenewedCertificate(

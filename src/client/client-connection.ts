@@ -1,4 +1,4 @@
-/** The connection of a management client. The underlying channel is replaced when the credentials are renewed. */
+/** A management client's connection. The underlying channel is replaced when the credentials are renewed. */
 import type { ChannelOptions, Client } from '@grpc/grpc-js';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';

@@ -1,4 +1,4 @@
-/** The errors of the management client. Their `code` is stable. */
+/** Errors thrown by the management client. Each has a stable `code`. */
 import { FunkError } from '../base/errors.ts';
 
 /** The connection could not be established, or was lost. A call that changes state may still have taken effect. */
@@ -11,12 +11,14 @@ export class TimedOutError extends FunkError {
   readonly code = 'FUNK_TIMED_OUT';
 }
 
-/** The node, or the leader to which it forwarded the call, rejected the call. Nothing was changed. */
+/** The call was rejected, either by the node or by the leader that it was forwarded to. Nothing was changed. */
 export class CallRefusedError extends FunkError {
   readonly code = 'FUNK_CALL_REFUSED';
   /** The name of the gRPC status. */
   readonly status: string;
-  /** The node's own error code, such as `FUNK_UNKNOWN_NODE` or `NO_LEADER`, or an empty string if it sent none. */
+  /**
+   * The node's own error code, such as `FUNK_UNKNOWN_NODE` or `NO_LEADER`, or an empty string if it did not send one.
+   */
   readonly reason: string;
   constructor(refusal: { readonly message: string; readonly status: string; readonly reason: string }) {
     super(refusal.message);

@@ -1,6 +1,6 @@
 /**
- * The result types of the management client. They mirror the messages in `proto/`, with tags keyed by name and changes
- * as one typed union.
+ * The result types of the management client. They mirror the messages in `proto/`, except that tags are keyed by name
+ * and watch changes form a discriminated union.
  */
 import type { ManageKeysResponse__Output } from '../gen/funk/v1/ManageKeysResponse.ts';
 import type { ListMembersRequest } from '../gen/funk/v1/ListMembersRequest.ts';
@@ -39,30 +39,30 @@ export type ClusterShardMapDelta = ShardMapDelta__Output;
  * the shard.
  */
 export type ShardAnswer = OwnsResponse__Output;
-/** The members' results for a keyring operation. Keys are encoded in base64. */
+/** The results that the members returned for a keyring operation. Keys are encoded in base64. */
 export type KeysAnswer = ManageKeysResponse__Output;
 /** The estimated round-trip time between `from` and `to`. */
 export type RoundTripEstimate = RoundTripResponse__Output;
-/** An event as human-readable text. */
+/** An event, described in human-readable text. */
 export type NodeNotice = Notice__Output;
 
 /** A Serf query. It is delivered to the members that match all filters, or to all members if there are no filters. */
 export interface ClusterQuery {
   /** The name of the query, which members use to select a handler. */
   readonly name: string;
-  /** The data of the query. A string is sent as UTF-8. Default: empty. */
+  /** The query payload. A string is sent as UTF-8. Default: empty. */
   readonly payload?: Uint8Array | string;
   /** The members that should respond. Default: all. */
   readonly nodes?: readonly string[];
-  /** Regular expressions (RE2) by tag name; only members whose tags match respond. Default: no filter. */
+  /** Regular expressions (RE2), keyed by tag name. Only members whose tags match will respond. Default: no filter. */
   readonly tags?: Readonly<Record<string, string>>;
-  /** Makes each member acknowledge the query, even if it sends no response. Default: true. */
+  /** Whether each member should acknowledge the query, even if it does not send a response. Default: true. */
   readonly wantsAck?: boolean;
-  /** The number of other members through which each response is also relayed, from 0 to 5. Default: 0. */
+  /** The number of other members that also relay each response, from 0 to 5. Default: 0. */
   readonly relayFactor?: number;
   /**
-   * How long to collect responses, in milliseconds. Default: as in Serf, `gossipInterval` × `queryTimeoutMult` ×
-   * log10(members + 1).
+   * How long to collect responses, in milliseconds. Default: `gossipInterval` × `queryTimeoutMult` × log10(members +
+   * 1), as in Serf.
    */
   readonly timeoutMs?: number;
 }
@@ -76,8 +76,8 @@ export type QueryMessage =
   | { readonly kind: 'end'; readonly acks: number; readonly responses: number };
 
 /**
- * A member filter that consists of regular expressions (RE2). All of them must match, and each must match the whole
- * value.
+ * A member filter made up of regular expressions (RE2). A member must match all of them, and each expression must match
+ * the whole value.
  */
 export interface MemberFilter {
   /** A regular expression (RE2) that must match the whole name. Default: any name. */
@@ -100,7 +100,7 @@ export interface MemberQuestion extends MemberFilter {}
 export interface MemberList {
   /** The ID of the node that responded. */
   readonly nodeId: string;
-  /** The ID of the leader, or an empty string if the responding node knows of no leader. */
+  /** The ID of the leader, or an empty string if the responding node does not know of a leader. */
   readonly leaderId: string;
   readonly members: readonly ClusterMember[];
 }
@@ -121,7 +121,7 @@ export type WatchChange =
   | { readonly kind: 'notice'; readonly notice: NodeNotice }
   | { readonly kind: 'synced' };
 
-/** Returns undefined for an unknown kind of change, which a newer version may send. */
+/** Converts a watch message. Returns undefined for an unknown kind of change, which a newer version may send. */
 export function toWatchChange(message: WatchResponse__Output): WatchChange | undefined {
   const { status, members, member, memberRemoved, shardMap, shardMapDelta, shardSettings, notice } = message;
   if (status) return { kind: 'status', status: toNodeStatus(status) };
@@ -185,7 +185,7 @@ export function toListMembersRequest({ name = '', status = '', tags = {} }: Memb
   return { name, status, tags: Object.entries(tags).map(([tag, value]) => ({ name: tag, value })) };
 }
 
-/** Returns undefined for an unknown message, which a newer version may send. */
+/** Converts a query message. Returns undefined for an unknown message, which a newer version may send. */
 export function toQueryMessage({ ack, response, end }: QueryResponse__Output): QueryMessage | undefined {
   if (ack !== null && ack !== undefined) return { kind: 'ack', from: ack.from };
   if (response !== null && response !== undefined)

@@ -1,43 +1,46 @@
-/** The options of the management client, and its remaining request and response types. */
+/** Options for the management client, and other request and response types. */
 import { Metadata } from '@grpc/grpc-js';
 import type { Token__Output } from '../gen/funk/v1/Token.ts';
 import type { ClientMaterial } from '../io/tls/secure-options.ts';
 
 export interface ConnectOptions {
-  /** The timeout of each call, in milliseconds. Default: 10,000. */
+  /** The timeout for each call, in milliseconds. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** The timeout for connecting, in milliseconds. It never exceeds `timeoutMs`. Default: 3,000. */
+  /** The connection timeout, in milliseconds. It is capped at `timeoutMs`. Default: 3,000. */
   readonly connectTimeoutMs?: number;
   /**
-   * Detects a lost host with a ping every `timeMs` milliseconds, which must be answered within `timeoutMs`. Default:
-   * 10,000 and 3,000.
+   * Keepalive settings for detecting an unreachable host. A ping is sent every `timeMs` milliseconds and must be
+   * answered within `timeoutMs`. Default: 10,000 and 3,000, respectively.
    */
   readonly keepalive?: { readonly timeMs: number; readonly timeoutMs: number };
-  /** Aborts the connection attempt. The call then rejects with the signal's reason, and leaves no connection open. */
+  /**
+   * Aborts the connection attempt. The call then rejects with the signal's reason, and does not leave a connection
+   * open.
+   */
   readonly signal?: AbortSignal;
   /**
-   * The credentials for a secured cluster, as `readCredential` returns them. Default: none, and the connection is not
-   * encrypted.
+   * The credentials for a secured cluster, as returned by `readCredential`. Default: none, in which case the connection
+   * is not encrypted.
    */
   readonly credentials?: ClusterCredentials;
 }
 
 /**
- * What a client presents to a secured cluster, and the CAs that it trusts. `readCredential` loads them from
- * `funkctl login`.
+ * The credentials that a client presents to a secured cluster, and the CAs that it trusts. Use `readCredential` to load
+ * them from the file written by `funkctl login`.
  */
 export interface ClusterCredentials extends ClientMaterial {
   /** A bearer token that is sent with every call, instead of a certificate. Default: none. */
   readonly token?: string;
   /**
-   * A user name and password that are sent with every call, instead of a token. With empty `authorities` the connection
-   * is not encrypted, which suits a cluster that has users but no certificates. Default: none.
+   * A user name and password to send with every call, instead of a token. If `authorities` is empty, the connection is
+   * not encrypted, which is intended for clusters that have users but no certificates. Default: none.
    */
   readonly login?: { readonly user: string; readonly password: string };
 }
 
 export interface ManagementCallOptions {
-  /** The timeout of this call, in milliseconds. Default: the `timeoutMs` of the connection. */
+  /** The timeout for this call, in milliseconds. Default: the connection's `timeoutMs`. */
   readonly timeoutMs?: number;
   /** Aborts the call, which then rejects with the signal's reason. The request may still take effect. */
   readonly signal?: AbortSignal;
@@ -45,12 +48,12 @@ export interface ManagementCallOptions {
 
 export interface CreateTokenOptions {
   /**
-   * Creates a token with which a node joins in this role: `voter`, `non-voter` or `non-member`. Set either this or
+   * Creates a token that lets a node join in this role: `voter`, `non-voter` or `non-member`. Set either this or
    * `user`. Default: none.
    */
   readonly nodeRole?: string;
   /**
-   * Creates a token that logs in as this user, who is created if necessary. Set either this or `nodeRole`. Default:
+   * Creates a login token for this user. The user is created if necessary. Set either this or `nodeRole`. Default:
    * none.
    */
   readonly user?: string;
@@ -60,7 +63,7 @@ export interface CreateTokenOptions {
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`, which takes precedence. */
   readonly lastsMs?: number;
-  /** Makes the token valid for only one use. Default: false. */
+  /** Whether the token can be used only once. Default: false. */
   readonly isForOneUse?: boolean;
 }
 
@@ -81,7 +84,7 @@ export interface RoleChange {
   readonly change: 'add' | 'delete' | 'grant' | 'revoke';
   /** The key for `grant` and `revoke`. Default: empty, which means all keys if `isPrefix` is set. */
   readonly key?: string;
-  /** Applies the change to all keys that start with `key`. Default: false. */
+  /** Whether the change applies to all keys that start with `key`. Default: false. */
   readonly isPrefix?: boolean;
   /** The permission to grant. It is required for `grant`, and has no default. */
   readonly allows?: 'read' | 'write' | 'readWrite';
@@ -92,13 +95,13 @@ export interface CreatedToken extends Token__Output {
 }
 
 export interface WatchOptions {
-  /** Ends the iteration, which then throws the signal's reason. */
+  /** Aborts the iteration, which then throws the signal's reason. */
   readonly signal?: AbortSignal;
-  /** Allows the node to send shard maps as `shardMapDelta` changes. Default: false. */
+  /** Whether the node may send shard maps as `shardMapDelta` changes. Default: false. */
   readonly deltas?: boolean;
   /**
-   * With `deltas`, the shard map that the caller already has. A node that still knows it sends only the later changes.
-   * Default: none.
+   * The shard map that the caller already has. If `deltas` is set and the node still has that version, it sends only
+   * the changes since then. Default: none.
    */
   readonly since?: { readonly version: number; readonly clusterId: string };
 }

@@ -18,16 +18,16 @@ export interface ShardStretch extends ShardRange {}
 
 /** A change to the shard placement settings. Omitted fields stay unchanged. */
 export interface ShardSettingsChange {
-  /** The number of standbys of each shard, from 0 to 4. Default: unchanged. */
+  /** The number of standbys per shard, from 0 to 4. Default: unchanged. */
   readonly replicas?: number;
-  /** The maximum number of shards that one new map moves away from live nodes; 0 means no limit. Default: unchanged. */
+  /**
+   * The maximum number of shards that a single map update may move off live nodes. 0 means no limit. Default:
+   * unchanged.
+   */
   readonly moveCap?: number;
   /** How long a released worker ID stays unused, in milliseconds, up to 7 days. Default: unchanged. */
   readonly workerQuarantineMs?: number;
-  /**
-   * The weights of nodes, from 0.01 to 1000. An undefined weight restores the node's own `shardWeight`. Default:
-   * unchanged.
-   */
+  /** Node weights, from 0.01 to 1000. An undefined weight restores the node's own `shardWeight`. Default: unchanged. */
   readonly nodeWeights?: readonly { readonly node: string; readonly weight: number | undefined }[];
   /** The relative costs of shard ranges, from 1 to 1,000,000. A cost of 1 removes the rule. Default: unchanged. */
   readonly shardCosts?: readonly (ShardRange & { readonly cost: number })[];
@@ -41,21 +41,21 @@ export interface ShardSettingsChange {
   readonly unavoid?: readonly (ShardRange & { readonly node: string })[];
   /** Nodes that should not be assigned any shards. Default: none. */
   readonly exclude?: readonly string[];
-  /** Excluded nodes that may get shards again. Default: none. */
+  /** Previously excluded nodes that may be assigned shards again. Default: none. */
   readonly include?: readonly string[];
   /**
-   * Changes the number of shards: `begin` adds the new numbering, `done` drops the old one, and `abort` drops the new
-   * one. Default: no change.
+   * Changes the number of shards. `begin` adds the new set of shards alongside the old one, `done` removes the old set,
+   * and `abort` removes the new set. Default: no change.
    */
   readonly resize?: { readonly kind: 'begin'; readonly to: number } | { readonly kind: 'done' | 'abort' };
 }
 
 export interface PlanShardsOptions {
-  /** Plans as if these nodes were dead. Default: none. */
+  /** Nodes to treat as failed in the plan. Default: none. */
   readonly without?: readonly string[];
-  /** Plans as if these nodes had joined. Default: none. */
+  /** Nodes to treat as having joined in the plan. Default: none. */
   readonly joined?: readonly string[];
-  /** Plans as if the settings had been changed in this way. Default: no change. */
+  /** A settings change to assume in the plan. Default: no change. */
   readonly change?: ShardSettingsChange;
 }
 

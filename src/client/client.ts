@@ -66,7 +66,7 @@ import { type CallableMethod, callUnary } from '../api/management/unary-call.ts'
 export const MANAGEMENT_PORT: number = 7948;
 
 /**
- * Connects to a node's management endpoint, given as `host:port`, or as a host alone to use port 7948.
+ * Connects to a node's management endpoint, given as `host:port`. If the port is omitted, it defaults to 7948.
  *
  * Rejects with InvalidEndpointError, UnreachableError or the signal's reason, or with CallRefusedError if a secured
  * cluster does not accept the credentials.
@@ -82,9 +82,9 @@ export async function connectManagement(
 }
 
 /**
- * A client for a node's management endpoint. Any call can reject with CallRefusedError, TimedOutError, UnreachableError
- * or the reason of an aborted signal. All integers are safe integers. Points in time are given as ages in milliseconds,
- * measured by the node's clock.
+ * A client for a node's management endpoint. Any call can reject with CallRefusedError, TimedOutError or
+ * UnreachableError, or with the abort reason if its signal is aborted. All integers are within JavaScript's safe
+ * integer range. Points in time are reported as ages in milliseconds, measured by the node's clock.
  */
 export class ManagementClient implements Disposable {
   static {
@@ -108,7 +108,7 @@ export class ManagementClient implements Disposable {
     return this.#connection.credentials;
   }
 
-  /** Returns the node's status. This works in any state. */
+  /** Returns the node's status. This works regardless of the node's state. */
   async status(
     options?: ManagementCallOptions,
   ): Promise<{ readonly status: NodeStatus; readonly yourAddress: string }> {
@@ -118,9 +118,9 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Lists the members as this node sees them, including Raft members that gossip no longer knows. The regular
-   * expressions (RE2) in `filter` must match the whole name, status or tag value. The call is rejected if one of them
-   * is invalid.
+   * Lists the members as this node sees them, including Raft members that are no longer in the gossip member list. The
+   * regular expressions (RE2) in `filter` must match the whole name, status or tag value. The call is rejected if one
+   * of them is invalid.
    */
   async members(filter: MemberFilter = {}, options?: ManagementCallOptions): Promise<MemberList> {
     const { nodeId, leaderId, members } = await this.#call(
@@ -149,9 +149,9 @@ export class ManagementClient implements Disposable {
    */
   endpoints(
     query: {
-      /** Lists only endpoints whose name contains this string. Default: all endpoints. */
+      /** Restricts the list to endpoints whose name contains this string. Default: all endpoints. */
       readonly filter?: string;
-      /** Also lists the endpoints of members that are not alive. Default: false. */
+      /** Whether to also list the endpoints of members that are not alive. Default: false. */
       readonly includeInactive?: boolean;
     } = {},
     options?: ManagementCallOptions,
@@ -162,7 +162,7 @@ export class ManagementClient implements Disposable {
   /** Returns the active shard map. `map` is null until the first map exists. `ownersOnly` omits the list of shards. */
   shardMap(
     query: {
-      /** Returns only the owners, without the list of shards. Default: false. */
+      /** Whether to return only the owners, without the list of shards. Default: false. */
       readonly ownersOnly?: boolean;
     } = {},
     options?: ManagementCallOptions,
@@ -176,16 +176,17 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Reports which shards would move under the given conditions, where and why, without changing anything. The call is
-   * rejected with a reason if no such plan exists.
+   * Reports which shards would move under the given conditions, where they would go, and why. Nothing is changed. If no
+   * plan is possible, the call is rejected with the reason.
    */
   planShards(question: PlanShardsOptions = {}, options?: ManagementCallOptions): Promise<ShardPlan> {
     return this.#call(this.#node.PlanShards, toPlanShardsRequest(question), options);
   }
 
   /**
-   * Changes the shard placement settings, and resolves with all settings. The nodes start moving shards immediately. If
-   * the call is rejected with a reason, nothing was changed. After a timeout, the change may still take effect.
+   * Changes the shard placement settings, and resolves with the complete new settings. The nodes start moving shards
+   * immediately. If the cluster rejects the call, nothing was changed. After a timeout, the change may still take
+   * effect.
    */
   async configureShards(
     change: ShardSettingsChange,
@@ -205,7 +206,7 @@ export class ManagementClient implements Disposable {
     return (await this.#call(this.#node.GetShardDistribution, {}, options)).distribution;
   }
 
-  /** Makes a node a voter, and resolves with the leader's ID. After a timeout, the change may still take effect. */
+  /** Adds a node as a voter, and resolves with the leader's ID. After a timeout, the change may still take effect. */
   async addNode(node: string, options?: ManagementCallOptions): Promise<string> {
     return (await this.#call(this.#node.AddNode, { nodeId: node }, options)).leaderId;
   }
@@ -218,19 +219,19 @@ export class ManagementClient implements Disposable {
     return (await this.#call(this.#node.RemoveNode, { nodeId: node }, options)).leaderId;
   }
 
-  /** Makes the leader transfer leadership, and resolves with the IDs of the old and the new leader. */
+  /** Transfers leadership to another voter, and resolves with the IDs of the old and new leaders. */
   stepDown(options?: ManagementCallOptions): Promise<StepDownResponse__Output> {
     return this.#call(this.#node.StepDown, {}, options);
   }
 
   /**
    * Moves all shards off the connected node, or off `node`, and resolves with the node's ID when they have moved. This
-   * can take a long time, so set `timeoutMs`. The node gets no shards until `undrain` is called or it restarts, even if
-   * this call is aborted or times out.
+   * can take a long time, so set `timeoutMs`. No shards are assigned to the node until `undrain` is called or the node
+   * restarts, even if this call is aborted or times out.
    */
   async drain(
     options: ManagementCallOptions & {
-      /** The ID of the node. Default: the node to which the client is connected. */
+      /** The ID of the node. Default: the node that the client is connected to. */
       readonly node?: string;
     } = {},
   ): Promise<string> {
@@ -240,7 +241,7 @@ export class ManagementClient implements Disposable {
   /** Lets a drained node own shards again, and resolves with the node's ID. */
   async undrain(
     options: ManagementCallOptions & {
-      /** The ID of the node. Default: the node to which the client is connected. */
+      /** The ID of the node. Default: the node that the client is connected to. */
       readonly node?: string;
     } = {},
   ): Promise<string> {
@@ -248,17 +249,21 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Acquires the cluster's single permit to restart a node. If the holder acquires it again, its lease is renewed. The
-   * permit is released when the node is back and healthy, or when its lease (`leaseMs`, 300,000 by default) expires.
+   * Acquires the cluster-wide permit to restart a node. If the holder acquires it again, its lease is renewed. The
+   * permit is released once the node has restarted and is healthy, or when its lease (`leaseMs`, 300,000 by default)
+   * expires.
    *
    * The call is rejected with reason FUNK_REFUSED while someone else holds the permit, a voter is missing, or shards
    * are moving. The message states the cause, and you can retry later.
    */
   takeRestartPermit(
     permit: {
-      /** A name of 1 to 64 bytes, which is also needed to release the permit. Default: the ID of `node`. */
+      /**
+       * The name of the holder, from 1 to 64 bytes long. The same name is needed to release the permit. Default: the ID
+       * of `node`.
+       */
       readonly holder?: string;
-      /** The ID of the node to restart. Default: the node to which the client is connected. */
+      /** The ID of the node to restart. Default: the node that the client is connected to. */
       readonly node?: string;
       /** How long the permit is valid, in milliseconds, from 1 second to 24 hours. Default: 300,000. */
       readonly leaseMs?: number;
@@ -290,22 +295,24 @@ export class ManagementClient implements Disposable {
     return this.#call(this.#node.RoundTrip, { from, to }, options);
   }
 
-  /** Makes this node join the members at `addresses` by gossip, and resolves with the number that responded. */
+  /**
+   * Makes this node join the gossip members at `addresses`, and resolves with the number of addresses that responded.
+   */
   async join(addresses: readonly string[], options?: ManagementCallOptions): Promise<number> {
     return (await this.#call(this.#node.Join, { addresses: [...addresses] }, options)).answered;
   }
 
   /**
-   * Installs, uses, removes or lists gossip keys on all members. Resolves when all members have responded or the query
-   * times out, even if some members failed, so check that `failures` is 0 and that `responses` equals `members`. The
-   * call is rejected if the key is not valid base64.
+   * Installs, activates, removes or lists gossip keys on all members. Resolves when all members have responded or the
+   * query times out, even if some members failed, so check that `failures` is 0 and that `responses` equals `members`.
+   * The call is rejected if the key is not valid base64.
    */
   keys(
     operation: KeyOperation,
     query: {
-      /** The gossip key in base64, which every operation except `list` requires. Default: none. */
+      /** The gossip key in base64. It is required for every operation except `list`. Default: none. */
       readonly key?: string;
-      /** The number of other members through which each response is also relayed, from 0 to 5. Default: 0. */
+      /** The number of other members that also relay each response, from 0 to 5. Default: 0. */
       readonly relayFactor?: number;
     } = {},
     options?: ManagementCallOptions,
@@ -339,9 +346,9 @@ export class ManagementClient implements Disposable {
       payload = EMPTY_BYTES,
       coalesce = true,
     }: {
-      /** The data of the event. A string is sent as UTF-8. Default: empty. */
+      /** The event payload. A string is sent as UTF-8. Default: empty. */
       readonly payload?: Uint8Array | string;
-      /** Allows receivers to drop the event in favor of a newer one with the same name. Default: true. */
+      /** Whether receivers may drop the event in favor of a newer one with the same name. Default: true. */
       readonly coalesce?: boolean;
     } = {},
     options?: ManagementCallOptions,
@@ -355,7 +362,7 @@ export class ManagementClient implements Disposable {
     {
       prune = false,
     }: {
-      /** Also removes the member from the member lists immediately. Default: false. */
+      /** Whether to also remove the member from the member lists immediately. Default: false. */
       readonly prune?: boolean;
     } = {},
     options?: ManagementCallOptions,
@@ -371,7 +378,7 @@ export class ManagementClient implements Disposable {
   async *query(
     question: ClusterQuery,
     options: {
-      /** Ends the iteration, which then throws the signal's reason. */
+      /** Aborts the iteration, which then throws the signal's reason. */
       readonly signal?: AbortSignal;
     } = {},
   ): AsyncGenerator<QueryMessage, void, undefined> {
@@ -382,13 +389,13 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Yields the chunks of a backup file, which contains the replicated state as this node has applied it. The backup is
-   * complete only if the iteration finishes normally. Use `verifyBackup` from `funknode/offline` to check the file.
-   * Throws CallRefusedError if the node has no state.
+   * Yields the chunks of a backup file, which contains this node's copy of the replicated state. The backup is complete
+   * only if the iteration finishes normally. Use `verifyBackup` from `funknode/offline` to check the file. Throws
+   * CallRefusedError if the node has no state.
    */
   async *backup(
     options: {
-      /** Ends the iteration, which then throws the signal's reason. */
+      /** Aborts the iteration, which then throws the signal's reason. */
       readonly signal?: AbortSignal;
     } = {},
   ): AsyncGenerator<Uint8Array, void, undefined> {
@@ -401,9 +408,9 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Creates a token with which a node joins in the given role, or with which a person or program logs in as the given
-   * user, who is created if necessary. It is valid for 24 hours unless `ttlMs` is set. Only this response contains the
-   * token's secret.
+   * Creates a token that lets a node join in the given role, or that lets a person or program log in as the given user.
+   * The user is created if necessary. The token is valid for 24 hours unless `ttlMs` is set. Its secret is returned
+   * only in this response.
    */
   async createToken(token: CreateTokenOptions, options?: ManagementCallOptions): Promise<CreatedToken> {
     const { nodeRole = '', user = '', roles = [], isForOneUse = false } = token;
@@ -418,7 +425,7 @@ export class ManagementClient implements Disposable {
     return (await this.#call(this.#security.ListTokens, {}, options)).tokens;
   }
 
-  /** Revokes a token. Certificates that were already issued for it remain valid. */
+  /** Revokes a token. Certificates that were already issued with this token remain valid. */
   async revokeToken(id: string, options?: ManagementCallOptions): Promise<void> {
     // The node would interpret an empty ID as a request to revoke all tokens.
     if (id === '')
@@ -431,7 +438,7 @@ export class ManagementClient implements Disposable {
     await this.#call(this.#security.RevokeTokens, { id: '' }, options);
   }
 
-  /** Lists the users with their roles, and the roles with the keys to which they grant access. */
+  /** Lists the users with their roles, and the roles with the keys that they grant access to. */
   users(options?: ManagementCallOptions): Promise<ListUsersResponse__Output> {
     return this.#call(this.#security.ListUsers, {}, options);
   }
@@ -450,7 +457,7 @@ export class ManagementClient implements Disposable {
 
   /**
    * Finishes securing a running cluster. Afterward, all nodes reject connections without TLS, and every caller needs a
-   * credential. If some nodes have no certificate yet, rejects with a CallRefusedError that lists them.
+   * credential. If some nodes do not have a certificate yet, the call rejects with a CallRefusedError that lists them.
    */
   async finishSecuring(options?: ManagementCallOptions): Promise<void> {
     await this.#call(this.#security.FinishSecuring, {}, options);
@@ -465,9 +472,12 @@ export class ManagementClient implements Disposable {
       exchange = '',
       dropsFormer = false,
     }: {
-      /** The ID of the rotation, from the response to the first call. Default: none, for the first call. */
+      /** The ID of the rotation, as returned by the first call. Omit it in the first call. Default: none. */
       readonly exchange?: string;
-      /** Stops trusting the former CA as soon as every live node has a certificate from the new one. Default: false. */
+      /**
+       * Whether to stop trusting the old CA as soon as every live node has a certificate from the new one. Default:
+       * false.
+       */
       readonly dropsFormer?: boolean;
     } = {},
     options?: ManagementCallOptions,
@@ -478,9 +488,12 @@ export class ManagementClient implements Disposable {
   /** @deprecated Use {@link rotateCa}. */
   exchangeAuthority(
     step?: {
-      /** The ID of the rotation, from the response to the first call. Default: none, for the first call. */
+      /** The ID of the rotation, as returned by the first call. Omit it in the first call. Default: none. */
       readonly exchange?: string;
-      /** Stops trusting the former CA as soon as every live node has a certificate from the new one. Default: false. */
+      /**
+       * Whether to stop trusting the old CA as soon as every live node has a certificate from the new one. Default:
+       * false.
+       */
       readonly dropsFormer?: boolean;
     },
     options?: ManagementCallOptions,
@@ -493,7 +506,7 @@ export class ManagementClient implements Disposable {
     return (await this.#call(this.#security.ReadAudit, { limit }, options)).entries;
   }
 
-  /** The calls for operating a running cluster. */
+  /** A client for operational tasks on a running cluster. */
   get operations(): OperationsClient {
     return new OperationsClient(this.#connection.protos.operations, (method, request, options) =>
       this.#call(method, request, options),

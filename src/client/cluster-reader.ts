@@ -1,4 +1,4 @@
-/** Reads a cluster's state, either from outside the cluster or from a node, as values, streams and observers. */
+/** Exposes a cluster's state as values, streams and observers, either to an external client or within a node. */
 import { type ArgumentChecks, callback, checkCall, fields, optional, signal, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { checkShard, endpointName, signalOptions } from '../api/shared-checks.ts';
@@ -41,12 +41,13 @@ export class ReaderClosedError extends FunkError {
 
 export interface ReaderOptions {
   /**
-   * The name of the cluster; nodes of other clusters are ignored. Default: the cluster of the first node that responds.
+   * The name of the cluster. Nodes in other clusters are ignored. Default: the cluster that the first responding node
+   * belongs to.
    */
   readonly clusterName?: string;
   /**
-   * The credentials for a secured cluster, as `readCredential` returns them. Default: none, and the connection is not
-   * encrypted.
+   * The credentials for a secured cluster, as returned by `readCredential`. Default: none, in which case the connection
+   * is not encrypted.
    */
   readonly credentials?: ClusterCredentials;
 }
@@ -62,20 +63,20 @@ export interface ReaderParts {
   readonly source: ClusterSource;
   readonly close: () => Promise<void>;
   /**
-   * Returns the `host:port` of the node being read from. It is undefined while there is none, and for a node in this
-   * process.
+   * Returns the `host:port` of the node that the reader is connected to. Returns undefined if it is not connected, or
+   * if it reads from a node in this process.
    */
   readonly watched: () => string | undefined;
-  /** Returns the error if no node accepts the credentials, and undefined otherwise. */
+  /** Returns the authentication error if no node accepts the credentials, and undefined otherwise. */
   readonly refusal?: () => Error | undefined;
 }
 
 const following: ArgumentChecks = { options: signalOptions };
 
 /**
- * Provides a cluster's members, endpoints, leader and shard map, both as values and as streams. The reader keeps them
- * up to date from any node that responds, without being a member of the cluster. While no node responds, it keeps the
- * last known values.
+ * Provides a cluster's members, endpoints, leader and shard map, both as values and as streams. The reader is not a
+ * member of the cluster, and gets its updates from any node that responds. While no node responds, it keeps the last
+ * known values.
  *
  * ```ts
  * const reader = openClusterReader(['10.0.0.1:7948', '10.0.0.2:7948']);
@@ -145,7 +146,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 
   /**
    * The `host:port` of the node that the reader is connected to. It is undefined while the reader is searching for a
-   * node, and for a node's own reader.
+   * node, and always undefined for a reader opened on a local node.
    */
   get watched(): string | undefined {
     return this.#deps.watched();
@@ -220,14 +221,14 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /**
-   * Works like `endpointChanges`, but calls a listener, and never does so synchronously. Returns a function that
-   * unsubscribes immediately, even when it is called from the listener. An error thrown by the listener becomes an
-   * uncaught exception.
+   * Like `endpointChanges`, but delivers the changes to a listener. The listener is never called synchronously. Returns
+   * a function that unsubscribes immediately, even when it is called from within the listener. An error thrown by the
+   * listener becomes an uncaught exception.
    */
   observeEndpoints(
     listener: (change: EndpointChange) => void,
     options: {
-      /** Reports only endpoints with this name, with or without `ep.`. Default: all endpoints. */
+      /** Restricts the results to endpoints with this name. The `ep.` prefix is optional. Default: all endpoints. */
       readonly name?: string;
     } = {},
   ): () => void {
@@ -246,8 +247,8 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /**
-   * Resolves with a live endpoint of this name as soon as there is one. The `ep.` prefix is optional. It waits
-   * indefinitely, so pass a signal to limit the wait. Rejects with the same errors as `ready`.
+   * Resolves with a live endpoint that has this name, as soon as one is available. The `ep.` prefix is optional. It
+   * waits indefinitely, so pass a signal to limit the wait. Rejects with the same errors as `ready`.
    */
   async waitForEndpoint(name: string, options: FollowOptions = {}): Promise<NamedEndpoint> {
     using waiting = this.#untilRefused(options);
@@ -307,8 +308,8 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 }
 
 /**
- * Opens a reader that connects to the management endpoints of some of a cluster's nodes, and discovers the other nodes
- * from them. Each address is `host:port`, or a host alone for port 7948.
+ * Opens a reader that connects to one of the given management endpoints and discovers the cluster's other nodes from
+ * there. Each address has the form `host:port`. If the port is omitted, it defaults to 7948.
  *
  * The function returns immediately and connects in the background. Use `ready` to wait for the connection. If the node
  * that the reader is connected to fails, the reader switches to another one within milliseconds.

@@ -1,7 +1,7 @@
 /**
- * Follows a cluster's state from outside by watching one of its nodes. If that node fails or knows of no leader, the
- * watch switches to another node. The last known state is kept until the new node has sent its full state, so
- * subscribers see no gap.
+ * Tracks a cluster's state from outside by watching one of its nodes. If that node fails or does not know of a leader,
+ * the watch switches to another node. The last known state is kept until the new node has sent its full state, so
+ * subscribers do not see a gap.
  */
 import { backoffMs } from '../base/backoff.ts';
 import { Listeners } from '../base/listeners.ts';
@@ -14,13 +14,20 @@ import { WatchedCluster } from './watched-cluster.ts';
 
 export interface ClusterWatchOptions {
   /**
-   * Returns the addresses to start with, and to fall back to if no known node responds. It is called for each attempt.
+   * Returns the initial addresses, which are also the fallback if no known node responds. It is called for each
+   * attempt.
    */
   readonly contacts: () => readonly string[];
   readonly random: Random;
-  /** Returns the credentials. It is called before each connection, because a node's credentials get renewed. */
+  /**
+   * Returns the credentials. It is called before each connection, because a node's credentials are renewed
+   * periodically.
+   */
   readonly credentials?: () => ClusterCredentials | undefined;
-  /** Nodes of clusters with another name are ignored. Default: the cluster name of the first node that responds. */
+  /**
+   * The expected cluster name. Nodes in other clusters are ignored. Default: the cluster name of the first node that
+   * responds.
+   */
   readonly clusterName?: string | undefined;
 }
 
@@ -33,16 +40,22 @@ export interface ClusterWatchStats {
   readonly watches: number;
 }
 
-/** This timeout is short, because a nearby node responds within milliseconds and there are other nodes to try. */
+/**
+ * The connection timeout. It is short because a nearby node responds within milliseconds and there are other nodes to
+ * try.
+ */
 const CONNECT_TIMEOUT_MS = 1_000;
 /** The time allowed between connecting and receiving `synced`. */
 const SYNC_TIMEOUT_MS = 3_000;
-/** A lost host is detected after the sum of these two times. */
+/** The keepalive settings. An unreachable host is detected after `timeMs` plus `timeoutMs`. */
 const KEEPALIVE = { timeMs: 2_000, timeoutMs: 1_000 };
-/** The back-off between rounds in which no node responded. It doubles each round, with jitter. */
+/** The back-off after a round of attempts in which no node responded. It doubles each round, with jitter. */
 const ROUND_BACKOFF_MS_MIN = 100;
 const ROUND_BACKOFF_MS_MAX = 2_000;
-/** A node that has no leader for this long, which is longer than an election takes, may be partitioned. */
+/**
+ * How long a node may be without a leader before it is assumed to be partitioned. This is longer than an election
+ * takes.
+ */
 const LEADERLESS_MS = 3_000;
 /** The maximum number of node addresses to keep. */
 const KNOWN_MAX = 1_000;
@@ -51,7 +64,7 @@ export class ClusterWatch implements ClusterSource {
   readonly #options: ClusterWatchOptions;
   readonly #listeners: Listeners = new Listeners();
   /**
-   * The management addresses of members that were alive when last seen. Members that keep a shard map are preferred.
+   * The management addresses of members that were alive when last seen. Members that have a shard map are preferred.
    */
   #known: readonly string[] = [];
   #state: ClusterState | undefined;
@@ -91,7 +104,7 @@ export class ClusterWatch implements ClusterSource {
   }
 
   /**
-   * The error with which the responding nodes reject the credentials. Undefined if a node accepts them or no node
+   * The error returned by nodes that reject the credentials. It is undefined if a node accepts them or no node
    * responds.
    */
   get refusal(): Error | undefined {
@@ -126,8 +139,8 @@ export class ClusterWatch implements ClusterSource {
   }
 
   /**
-   * Returns the addresses to try: the known nodes, then the contacts, and finally the node that was just lost. The
-   * known nodes are shuffled, so that the watchers of a lost node spread out.
+   * Returns the addresses to try: the known nodes, then the contacts, and finally the node that just failed. The known
+   * nodes are shuffled, so that the clients of a failed node spread out across the cluster.
    */
   #candidates(last: string | undefined): string[] {
     const shuffled = [...this.#known];
@@ -137,8 +150,8 @@ export class ClusterWatch implements ClusterSource {
   }
 
   /**
-   * Watches one node, and resolves with whether the watch reached `synced`. It never rejects, because another node is
-   * tried after any error.
+   * Watches one node, and resolves with true if the watch reached `synced`. It never rejects, because any error just
+   * means that another node is tried.
    */
   async #follow(address: string): Promise<boolean> {
     const aborter = new AbortController();
@@ -184,7 +197,7 @@ export class ClusterWatch implements ClusterSource {
     this.#state = cluster.picture(this.#state);
     const alive = cluster.members.filter((member) => member.serfState === 'alive' && member.managementAddress !== '');
     const keepsMap = alive.filter((member) => member.kind === 'voter' || member.kind === 'non-voter');
-    // Seeds and service nodes know the members, but do not keep a shard map.
+    // Seeds and service nodes have the member list, but not the shard map.
     const useful = keepsMap.length > 0 ? keepsMap : alive;
     this.#known = useful.slice(0, KNOWN_MAX).map((member) => member.managementAddress);
     this.#listeners.call();
@@ -214,7 +227,10 @@ export class ClusterWatch implements ClusterSource {
   }
 }
 
-/** Returns true if the node keeps no shard map or knows of no leader, in which case another node may know more. */
+/**
+ * Returns true if the node does not keep a shard map or does not know of a leader. Another node may then have better
+ * information.
+ */
 function isUseless({ status }: WatchedCluster): boolean {
   return status === undefined || status.kind === 'non-member' || status.leaderId === '';
 }
@@ -237,7 +253,7 @@ class WatchTimers {
     clearTimeout(this.#sync);
   }
 
-  /** Schedules a switch away from a node with incomplete information, unless there is no other node. */
+  /** Schedules a switch to another node if the current one has incomplete information and another is available. */
   onStatus({ isUseless: useless, hasOthers }: { readonly isUseless: boolean; readonly hasOthers: boolean }): void {
     if (useless && hasOthers) {
       this.#useless ??= setTimeout(() => this.#end(new Error('the node has no leader or no shard map')), LEADERLESS_MS);

@@ -1,6 +1,6 @@
 /**
  * Tracks a client's current credentials. Credentials from a `funkctl login` file are reloaded when the file changes,
- * and renewed while the client is in use. A program that runs for years therefore needs to be given them only once.
+ * and renewed while the client is in use. Even a program that runs for years therefore needs to load them only once.
  */
 import { statSync } from 'node:fs';
 import { type Credential, readCredential, type StoredCredential, writeCredential } from '../io/tls/credential-file.ts';
@@ -47,8 +47,8 @@ export class CurrentCredentials {
   }
 
   /**
-   * Records that the credentials were used with the node at `at`. They are renewed there once half of their lifetime
-   * has passed, or if a new CA has started signing.
+   * Records that the credentials were used with the node at `at`. They are renewed through that node once half of their
+   * lifetime has passed, or if a new CA has started issuing certificates.
    */
   onUse(at: Endpoint): void {
     const held = this.#current;
@@ -64,7 +64,7 @@ export class CurrentCredentials {
     if (!endOf(held).isHalfOver && !(await isExchanging(at, held, signal))) return;
     const renewed = { ...held, ...(await renewLogin(at, held, { signal })) };
     this.#current = renewed;
-    // If the program may not write the file, it keeps the renewed credential in memory only.
+    // If the program is not allowed to write the file, the renewed credential is kept only in memory.
     writeCredential(renewed, held.path);
   }
 }

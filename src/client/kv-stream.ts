@@ -27,13 +27,13 @@ import { toKvRequestMessage } from '../api/management/kv-requests.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import { loadProtos, type Protos } from '../api/management/protos.ts';
 
-/** The maximum size of a protobuf field's tag plus its longest number. */
+/** The maximum encoded size of a protobuf field tag plus a numeric value. */
 const FIELD_BYTES_MAX = 12;
 
 export interface ConnectKvOptions {
   /**
-   * The credentials for a secured cluster, as `readCredential` returns them. Default: none, and the connection is not
-   * encrypted.
+   * The credentials for a secured cluster, as returned by `readCredential`. Default: none, in which case the connection
+   * is not encrypted.
    */
   readonly credentials?: ClusterCredentials;
 }
@@ -158,7 +158,8 @@ class KvStream implements Disposable {
 }
 
 /**
- * Returns an error if the credentials were rejected. Retrying is pointless then, because every node would reject them.
+ * Returns an error if the credentials were rejected. There is no point in retrying, because every node would reject
+ * them.
  */
 function toAuthError({ code, details: message, metadata }: ServiceError): CallRefusedError | undefined {
   if (code !== Status.UNAUTHENTICATED && code !== Status.PERMISSION_DENIED) return undefined;
@@ -173,7 +174,8 @@ function flush(connection: Connection): void {
 }
 
 /**
- * Halves a batch until each message is well below the server's limit. Several large values in one tick would exceed it.
+ * Writes a batch, splitting it in half until each message is well below the server's size limit. Otherwise, several
+ * large values written in one tick would exceed the limit.
  */
 function writeBatch(stream: Stream, asks: AskMessage[]): void {
   const half = asks.length >> 1;
@@ -208,10 +210,10 @@ function toRequestError(code: string, message: string): Error {
 }
 
 /**
- * Creates a key-value client for programs that are not nodes. `endpoints` are management endpoints, each given as
- * `host:port`, or as a host alone to use port 7948. The client uses the first one until it stops responding, and then
- * rotates to the next. It connects on the first call.
- * @throws {InvalidEndpointError} if an endpoint is invalid. The message names it.
+ * Creates a key-value client for programs that are not nodes. `endpoints` are management endpoints in the form
+ * `host:port`. If the port is omitted, it defaults to 7948. The client uses the first endpoint until it stops
+ * responding, and then fails over to the next. It connects on the first call.
+ * @throws {InvalidEndpointError} if an endpoint is invalid. The message identifies the endpoint.
  */
 export function connectKv(
   endpoints: string | Endpoint | readonly (string | Endpoint)[],

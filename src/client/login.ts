@@ -1,6 +1,6 @@
 /**
- * Manages a user's credential, which is obtained with a token, renewed using the credential itself, and selected by the
- * certificate that a node presents.
+ * Manages a user's credential. It is first obtained with a token, and later renewed by presenting the credential
+ * itself. The certificate that a node presents determines which stored credential is used.
  */
 import { X509Certificate } from 'node:crypto';
 import { checkCall, text } from '../base/arguments.ts';
@@ -23,9 +23,10 @@ export interface LoginOptions {
 }
 
 /**
- * Exchanges `token` for a credential of the token's user. The token is sent only to a node of the cluster that issued
- * it. Pass the result to a client as `credentials`. To keep it, save it as JSON in a file that only you can read:
- * `readCredential` loads that file, and `funkctl` finds it if it is a `.json` file in `~/.config/funkctl`.
+ * Exchanges `token` for a credential for the token's user. The token is sent only to a node in the cluster that issued
+ * it. Pass the result to a client as `credentials`. To reuse the credential later, save it as JSON in a file that only
+ * you can read. `readCredential` can load that file, and `funkctl` finds it automatically if it is a `.json` file in
+ * `~/.config/funkctl`.
  *
  * Rejects with NodeNotReachedError, WrongAuthorityError, CallRefusedError or InvalidEndpointError.
  */
@@ -70,7 +71,7 @@ export function credentialExpiry({ certificate }: Pick<Credential, 'certificate'
 }
 
 export type SeenCluster =
-  /** `silence` explains why nothing responded. It is undefined if something responded without TLS. */
+  /** `silence` explains why there was no response. It is undefined if the address responded without TLS. */
   | { readonly kind: 'notSecured'; readonly silence: string | undefined }
   /**
    * `credential` is the user's stored credential for this cluster, if there is one. `hasOwnAuthority` is true if the
@@ -109,8 +110,8 @@ export async function isCaBeingRotated(at: Endpoint, credential: Credential, sig
 }
 
 /**
- * Determines the status of the credential's CA from a node's `chain`, which leads to the old CA for as long as that CA
- * is trusted.
+ * Determines the status of the credential's CA from a node's certificate `chain`. During a rotation, the chain includes
+ * the old CA for as long as that CA is trusted.
  */
 function caStatus(
   { certificate, authorities }: Credential,

@@ -1,4 +1,4 @@
-/** The calls that operators make to the nodes of a running cluster, available as `client.operations`. */
+/** Operational calls for a running cluster, available as `client.operations`. */
 import type { ReadEventsResponse__Output } from '../gen/funk/v1/ReadEventsResponse.ts';
 import type { ReloadResponse__Output } from '../gen/funk/v1/ReloadResponse.ts';
 import { fields, listOf, optional, text } from '../base/arguments.ts';
@@ -17,7 +17,7 @@ export interface EventFilter {
    * Default: all.
    */
   readonly kinds?: readonly string[];
-  /** Returns only this many of the newest events, at most 10,000. Default: 1,000. */
+  /** The maximum number of events to return, starting from the newest. The upper limit is 10,000. Default: 1,000. */
   readonly limit?: number;
 }
 
@@ -30,9 +30,7 @@ type Call = <Request, Response>(
   options?: ManagementCallOptions,
 ) => Promise<Response>;
 
-/**
- * A client for operating a running cluster. Its calls reject with the same errors as those of the management client.
- */
+/** A client for operating a running cluster. Its calls reject with the same errors as the management client's. */
 export class OperationsClient {
   static {
     checkArguments(OperationsClient, {
@@ -61,8 +59,9 @@ export class OperationsClient {
   }
 
   /**
-   * Pauses voluntary moves of shards and votes for `forMs`, which can range from one second to seven days. The shards
-   * of dead nodes still move. A new pause by the same holder replaces the previous one. Resolves with the leader's ID.
+   * Pauses voluntary shard moves and voter changes for `forMs`, which can range from one second to seven days. Shards
+   * on failed nodes are still reassigned. A new pause by the same holder replaces the previous one. Resolves with the
+   * leader's ID.
    */
   async pause(
     {
@@ -70,7 +69,7 @@ export class OperationsClient {
       reason,
       forMs,
     }: {
-      /** A name of 1 to 64 bytes, which is also needed to resume. */
+      /** The name of the holder, from 1 to 64 bytes long. The same name is needed to resume. */
       readonly holder: string;
       /** The reason for the pause, which is shown to other operators. */
       readonly reason: string;

@@ -1,4 +1,4 @@
-/** The state of a cluster, built from the messages of a watch. */
+/** A cluster's state, built from the messages in a watch stream. */
 import { NO_STANDBY, type ShardMap as ShardMapModel } from '../model/shard-map.ts';
 import type { ClusterState, SeenMember } from '../model/cluster-source.ts';
 import { parseEndpoint } from '../model/endpoint.ts';
@@ -77,7 +77,9 @@ export class WatchedCluster {
   }
 }
 
-/** Keeps the known map if a node of the same cluster has an older map or none. */
+/**
+ * Returns the most recent shard map. The known map is kept if a node in the same cluster reports an older map or none.
+ */
 function newestMap({
   clusterId,
   map,
@@ -93,7 +95,7 @@ function newestMap({
   return map.committedAt >= held.committedAt ? map : held;
 }
 
-/** Returns undefined for a Raft member that gossip no longer knows. */
+/** Converts a member. Returns undefined for a Raft member that is no longer in the gossip member list. */
 function seenMember({ name, serfState, address, tags }: ClusterMember): SeenMember | undefined {
   const status = STATUSES.find((one) => one === serfState);
   if (status === undefined) return undefined;

@@ -23,7 +23,7 @@ import { formatExactDuration } from '../model/text/durations.ts';
 /** How long to wait for a network interface to get an address before falling back to a tunnel or loopback. */
 export const ADDRESS_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 500;
-/** The interval between log lines about the wait. */
+/** The interval between log messages while waiting. */
 const LOG_EVERY_MS = 60_000;
 
 export interface AddressWait {
@@ -37,8 +37,8 @@ export interface AddressWait {
 }
 
 /**
- * Returns the address to use given the machine's current state. Returns an error message if `option` names something
- * that the machine neither has nor can still get.
+ * Returns the address to use given the machine's current state. Returns an error message if `option` specifies an
+ * address or interface that the machine does not have and is not expected to get.
  */
 export function firstInterface(
   option: string | undefined,
@@ -57,7 +57,7 @@ export function firstInterface(
 }
 
 /**
- * Resolves with the settings, completed with the address to use. It resolves immediately if the machine has an address
+ * Resolves with the settings, with the node's address filled in. It resolves immediately if the machine has an address
  * that other machines can probably reach. Rejects with {@link ConfigError} if the address given by `--interface` does
  * not appear in time.
  */
@@ -135,7 +135,7 @@ function isAllowed(address: string, networks: readonly IpNetwork[]): boolean {
   return networks.length === 0 || isHostIn(address, networks);
 }
 
-/** Returns true if the text is an address that an interface can have. */
+/** Returns true if the text is an IP address that can be assigned to an interface. */
 function isAddress(text: string): boolean {
   return isIP(text) > 0 && !/^(?:0\.0\.0\.0|::|255\.255\.255\.255)$/.test(text);
 }

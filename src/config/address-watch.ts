@@ -3,10 +3,10 @@
  *
  * An address given with `--interface` is never replaced. Any other address is kept for as long as the machine has it,
  * with these exceptions:
- * - If loopback was chosen as a last resort, the node leaves it as soon as another address appears.
- * - During the first minute, and while the node is not on its original interface, it switches to a better address (IPv4
- *   over IPv6, a physical interface over a tunnel).
- * - A node that finds no cluster moves once to the interface on which mDNS finds one.
+ * - If loopback was chosen as a last resort, the node switches as soon as another address appears.
+ * - During the first minute, and whenever the node is not on its original interface, it switches to a better address if
+ *   there is one (IPv4 over IPv6, a physical interface over a tunnel).
+ * - A node that has not found a cluster moves once, to the interface where mDNS discovers one.
  */
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
@@ -37,7 +37,7 @@ const SWITCH_INTERFACE_AFTER_MS = 10_000;
 export interface AddressWatchHost {
   /** Moves the node. If this rejects, the watch retries. */
   readonly move: (to: HostInterface) => Promise<void>;
-  /** Reports why other nodes cannot reach this one, or undefined once it is reachable again. */
+  /** Reports why other nodes cannot reach this one. It is called with undefined once the node is reachable again. */
   readonly cutOff: (why: string | undefined) => void;
   /** Writes a line to the log. */
   readonly tell: (text: string) => void;
@@ -50,7 +50,7 @@ export class AddressWatch implements AsyncDisposable {
   readonly #host: AddressWatchHost;
   readonly #startedAt: number;
   readonly #timer: NodeJS.Timeout;
-  /** The interface to return to, which is the original one or the one on which the cluster was found. */
+  /** The interface to return to. This is either the original one or the one where the cluster was discovered. */
   #home: string | undefined;
   /** Whether the node has moved to its cluster's interface, after which it stops switching to better addresses. */
   #isSettled = false;
@@ -72,8 +72,8 @@ export class AddressWatch implements AsyncDisposable {
   }
 
   /**
-   * Permanently moves the node to the local address on whose network mDNS found the cluster. Returns false if
-   * `--interface` is set or the address cannot be used.
+   * Permanently moves the node to the given local address, which is on the network where mDNS discovered the cluster.
+   * Returns false if `--interface` is set or the address cannot be used.
    */
   async goTo(address: string): Promise<boolean> {
     await this.#pendingCheck;
@@ -115,7 +115,10 @@ export class AddressWatch implements AsyncDisposable {
     return this.#pendingCheck;
   }
 
-  /** Does nothing unless the addresses have changed, or a wait or a failed move is pending. */
+  /**
+   * Reevaluates the node's address. It does nothing unless the machine's addresses have changed, the node is waiting
+   * for an address, or a failed move must be retried.
+   */
   async #checkAddresses(): Promise<void> {
     const seen = this.#host.host === undefined ? JSON.stringify(networkInterfaces()) : '';
     const isSettling = !this.#isSettled && this.#host.now() - this.#startedAt < SETTLING_MS;
@@ -147,7 +150,7 @@ export class AddressWatch implements AsyncDisposable {
       const where = next.name === name ? address : `${address} of ${name}`;
       await this.#moveTo(next, `${next.name} has the address ${next.address} instead of ${where}`);
     } else if (!this.#isLossReported && now > this.#lostAt) {
-      // While a DHCP lease is renewed, the address may be missing for an instant.
+      // The address may disappear briefly while a DHCP lease is being renewed.
       this.#isLossReported = true;
       const text = `${name ?? 'this machine'} has lost the address ${address}: this node is unreachable until it has an address`;
       this.#host.tell(text);
@@ -209,7 +212,10 @@ export class AddressWatch implements AsyncDisposable {
   }
 }
 
-/** Returns the address of the interface that `--interface` names, or an empty list if the option is an address. */
+/**
+ * Returns the address of the interface specified by `--interface`, or an empty list if the option is an address rather
+ * than a name.
+ */
 function namedAddress(option: string, host: Host): readonly HostInterface[] {
   const chosen = isIP(option) > 0 ? '' : chooseInterface(option, host);
   return typeof chosen === 'string' || isZoned(chosen.address) ? [] : [chosen];

@@ -16,7 +16,8 @@ import { readGossipKeys } from './gossip-keys.ts';
 import { mayRunStandIns } from './stand-in-config.ts';
 
 /**
- * The heap space reserved for each key in a result, which exists in several representations on its way to the caller.
+ * The heap space to budget for each key in a result. A result is held in several representations before it reaches the
+ * caller.
  */
 const HEAP_BYTES_PER_KEY = 2_048;
 

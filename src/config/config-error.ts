@@ -1,6 +1,6 @@
 /**
- * Errors in the settings. They have their own file, so that code that catches them does not have to load the option
- * table.
+ * Errors for invalid settings. They are in a separate file so that code that catches them does not have to load the
+ * option table.
  */
 import { FunkError } from '../base/errors.ts';
 import type { NodeConfig } from './node-config.ts';
@@ -8,7 +8,7 @@ import type { NodeConfig } from './node-config.ts';
 /** The settings are invalid. The node was not started. */
 export class ConfigError extends FunkError {
   readonly code = 'FUNK_BAD_CONFIG';
-  /** One sentence per problem, which names the option, its value and the accepted values. */
+  /** One sentence per problem, stating the option, its value and the accepted values. */
   readonly problems: readonly string[];
   readonly exitCode = 78;
 
@@ -23,8 +23,8 @@ export class ConfigError extends FunkError {
 }
 
 /**
- * Returns an error message if no option specifies which cluster to join or create, which a node with an empty data
- * directory requires.
+ * Returns an error message if the options do not specify which cluster to join or create. A node with an empty data
+ * directory needs this information.
  */
 export function emptyDirectoryProblem(config: NodeConfig, dataDir?: string): string | undefined {
   if (config.zeroconf || config.join.length > 0 || config.isSeed || config.etcd !== undefined) return undefined;
@@ -53,8 +53,8 @@ export function openRpcProblem({ serfRpc }: NodeConfig): string | undefined {
 }
 
 /**
- * Returns an error message if the node has a Raft log but is configured to use etcd, which cannot continue a Raft
- * cluster.
+ * Returns an error message if the node has a Raft log but is configured to use etcd. An existing Raft cluster cannot be
+ * moved to etcd.
  */
 export function ownLogProblem(config: NodeConfig, bound: string | undefined): string | undefined {
   if (config.etcd === undefined || bound === undefined) return undefined;

@@ -8,18 +8,18 @@ import { type InterfaceKind, interfaceKinds, kindOfName } from './interface-kind
 import { defaultRouteAddresses } from '../io/platform/default-route.ts';
 import { stateDirectory } from '../io/platform/user.ts';
 
-/** The properties of the machine on which defaults depend. */
+/** The machine properties that default settings depend on. */
 export interface Host {
   readonly interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
   /** The Linux IPv4 routing table in the format of `/proc/net/route`, or an empty string if it is unavailable. */
   readonly routes: string;
   /** The Linux IPv6 routing table in the format of `/proc/net/ipv6_route`. */
   readonly routes6?: string;
-  /** The source addresses of the default routes, on systems without these tables. */
+  /** The source addresses of the default routes, on systems that do not have these routing tables. */
   readonly routedAddresses?: readonly string[];
   /**
-   * The interface kinds according to the kernel, including interfaces without an address. Unlisted interfaces are
-   * classified by name.
+   * The kind of each interface as reported by the kernel, including interfaces without an address. Unlisted interfaces
+   * are classified by name.
    */
   readonly kinds?: Readonly<Record<string, InterfaceKind>>;
   /** The parent directory of the default data directories. */
@@ -58,7 +58,7 @@ export function thisHost(): Host {
 
 /**
  * Returns the interface that `option` specifies by address or name, or the best one by default. If there is no match,
- * returns a message that lists what the machine has.
+ * returns a message that lists the machine's interfaces.
  */
 export function chooseInterface(option: string | undefined, host: Host): HostInterface | string {
   if (option !== undefined) return namedInterface(option === 'localhost' ? '127.0.0.1' : option, host);
@@ -66,7 +66,10 @@ export function chooseInterface(option: string | undefined, host: Host): HostInt
   return { name, address, chosenBy };
 }
 
-/** Returns the addresses from which a node chooses without `--interface`, best first. Loopback is always included. */
+/**
+ * Returns the addresses that a node can choose from when `--interface` is not set, best first. Loopback is always
+ * included.
+ */
 export function candidates(host: Host): readonly Candidate[] {
   const sources = addressesOf(host).filter(({ entry }) => host.routedAddresses?.includes(entry.address));
   const named = (family: string): string[] =>
@@ -78,7 +81,7 @@ export function candidates(host: Host): readonly Candidate[] {
     const routes = isV6 ? routed6 : routed;
     const place = routes.indexOf(name);
     const kind = kindIn(host, name);
-    // A link-local IPv6 address needs a zone, which differs from machine to machine.
+    // Skip link-local IPv6 addresses, because they need a zone ID, which differs from machine to machine.
     if (entry.internal || isZoned(entry.address) || (kind === 'virtual' && place === -1)) return [];
     const chosenBy = place === -1 ? 'first address' : 'default route';
     const [routedRank, physicalRank] = isV6 ? [RANK.routed6, RANK.card6] : [RANK.routed, RANK.card];
@@ -200,8 +203,8 @@ function kindIn(host: Host, name: string): InterfaceKind {
 }
 
 /**
- * Omits IPv6 addresses that cannot be bound, which are duplicates and tentative addresses that the kernel is still
- * checking for duplicates. Temporary addresses (privacy extensions) are sorted last.
+ * Filters out IPv6 addresses that cannot be bound: duplicates, and tentative addresses that are still undergoing
+ * duplicate address detection. Temporary addresses (privacy extensions) are sorted last.
  */
 export function settledAddresses(
   interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>,

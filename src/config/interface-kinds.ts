@@ -1,9 +1,9 @@
-/** Classifies network interfaces using information from the kernel, or by name if there is none. */
+/** Classifies network interfaces using information from the kernel, or by name if that is unavailable. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 
 /**
- * A `card` is a physical interface. A `virtual` interface connects this host's containers or virtual machines, or
- * nothing at all.
+ * `card` means a physical interface. A `virtual` interface connects only to this host's containers or virtual machines,
+ * if anything.
  */
 export type InterfaceKind = 'card' | 'tunnel' | 'virtual';
 
@@ -46,8 +46,8 @@ function kindOf(sysfs: string, name: string): InterfaceKind {
 }
 
 /**
- * Classifies a bridge port. A bridge leads out of the machine if one of its ports is a physical interface, a bond or a
- * VLAN.
+ * Classifies a bridge port. A bridge connects to an external network if one of its ports is a physical interface, a
+ * bond or a VLAN.
  */
 function kindOfPort(sysfs: string, port: string): InterfaceKind {
   const isBondOrVlan = /DEVTYPE=(?:bond|vlan)/.test(readTextOrEmpty(`${sysfs}/${port}/uevent`));

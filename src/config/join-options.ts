@@ -1,4 +1,4 @@
-/** Formats the options that are printed for joining another node to a secured cluster. */
+/** Formats the command-line options that another node needs in order to join a secured cluster. */
 import { isLoopback, parseEndpoint } from '../model/endpoint.ts';
 import { GOSSIP_PORT } from './option-values.ts';
 import { shellWord } from '../model/text/printed-text.ts';
@@ -7,11 +7,13 @@ import { DEFAULT_CLUSTER_NAME } from './options/cluster.ts';
 export interface JoinOptions {
   /** The `funknode` options, ready to paste. */
   readonly text: string;
-  /** Advice for the case that other machines cannot reach the node to be joined. */
+  /** Advice to print if other machines cannot reach the existing node. */
   readonly onlyHere: string | undefined;
 }
 
-/** `gossip` is the `host:port` of the node to be joined, or undefined if it is unknown. */
+/**
+ * Builds the options. `gossip` is the `host:port` of the existing node to join through, or undefined if it is unknown.
+ */
 export function joinOptions(gossip: string | undefined, token: string, clusterName: string): JoinOptions {
   const host = parseEndpoint(gossip ?? '', GOSSIP_PORT)?.host ?? '';
   const name = clusterName === DEFAULT_CLUSTER_NAME ? '' : ` --cluster-name ${shellWord(clusterName)}`;

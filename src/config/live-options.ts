@@ -1,4 +1,4 @@
-/** Defines the options that a running node applies on a reload. All others require a restart. */
+/** Defines the options that a running node can apply on reload. All others require a restart. */
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeConfig } from './node-config.ts';
 import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from './option-table.ts';
@@ -17,7 +17,8 @@ export function withLiveOptions(before: NodeConfig, next: NodeConfig): NodeConfi
 }
 
 /**
- * Returns the options that differ, in table order, split into those that take effect immediately and those that do not.
+ * Returns the options that have changed, in table order, split into those that take effect immediately and those that
+ * require a restart.
  */
 export function changedOptions(
   before: NodeConfig,

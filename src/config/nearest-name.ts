@@ -1,4 +1,4 @@
-/** Suggests the option that was probably meant by a misspelled name or a name from another tool. */
+/** Suggests the intended option when the user misspells a name or uses the name from another tool. */
 
 /** The names that Serf, Consul, etcd, Kubernetes and Docker use for the same options. */
 const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map(
@@ -73,10 +73,10 @@ const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map(
   }).flatMap(([ours, theirs]) => theirs.map((name): [string, string] => [name, ours])),
 );
 
-/** Longer names are not compared, because no option comes close to this length and comparisons are slow. */
+/** The maximum length of a name to compare. No option comes close to this length, and comparing long names is slow. */
 const NAME_CHARS_MAX = 100;
 
-/** Returns the name in `known` that was probably meant, or undefined if none is close enough. */
+/** Returns the name in `known` that the user most likely intended, or undefined if none is close enough. */
 export function nearestName(given: string, known: Iterable<string>): string | undefined {
   if (given.length > NAME_CHARS_MAX) return undefined;
   const words = splitWords(given);
@@ -96,7 +96,7 @@ function splitWords(name: string): string[] {
   return parted.toLowerCase().split(/[-_]/);
 }
 
-/** Returns Infinity if any word has too many typos. */
+/** Returns the distance between two names, or Infinity if any word has too many typos. */
 function nameDistance(given: readonly string[], known: readonly string[]): number {
   const pairs = given.length === known.length ? given.map((word, at) => [word, known[at] as string] as const) : [];
   // A different number of dashes counts as one error.

@@ -47,7 +47,7 @@ import { tagProblems } from './options/tags.ts';
 
 export { ConfigError, type EndpointConfig, type EndpointName, type HandlerSpec, type NodeOptions };
 
-/** The options that `NodeConfig` offers only in a derived form, or that only the `funknode` program reads. */
+/** The options that `NodeConfig` exposes only in a derived form, or that only the `funknode` program reads. */
 type HiddenKey =
   | 'role'
   | 'interface'
@@ -66,10 +66,10 @@ type HiddenKey =
   | `${EndpointName}Endpoint${'' | 'Advertise'}`
   | keyof (EtcdValues & GossipTuningValues & CoalescingValues & Omit<ProgramValues, 'logDir'>);
 
-/** A node's complete, validated settings: the values of the plain options, and the values derived from the others. */
+/** A node's complete, validated settings. Simple options are included as they are, and the others as derived values. */
 export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly kind: NodeKind;
-  /** Whether the node may start on its own, without any node to join. */
+  /** Whether the node is a seed, which may start without any other node to join. */
   readonly isSeed: boolean;
   /**
    * The endpoints that the node opens, which always include gossip. The property keeps this name for compatibility with
@@ -78,7 +78,7 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly doors: ReadonlySet<EndpointName>;
   /** The address that the node uses. If the interface has no address yet, this is 127.0.0.1 until the node starts. */
   readonly interface: HostInterface;
-  /** The `interface` option as it was given, or undefined if the interface is chosen from the machine's routes. */
+  /** The `interface` option as it was given, or undefined if the interface is chosen based on the machine's routes. */
   readonly wantedInterface?: string | undefined;
   readonly wantsShards: boolean;
   /** The parent directory of the default data directories: `$XDG_STATE_HOME` or `~/.local/state`. */
@@ -87,7 +87,7 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly ackTimeoutMs: number;
   readonly flapHoldMs: number;
   readonly restartGraceMs: number;
-  /** The standalone etcd, or undefined if the nodes run Raft themselves. */
+  /** The settings for a standalone etcd, or undefined if the nodes run Raft themselves. */
   readonly etcd: EtcdConfig | undefined;
   readonly livenessIntervalMs: number;
   readonly tags: ReadonlyMap<string, string>;
@@ -107,13 +107,13 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
  * Context for programs that read options from flags, the environment and files, such as where each option came from.
  */
 export interface ResolveContext {
-  /** The interfaces, routes and state directory from which defaults are derived. Default: those of this machine. */
+  /** The interfaces, routes and state directory used to derive defaults. Default: this machine's. */
   readonly host?: Host;
   /** Where each option was set, for error messages, such as `--voters` or `node.yaml:4:13: voters`. Default: none. */
   readonly places?: ReadonlyMap<OptionKey, string>;
   /** Problems that were found earlier, to be reported together with the new ones. Default: none. */
   readonly problems?: readonly string[];
-  /** Returns the name of an option for error messages, if `places` has none. Default: the property name. */
+  /** Returns the name to use in error messages for an option that is not in `places`. Default: the property name. */
   readonly nameOf?: (key: OptionKey) => string;
 }
 

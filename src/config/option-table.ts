@@ -1,9 +1,9 @@
 /**
- * Combines the option groups in `options/` into one table. Flags, environment variables, the keys of the YAML file,
- * `--help`, `funknode config` and docs/options.md (`npm run docs`) are all derived from it.
+ * Combines the option groups in `options/` into one table. Flags, environment variables, YAML keys, `--help`,
+ * `funknode config` and docs/options.md (`npm run docs`) are all derived from it.
  *
- * A group's file declares the public type of its options (`…Options`), their parsed values (`…Values`) and their rows.
- * A new option only changes that file, and `NodeConfig` then has its value.
+ * Each group's file declares the public type of its options (`…Options`), their parsed values (`…Values`) and their
+ * table rows. To add an option, change only that file. Its value then appears in `NodeConfig` automatically.
  */
 import type { Option, OptionMeta, OptionTable } from './option.ts';
 import { Refusal } from './schema.ts';
@@ -28,7 +28,7 @@ import { THREAD_OPTIONS, type ThreadOptions, type ThreadValues } from './options
 
 export type { OptionMeta };
 
-/** The options of a node. Each one also accepts a string in the format of its command line flag. */
+/** The options for a node. Each option also accepts a string in the same format as its command-line flag. */
 export interface NodeOptions
   extends TuningOptions,
     FoundingOptions,
@@ -104,7 +104,9 @@ export function optionName(key: OptionKey): string {
   return optionMeta(key).renamedTo ?? releasedName(key);
 }
 
-/** Returns the name under which an option was first released. `funknode config --json` always includes this name. */
+/**
+ * Returns the name that an option had when it was first released. `funknode config --json` always includes this name.
+ */
 export function releasedName(key: OptionKey): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }

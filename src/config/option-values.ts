@@ -39,7 +39,7 @@ export function matching(pattern: RegExp): Schema<string> {
   });
 }
 
-/** Accepts a path. An empty string counts as not set. */
+/** Accepts a path. An empty string is treated as not set. */
 export function pathOrNone(): Schema<string | undefined> {
   return new Schema<string | undefined>((value) => {
     if (value === undefined || value === '') return undefined;
@@ -112,7 +112,7 @@ export function ratio(low: number, high: number): Schema<number> {
 }
 
 /**
- * Accepts `host:port`, or `:port` for the node's interface, in which case `host` is empty. Port 0 selects any free
+ * Accepts `host:port`, or `:port` to use the node's interface, in which case `host` is empty. Port 0 selects any free
  * port.
  */
 export function bindEndpoint(): Schema<Endpoint> {
@@ -157,7 +157,7 @@ function bracketed(host: string): string {
 
 /**
  * Accepts the addresses to join, as a list or separated by commas. Each is `host`, `host:port`, the name of an SRV
- * record, or the `http://host:port` URL of a Raft endpoint, which reports its node's gossip address.
+ * record, or the `http://host:port` URL of a Raft endpoint. A Raft endpoint is queried for its node's gossip address.
  */
 export function joinAddresses(): Schema<readonly string[]> {
   return new Schema<readonly string[]>((value) => {
@@ -232,7 +232,7 @@ export function hostNames(): Schema<readonly string[]> {
   });
 }
 
-/** Accepts one script per value, because scripts may contain commas. */
+/** Accepts one script per value. Values are not split at commas, because scripts may contain them. */
 export function handlerSpecs(): Schema<readonly HandlerSpec[]> {
   return new Schema<readonly HandlerSpec[]>((value) => {
     const specs: HandlerSpec[] = [];
@@ -308,7 +308,10 @@ function splitPairs(text: string): string[] {
   return text.split(/,(?=[^,=\s]+=)/).filter((pair) => pair !== '');
 }
 
-/** Returns an empty string for objects and functions, for which `String()` may throw. */
+/**
+ * Converts a primitive value to a string. Returns an empty string for objects and functions, because `String()` may
+ * throw on them.
+ */
 function plainText(value: unknown): string {
   return ['string', 'number', 'boolean', 'bigint'].includes(typeof value) ? String(value) : '';
 }

@@ -1,25 +1,25 @@
 /**
- * The type of a row in the option table, and factories for the common kinds of row, so that bounds and defaults are
- * written only once.
+ * Defines a row in the option table, and provides factories for the common kinds of option so that bounds and defaults
+ * are written only once.
  */
 import type { Endpoint } from '../model/endpoint.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
 import { duration, toggle, whole } from './option-values.ts';
 import type { Schema } from './schema.ts';
 
-/** Milliseconds, or a duration string such as `'150ms'`, `'2s'` or `'5m'`. */
+/** A number of milliseconds, or a duration string such as `'150ms'`, `'2s'` or `'5m'`. */
 export type DurationOption = number | string;
-/** `'host:port'`, or an object with both parts. */
+/** A `'host:port'` string, or an object with `host` and `port`. */
 export type EndpointOption = string | Endpoint;
 
 /**
- * An alternative name for an option. Without `gives`, it accepts the option's own values. With `gives`, it is a switch
- * that stands for that value.
+ * An alternative name for an option. If `gives` is set, the alias is a switch that sets the option to that value.
+ * Otherwise, it accepts the same values as the option.
  */
 export interface OptionAlias {
   readonly name: string;
   readonly gives?: string;
-  /** Converts a value given under this name to the option's value, if the two differ. */
+  /** Converts a value that was passed with this name to the option's value, if the two differ. */
   readonly meaning?: (given: string) => string;
 }
 
@@ -46,7 +46,7 @@ export interface OptionMeta {
   readonly isAdvanced?: boolean;
   /** If true, `funknode config` and error messages never print the value. */
   readonly isSecret?: boolean;
-  /** If true, an empty value in a settings file counts as not set. */
+  /** If true, an empty value in a settings file is treated as not set. */
   readonly mayBeEmpty?: boolean;
   /** The reason why the option has no effect, if it is accepted only for compatibility. */
   readonly idle?: string;

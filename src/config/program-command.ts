@@ -1,6 +1,6 @@
 /**
- * Determines how a printed command invokes `funknode` or `funkctl`. Such a command must never install a package,
- * because anyone could publish one under these names.
+ * Determines how to invoke `funknode` or `funkctl` in commands that are printed for the user. Such a command must never
+ * install a package, because anyone could publish one under these names.
  */
 import { existsSync } from 'node:fs';
 import { delimiter, isAbsolute, join } from 'node:path';
@@ -11,7 +11,10 @@ import { delimiter, isAbsolute, join } from 'node:path';
  * of a script such as `npx.ps1`.
  */
 const NPX: string = process.platform === 'win32' ? 'npx --no "--"' : 'npx --no --';
-/** npm adds these directories to the PATH of the programs that it runs; the user's shell does not have them. */
+/**
+ * Matches the directories that npm adds to the PATH when it runs a program. They are not on the PATH of the user's
+ * shell.
+ */
 const ADDED_BY_NPM = /[\\/]node_modules[\\/]\.bin[\\/]?$/;
 
 /**

@@ -1,12 +1,12 @@
 /**
- * The settings of nodes that only take part in gossip: service nodes, which publish a service's endpoints, and seeds,
- * through which other nodes join.
+ * Settings for nodes that only take part in gossip. These are service nodes, which publish a service's endpoints, and
+ * seeds, which other nodes use to join.
  */
 import type { EndpointName, NodeConfig, NodeOptions } from './node-config.ts';
 import type { OptionKey, OptionValues } from './option-table.ts';
 import type { NodeKind } from '../model/node-state.ts';
 
-/** The service name of seeds, which is the same as in clusterfunk. */
+/** The service name for seeds. clusterfunk uses the same name. */
 export const SEED_SERVICE = 'seed';
 
 /** The options that have no effect on a seed. Setting one is an error. */
@@ -46,8 +46,8 @@ export function kindOf(values: OptionValues, given: NodeOptions): NodeKind {
 }
 
 /**
- * Returns the endpoints to open. Service nodes need no Raft or liveness endpoint, because they neither vote nor own
- * shards. Non-members cannot serve etcd clients.
+ * Returns the endpoints to open. Service nodes do not need a Raft or liveness endpoint, because they neither vote nor
+ * own shards. Non-members cannot serve etcd clients.
  */
 export function openEndpoints({ serviceName }: OptionValues, kind: NodeKind): ReadonlySet<EndpointName> {
   const open = new Set<EndpointName>(['serf', 'management', 'http']);
@@ -68,8 +68,8 @@ export function idPrefixOf({ serviceName, isSeed }: Pick<NodeConfig, 'serviceNam
 }
 
 /**
- * Returns the settings of a seed, which takes part in gossip and serves HTTP if that endpoint is set. With
- * `keepsSnapshot`, it also rejoins through the snapshot after a graceful stop, because a restarted seed has no other
+ * Returns the settings for a seed, which takes part in gossip and serves HTTP if that endpoint is set. With
+ * `keepsSnapshot`, it rejoins through the snapshot even after a graceful stop, because a restarted seed has no other
  * list of members.
  */
 export function seedConfig(config: NodeConfig, { keepsSnapshot }: { readonly keepsSnapshot: boolean }): NodeConfig {

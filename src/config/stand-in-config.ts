@@ -5,8 +5,9 @@ import { declaredVotersMin } from './options/founding.ts';
 import type { EndpointConfig, NodeConfig } from './node-config.ts';
 
 /**
- * Stand-ins finish by shrinking the cluster, so the cluster must be allowed to shrink. They also require a default data
- * directory, because the siblings of a user-specified directory are unknown.
+ * Returns true if the node may run stand-ins. A stand-in's last step is to shrink the cluster, so shrinking must be
+ * allowed. The node must also use a default data directory, because it could not otherwise locate the other nodes'
+ * directories.
  */
 export function mayRunStandIns(config: NodeConfig): boolean {
   const hasDefaultDirectory = config.kind === 'voter' && !config.inMemory && config.dataDir === undefined;
@@ -15,14 +16,14 @@ export function mayRunStandIns(config: NodeConfig): boolean {
 
 export interface StandInLocation {
   readonly dataDir: string;
-  /** The node that runs the stand-in, and its gossip address. */
+  /** The ID of the node that runs the stand-in. `hostGossip` is its gossip address. */
   readonly hostId: string;
   readonly hostGossip: Endpoint;
 }
 
 /**
- * Returns the settings of a stand-in, which shares its host's timing, keys and interface. It only votes, so it has no
- * shards, clients or handlers, and never creates a cluster.
+ * Returns the settings for a stand-in, which shares its host node's timing, keys and interface. A stand-in only votes,
+ * so it has no shards, clients or handlers, and never creates a cluster.
  */
 export function standInConfig(host: NodeConfig, { dataDir, hostId, hostGossip }: StandInLocation): NodeConfig {
   const endpoints = Object.entries(host.endpoints).map(([name, endpoint]) => [name, onFreePort(endpoint)]);
@@ -54,7 +55,7 @@ export function standInConfig(host: NodeConfig, { dataDir, hostId, hostGossip }:
   };
 }
 
-/** Uses an ephemeral port, so that the default ports stay free for nodes that come back. */
+/** Uses an ephemeral port, so that the default ports stay free for nodes that restart. */
 function onFreePort(endpoint: EndpointConfig): EndpointConfig {
   const { bind, advertise } = endpoint;
   return { ...endpoint, bind: { ...bind, port: 0 }, advertise: { ...advertise, port: 0 }, isPortSet: false };

@@ -1,7 +1,7 @@
 /** Reads this process's limit on open file descriptors. */
 import { readFileSync } from 'node:fs';
 
-/** The limit that is assumed where the real one cannot be read, as on macOS and Windows. */
+/** The limit to assume on platforms where the actual limit cannot be read, such as macOS and Windows. */
 const DEFAULT_LIMIT = 10_240;
 
 /** Returns the soft limit, which Node.js raises to the hard limit at startup. */

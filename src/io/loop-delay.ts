@@ -1,6 +1,7 @@
 /**
- * Measures this process's event loop delay. While the delay is high, the core suspects its own node before it suspects
- * others (raft.md 12.3). The measurement uses the node's timer, which fires many times per second anyway.
+ * Measures this process's event loop delay. While the delay is high, the core assumes that the local node is at fault
+ * before it suspects other nodes (raft.md 12.3). The measurement uses the node's timer, which fires many times per
+ * second anyway.
  */
 import type { SystemClock } from './system-clock.ts';
 

@@ -26,7 +26,7 @@ export function runtimeName(): RuntimeName | undefined {
   return RUNTIMES.find(({ key }) => ownVersions()[key] !== undefined)?.name;
 }
 
-/** @throws an error with the code `FUNK_UNSUPPORTED_RUNTIME`. */
+/** @throws An error with the code `FUNK_UNSUPPORTED_RUNTIME` if the runtime is unknown or too old. */
 export function assertSupportedRuntime(use: 'node' | 'client', versions: Versions = ownVersions()): void {
   const runtime = RUNTIMES.find(({ key }) => versions[key] !== undefined);
   const version = (runtime && versions[runtime.key]) ?? '';

@@ -32,8 +32,8 @@ export class SystemClock implements Clock {
       this.#disarm();
       return;
     }
-    // Keep an earlier timer, which arms the next one when it fires. Node.js would wake up for it even if it were
-    // cleared.
+    // If an earlier timer is already set, keep it and let it arm the next one when it fires. Node.js would wake up at
+    // that time even if the timer were cleared.
     if (this.#timer !== undefined && this.#armedAt <= at) return;
     this.#disarm();
     const delay = Math.min(TIMER_MS_MAX, Math.max(0, at - this.monotonic()));
@@ -98,14 +98,17 @@ export class ClockWatch {
   }
 
   /**
-   * The baseline offset of the wall clock, which counts as no jump. Another thread that receives it with a lease can
-   * use it as `peek` does.
+   * The baseline offset between the wall clock and the monotonic clock. Jumps are measured relative to it. Another
+   * thread that receives this value with a lease can use it to perform the same check as `peek`.
    */
   get ahead(): number {
     return this.#ahead;
   }
 
-  /** Returns the jump since the last call if it is at least 5 ms, and 0 otherwise. Backward jumps are ignored. */
+  /**
+   * Returns the size of the clock jump since the last call if it is at least 5 ms, and 0 otherwise. Backward jumps are
+   * ignored.
+   */
   take(): number {
     const ahead = this.#clock.wall() - this.#clock.monotonic();
     const jump = ahead - this.#ahead;
@@ -115,19 +118,19 @@ export class ClockWatch {
     return jump;
   }
 
-  /** Returns the pending jump without resetting the baseline, as `take` would. `owns()` uses it between two turns. */
+  /** Returns the pending clock jump. Unlike `take`, it does not reset the baseline. `owns()` uses it between turns. */
   peek(): number {
     return jumpBeyond(this.#clock, this.#ahead);
   }
 }
 
-/** Returns the amount by which the wall clock's offset exceeds `ahead` plus the threshold, or 0 if it does not. */
+/** Returns how far the wall clock's offset exceeds `ahead` plus the noise threshold, or 0 if it does not exceed it. */
 export function jumpBeyond(clock: ReadableClock, ahead: number): number {
   return Math.max(0, clock.wall() - clock.monotonic() - ahead - JUMP_MS);
 }
 
 /**
- * Smaller jumps are noise, because the two clocks are not read at the same instant. Leases expire 5 ms early to
- * compensate.
+ * The noise threshold. Smaller jumps are ignored, because the two clocks are not read at the same instant. Leases
+ * expire 5 ms early to compensate.
  */
 const JUMP_MS = 5;

@@ -1,4 +1,4 @@
-/** Implements `Timers` with the real timers of this process. */
+/** Implements `Timers` with the real Node.js timers. */
 import type { Timer, Timers } from '../model/ports/timers.ts';
 
 class SystemTimer<Handle extends NodeJS.Timeout | NodeJS.Immediate> implements Timer {

@@ -1,11 +1,11 @@
 /**
- * Reads every text file that a user supplies: settings, objects, tokens, passwords, keyrings, certificates, credentials
- * and lists of nodes.
+ * Reads all user-supplied text files, including settings, objects, tokens, passwords, keyrings, certificates,
+ * credentials and node lists.
  */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { type TextProblem, readUserText } from '../base/user-text.ts';
 
-/** Several times the size of a system's CA bundle. */
+/** The maximum size of a PEM file. It is several times the size of a typical system CA bundle. */
 export const PEM_BYTES_MAX: number = 4 << 20;
 /** The maximum size of a file that contains a token or a password. */
 export const SECRET_BYTES_MAX = 65_536;
@@ -14,13 +14,16 @@ const CHUNK_BYTES = 65_536;
 export interface UserFileOptions {
   readonly bytesMax: number;
   /**
-   * Whether a running node is reloading the file. It then reads only regular files, because a pipe would block it or be
-   * empty the second time.
+   * Whether a running node is reloading the file. If so, only regular files are read, because a pipe would either block
+   * the node or be empty the second time.
    */
   readonly isReload?: boolean;
 }
 
-/** Returns the text with `\n` line endings, or a problem that is worded to follow the file's name in a sentence. */
+/**
+ * Returns the file's text with `\n` line endings. On failure, returns a description of the problem, worded to follow
+ * the file name in a message.
+ */
 export function readUserFile(path: string, { bytesMax, isReload = false }: UserFileOptions): string | TextProblem {
   try {
     const fd = openSync(path, isReload ? constants.O_RDONLY | constants.O_NONBLOCK : 'r');
@@ -54,7 +57,10 @@ function decode(bytes: Uint8Array, bytesMax: number): string | TextProblem {
   return bytes.length > bytesMax ? { problem: `is larger than ${bytesMax} bytes` } : readUserText(bytes);
 }
 
-/** Stops after `bytesMax`, because a device or a pipe may never end. */
+/**
+ * Reads until the end of the file or until `bytesMax` is reached, because a device or a pipe may produce unlimited
+ * data.
+ */
 function readAtMost(fd: number, bytesMax: number): Uint8Array {
   const chunks: Uint8Array[] = [];
   const buffer = Buffer.alloc(CHUNK_BYTES);
@@ -68,8 +74,8 @@ function readAtMost(fd: number, bytesMax: number): Uint8Array {
 }
 
 /**
- * Omits the path from the error. It may be a secret that was passed by mistake, so the caller decides whether to print
- * it.
+ * Returns the error message without the path. The path may be a secret that was passed by mistake, so the caller
+ * decides whether to print it.
  */
 function reasonWithoutPath(error: unknown): string {
   const { code, errno, message } = error as NodeJS.ErrnoException;

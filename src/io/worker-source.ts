@@ -5,7 +5,7 @@
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** A file to run, or a script when an application's bundle has no such file. */
+/** The file to run, or the script's source code if the application is bundled and the file does not exist. */
 export type WorkerSource = { readonly file: string | URL } | { readonly code: string };
 
 const MODULES = { node: '../node/node-worker', wal: './storage/wal-worker' } as const;

@@ -2,8 +2,9 @@
 import type { ClusterId, MemberId } from './ids.ts';
 
 /**
- * The sole voter writes this record, outside any joint configuration, when it moves its data to quarantine. No other
- * member can have committed anything since, because any change of voters requires a write to that voter's disk.
+ * The only voter writes this record when it moves its data to quarantine, and never during a joint configuration. No
+ * other member can have committed anything since then, because any change of voters requires a write to that voter's
+ * disk.
  */
 export interface AbandonedCluster {
   readonly clusterId: ClusterId;
@@ -11,5 +12,8 @@ export interface AbandonedCluster {
   readonly member: MemberId;
 }
 
-/** The maximum number of records that a node keeps. Former members of older clusters require manual intervention. */
+/**
+ * The maximum number of records that a node keeps. Once a record has been dropped, that cluster's former members
+ * require manual intervention.
+ */
 export const ABANDONED_MAX = 8;

@@ -21,7 +21,7 @@ export interface Caller extends Peer {
   readonly token: string | undefined;
 }
 
-/** The management permissions. Each one includes those before it, and none grants access to keys. */
+/** The management permissions. Each one includes the ones listed before it. None of them grants access to keys. */
 export type ManagementRight = 'read' | 'operate' | 'admin';
 
 /**
@@ -35,7 +35,7 @@ export const MANAGEMENT_ROLES: Readonly<Record<ManagementRight, string>> = {
 };
 
 export type AccessRequirement =
-  /** The caller may be any user or node of the cluster. */
+  /** The caller may be any user or node in the cluster. */
   | { readonly kind: 'known' }
   | { readonly kind: 'manage'; readonly right: ManagementRight }
   | { readonly kind: 'readKeys' | 'writeKeys'; readonly range: KeyRange };
@@ -62,8 +62,8 @@ export interface Refusal {
    * - `unready`: The node has just started, and does not know yet whether the cluster has users.
    */
   readonly kind: 'unknown' | 'forbidden' | 'unready';
-  /** A message that names the caller and what it lacks. */
+  /** A message that identifies the caller and the missing credential or permission. */
   readonly reason: string;
-  /** The caller presented a credential, but this node has not loaded any users to check it against. */
+  /** Set if the caller presented a credential, but this node has not loaded any users to check it against. */
   readonly isUnverifiable?: true;
 }

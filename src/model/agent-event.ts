@@ -1,5 +1,5 @@
 /**
- * The events that a Serf agent delivers to its handlers and RPC clients, coalesced as the agent does. See
+ * The events that a Serf agent delivers to its handlers and RPC clients, coalesced in the same way as in the agent. See
  * serf-wire.md 19.2.
  */
 import type { Member } from './member.ts';
@@ -41,7 +41,7 @@ export interface CoalescerTiming {
   readonly quietMs: number;
 }
 
-/** How member events and user events are coalesced. */
+/** The coalescing settings for member events and user events. */
 export interface AgentTiming {
   readonly members: CoalescerTiming;
   readonly users: CoalescerTiming;

@@ -1,5 +1,5 @@
 /**
- * Users, roles and tokens, as they are kept in the store. The same set applies to etcd clients, management, and joining
+ * The users, roles and tokens in the store. The same set applies to etcd clients, management requests and joining
  * nodes.
  */
 import type { Identity } from './identity.ts';
@@ -35,8 +35,8 @@ export interface KeyPermission extends KeyRange {
 }
 
 /**
- * A token that lets its bearer join the cluster as a node, or act as a user. The secret appears only in the text that
- * is handed out, and is not stored.
+ * A token that lets its bearer join the cluster as a node, or act as a user. The secret appears only in the token
+ * string that is given to the bearer, and is not stored.
  */
 export interface AccessToken {
   /** The ID that identifies the token in lists. It is not secret. */
@@ -51,25 +51,25 @@ export interface AccessToken {
    * rejected.
    */
   readonly isForOneUse: boolean;
-  /** The fingerprint of the CA that the token's text names. The token becomes invalid when that CA is retired. */
+  /** The CA fingerprint that is embedded in the token string. The token becomes invalid when that CA is retired. */
   readonly authority: string;
 }
 
 /**
- * The key that verifies the tokens which a node signs for users who log in with a password. The private key stays in
- * that node's memory, so reading the store or a backup is not enough to forge a token.
+ * The public key for verifying the tokens that a node issues to users who log in with a password. The private key stays
+ * in that node's memory, so reading the store or a backup is not enough to forge a token.
  */
 export interface LoginKey {
   /** The Ed25519 public key, in base64url. */
   readonly publicKey: string;
-  /** The expiry time, in Unix milliseconds. No token signed with this key is valid for longer. */
+  /** The expiry time, in Unix milliseconds. Tokens signed with this key are never valid beyond this time. */
   readonly endsAt: number;
 }
 
 /**
- * A rotation of the cluster's CA. First, all nodes come to trust both CAs while the old one still signs. Then the new
- * CA signs, and every node gets a certificate from it. When the rotation is complete, it is removed from the store, and
- * each node trusts the CA that signed its own certificate.
+ * A rotation of the cluster's CA. In the first phase, all nodes start trusting both CAs while the old one still signs
+ * certificates. In the second phase, the new CA signs, and every node gets a certificate from it. When the rotation is
+ * complete, it is removed from the store, and each node trusts the CA that signed its own certificate.
  */
 export interface AuthorityExchange {
   readonly phase: 'trusting' | 'signing';
@@ -100,7 +100,7 @@ export type AuthChange =
   | { readonly kind: 'revokeRole'; readonly user: string; readonly role: string }
   | { readonly kind: 'addRole'; readonly role: string }
   | { readonly kind: 'deleteRole'; readonly role: string }
-  /** Replaces any permission that the role has for the same range. */
+  /** Grants a permission, replacing any that the role already has for the same range. */
   | { readonly kind: 'grantPermission'; readonly role: string; readonly permission: KeyPermission }
   | { readonly kind: 'revokePermission'; readonly role: string; readonly range: KeyRange }
   /**
@@ -110,9 +110,9 @@ export type AuthChange =
   | { readonly kind: 'disable' }
   | { readonly kind: 'addToken'; readonly token: AccessToken }
   | { readonly kind: 'deleteToken'; readonly id: string }
-  /** Also invalidates the tokens that were signed with login keys. */
+  /** Deletes all tokens, and also invalidates the tokens that were signed with login keys. */
   | { readonly kind: 'deleteAllTokens' }
-  /** Also removes the login keys that have expired as of `now`. */
+  /** Adds a login key, and removes those that have expired as of `now`. */
   | { readonly kind: 'addLoginKey'; readonly key: LoginKey; readonly now: number }
   /** Starts a CA rotation, or replaces a rotation whose new CA has not started signing. */
   | ({ readonly kind: 'exchangeAuthority' } & Omit<AuthorityExchange, 'phase'>)
@@ -143,12 +143,12 @@ export interface AuthView {
 /** Returns true if a certificate belongs to this user, rather than to a deleted user with the same name. */
 export function belongsToUser(identity: Extract<Identity, { kind: 'user' }>, { name, since }: AuthUser): boolean {
   if (identity.user !== name) return false;
-  // The first `root` credential predates the `root` user, which cannot be deleted. Certificates from the user's own CA
+  // The first `root` credential predates the `root` user, which cannot be deleted. Certificates from a user-supplied CA
   // contain only a name.
   return identity.since === undefined ? name === 'root' || identity.domain === '' : identity.since === since;
 }
 
-/** Returns the removal that applies to a certificate, if the certificate was issued before its node was removed. */
+/** Returns the matching removal record if the certificate was issued before its node was removed. */
 export function removalOf(identity: Identity, shutOut: readonly ShutOutNode[]): Removal | undefined {
   if (identity.kind !== 'node') return undefined;
   const { nodeId, since = 0 } = identity;

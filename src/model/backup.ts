@@ -5,15 +5,15 @@ import type { LogIndex, NodeId, Term } from './ids.ts';
 import type { SnapshotMeta } from './log.ts';
 
 export interface AgreedCopy {
-  /** The cluster and the last included entry. */
+  /** The snapshot metadata, which identifies the cluster and the last included entry. */
   readonly meta: SnapshotMeta;
   /** The state after the last included entry has been applied. */
   readonly image: Uint8Array;
   /** The node's term. It is at least the term of the last entry. */
   readonly term: Term;
   /**
-   * The leader when the copy was made. It is empty if the node knew of no leader, in which case other nodes may have
-   * newer entries.
+   * The leader at the time of the copy. It is empty if the node did not know of a leader, in which case other nodes may
+   * have newer entries.
    */
   readonly ledBy: NodeId | '';
   /**
@@ -31,6 +31,6 @@ export interface AgreedCopy {
 
 export interface Backup extends AgreedCopy {
   readonly takenBy: NodeId;
-  /** The time at which the backup was taken, in Unix milliseconds according to the copied node's clock. */
+  /** The time at which the backup was taken, in Unix milliseconds according to the source node's clock. */
   readonly takenAt: number;
 }

@@ -1,25 +1,28 @@
 /**
- * The claim that a cluster sends to another cluster with the same name. Each side compares the two claims to decide
- * which cluster continues.
+ * The summary that a cluster sends to another cluster with the same name. Each side compares the two summaries to
+ * decide which cluster keeps running.
  */
 import type { ClusterId } from './ids.ts';
 
 export interface ClusterClaim {
   readonly clusterId: ClusterId;
-  /** Whether the cluster has a leader. No cluster yields to one without a leader, which may never elect one. */
+  /**
+   * Whether the cluster has a leader. A cluster never yields to a leaderless cluster, because that cluster may never
+   * elect a leader.
+   */
   readonly isLed: boolean;
   /** The number of configured voters, whether or not they are running. */
   readonly voters: number;
   readonly learners: number;
-  /** Whether the cluster has keys or shard settings, which would be lost with its data. */
+  /** Whether the cluster has keys or shard settings that would be lost if its data were discarded. */
   readonly hasKeys: boolean;
   /** The highest fencing token that the cluster has issued. */
   readonly highestEpoch: number;
-  /** The lowest fencing token that any of the cluster's shards has now or will have. */
+  /** The lowest fencing token that any of the cluster's shards has now or can have in the future. */
   readonly lowestEpoch: number;
   /** The clusters that an operator has replaced with this one (`funknode recover force-new-cluster`). */
   readonly replaces: readonly ClusterId[];
-  /** The cluster that this one has yielded to, if any. A cluster that has yielded serves nothing. */
+  /** The cluster that this one has yielded to, if any. A cluster stops serving once it has yielded. */
   readonly yieldsTo: ClusterId | undefined;
 }
 

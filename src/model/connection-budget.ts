@@ -1,6 +1,7 @@
 /**
  * Divides the process's file descriptors among a node's listeners, so that connections to one port cannot use up the
- * descriptors that storage or another port needs. Each listener has a guaranteed share, and they all share the rest.
+ * descriptors that storage or another port needs. Each listener has a guaranteed share, and the remainder is shared by
+ * all listeners.
  */
 import type { Logger } from './ports/logger.ts';
 
@@ -30,13 +31,13 @@ export interface ListenerUsage {
 interface Policy {
   /** The maximum number of connections, regardless of how many descriptors are available. */
   readonly max: number;
-  /** The fraction of the listeners' descriptors that no other listener can take. */
+  /** The fraction of the available descriptors that is reserved for this listener. */
   readonly guaranteed: number;
-  /** The number of descriptors per connection. It is 2 if this node also connects to the other side. */
+  /** The number of descriptors per connection. It is 2 if this node also opens a connection in the other direction. */
   readonly cost: number;
   /**
-   * A connection that has received nothing for this long may be evicted. If this is not set, only connections that have
-   * never received anything may be evicted.
+   * The idle time after which a connection may be evicted. If this is not set, only connections that have never
+   * received any data may be evicted.
    */
   readonly quietMs?: number;
 }
@@ -47,8 +48,8 @@ const POLICIES: Readonly<Record<ListenerName, Policy>> = {
   // Health probes must get through, and scrapers and the console reconnect if they are evicted.
   http: { max: 128, guaranteed: 1 / 32, cost: 1, quietMs: 2_000 },
   serf_rpc: { max: 128, guaranteed: 1 / 64, cost: 1 },
-  // The maximum is below the gossip core's limit of 128 streams, because the core learns of an eviction only after the
-  // new connection.
+  // The maximum is below the gossip core's limit of 128 streams, because the core is notified of the new connection
+  // before the eviction.
   gossip: { max: 120, guaranteed: 1 / 16, cost: 2 },
   // Active links carry several frames per second, and a peer reconnects if its link is closed.
   peer: { max: 4_096, guaranteed: 1 / 4, cost: 2, quietMs: 2_000 },
@@ -56,17 +57,20 @@ const POLICIES: Readonly<Record<ListenerName, Policy>> = {
 
 /**
  * The minimum number of descriptors reserved for the log, snapshots, other files, event handlers and the runtime. The
- * reserve is otherwise an eighth of the limit.
+ * actual reserve is this value or an eighth of the limit, whichever is larger.
  */
 const RESERVE_MIN = 96;
-/** With fewer descriptors, at least one listener would get no connections at all. */
+/**
+ * The minimum number of descriptors to divide among the listeners. With fewer, at least one listener could not accept
+ * any connections.
+ */
 const LISTENER_DESCRIPTORS_MIN = 64;
 /** The minimum interval between warnings for each listener. */
 const LOG_EVERY_MS = 10_000;
 
 interface Activity {
   bytesRead: number;
-  /** The time at which `bytesRead` was last seen to change. */
+  /** The last time that a change in `bytesRead` was observed. */
   at: number;
 }
 
@@ -76,7 +80,7 @@ class Pool {
   readonly guaranteed: number;
   /** The open connections, oldest first. */
   readonly open: Map<BudgetedSocket, Activity> = new Map();
-  /** The connections that had received nothing when they were last checked, oldest first. */
+  /** The connections that had not received any data when they were last checked, oldest first. */
   readonly silent: Set<BudgetedSocket> = new Set();
   refused = 0;
   evicted = 0;
@@ -87,7 +91,7 @@ class Pool {
     this.guaranteed = Math.min(policy.max, Math.floor((descriptors * policy.guaranteed) / policy.cost));
   }
 
-  /** The number of descriptors that this pool takes from the shared part. */
+  /** The number of shared descriptors that this pool is using. */
   get borrowed(): number {
     return Math.max(0, this.open.size - this.guaranteed) * this.policy.cost;
   }
@@ -134,7 +138,7 @@ export class ConnectionBudget {
     this.#shared = this.#all.reduce((rest, { guaranteed, policy }) => rest - guaranteed * policy.cost, descriptors);
   }
 
-  /** Returns the function through which a listener admits its connections. */
+  /** Returns the function that a listener calls to admit its connections. */
   gate(listener: ListenerName): AdmitConnection {
     return (socket) => this.#admit(listener, socket);
   }

@@ -30,10 +30,10 @@ export type EntryPoint = (typeof ENTRY_POINTS)[number];
  */
 export type ReportFailure = (error: unknown, operation: string) => void;
 
-/** Each entry point logs this many failures per window. Further ones are only counted. */
+/** The number of failures that each entry point logs per time window. Further failures are only counted. */
 const LINES_PER_WINDOW = 5;
 const WINDOW_MS = 60_000;
-/** An error message may quote input of any size. */
+/** The maximum length of the logged text, which is needed because an error message may quote input of any size. */
 const TEXT_CHARS_MAX = 4_000;
 
 interface Tally {
@@ -55,12 +55,15 @@ export class ContainedFailures {
     this.#now = now;
   }
 
-  /** Returns the function through which an entry point reports failures. */
+  /** Returns the function that an entry point calls to report failures. */
   reporter(entryPoint: EntryPoint): ReportFailure {
     return (error, operation) => this.#report(entryPoint, error, operation);
   }
 
-  /** Includes entry points without failures, so that a rate query on the metric shows the first failure. */
+  /**
+   * Returns the failure count for each entry point. Entry points without failures are included, so that a rate query on
+   * the metric shows the first failure.
+   */
   counts(): readonly (readonly [EntryPoint, number])[] {
     return ENTRY_POINTS.map((entryPoint) => [entryPoint, this.#tallies.get(entryPoint)?.count ?? 0]);
   }

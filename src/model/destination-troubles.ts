@@ -1,6 +1,6 @@
 /**
- * The waits, retries and errors of routed requests, by destination node. Routers count them, and the node aggregates
- * their reports.
+ * Counts of the waits, retries and errors for routed requests, grouped by destination node. Routers collect the counts,
+ * and the node aggregates their reports.
  */
 
 export interface DestinationTrouble {

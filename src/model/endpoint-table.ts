@@ -48,8 +48,8 @@ export class EndpointTable {
   }
 
   /**
-   * Applies a change, and returns it as subscribers that know the current table should see it. Returns undefined if it
-   * has no effect.
+   * Applies a change, and returns the change to report to subscribers, based on the table's previous contents. Returns
+   * undefined if it has no effect.
    */
   apply(change: EndpointChange): EndpointChange | undefined {
     const key = keyOf(change);

@@ -46,8 +46,8 @@ export function invalidEndpointMessage(given: string | Endpoint): string {
 }
 
 /**
- * Accepts eight groups of hex digits, or fewer with a single `::`. The last two groups may be written as an IPv4
- * address.
+ * Returns whether the text is an IPv6 address, which has eight groups of hex digits, or fewer with a single `::`. The
+ * last two groups may be written as an IPv4 address.
  */
 function isIPv6(text: string): boolean {
   const [address = ''] = text.split('%');
@@ -79,7 +79,7 @@ export function isZoned(address: string): boolean {
   return /^fe[89ab][0-9a-f]:/i.test(address);
 }
 
-/** Whether an address that another machine announces can be dialed as it is. */
+/** Returns whether an address advertised by another machine can be dialed directly. */
 export function isRoutable(address: string): boolean {
   return !isLoopback(address) && !isZoned(address);
 }

@@ -5,7 +5,7 @@
 
 /** An unexpected error outside the core that could not be confined to one request or event. */
 export const EXIT_FAILED = 1;
-/** EX_SOFTWARE: an invariant of the core was violated. */
+/** EX_SOFTWARE: an invariant in the core was violated. */
 export const EXIT_BROKEN = 70;
 /** EX_OSERR: the process or the system has run out of file descriptors. */
 export const EXIT_NO_DESCRIPTORS = 71;

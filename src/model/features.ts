@@ -1,13 +1,14 @@
 /**
  * Features are entry types that may appear in a cluster's log only once all nodes can read them. A node stops at an
  * entry that it cannot read, so the leader enables a feature with a dedicated entry when every node runs a version that
- * supports it. Feature numbers are only ever added, and a version supports all features up to its latest one.
+ * supports it. Feature numbers are never removed or reused, and each version supports all features up to its highest
+ * number.
  */
 import type { NodeId } from './ids.ts';
 
 /**
- * `store` covers etcd client requests to the key-value store, including history, leases and nested transactions.
- * `pause` covers pauses of voluntary moves (pause.ts).
+ * The names of the features. `store` covers etcd client requests to the key-value store, including history, leases and
+ * nested transactions. `pause` covers pausing voluntary shard moves (pause.ts).
  */
 export type FeatureName = 'store' | 'pause';
 
@@ -33,8 +34,8 @@ export interface FeatureState {
   readonly since: string;
   readonly isOn: boolean;
   /**
-   * The nodes that run older versions. They prevent a disabled feature from being enabled. Once it is enabled, they
-   * cannot take part in the cluster.
+   * The nodes that run older versions. While the feature is disabled, they prevent it from being enabled. Once it is
+   * enabled, they cannot participate in the cluster.
    */
   readonly lagging: readonly NodeId[];
 }

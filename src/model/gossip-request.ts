@@ -10,9 +10,9 @@ export interface QueryParameters {
   readonly nodes?: readonly string[];
   /** Regular expressions (RE2) by tag name; only members whose tags match respond. Default: no filter. */
   readonly tags?: ReadonlyMap<string, string>;
-  /** Makes each member acknowledge the query, even if it sends no response. Default: false. */
+  /** Whether each member should acknowledge the query, even if it does not respond. Default: false. */
   readonly wantsAck?: boolean;
-  /** The number of other members through which each response is also relayed, from 0 to 5. Default: 0. */
+  /** The number of other members that also relay each response, from 0 to 5. Default: 0. */
   readonly relayFactor?: number;
   /**
    * How long to collect responses, in milliseconds. Default: as in Serf, `gossipInterval` × `queryTimeoutMult` ×
@@ -25,18 +25,18 @@ export type KeyOperation = 'install' | 'use' | 'remove' | 'list';
 
 export type GossipRequest =
   /**
-   * Marks a failed member as left on all members. With `prune`, it is also removed immediately. A live member refutes
-   * this.
+   * Marks a failed member as left on all members. With `prune`, it is also removed immediately. If the member is still
+   * alive, it refutes the change.
    */
   | { readonly kind: 'forceLeave'; readonly node: string; readonly prune: boolean }
   /** Broadcasts an event, which each member delivers once. This node delivers it immediately. */
   | { readonly kind: 'userEvent'; readonly name: string; readonly payload: Uint8Array; readonly coalesce: boolean }
   /**
-   * Starts a query. Acks and responses arrive as events with the number `query`, and the outcome arrives when the query
-   * ends.
+   * Starts a query. Acks and responses arrive as events that carry the `query` number, and the outcome arrives when the
+   * query completes.
    */
   | { readonly kind: 'query'; readonly query: number; readonly parameters: QueryParameters }
-  /** Ends one of this node's queries early. */
+  /** Closes one of this node's queries before its timeout. */
   | { readonly kind: 'closeQuery'; readonly query: number }
   /**
    * Responds to a received query, identified by its `token`. The response is rejected if the deadline has passed, if it
@@ -44,7 +44,7 @@ export type GossipRequest =
    */
   | { readonly kind: 'respond'; readonly token: number; readonly payload: Uint8Array }
   /**
-   * Changes or lists the keyrings of all members, using Serf's internal queries. `key` is in base64, and is not used
+   * Changes or lists the keyrings on all members, using Serf's internal queries. `key` is in base64, and is not used
    * for `list`.
    */
   | { readonly kind: 'keys'; readonly operation: KeyOperation; readonly key?: string; readonly relayFactor?: number }

@@ -4,9 +4,9 @@ import type { NodeKind } from './node-state.ts';
 
 export type Identity =
   /**
-   * A node. `domain` is the trust domain of the cluster's CA: 16 hex digits that are the same in all of the cluster's
-   * certificates. `role` is the highest role that the node may take. `since` is the `AuthView` revision at which the
-   * node joined with a token, which distinguishes it from a removed node with the same name.
+   * A node. `domain` is the trust domain of the cluster's CA, which consists of 16 hex digits and is the same in all of
+   * the cluster's certificates. `role` is the most privileged role that the node may take. `since` is the `AuthView`
+   * revision at which the node joined with a token, which distinguishes it from a removed node with the same name.
    */
   | {
       readonly kind: 'node';
@@ -23,9 +23,9 @@ export type Identity =
 
 /** The facts that a node's certificate proves to other nodes. */
 export interface NodeProof {
-  /** The highest role that the node may take. */
+  /** The most privileged role that the node may take. */
   readonly role: NodeKind;
-  /** The node's ID. It is undefined for certificates from the user's own CA, which need not name a node. */
+  /** The node's ID. It is undefined for certificates from a user-supplied CA, which are not required to include one. */
   readonly nodeId: NodeId | undefined;
 }
 
@@ -48,7 +48,7 @@ function nodePath({ role, nodeId }: Extract<Identity, { kind: 'node' }>): string
   return `node/${role}/${encodeURIComponent(nodeId)}`;
 }
 
-/** Returns undefined if the text is not an identity URI. */
+/** Parses an identity URI. Returns undefined if the text is not a valid one. */
 export function parseIdentityUri(uri: string): Identity | undefined {
   const [, domain, role, isUser, encoded, since] = FORM.exec(uri) ?? [];
   if (domain === undefined || encoded === undefined) return undefined;

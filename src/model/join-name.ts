@@ -1,4 +1,4 @@
-/** A `--join` name and what it resolves to. */
+/** A name that was passed to `--join`, and the addresses that it resolves to. */
 import type { Endpoint } from './endpoint.ts';
 
 export interface JoinName {

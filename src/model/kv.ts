@@ -78,10 +78,7 @@ export type KvMutation = Exclude<KvOperation, { kind: 'range' }> | KvTransaction
 export interface StoreQuery extends RangeQuery {
   /** The revision to read at. If it is 0 or absent, the latest revision is read. */
   readonly revision?: Revision;
-  /**
-   * The sort order. If it is absent, results are sorted by key, or in ascending order of `target` if that is something
-   * else.
-   */
+  /** The sort order. If it is absent, results are sorted in ascending order by `target`, which defaults to the key. */
   readonly order?: 'ascend' | 'descend' | undefined;
   readonly target?: 'key' | 'version' | 'createRevision' | 'modRevision' | 'value';
   /** The revision filters. A filter that is 0 or absent does not apply. */
@@ -92,8 +89,8 @@ export interface StoreQuery extends RangeQuery {
 }
 
 /**
- * Extends {@link KvOperation} with what etcd clients can do: attach a key to a lease, keep a key's value or lease, and
- * nest transactions.
+ * Extends {@link KvOperation} with the options that etcd clients use to attach a key to a lease, keep a key's value or
+ * lease, and nest transactions.
  */
 export type StoreOperation =
   | {
@@ -134,20 +131,20 @@ export interface StoreTransaction {
 export interface Lease {
   readonly id: LeaseId;
   readonly ttlSeconds: number;
-  /** The time that remained when a leader last recorded it. The next leader counts down from this value. */
+  /** The remaining TTL when a leader last recorded it. The next leader counts down from this value. */
   readonly remainingMs: number;
 }
 
 /**
  * Limits how much history is kept. History that exceeds any of the limits is compacted. 0 means no limit, except for
- * `revisions`, where it means no history.
+ * `revisions`, where it means that no history is kept.
  *
- * The time to read a key at an old revision grows with the number of writes to that key since then. 100,000 writes add
- * a few milliseconds.
+ * The time to read a key at an old revision grows with the number of writes to that key since then. For example,
+ * 100,000 writes add a few milliseconds.
  */
 export interface HistoryLimits {
   readonly revisions: number;
-  /** The maximum age, measured in log time. */
+  /** The maximum age, measured by the timestamps in the log. */
   readonly ageMs: number;
   /** The maximum total size of the keys and values that were written. */
   readonly bytes: number;
@@ -176,8 +173,8 @@ export interface SessionMark {
 }
 
 /**
- * The consistency of a read. A `linearizable` read includes every write that was acknowledged before the read started.
- * A `stale` read immediately returns the current state of the contacted node.
+ * The consistency level for a read. A `linearizable` read reflects every write that was acknowledged before the read
+ * started. A `stale` read immediately returns the current state of the node that received it.
  */
 export type KvConsistency = 'linearizable' | 'stale';
 

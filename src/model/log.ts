@@ -28,7 +28,10 @@ export interface HardState {
   readonly vote: MemberId | null;
 }
 
-/** All lists are sorted and free of duplicates. `votersOutgoing` is empty unless the configuration is joint. */
+/**
+ * A Raft membership configuration. All lists are sorted and free of duplicates. `votersOutgoing` is empty unless the
+ * configuration is joint.
+ */
 export interface Configuration {
   readonly voters: readonly MemberId[];
   readonly votersOutgoing: readonly MemberId[];
@@ -73,10 +76,13 @@ export interface PersistBatch {
 export interface RecoveredLog {
   readonly hardState: HardState;
   readonly snapshot: { readonly meta: SnapshotMeta; readonly bytes: Uint8Array } | undefined;
-  /** The entries, without gaps. The first index is at most one above the snapshot's index. */
+  /** The entries, without gaps. The first entry's index is at most the snapshot's index plus one. */
   readonly entries: readonly Entry[];
   readonly commitHint: LogIndex;
-  /** If the last write before the stop was torn, the last entry that it would have contained. See raft.md 11.4. */
+  /**
+   * The last entry that the final write would have contained, if that write was torn when the node stopped. See
+   * raft.md 11.4.
+   */
   readonly tornTail: LogId | undefined;
 }
 

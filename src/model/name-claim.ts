@@ -1,7 +1,7 @@
 /** Decides which of two processes with the same node name keeps running. */
 import type { Endpoint } from './endpoint.ts';
 
-/** The description of itself that a process sends to another process with the same name. */
+/** The information that a process sends about itself to another process with the same name. */
 export interface NameClaim {
   readonly node: string;
   readonly clusterName: string;

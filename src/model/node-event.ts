@@ -39,9 +39,7 @@ export type NodeEvent =
       readonly ours: ClusterId;
       readonly theirs: ClusterId;
       readonly node: NodeId;
-      /**
-       * The cluster that continues, in which case the other one has stopped. It is undefined while both are running.
-       */
+      /** The cluster that keeps running after the other one has stopped. It is undefined while both are running. */
       readonly goesOn?: 'ours' | 'theirs' | undefined;
       /** Advice on what the operator can do. */
       readonly advice?: string;
@@ -58,35 +56,35 @@ export type NodeEvent =
   | {
       readonly kind: 'shardsReleasing';
       readonly shards: readonly ShardId[];
-      /** For each shard, the epoch under which this node served it. */
+      /** The epoch that this node held for each shard. */
       readonly epochs: readonly LogIndex[];
-      /** For each shard, its next owner, or undefined if that is unknown. */
+      /** The next owner of each shard, or undefined if it is unknown. */
       readonly to: readonly (OwnerPair | undefined)[];
       readonly version: LogIndex;
       readonly deadline: number;
     }
-  /** The release with this version has been canceled. */
+  /** The shard release for this map version has been canceled. */
   | { readonly kind: 'shardsReleaseOver'; readonly version: LogIndex; readonly reason: ReleaseEnd }
-  /** This node now owns these shards under `epoch`. It serves them once its application is ready. */
+  /** This node now owns these shards with the given `epoch`. It serves them once its application is ready. */
   | {
       readonly kind: 'shardsStarted';
       readonly shards: readonly ShardId[];
       readonly epoch: LogIndex;
-      /** For each shard, its previous owner, or undefined if there was none or this node does not know it. */
+      /** The previous owner of each shard, or undefined if there was none or this node does not know it. */
       readonly from: readonly (FormerOwner | undefined)[];
-      /** Whether the shards were about to be released, but remain on this node under the same epoch. */
+      /** Whether the shards were about to be released, but remain on this node with the same epoch. */
       readonly isResumed: boolean;
     }
-  /** This node gained or lost its lease. Without a lease, it serves no shards. */
+  /** This node acquired or lost its lease. Without a lease, it does not serve any shards. */
   | { readonly kind: 'leaseGained' | 'leaseLost' }
-  /** A restart permit was acquired or, if `permit` is undefined, has ended. */
+  /** A restart permit was acquired. If `permit` is undefined, the permit was released or has expired. */
   | { readonly kind: 'restartPermitChanged'; readonly permit: RestartPermit | undefined }
   | { readonly kind: 'livenessChanged'; readonly node: NodeId; readonly alive: boolean }
-  /** A query from some member changed the gossip keyring. `keys` is the number of keys in the keyring. */
+  /** A query from a member changed the gossip keyring. `keys` is the number of keys in the keyring. */
   | { readonly kind: 'keysChanged'; readonly operation: 'install' | 'use' | 'remove'; readonly keys: number }
   /** The free disk space for the log has become low, or is sufficient again. */
   | { readonly kind: 'storageRoomChanged'; readonly room: DiskSpace }
-  /** The node has a health problem and should not be the leader or, if `ailment` is undefined, has recovered. */
+  /** The node has a health problem and should not be the leader. If `ailment` is undefined, the node has recovered. */
   | { readonly kind: 'ailmentChanged'; readonly ailment: HealthProblem | undefined }
   | { readonly kind: 'waiting'; readonly text: string }
   /** A peer's message was rejected. `where` and `reason` come from fixed sets of values. */

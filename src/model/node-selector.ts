@@ -1,7 +1,7 @@
 /**
- * Selects nodes by tag wherever a shard rule accepts a node ID: `disk=ssd`, `disk!=ssd` or, for standbys only,
- * `standby:zone!=c`. In the log, a selector is encoded as an ID that no node has, so that members of every version can
- * read it. Older versions place shards as if the rule did not exist.
+ * Selects nodes by tag wherever a shard rule accepts a node ID. Examples are `disk=ssd`, `disk!=ssd` and, for standbys
+ * only, `standby:zone!=c`. In the log, a selector is encoded as a node ID that does not belong to any node, so that
+ * members running any version can read it. Older versions place shards as if the rule did not exist.
  */
 import { decodeBase64, encodeBase64 } from '../base/base64.ts';
 import { utf8 } from '../base/bytes.ts';

@@ -1,4 +1,4 @@
-/** The states and roles that a node reports, using clusterfunk's names. */
+/** The states and roles that a node reports. The names are the same as in clusterfunk. */
 
 export type NodeState =
   /** The node has not been started. */

@@ -110,13 +110,13 @@ export interface RaftStats {
   lag: Record<string, number>;
 }
 
-/** Statistics for the key-value store, and for the requests to it on this node. */
+/** Statistics for the key-value store, and for the key-value requests that this node handles. */
 export interface KvDeskStats extends KvStats {
   /** The number of requests that have been accepted but not answered yet. */
   readonly waiting: number;
   /**
-   * `proposed` counts the requests that this node appended to the log as the leader, and `batches` counts the entries
-   * that hold them.
+   * `proposed` counts the requests that this node appended to the log as the leader, and `batches` counts the log
+   * entries that contain them.
    */
   readonly proposed: number;
   readonly batches: number;
@@ -154,16 +154,19 @@ export interface ShardingStats {
   acknowledgementsOverdue: number;
 }
 
-/** Statistics for the shard states that applications hand over. */
+/** Statistics for the shard state that applications hand over when shards move. */
 export interface HandOverStats {
   /**
-   * The numbers of states that were fully sent to another node, fully received by this node, and delivered to the
-   * application.
+   * The number of shard states that were fully sent to another node, fully received by this node, and delivered to the
+   * application, respectively.
    */
   statesSent: number;
   statesArrived: number;
   statesDelivered: number;
-  /** The number of states that arrived too late, were too large, or belonged to a different map. */
+  /**
+   * The number of shard states that were dropped because they arrived too late, were too large, or belonged to a
+   * different shard map.
+   */
   statesDropped: number;
 }
 
@@ -206,7 +209,7 @@ export interface PeerStats {
 export interface LoopStats {
   turns: number;
   inputs: number;
-  /** The p99 of the event loop delay over the last 10 s. */
+  /** The p99 event loop delay over the last 10 s. */
   delayP99Ms: number;
   inboxDropped: number;
 }

@@ -13,8 +13,8 @@ import type { ShardSettings } from './shard-settings.ts';
 import type { DiskSpace } from './disk-space.ts';
 
 /**
- * A snapshot of everything that a node knows about itself and its cluster. Points in time are in monotonic
- * milliseconds, on the same clock as `now()`.
+ * A snapshot of everything that a node knows about itself and its cluster. Timestamps are in monotonic milliseconds, on
+ * the same clock as `now()`.
  */
 export interface NodeView {
   readonly id: NodeId;
@@ -32,9 +32,9 @@ export interface NodeView {
   readonly role: NodeRole;
   readonly term: Term;
   readonly leader: NodeId | undefined;
-  /** All gossip members that this node knows, including itself, sorted by name. */
+  /** All gossip members known to this node, including itself, sorted by name. */
   readonly members: readonly MemberView[];
-  /** The latest Raft configuration that this node knows. It is empty if the node knows none. */
+  /** The latest Raft configuration known to this node. It is empty if the node has not received one. */
   readonly configuration: Configuration;
   /** The cluster's minimum number of voters. It is absent or 0 if no cluster size was declared. */
   readonly minVoters?: number;
@@ -50,19 +50,20 @@ export interface NodeView {
   /** The version of a proposed shard map that is not active yet. */
   readonly pendingVersion: LogIndex | undefined;
   /**
-   * The operator-defined shard settings, as this node has applied them. They are absent on a node without a replica.
+   * The operator-defined shard settings that this node has applied. They are absent on a node that does not replicate
+   * the log.
    */
   readonly shardSettings?: ShardSettings;
   /** Whether this node currently holds a lease to serve its shards. */
   readonly holdsLease: boolean;
   /**
-   * The restart permit that is in effect according to the log that this node has applied, or undefined if there is
-   * none.
+   * The restart permit that is in effect according to the log entries that this node has applied, or undefined if there
+   * is none.
    */
   readonly restartPermit: RestartPermit | undefined;
   /**
-   * The pauses of voluntary moves, with `endsAt` in monotonic milliseconds. The list is absent or empty if there are
-   * none.
+   * The active pauses on voluntary shard moves, with `endsAt` in monotonic milliseconds. The list is absent or empty if
+   * there are none.
    */
   readonly pauses?: readonly Pause[];
   /**
@@ -72,7 +73,7 @@ export interface NodeView {
   readonly features?: readonly FeatureState[];
   /** What the node is waiting for, if it cannot make progress on its own. */
   readonly waiting: Waiting | undefined;
-  /** The free space on the log's disk. It is `enough` on a node without a log. */
+  /** The state of the free space on the disk that holds the log. It is `enough` on a node without a log. */
   readonly room: DiskSpace;
   /** The reason why this node should not be the leader, or undefined if it is healthy. */
   readonly ailment: HealthProblem | undefined;
@@ -84,7 +85,7 @@ export interface NodeView {
   readonly endpoints: ReadonlyMap<string, Endpoint>;
 }
 
-/** A gossip member, with its Raft role and the time at which this node last heard from it. */
+/** A gossip member, with its Raft role and the time of this node's last contact with it. */
 export interface MemberView extends Member {
   /** The member's role in the latest Raft configuration. */
   readonly raft: 'Voter' | 'Nonvoter' | 'Staging' | '';

@@ -1,14 +1,18 @@
-/** A pause of voluntary moves. The log records who requested it, why, and when it ends. */
+/**
+ * A pause that suspends voluntary moves of shards and votes. The log records who requested it, why, and when it
+ * expires.
+ */
 import type { LogIndex } from './ids.ts';
 
 export interface Pause {
-  /** The name under which the pause was requested. Each holder has at most one pause. */
+  /** The name of the requester that holds the pause. Each holder has at most one pause. */
   readonly holder: string;
   readonly reason: string;
-  /** The time at which the pause ends, in Unix milliseconds. */
+  /** The time at which the pause expires, in Unix milliseconds. */
   readonly endsAt: number;
   /**
-   * The number of voters when the pause started. A returning voter gets its vote back, but new nodes do not get one.
+   * The number of voters when the pause started. During the pause, a returning voter regains its vote, but new nodes
+   * are not promoted to voters.
    */
   readonly voters: number;
   /** The log index at which the pause started. */

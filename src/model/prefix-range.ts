@@ -1,12 +1,12 @@
 /** The key range that matches a prefix, in etcd's notation. */
 import type { KeyRange } from './kv.ts';
 
-/** Returns the range of all keys that start with `prefix`. The result shares no memory with `prefix`. */
+/** Returns the range of all keys that start with `prefix`. The result does not share memory with `prefix`. */
 export function prefixRange(prefix: Uint8Array): KeyRange {
   // Keys are never empty, so a single zero byte is the lowest key.
   const key = prefix.length === 0 ? Uint8Array.of(0) : new Uint8Array(prefix);
   const at = prefix.findLastIndex((byte) => byte < 0xff);
-  // As the end of a range, a single zero byte means that the range has no end.
+  // A `rangeEnd` of a single zero byte means that the range has no upper bound.
   if (at === -1) return { key, rangeEnd: Uint8Array.of(0) };
   const rangeEnd = key.slice(0, at + 1);
   rangeEnd[at] = (prefix[at] as number) + 1;

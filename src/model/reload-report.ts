@@ -13,8 +13,8 @@ export interface ReloadReport {
 const ALL_OTHERS = 'all other changed settings, until every setting is valid';
 
 /**
- * Adds the settings' validation problems to a report. Each problem names the source of its setting. A rejection with
- * the same reason as a problem is not listed twice.
+ * Adds validation problems from the settings to a report. Each problem identifies where the setting came from. A
+ * rejection that duplicates one of the problems is omitted.
  */
 export function withProblems(report: ReloadReport, problems: readonly string[]): ReloadReport {
   if (problems.length === 0) return report;

@@ -1,4 +1,4 @@
-/** The details of a removal, which are reported to the removed node and to callers that ask about it. */
+/** The details of a node's removal, which are reported to the removed node and to callers that refer to it. */
 import type { NodeId } from './ids.ts';
 import { shellOperand } from './text/printed-text.ts';
 

@@ -2,13 +2,13 @@
 import type { Boot, LogIndex, NodeId } from './ids.ts';
 
 export interface RestartPermit {
-  /** The name under which the permit was acquired. */
+  /** The name of the requester that holds the permit. */
   readonly holder: string;
   /** The node to be restarted. */
   readonly node: NodeId;
   /**
-   * The node's process when the permit was acquired, or 0 if none was known. The permit ends when a different process
-   * of that node is ready.
+   * The node's boot ID when the permit was acquired, or 0 if it was unknown. The permit is released once the node has
+   * restarted and is ready.
    */
   readonly boot: Boot;
   /** The permit's duration in milliseconds. Each new leader restarts the countdown. */

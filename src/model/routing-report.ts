@@ -1,10 +1,10 @@
-/** The counters of an application's router since its last report. The node aggregates them. */
+/** The counters that an application's router has collected since its last report. The node aggregates them. */
 import type { DestinationTrouble } from './destination-troubles.ts';
 
 export interface RoutingReport {
   /** The service name, which is the endpoint name without the `ep.` prefix. */
   readonly service: string;
-  /** The requests that were sent to each node, by full gRPC method name or plain HTTP method. */
+  /** The number of requests sent to each node, grouped by full gRPC method name or plain HTTP method. */
   readonly requests: readonly { readonly destination: string; readonly method: string; readonly count: number }[];
   readonly refusals: readonly { readonly reason: string; readonly count: number }[];
   /** The number of requests that were resent because the application had not received them. */
@@ -14,7 +14,7 @@ export interface RoutingReport {
   /** The change in the number of connections to owners. */
   readonly connections: number;
   /**
-   * The wait times of the requests that had to wait, in seconds. `counts` has one non-cumulative count per bucket of
+   * The wait times for requests that had to wait, in seconds. `counts` has one non-cumulative count for each bucket in
    * {@link ROUTING_WAIT_BOUNDS}.
    */
   readonly waits: { readonly sum: number; readonly count: number; readonly counts: readonly number[] };

@@ -1,6 +1,6 @@
 /**
- * Functions that map a key to its shard. The plain functions match clusterfunk's: they take the remainder of an
- * integer, or of the CRC-64/ISO of a string or bytes. The fast functions are specific to funknode. They scale
+ * Functions that map a key to its shard. The default functions match clusterfunk's. They compute an integer key, or the
+ * CRC-64/ISO of a string or bytes, modulo the shard count. The fast functions are specific to funknode. They scale
  * MurmurHash3 (x86, 32 bits, seed 0) to the shard count, which also spreads regular sequences of integers evenly.
  *
  * A service must keep using the same function, because switching changes the owner of nearly every key.
@@ -20,8 +20,8 @@ export class ShardKeyError extends FunkError {
 }
 
 /**
- * Returns the shard of an integer key, which is `key` modulo `shardCount`. The key must be a non-negative safe integer,
- * or a bigint from 0 to 2^64 - 1. `shardCount` must be from 1 to 65,535.
+ * Returns the shard for an integer key, which is `key` modulo `shardCount`. The key must be a non-negative safe
+ * integer, or a bigint from 0 to 2^64 - 1. `shardCount` must be from 1 to 65,535.
  * @throws {ShardKeyError} if the key is negative, not an integer, out of range, or of another type.
  */
 export function shardOfInteger(key: number | bigint, shardCount: number): ShardId {
@@ -37,8 +37,8 @@ export function shardOfInteger(key: number | bigint, shardCount: number): ShardI
 }
 
 /**
- * Returns the shard of a string key, using the CRC-64/ISO of its UTF-8 encoding. A lone surrogate is treated as U+FFFD.
- * `shardCount` must be from 1 to 65,535.
+ * Returns the shard for a string key, using the CRC-64/ISO of its UTF-8 encoding. A lone surrogate is treated as
+ * U+FFFD. `shardCount` must be from 1 to 65,535.
  * @throws {ShardKeyError} if the key is not a string.
  */
 export function shardOfString(key: string, shardCount: number): ShardId {
@@ -49,7 +49,7 @@ export function shardOfString(key: string, shardCount: number): ShardId {
 }
 
 /**
- * Returns the shard of a binary key, using CRC-64/ISO. `shardCount` must be from 1 to 65,535.
+ * Returns the shard for a binary key, using CRC-64/ISO. `shardCount` must be from 1 to 65,535.
  * @throws {ShardKeyError} if the key is not a `Uint8Array`.
  */
 export function shardOfBytes(key: Uint8Array, shardCount: number): ShardId {
@@ -60,7 +60,7 @@ export function shardOfBytes(key: Uint8Array, shardCount: number): ShardId {
 }
 
 /**
- * Returns the shard of an integer key, using the MurmurHash3 of its eight bytes in little-endian order. It accepts the
+ * Returns the shard for an integer key, using the MurmurHash3 of its eight bytes in little-endian order. It accepts the
  * same arguments as {@link shardOfInteger}.
  */
 export function fastShardOfInteger(key: number | bigint, shardCount: number): ShardId {
@@ -74,7 +74,7 @@ export function fastShardOfInteger(key: number | bigint, shardCount: number): Sh
 }
 
 /**
- * Returns the shard of a string key, using the MurmurHash3 of its UTF-8 encoding. It accepts the same arguments as
+ * Returns the shard for a string key, using the MurmurHash3 of its UTF-8 encoding. It accepts the same arguments as
  * {@link shardOfString}.
  */
 export function fastShardOfString(key: string, shardCount: number): ShardId {
@@ -83,7 +83,7 @@ export function fastShardOfString(key: string, shardCount: number): ShardId {
   return scaled(murmur32OfText(key), shardCount);
 }
 
-/** Returns the shard of a binary key, using MurmurHash3. It accepts the same arguments as {@link shardOfBytes}. */
+/** Returns the shard for a binary key, using MurmurHash3. It accepts the same arguments as {@link shardOfBytes}. */
 export function fastShardOfBytes(key: Uint8Array, shardCount: number): ShardId {
   checkCount(shardCount);
   if (!(key instanceof Uint8Array)) throw badType(key, 'a Uint8Array');

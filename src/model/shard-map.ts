@@ -1,22 +1,22 @@
 /** The shard map, which assigns an owner to each shard. Once published, it is immutable, including its typed arrays. */
 import type { Boot, LogIndex, NodeId, ShardId } from './ids.ts';
 
-/** A shard number has 16 bits. */
+/** The maximum number of shards. Shard numbers must fit in 16 bits. */
 export const SHARD_COUNT_MAX = 65_535;
 
-/** Identifies a process by its node and its boot number. A restarted process is a different owner. */
+/** Identifies a process by its node ID and boot ID. A restarted process counts as a different owner. */
 export interface OwnerPair {
   readonly node: NodeId;
   readonly boot: Boot;
 }
 
-/** An owner of shards. */
+/** A shard owner. */
 export interface Owner extends OwnerPair {
-  /** clusterfunk's worker ID, from 2 to 16383. IDs are assigned in ascending order. */
+  /** The clusterfunk-compatible worker ID, from 2 to 16383. IDs are assigned in ascending order. */
   readonly workerId: number;
 }
 
-/** The value in a standby column which means that there is no standby. */
+/** The value in a standby column that indicates that the shard has no standby. */
 export const NO_STANDBY = 0xffff;
 
 export interface ShardMap {
@@ -26,8 +26,8 @@ export interface ShardMap {
   readonly committedAt: LogIndex;
   readonly shardCount: number;
   /**
-   * The new number of shards during a resize, and absent otherwise. The new shards also have owners. In all columns,
-   * they follow the `shardCount` shards of the old numbering.
+   * The new number of shards during a resize, and absent otherwise. The new shards also have owners. In every per-shard
+   * array, they come after the `shardCount` shards in the old numbering.
    */
   readonly nextShardCount?: number;
   /** The distinct owners, sorted by node ID. */
@@ -35,8 +35,8 @@ export interface ShardMap {
   /** For each shard, an index into `owners`. The length is `shardCount` plus `nextShardCount`. */
   readonly ownerOf: Uint16Array;
   /**
-   * For each shard, its fencing token, which is the log index of the commit that assigned it to its owner. The length
-   * is the same as that of `ownerOf`.
+   * The fencing token for each shard, which is the log index of the commit that assigned the shard to its owner. The
+   * array has the same length as `ownerOf`.
    */
   readonly epochs: Float64Array;
   /**
@@ -93,7 +93,7 @@ export interface FormerOwner extends OwnerPair {
  */
 export type ReleaseEnd = 'resumed' | 'superseded' | 'lost';
 
-/** The state of a shard, which the application hands over from one owner to the next. */
+/** The application state for a shard, which is handed over from one owner to the next. */
 export interface ShardState {
   readonly shard: ShardId;
   readonly bytes: Uint8Array;
@@ -101,7 +101,7 @@ export interface ShardState {
 
 /** The maximum size of one shard's state. */
 export const SHARD_STATE_BYTES_MAX: number = 1024 * 1024;
-/** The maximum total size of the states in one release. */
+/** The maximum total size of the shard states in one release. */
 export const HANDED_OVER_BYTES_MAX: number = 16 * 1024 * 1024;
 
 /**
@@ -131,7 +131,7 @@ export interface SharedShards {
 
 type Numberings = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
 
-/** Returns the numberings that both maps have. The maps' numberings differ only during a resize. */
+/** Returns the shard numberings that two maps have in common. Their numberings differ only during a resize. */
 export function sharedShards(before: Numberings, after: Numberings): SharedShards[] {
   const shared: SharedShards[] = [];
   for (const [count, at] of numberings(before)) {

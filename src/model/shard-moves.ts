@@ -1,7 +1,7 @@
 /**
- * Explains why shards moved, for the event history and the log. The log entries of a shard map carry no cause, so it is
- * derived from gossip, the shard settings and the leader's liveness checks. Gossip can report a stop or a failure
- * seconds after the map, so a move is held back until its cause is known.
+ * Explains why shards moved, for the event history and the log. The log entries for a shard map do not record a cause,
+ * so it is inferred from gossip, the shard settings and the leader's liveness checks. Gossip may report a stop or a
+ * failure several seconds after the map changes, so a move is not reported until its cause is known.
  */
 import type { NodeEvent } from './node-event.ts';
 import type { NodeView } from './node-view.ts';
@@ -9,15 +9,24 @@ import { type Owner, type ShardMap, sharedShards } from './shard-map.ts';
 import { TAG_APPLICATION, TAG_DRAINED } from './tags.ts';
 import { formatList } from './text/lists.ts';
 
-/** Gossip normally confirms a failure well within this time. */
+/** The maximum time to wait for the cause of a move. Gossip normally confirms a failure well within this time. */
 export const CAUSE_WAIT_MS = 15_000;
-/** Beyond this number of waiting moves, the oldest is reported with what is known. */
+/**
+ * The maximum number of moves that wait for a cause. Beyond this, the oldest is reported with the information
+ * available.
+ */
 const WAITING_MAX = 64;
-/** Beyond this number of nodes without shards, the oldest is forgotten, and its return is reported as a join. */
+/**
+ * The maximum number of nodes without shards that are tracked. Beyond this, the oldest is forgotten, and is reported as
+ * having joined if it returns.
+ */
 const ABSENT_MAX = 4_096;
 const NAMED_MAX = 5;
 
-/** For each cause of a node: `what` as in `funk.v1.ClusterEvent`, and the text for one node and for several. */
+/**
+ * Maps each node-related cause to the `what` value in `funk.v1.ClusterEvent`, and to the singular and plural forms of
+ * its message.
+ */
 const NODE_CAUSES = {
   failed: ['death', 'failed', 'failed'],
   removed: ['left', 'was removed from the cluster', 'were removed from the cluster'],
@@ -37,25 +46,28 @@ const NODE_CAUSES = {
 
 type NodeCause = keyof typeof NODE_CAUSES;
 
-/** The cause of a move that gives shards back to the same process, by the reason why it lost them. */
+/** Maps the reason why a process lost its shards to the cause that is reported when it gets shards back. */
 const RETURN_CAUSES: Readonly<Partial<Record<NodeCause, NodeCause>>> = {
   drained: 'undrained',
   excluded: 'included',
   applicationFailed: 'applicationRecovered',
 };
 
-/** Only these causes can take a part of a node's shards. With any other, the node loses all of them at once. */
+/**
+ * The causes that can remove only some of a node's shards. With any other cause, the node loses all of its shards at
+ * the same time.
+ */
 const VOLUNTARY: readonly NodeCause[] = ['drained', 'stopped', 'excluded', 'applicationFailed'];
 
 export interface ShardMove {
   readonly version: number;
-  /** When the map became active on this node, in monotonic milliseconds. */
+  /** The time at which the map became active on this node, in monotonic milliseconds. */
   readonly at: number;
   readonly moved: number;
-  /** The first cause, if there are several. */
+  /** The cause of the move. If there are several, this is the first. */
   readonly cause: NodeCause | 'rebalanced' | 'settingsChanged' | 'resized';
   readonly what: string;
-  /** The node that `cause` is about. */
+  /** The node that `cause` refers to. */
   readonly node: string | undefined;
   readonly text: string;
 }
@@ -68,9 +80,9 @@ interface WaitingMove {
   readonly resizeText: string | undefined;
   readonly hasNewSettings: boolean;
   readonly causes: Map<string, NodeCause>;
-  /** Owners that are not in the new map, and whose cause is not known yet. */
+  /** The owners that are missing from the new map for a reason that is not known yet. */
   readonly unexplained: Map<string, Owner>;
-  /** Owners that gave away a part of their shards under a move cap, which may be the beginning of a stop. */
+  /** The owners that lost some of their shards while a move cap was in effect. They may have started to stop. */
   readonly shrinking: Set<string>;
 }
 
@@ -79,7 +91,7 @@ export class ShardMoves {
   readonly #waiting: WaitingMove[] = [];
   /** Nodes that failed this node's liveness checks while it was the leader. */
   readonly #silent: Set<string> = new Set();
-  /** Why nodes have no shards. `boot` is undefined if this node never saw them own any. */
+  /** The reason why each of these nodes has no shards. `boot` is undefined if this node never saw the node own any. */
   readonly #absent: Map<string, { readonly cause: NodeCause; readonly boot: number | undefined }> = new Map();
   #map: ShardMap | undefined;
   #isCaughtUp: boolean;
@@ -91,14 +103,14 @@ export class ShardMoves {
   }
 
   /**
-   * False while a node that has just started applies entries from the past. Its first lease proves that it has the
-   * current shard map. A non-member gets no lease, and has caught up when it has found the cluster.
+   * False while a newly started node is still applying old log entries. Its first lease proves that it has the current
+   * shard map. A non-member does not get a lease, and counts as caught up once it has found the cluster.
    */
   get isCaughtUp(): boolean {
     return this.#isCaughtUp;
   }
 
-  /** When {@link take} must be called at the latest. Infinity if no move is waiting. */
+  /** Returns the deadline for the next call to {@link take}, or Infinity if no moves are pending. */
   nextDeadline(): number {
     return (this.#waiting[0]?.at ?? Number.POSITIVE_INFINITY) + CAUSE_WAIT_MS;
   }
@@ -135,7 +147,10 @@ export class ShardMoves {
     this.#lookForCauses();
   }
 
-  /** Returns the moves that are explained or have waited long enough, oldest first. Pass Infinity to get all. */
+  /**
+   * Returns the moves whose cause is known or whose wait has timed out, oldest first. Pass Infinity to get all pending
+   * moves.
+   */
   take(now: number): ShardMove[] {
     const moves: ShardMove[] = [];
     for (let [move] = this.#waiting; move !== undefined; [move] = this.#waiting) {
@@ -144,7 +159,7 @@ export class ShardMoves {
       for (const node of move.unexplained.keys()) move.causes.set(node, 'unknown');
       this.#waiting.shift();
       const described = describeMove(move);
-      // A new map can leave every shard where it was, for example after an election.
+      // A new map may not move any shards, for example after an election.
       if (described.moved > 0 || described.cause !== 'rebalanced') moves.push(described);
     }
     return moves;
@@ -187,7 +202,10 @@ export class ShardMoves {
     this.#waiting.push(move);
   }
 
-  /** The return of a node also explains an earlier loss of which gossip reported nothing. */
+  /**
+   * Returns the reason why a node has gained shards. The node's return also explains an earlier loss that gossip never
+   * reported.
+   */
   #causeOfArrival(node: string, boot: number): NodeCause {
     for (const { unexplained, causes } of this.#waiting) {
       const owner = unexplained.get(node);
@@ -269,7 +287,7 @@ function resizeText(before: ShardMap, { shardCount, nextShardCount }: ShardMap):
   return `the number of shards ${shardCount === before.shardCount ? 'stays' : 'is now'} ${shardCount}`;
 }
 
-/** Counts the shards that went to another node, and collects the nodes that they came from. */
+/** Counts the shards that moved to another node, and collects their previous owners. */
 function compareMaps(before: ShardMap, after: ShardMap): { moved: number; losers: ReadonlySet<string | undefined> } {
   let moved = 0;
   const losers = new Set<string | undefined>();

@@ -1,20 +1,20 @@
 /**
- * Types for operators' changes to the shard settings, and for reports on shard plans. See docs/ownership.md section 10.
+ * Types for the changes that operators make to the shard settings, and for shard plan reports. See docs/ownership.md
+ * section 10.
  */
 import type { LogIndex, NodeId } from './ids.ts';
 import type { ShardCost, ShardRange, ShardRule, ShardSettings } from './shard-settings.ts';
 
 /** A change to the shard settings. Omitted settings remain unchanged, and later fields override earlier ones. */
 export interface ShardSettingsChange {
-  /** The number of standbys of each shard, from 0 to 4. Default: unchanged. */
+  /** The number of standbys for each shard, from 0 to 4. Default: unchanged. */
   readonly replicas?: number;
   /** The maximum number of shards that one new map moves away from live nodes; 0 means no limit. Default: unchanged. */
   readonly moveCap?: number;
   /** How long a released worker ID is withheld from reuse, in milliseconds, up to 7 days. Default: unchanged. */
   readonly workerQuarantineMs?: number;
   /**
-   * The weights of nodes, from 0.01 to 1000. An undefined weight restores the node's own `shardWeight`. Default:
-   * unchanged.
+   * The node weights, from 0.01 to 1000. An undefined weight restores the node's own `shardWeight`. Default: unchanged.
    */
   readonly nodeWeights?: ReadonlyMap<NodeId, number | undefined>;
   /** The relative costs of shard ranges, from 1 to 1,000,000. A cost of 1 removes the rule. Default: unchanged. */
@@ -92,7 +92,7 @@ export interface PlannedMoves {
   readonly count: number;
   /** The number of these shards that move to one of their standbys. */
   readonly toStandby: number;
-  /** The first few of these shards. */
+  /** The first few of these shards, as examples. */
   readonly examples: readonly number[];
 }
 
@@ -121,7 +121,7 @@ export interface ShardPlanReport {
    */
   readonly standbysMoved: number;
   readonly standbysMovedForZones: number;
-  /** The number of maps that it takes to complete the plan. It can be more than one if moves are capped. */
+  /** The number of shard maps needed to complete the plan. It can be more than one if moves are capped. */
   readonly steps: number;
   /** Notes on settings that cannot be satisfied, such as having too few zones or pinning shards to absent nodes. */
   readonly notes: readonly string[];

@@ -32,11 +32,14 @@ export interface ShardSettings {
   readonly nodeWeights: ReadonlyMap<NodeId, number>;
   /** The costs of shard ranges. The ranges are in ascending order and do not overlap. */
   readonly shardCosts: readonly ShardCost[];
-  /** The shards that a node owns whenever it accepts shards. The ranges are in ascending order and do not overlap. */
+  /**
+   * The shards that are pinned to a node, which owns them whenever it accepts shards. The ranges are in ascending order
+   * and do not overlap.
+   */
   readonly pins: readonly ShardRule[];
   /**
-   * The shards that a node must not hold any copy of. They are sorted by node, and each node's ranges are in ascending
-   * order and do not overlap.
+   * The shards that must be kept off a node, both as owner and as standby. The rules are sorted by node, and each
+   * node's ranges are in ascending order and do not overlap.
    */
   readonly avoided: readonly ShardRule[];
   /** The nodes that must not own any shards, in sorted order. */
@@ -48,14 +51,18 @@ export interface ShardSettings {
 }
 
 /**
- * Applications generate unique IDs from the worker ID, a clock and a counter. A partitioned process may keep doing so
- * after it has lost its shards, so its worker ID must not be reused soon. An hour is longer than most partitions and
- * clock errors. At one restart per second, 3,600 of the 16,382 IDs are in quarantine.
+ * The default time before a worker ID is reused. Applications generate unique IDs from the worker ID, a clock and a
+ * counter. A partitioned process may keep doing so after it has lost its shards, so its worker ID must not be reused
+ * too soon. An hour is longer than most partitions and clock errors. At one restart per second, 3,600 of the 16,382 IDs
+ * would be in quarantine.
  */
 export const WORKER_QUARANTINE_MS: number = 60 * 60 * 1_000;
 /** The limit is one week, because with a longer quarantine a crash loop could exhaust all IDs. */
 export const WORKER_QUARANTINE_MS_MAX: number = 7 * 24 * 60 * 60 * 1_000;
-/** Each standby costs memory and handovers. To survive more simultaneous failures, use a backup. */
+/**
+ * The maximum number of standbys per shard. Each standby adds memory use and handovers. To survive more simultaneous
+ * failures, use a backup.
+ */
 export const REPLICAS_MAX = 4;
 export const MOVE_CAP_MAX = 65_535;
 export const NODE_WEIGHT_MIN = 0.01;

@@ -7,12 +7,12 @@ import type { KeyRange, KvConsistency, KvEvent, KvRefusal, KvResult, LeaseId, Re
 
 export type StoreRequest =
   /**
-   * Read-only operations are served without a log entry. Only they can be `stale`, which immediately returns this
-   * node's current state.
+   * A store operation. Read-only operations are served without a log entry. Only read-only operations can be `stale`,
+   * in which case this node's current state is returned immediately.
    */
   | { readonly kind: 'store'; readonly operation: StoreOperation; readonly consistency: KvConsistency }
   | { readonly kind: 'compact'; readonly revision: Revision }
-  /** If `id` is `NO_LEASE`, the node chooses the ID. */
+  /** Grants a lease. If `id` is `NO_LEASE`, the node chooses the ID. */
   | { readonly kind: 'grantLease'; readonly id: LeaseId; readonly ttlSeconds: number }
   | { readonly kind: 'revokeLease'; readonly id: LeaseId }
   /** Resets the lease to its full TTL. */
@@ -22,7 +22,7 @@ export type StoreRequest =
   /** Computes a checksum of this node's keys up to a revision. 0 means the latest revision. */
   | { readonly kind: 'hash'; readonly revision: Revision }
   | { readonly kind: 'changeAuth'; readonly change: AuthChange }
-  /** The result includes every change that was acknowledged earlier. */
+  /** Reads the authentication state, including every change that was acknowledged earlier. */
   | { readonly kind: 'readAuth' };
 
 export type StoreResult =
@@ -30,7 +30,7 @@ export type StoreResult =
   /** The result of `compact`, `revokeLease` and `changeAuth`. */
   | { readonly kind: 'done' }
   /**
-   * The result of the other requests for a single lease. `ttlSeconds` is the granted TTL, which may be longer than
+   * The result of granting, renewing or reading a lease. `ttlSeconds` is the granted TTL, which may be longer than
    * requested. `remainingSeconds` is -1 if there is no such lease.
    */
   | {
@@ -62,7 +62,7 @@ export type StoreRefusal =
   | KvRefusal
   | 'INVALID'
   | 'NO_SPACE'
-  /** A cluster member runs a version that cannot read such requests from the log. The reason names the member. */
+  /** A cluster member runs a version that cannot read such requests from the log. The reason identifies the member. */
   | 'OLD_MEMBER';
 
 export interface WatchRequest extends KeyRange {
@@ -75,8 +75,8 @@ export interface WatchRequest extends KeyRange {
 
 export type WatchOutcome =
   /**
-   * With these events, the watch has received all events up to `revision`. The events of one revision are never split
-   * across outcomes.
+   * A batch of events that brings the watch up to date as of `revision`. Events with the same revision are never split
+   * across batches.
    */
   | { readonly kind: 'events'; readonly revision: Revision; readonly events: readonly KvEvent[] }
   /**

@@ -22,21 +22,23 @@ export const TAG_WEIGHT = 'fn.weight';
  */
 export const TAG_APPLICATION = 'fn.app';
 export const APPLICATION_STATES = ['down', 'doubt', 'starting'] as const;
-/** The node's deployment and its process's start time in Unix milliseconds, such as `v7@1797877607486`. */
+/** The node's deployment name and the process start time in Unix milliseconds, such as `v7@1797877607486`. */
 export const TAG_DEPLOYMENT = 'fn.deployment';
-/** Nodes with the same value may fail together. */
+/** The node's failure zone. Nodes with the same value may fail together. */
 export const TAG_ZONE = 'zone';
 
 /**
- * The ID of the cluster with the same name that the node's own cluster has yielded to. It is absent unless the cluster
- * has yielded.
+ * The ID of the cluster that the node's own cluster has yielded to after a name conflict. It is absent unless the
+ * cluster has yielded.
  */
 export const TAG_YIELDS = 'fn.yields';
 
 /** Present only on a node that an operator has removed from the cluster, but that is still running. */
 export const TAG_REMOVED = 'fn.removed';
 
-/** Present from a request to drain the node until it is undrained or restarts. A graceful stop does not set it. */
+/**
+ * Set when an operator drains the node, and present until it is undrained or restarts. A graceful stop does not set it.
+ */
 export const TAG_DRAINED = 'fn.drained';
 
 /** The node's progress in a CA rotation (io/tls/authority-exchange.ts). It is absent at other times. */
@@ -48,14 +50,14 @@ export const TAG_SET = 'fn.tags';
 /** How a node with a certificate treats plaintext connections. See `PlainConnections` in io/tls/tls-identity.ts. */
 export const TAG_PLAIN = 'fn.plain';
 
-/** `low` or `full` while a voter is short of disk space for its log. It is absent otherwise. */
+/** Set to `low` or `full` while a voter is low on disk space for its log. It is absent otherwise. */
 export const TAG_STORAGE = 'fn.storage';
 
 /** The {@link HealthProblem} that makes a voter unfit to lead. It is absent if the voter is healthy. */
 export const TAG_HEALTH_PROBLEM = 'fn.ailment';
 /** A voter's leader priority, as an integer. It is absent if the priority is 0. */
 export const TAG_PRIORITY = 'fn.priority';
-/** The minimum number of voters that a voter's options declare. It is absent if they declare none. */
+/** The minimum number of voters that is configured in a voter's options. It is absent if no minimum is configured. */
 export const TAG_MIN_VOTERS = 'fn.min';
 
 /** Marks a stand-in (node/stand-ins.ts). The value is the ID of the node that runs it. */
@@ -71,8 +73,8 @@ export const TAG_EP_CLIENT = 'ep.client';
 export const TAG_EP_MANAGEMENT = 'ep.clusterfunk.management';
 
 /**
- * The tags that must always be carried in gossip itself. Other nodes use them to identify the node and to decide what
- * they may send to it.
+ * The tags that must always be included directly in gossip messages. Other nodes use them to identify the node and to
+ * decide what they may send to it.
  */
 export const ESSENTIAL_TAGS: readonly string[] = [
   TAG_SERVICE_NAME,
@@ -107,7 +109,7 @@ export const META_ORDER: readonly string[] = [
   'ep.metrics',
 ];
 
-/** Maps endpoint names to the tags that they fall back to when they are not published themselves. */
+/** Maps endpoint names to the fallback tags that are used when those names are not published. */
 export const ENDPOINT_ALIASES: Readonly<Record<string, string>> = {
   'ep.management': TAG_EP_MANAGEMENT,
   'ep.metrics': TAG_EP_HTTP,

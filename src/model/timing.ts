@@ -1,6 +1,6 @@
 /**
- * The settings that must be identical on all nodes, because otherwise a shard could have two owners. The values of the
- * node that created the cluster apply (docs/ownership.md section 1).
+ * The settings that must be identical on all nodes, because otherwise a shard could have two owners. The cluster uses
+ * the values from the node that created it (docs/ownership.md section 1).
  */
 import { formatExactDuration } from './text/durations.ts';
 export interface Timing {

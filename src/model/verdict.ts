@@ -9,8 +9,8 @@ import { formatList } from './text/lists.ts';
 import { shellOperand } from './text/printed-text.ts';
 
 /**
- * `fault` means that something is not being served, and `warning` that this may happen soon. A `notice` is
- * informational and requires no action.
+ * The severity of a finding. `fault` means that something is not being served, and `warning` means that this may happen
+ * soon. A `notice` is informational and does not require action.
  */
 export type Severity = 'fault' | 'warning' | 'notice' | 'well';
 
@@ -33,8 +33,8 @@ export interface MemberFacts {
   /** The value of the `fn.ailment` tag: `disk`, `loop` or empty. */
   readonly ailment: string;
   /**
-   * Whether the member has just lost all its shards. It has either been drained, or died without gossip confirming that
-   * yet.
+   * Whether the member has just lost all its shards. Either it has been drained, or it has died and gossip has not
+   * confirmed that yet.
    */
   readonly isDoubtful?: boolean;
   readonly isDrained?: boolean;
@@ -50,7 +50,10 @@ export interface ClusterFacts {
   readonly leader: string;
   /** The previous leader, if one was observed. */
   readonly formerLeader?: string;
-  /** A non-member does not track the leader, so an empty `leader` says nothing about the cluster. */
+  /**
+   * Whether the node is a non-member. A non-member does not track the leader, so an empty `leader` does not mean that
+   * the cluster has none.
+   */
   readonly isNonMember?: boolean;
   readonly members: readonly MemberFacts[];
   readonly shardCount: number;
@@ -68,11 +71,13 @@ export interface ClusterFacts {
     | undefined;
   /** The status of the node's certificate, or undefined if it has none. */
   readonly certificate: { readonly leftMs: number; readonly isOverdue: boolean } | undefined;
-  /** The pauses of voluntary moves. The list is absent or empty if there are none. */
+  /** The active pauses on voluntary moves. The list is absent or empty if there are none. */
   readonly pauses?: readonly { readonly holder: string; readonly reason: string }[];
 }
 
-/** Gossip takes several seconds to confirm that a member is dead. */
+/**
+ * How long a member's status is treated as uncertain. Gossip takes several seconds to confirm that a member is dead.
+ */
 export const DOUBT_MS = 15_000;
 
 const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
@@ -111,7 +116,8 @@ export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Find
     ...ownFindings(facts),
   ].sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
   const [worst, ...others] = found;
-  // A pause must not hide the finding that the cluster is healthy, which the operator who requested it wants to see.
+  // A pause must not hide the finding that the cluster is healthy, because the operator who requested the pause needs
+  // to see it.
   const pauses = pauseFindings(facts);
   return worst === undefined ? [healthyFinding(facts), ...pauses] : [worst, ...others, ...pauses];
 }
@@ -202,7 +208,7 @@ export function downVoterFindings(
   spare: number,
   facts: Pick<ClusterFacts, 'leader' | 'formerLeader'>,
 ): Finding[] {
-  // A lost majority has already been reported.
+  // Loss of quorum is reported separately.
   if (down.length === 0 || spare < 0) return [];
   const left =
     spare === 0

@@ -5,7 +5,7 @@ import type { ClusterId, NodeId } from './ids.ts';
 export interface Yielded {
   readonly ours: ClusterId;
   readonly to: ClusterId;
-  /** A node of the other cluster, and its gossip address if that is known. */
+  /** A node in the other cluster, and its gossip address if that is known. */
   readonly node: NodeId;
   readonly gossip: Endpoint | undefined;
 }

@@ -23,13 +23,13 @@ export interface ApplicationCheckOptions {
   readonly logger: Logger;
 }
 
-/** Undefined means that the application is healthy. */
+/** The application's state. Undefined means that it is healthy. */
 type State = 'starting' | 'down' | 'doubt' | undefined;
 
 export class ApplicationCheck implements Disposable {
   readonly #options: ApplicationCheckOptions;
   #state: State = 'starting';
-  /** The numbers of consecutive failures and successes. */
+  /** The counts of consecutive failures and successes. */
   #failures = 0;
   #successes = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -42,7 +42,7 @@ export class ApplicationCheck implements Disposable {
   start(): void {
     const { config, probe } = this.#options;
     const next = async (): Promise<void> => {
-      // The interval runs concurrently with the probe, because probing a hung application takes the whole interval.
+      // Start the interval timer before the probe, because probing a hung application takes the whole interval.
       const due = new Promise((resolve) => {
         this.#timer = setTimeout(resolve, config.appCheckInterval).unref();
       });
@@ -89,8 +89,8 @@ export class ApplicationCheck implements Disposable {
 }
 
 /**
- * Starts checking a node's application if its settings require that. `beats` counts the heartbeats that the application
- * has sent. Returns a function that stops the checks.
+ * Starts the application health check if one is configured. `beats` counts the heartbeats that the application has
+ * sent. Returns a function that stops the checks.
  */
 export function checkApplication({
   handle,

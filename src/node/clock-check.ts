@@ -15,7 +15,7 @@ const FIRST_MS = 10_000;
 const EVERY_MS = 3_600_000;
 const SAMPLED_NODES_MAX = 5;
 const REQUEST_TIMEOUT_MS = 5_000;
-/** Smaller differences are harmless. */
+/** The clock difference that is tolerated without a warning. Smaller differences are harmless. */
 const TOLERANCE_MS = 60_000;
 
 export interface ClockCheckOptions {
@@ -68,15 +68,15 @@ async function describeClockSkew({ handle, now }: ClockCheckOptions): Promise<st
   );
 }
 
-/** `aheadMs` is the amount by which the other clock is ahead. */
+/** Describes a clock offset. `aheadMs` is how far the other clock is ahead of this one. */
 export function clockText(aheadMs: number): string {
   const offset = formatDuration(Math.round(Math.abs(aheadMs) / 60_000) * 60_000);
   return `this machine's clock is ${offset} ${aheadMs > 0 ? 'behind' : 'ahead of'}`;
 }
 
 /**
- * Returns a node's time, or undefined if it does not respond. Its certificate is not verified, because it may be
- * invalid according to the very clock that is being checked, and nothing confidential is sent.
+ * Returns a node's time, or undefined if it does not respond. Its certificate is not verified, because the clock being
+ * checked may be wrong and make it appear invalid. Nothing confidential is sent.
  */
 function dateAt({ host, port }: Endpoint): Promise<number | undefined> {
   return new Promise((resolve) => {

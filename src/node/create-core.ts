@@ -12,7 +12,7 @@ import type { NodeRunnerHooks } from './node-runner.ts';
 export interface CoreOptions {
   readonly storage: NodeStorage;
   readonly dataDir: string | undefined;
-  /** The gossip address at which other nodes reach this one. */
+  /** The gossip address that other nodes use to reach this one. */
   readonly gossip: Endpoint;
   /** Gossip keys that override those in the settings. */
   readonly gossipKeys: readonly Uint8Array[] | undefined;

@@ -21,8 +21,8 @@ import type { UdpSocket } from '../io/transport/udp-socket.ts';
 import { EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../model/exit-codes.ts';
 
 /**
- * The file with the other nodes' gossip addresses, which is used to find them again after a restart. It has one
- * `host:port` per line.
+ * The file that stores the other nodes' gossip addresses, so that this node can find them again after a restart. It has
+ * one `host:port` per line.
  */
 const PEERS_FILE = 'PEERS';
 const FOLLOWED_FILE = 'FOLLOWED';
@@ -43,8 +43,8 @@ export async function readFollowed(folder: string | undefined): Promise<ClusterI
 }
 
 /**
- * Returns the record that a previous run's cluster yielded to another one, if any. It is valid only if the data still
- * belongs to that cluster.
+ * Returns the record that was saved if this node's cluster yielded to another one in a previous run. The record is
+ * valid only if the data still belongs to the cluster that yielded.
  */
 export async function readYielded(folder: string | undefined): Promise<Yielded | undefined> {
   if (folder === undefined) return undefined;
@@ -73,7 +73,7 @@ export interface IoDependencies {
   readonly links: PeerLinks;
   /** The connection to a standalone etcd, if one holds the log. */
   readonly etcd: EtcdLink | undefined;
-  /** The file to which changes of the gossip keyring are saved, if any. */
+  /** The file that gossip keyring changes are saved to, if any. */
   readonly keyringFile: string | undefined;
   /** Returns this node's data directory, or undefined for in-memory storage. */
   dataDir(): string | undefined;
@@ -159,8 +159,8 @@ export class EffectRunner implements Performer {
   }
 
   /**
-   * Stops the node after a storage failure. The core attributes every failure to the disk, so failures with other
-   * causes bypass it.
+   * Stops the node after a storage failure. The core would report any failure as a disk failure, so failures with other
+   * causes bypass the core.
    */
   onStorageFailure(error: unknown): void {
     const reason = errorMessage(error);
@@ -197,8 +197,8 @@ export class EffectRunner implements Performer {
   }
 
   /**
-   * Saves a file on a best-effort basis, keeping writes in order. Without these files, a node finds its peers as it
-   * does at its first start.
+   * Saves a file on a best-effort basis, keeping writes in order. If these files are missing, a node discovers its
+   * peers in the same way as on its first start.
    */
   #remember(name: string, text: string): void {
     const folder = this.#deps.dataDir();

@@ -23,9 +23,9 @@ import type { NodeHandle } from '../api/node-handle.ts';
 import { renameAsync } from '../io/platform/files.ts';
 
 const FLUSH_MS = 500;
-/** Smaller files are not rewritten. */
+/** The minimum file size for compaction. */
 const COMPACT_BYTES_MIN = 128 * 1024;
-/** Twice the size of a member's line, as in Serf. */
+/** The compaction threshold per member. As in Serf, it is twice the size of a member's line. */
 const COMPACT_BYTES_PER_MEMBER = 2 * 128;
 
 export interface GossipSnapshotOptions {
@@ -38,7 +38,7 @@ export interface GossipSnapshotOptions {
 
 export class GossipSnapshot {
   readonly #options: GossipSnapshotOptions;
-  /** The contents of the file as a previous run left it. */
+  /** The contents of the file at startup. */
   readonly before: SerfSnapshot;
   readonly #members: Map<string, Endpoint>;
   #times: LamportTimes;
@@ -75,7 +75,7 @@ export class GossipSnapshot {
     });
   }
 
-  /** Rejects with the system error if the file can be neither read nor created. */
+  /** Opens the snapshot file. Rejects with the system error if the file can be neither read nor created. */
   static async open(options: GossipSnapshotOptions): Promise<GossipSnapshot> {
     const text = await readFile(options.path, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return '';
@@ -92,7 +92,7 @@ export class GossipSnapshot {
     return snapshot;
   }
 
-  /** Returns the addresses of the other members that a previous run knew. */
+  /** Returns the addresses of the other members that were known in the previous run. */
   othersThan(self: string): Endpoint[] {
     return [...this.before.members].flatMap(([name, address]) => (name === self ? [] : [address]));
   }

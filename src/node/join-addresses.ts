@@ -1,4 +1,7 @@
-/** Resolves the `--join` addresses. For the URL of a Raft endpoint, it asks that node for its gossip address. */
+/**
+ * Resolves the `--join` addresses. If an address is the URL of a Raft endpoint, the node at that URL is queried for its
+ * gossip address.
+ */
 import { gossipAddressAt } from '../io/transport/gossip-address.ts';
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { JoinName } from '../model/join-name.ts';
@@ -17,7 +20,7 @@ export function seekJoin(handle: NodeHandle, join: readonly string[], logger: Lo
   return () => seeker.stop();
 }
 
-/** Never rejects. Errors are reported in `failures`. */
+/** Resolves the addresses. It never rejects, and reports errors in `failures` instead. */
 export async function resolveAddresses(addresses: readonly string[]): Promise<ResolvedJoin> {
   const urls = addresses.filter((address) => URL_TEXT.test(address));
   const [plain, asked] = await Promise.all([

@@ -1,5 +1,5 @@
 /**
- * The handle of a node that runs in this thread. It posts inputs to the node's loop and converts the outcomes into
+ * The handle for a node that runs in this thread. It posts inputs to the node's loop and converts the outcomes into
  * promises.
  */
 import { abortable } from '../api/abortable.ts';
@@ -34,7 +34,8 @@ import type { SystemClock } from '../io/system-clock.ts';
 import { contained, type ReportFailure } from '../model/contained-failures.ts';
 
 /**
- * A request together with its input. The core accepts all requests in this form, except those for the key-value store.
+ * A request name together with its input. The core accepts all requests in this form, except those for the key-value
+ * store.
  */
 type RequestMessage = { [Name in RequestName]: { readonly kind: Name } & RequestInput<Name> }[RequestName];
 
@@ -108,13 +109,13 @@ export class LocalNodeHandle extends NodeHandle {
     this.#loop.post({ kind: 'released', version: version as LogIndex, states });
   }
 
-  /** Reports that the application is ready to serve these shards from a `shardsStarted` event. */
+  /** Reports that the application is ready to serve these shards, which were announced in a `shardsStarted` event. */
   acquired(shards: readonly ShardId[], epoch: LogIndex): void {
     this.#loop.post({ kind: 'acquired', shards, epoch });
   }
 
   /**
-   * Returns the state that the previous owner handed over with a shard that has started on this node. The state is
+   * Returns the state that the previous owner handed over for a shard that this node has acquired. The state is
    * returned only once.
    */
   takeState(shard: ShardId, epoch: LogIndex): Uint8Array | undefined {

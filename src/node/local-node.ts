@@ -71,7 +71,7 @@ export interface LocalNodeHooks extends NodeRunnerHooks, StandInHooks {
   /** Called when the core has been created, before it has received any input. */
   readonly onRunning?: (handle: LocalNodeHandle) => void;
   readonly onClosed?: () => void;
-  /** Lets tests set the lifetime of the certificates that this node renews or issues. */
+  /** Lets tests set the lifetime for certificates that this node renews or issues. */
   readonly certificateLifeMs?: number;
 }
 
@@ -457,7 +457,7 @@ export class LocalNode implements NodeRunner {
     discovery.announce(announced(endpoints));
   }
 
-  /** Moves the node to another address if the machine loses the one that the node is using. */
+  /** Moves the node to another address if the machine loses the address that the node is using. */
   #followAddresses(handle: LocalNodeHandle, loop: NodeLoop): void {
     const { address, chosenBy } = this.#config.interface;
     if (isLoopback(address) && chosenBy === 'option') return;
@@ -491,7 +491,7 @@ export class LocalNode implements NodeRunner {
   }
 
   /**
-   * Closes everything without leaving the cluster, after the core has failed. The `stopped` event reports the reason.
+   * Closes everything after the core has failed, without leaving the cluster. The `stopped` event reports the reason.
    */
   #fail(reason: string, exitCode: number): void {
     this.#loop?.stop(reason, exitCode);

@@ -11,13 +11,13 @@ import { Discovery } from '../servers/discovery/discovery.ts';
 import { strandedText, type StrandedNode } from '../servers/discovery/stranded.ts';
 
 /**
- * The grace period for a node that mDNS advertises but that is unreachable. If it has no cluster yet, it may still move
- * to this node's network.
+ * The time to wait before warning about a node that mDNS advertises but that is unreachable. If that node does not have
+ * a cluster yet, it may still move to this node's network.
  */
 const STRANDED_MS = 5_000;
 /**
- * The time that a node waits for its sibling directories' cluster before it creates a new one. Their node may still be
- * starting, or may need a stand-in.
+ * The time that a node waits before creating a new cluster if a sibling data directory already belongs to one. The
+ * sibling's node may still be starting, or may need a stand-in.
  */
 const SIBLING_MS = 6_000;
 
@@ -61,13 +61,13 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
   });
 }
 
-/** Returns true if this node has no cluster, but another default directory on this machine has one. */
+/** Returns true if this node does not belong to a cluster, but another default data directory on this machine does. */
 function expectsSibling({ handle, dataDir, config }: NodeDiscoveryOptions): boolean {
   if (dataDir === undefined || config().dataDir !== undefined || handle.view().clusterId !== undefined) return false;
   return listSiblingSlots(dataDir).length > 0;
 }
 
-/** Warns about a node that is unreachable, because it would create a second cluster with the same name. */
+/** Warns about an unreachable node, because it would create a second cluster with the same name. */
 function warnIfStranded(node: StrandedNode, { handle, logger, config, isStopping }: NodeDiscoveryOptions): void {
   const isMember = handle.view().members.some(({ name, status }) => name === node.nodeId && status === 'alive');
   if (isMember || isStopping()) return;

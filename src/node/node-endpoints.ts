@@ -1,4 +1,7 @@
-/** Tracks the addresses at which a running node listens, and moves them to another of the machine's addresses. */
+/**
+ * Tracks the addresses that a running node listens on, and rebinds the listeners when the node moves to another of the
+ * machine's addresses.
+ */
 import { present } from '../base/assert.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import {
@@ -44,7 +47,7 @@ export class NodeEndpoints {
     if (liveness !== undefined) this.add('liveness', liveness, () => liveness.local);
   }
 
-  /** Adds a server that listens at `local`. */
+  /** Adds a server. `local` returns the address that it listens on. */
   add(name: EndpointName, server: { moveTo(at: Endpoint): Promise<void> }, local: MovableListener['local']): void {
     this.#listeners.set(name, {
       local,
@@ -52,7 +55,7 @@ export class NodeEndpoints {
     });
   }
 
-  /** Returns the gossip address at which other nodes reach this one. */
+  /** Returns the gossip address that other nodes use to reach this one. */
   gossip(config: NodeConfig): Endpoint {
     return present(this.published(config).get(TAG_EP_SERF), 'the gossip endpoint must always be open');
   }
@@ -70,8 +73,9 @@ export class NodeEndpoints {
   }
 
   /**
-   * Moves the listeners to the addresses in the settings, keeping their ports if possible. Endpoints that have their
-   * own address do not move. If it rejects with `EndpointUnusableError`, another call moves the remaining endpoints.
+   * Moves the listeners to the addresses in the settings, keeping their ports if possible. Endpoints with an explicitly
+   * configured address do not move. If it rejects with `EndpointUnusableError`, call it again to move the remaining
+   * endpoints.
    */
   async moveTo({ endpoints }: NodeConfig): Promise<void> {
     for (const [name, { local, moveTo }] of this.#listeners) {

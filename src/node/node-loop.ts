@@ -29,11 +29,14 @@ import type { ContainedFailures, EntryPoint } from '../model/contained-failures.
 import { EXIT_BROKEN, EXIT_FAILED } from '../model/exit-codes.ts';
 
 /**
- * The maximum number of inputs that wait for a turn. Beyond this, datagrams and peer frames are dropped, because their
- * senders tolerate loss.
+ * The maximum number of queued inputs. Beyond this, datagrams and peer frames are dropped, because their senders
+ * tolerate loss.
  */
 const INBOX_MAX = 16_384;
-/** If a timer fires this late, sockets probably became ready before it, so they are read first (raft.md 12.3). */
+/**
+ * If a timer fires more than this late, data has probably arrived on the sockets in the meantime, so they are read
+ * first (raft.md 12.3).
+ */
 const LATE_MS = 25;
 
 /**
@@ -45,7 +48,10 @@ export type IoEffect = Exclude<
   { kind: 'reply' | 'kvAnswers' | 'storeAnswers' | 'kvWatched' | 'notify' | 'failure' }
 >;
 
-/** The protocols tolerate the loss of these effects, so an error in one of them fails only that one. */
+/**
+ * The effects that send network traffic. The protocols tolerate their loss, so an error in one of them does not stop
+ * the node.
+ */
 const SENDS: Readonly<Partial<Record<IoEffect['kind'], EntryPoint>>> = {
   sendDatagram: 'gossip',
   openStream: 'gossip',
@@ -74,7 +80,7 @@ export class NodeLoop {
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
   readonly #kvWaiting: InFlightMap<RequestId, (answer: KvAnswer) => void> = new InFlightMap();
   readonly watches: StoreWatches;
-  /** The reason why this node may not read or write keys, or undefined if it may. */
+  /** The reason why this node is not allowed to read or write keys, or undefined if it is allowed. */
   keysRefusal: string | undefined;
   /** The key-value requests that the next turn processes as one batch, or undefined if there are none yet. */
   #kvRequests: KvCall[] | undefined;
@@ -91,13 +97,13 @@ export class NodeLoop {
   #nextDeadline: MonotonicMs = Number.POSITIVE_INFINITY;
   #isScheduled = false;
   #isRunning = false;
-  /** This flag stays set if the core throws. */
+  /** Whether the core is currently running. The flag stays set if the core throws. */
   #isInCore = false;
   #isStopped = false;
   #lastEvent: NodeEvent | undefined;
   readonly #stats: LoopStats = { turns: 0, inputs: 0, delayP99Ms: 0, inboxDropped: 0 };
 
-  /** `publish` is called in every turn before its effects are performed (O-5), and when the loop stops. */
+  /** `publish` is called in every turn before the effects are performed (O-5), and when the loop stops. */
   constructor(
     cluster: Cluster,
     clock: SystemClock,
@@ -227,7 +233,10 @@ export class NodeLoop {
     });
   }
 
-  /** After the loop has stopped, a new subscriber receives only `stopped`, so that it does not wait forever. */
+  /**
+   * Subscribes to events. After the loop has stopped, a new subscriber receives only `stopped`, so that it does not
+   * wait forever.
+   */
   subscribe(listener: (event: NodeEvent) => void): () => void {
     if (this.#lastEvent !== undefined) return callListenerSoon(listener, this.#lastEvent);
     this.#listeners.add(listener);
@@ -304,7 +313,7 @@ export class NodeLoop {
     this.#kvRequests = undefined;
     this.watches.onTurnBegun();
     this.#storeRequests = undefined;
-    // Read the clock after taking the inputs, so that no heartbeat gets a timestamp from before it was sent
+    // Read the clock after taking the inputs, so that a heartbeat is never timestamped earlier than it was sent
     // (ownership.md 1).
     const now = this.#clock.monotonic();
     this.#isInCore = true;
@@ -314,7 +323,8 @@ export class NodeLoop {
     this.#stats.inputs += inputs.length;
     this.#publish(this);
     for (const effect of withoutReplaced(effects)) {
-      // Skip the effects that follow a stop, because the core produced them without knowing about it.
+      // Skip the remaining effects after a stop, because the core produced them on the assumption that the node was
+      // still running.
       if (this.#isStopped) return;
       this.#perform(effect);
     }

@@ -25,7 +25,7 @@ export interface NodeRunnerHooks {
   readonly onEvent: (event: NodeEvent) => void;
 }
 
-/** The key under which `funknode/testing` passes a {@link CreateRunner} among the hooks of a `FunkNode`. */
+/** The key that `funknode/testing` uses to pass a {@link CreateRunner} in a `FunkNode`'s hooks. */
 export const CREATE_RUNNER: unique symbol = Symbol('createRunner');
 
 export type CreateRunner = (config: NodeConfig, hooks: NodeRunnerHooks) => NodeRunner;
@@ -39,16 +39,16 @@ export class NotRunningError extends FunkError {
 export class NodeThreadError extends FunkError {
   readonly code = 'FUNK_THREAD';
   /**
-   * This value is kept for compatibility. The `stopped` event and the program report exit code 1, because no invariant
-   * of the core was violated.
+   * This value is kept for compatibility. The `stopped` event and the program report exit code 1, because the failure
+   * is not an invariant violation in the core.
    */
   readonly exitCode = 70;
 }
 
 export interface NodeRunner {
   /**
-   * Starts the node, and must be called only once. On failure, it closes everything and rejects with an error that
-   * names what could not be opened.
+   * Starts the node. It must be called only once. On failure, it closes everything and rejects with an error that
+   * identifies the resource that could not be opened.
    */
   start(): Promise<void>;
   /** Leaves the cluster and closes everything. It may be called at any time, and more than once. */

@@ -33,8 +33,8 @@ export interface SocketsHost {
   readonly config: () => NodeConfig;
   readonly post: (input: ClusterInput) => void;
   /**
-   * Receives a function that closes each socket. The functions are called in reverse order, even if another socket
-   * could not be opened.
+   * The list that a close function is appended to for each socket. The functions are called in reverse order, even if
+   * another socket could not be opened.
    */
   readonly closers: (() => Promise<void>)[];
   readonly now: () => number;

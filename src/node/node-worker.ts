@@ -28,8 +28,8 @@ function run(main: MessagePort, data: NodeThreadData): void {
   let starting: Promise<void> = Promise.resolve();
   const node = new LocalNode(config, {
     ...(hasLogger && { logger: host.logger() }),
-    // Even without a hook, work that the application started after calling `owns` in its current event loop turn must
-    // finish first.
+    // Even without a hook, a release must wait if the application has called `owns` in its current event loop turn, so
+    // that the work it started can finish.
     onRelease: async (call) => (hasReleaseHook || ownership.isAsking ? await host.release(call) : []),
     ...(hasAcquireHook && { onAcquire: (call: AcquireCall) => host.acquire(call) }),
     servesBeforeAcquired,

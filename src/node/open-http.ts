@@ -52,7 +52,7 @@ export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
   const metrics = config.metrics === 'none' ? undefined : new NodeMetrics({ handle, servers, version, wall, identity });
   const scrapeMemory = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };
   const files = new PageFiles();
-  // There is no console in a checkout that was compiled without the console page.
+  // The console is unavailable in a checkout that was compiled without the console page.
   const console = (await files.isBuilt())
     ? new Console({
         handle,

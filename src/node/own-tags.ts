@@ -12,7 +12,7 @@ import {
   TAG_WEIGHT,
 } from '../model/tags.ts';
 
-/** `identity` is given for a node that has a certificate. */
+/** Returns the node's tags. `identity` is given if the node has a certificate. */
 export function ownTags(
   config: NodeConfig,
   endpoints: ReadonlyMap<string, Endpoint>,

@@ -20,7 +20,7 @@ export interface ReloadDependencies {
   readonly onHandlers: (config: NodeConfig) => void;
 }
 
-/** The tags that publish the values of dedicated options. */
+/** The tags that are set through their own options rather than through the generic tag option. */
 const OPTION_TAGS: readonly string[] = [TAG_WEIGHT, TAG_PRIORITY];
 
 interface Findings {
@@ -29,8 +29,8 @@ interface Findings {
 }
 
 /**
- * `given` holds the settings that the node was given, before it filled in any values, and `next` holds the new
- * settings. The result includes the settings to pass as `given` in the next reload.
+ * Reloads a running node. `given` holds the settings that were passed to the node, before it filled in any values, and
+ * `next` holds the new settings. The result includes the settings to pass as `given` in the next reload.
  */
 export async function reloadNode(
   parts: ReloadDependencies,

@@ -30,8 +30,8 @@ export class SerfAgent {
   #unsubscribe: (() => void) | undefined;
 
   /**
-   * `wall` returns Unix milliseconds for the log lines of `serf monitor`. `failures` is a function because its logger
-   * writes through this agent.
+   * `wall` returns the time in Unix milliseconds for `serf monitor` log lines. `failures` is a function to break a
+   * circular dependency, because its logger writes through this agent.
    */
   constructor(config: NodeConfig, wall: () => number, failures: () => ContainedFailures) {
     this.#failures = failures;
@@ -58,7 +58,10 @@ export class SerfAgent {
     if (events !== undefined) this.#scripts = new HandlerScripts({ handle, specs, logger, events, reportFailure });
   }
 
-  /** Rejects with EndpointUnusableError. `leave` begins the graceful stop of the node. */
+  /**
+   * Starts the RPC server, if it is configured. Rejects with `EndpointUnusableError` if it cannot listen. `leave`
+   * starts a graceful stop of the node.
+   */
   async listen(handle: NodeHandle, leave: () => void, admit: AdmitConnection): Promise<void> {
     const { serfRpc } = this.#config;
     if (serfRpc === undefined) return;
@@ -77,8 +80,8 @@ export class SerfAgent {
   }
 
   /**
-   * Discovers Serf agents through mDNS, and announces this node to them. Call it again after the node has moved.
-   * Rejects with `DiscoveryError` on failure.
+   * Discovers Serf agents through mDNS, and announces this node to them. Call it again after the node's address has
+   * changed. Rejects with `DiscoveryError` on failure.
    */
   async discover(
     handle: NodeHandle,

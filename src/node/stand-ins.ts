@@ -1,11 +1,11 @@
 /**
- * Restores the quorum when voters on this machine have exited. A node without a leader runs them in its own process,
- * from their unlocked default directories.
+ * Restores the quorum when voters on this machine have exited. A node without a leader runs those voters in its own
+ * process, using their unlocked default data directories.
  *
- * A stand-in is the same Raft member, with the same log and vote, and it holds the directory's lock. To Raft, it is
- * therefore an ordinary restart. Once the cluster has a leader, the stand-ins stop gracefully one at a time, and the
- * leader moves their votes or shrinks the cluster (raft.md 9.6, 9.7). A process that needs a borrowed directory gets it
- * immediately (`borrowed-directory.ts`).
+ * A stand-in is the same Raft member as the original voter, with the same log and vote, and it holds the directory's
+ * lock. To Raft, this is therefore an ordinary restart. Once the cluster has a leader, the stand-ins stop gracefully
+ * one at a time, and the leader reassigns their votes or shrinks the cluster (raft.md 9.6, 9.7). If another process
+ * needs a borrowed directory, it is released immediately (`borrowed-directory.ts`).
  */
 import { isOnMachine } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
@@ -30,20 +30,26 @@ const POLL_MS = 100;
 /** The time allowed for an election, or for a process manager to restart a worker, before stand-ins are started. */
 const LEADERLESS_MS = 1_500;
 const LEADERLESS_ELECTIONS = 3;
-/** The directories are searched again after a quarter of the outage's duration so far, within these limits. */
+/**
+ * The bounds on the interval between directory searches. The interval is a quarter of the time that the outage has
+ * lasted so far.
+ */
 const SEARCH_MS_MIN = 500;
 const SEARCH_MS_MAX = 5_000;
 /**
- * After this long without a leader, the known configuration may be outdated, so the logs of the other directories are
+ * After this long without a leader, the known configuration may be outdated, so the logs in the other directories are
  * read.
  */
 const READ_LOGS_AFTER_MS = 4_000;
 /**
- * Stand-ins keep running for this long after an election. Workers that are still starting then keep their votes, and
- * the cluster does not need to shrink.
+ * The time that stand-ins keep running after an election. This lets workers that are still starting keep their votes,
+ * so the cluster does not need to shrink.
  */
 const LINGER_MS = 3_000;
-/** How long a directory is avoided after another process has reclaimed it, and after its stand-in has failed. */
+/**
+ * How long a directory is skipped after another process has reclaimed it, and after its stand-in has failed,
+ * respectively.
+ */
 const RECLAIMED_MS = 2_000;
 const FAILED_MS = 30_000;
 
@@ -53,7 +59,7 @@ export interface StandInHooks {
 }
 
 interface StandInRunner extends Pick<NodeRunner, 'start' | 'stop' | 'handle'> {
-  /** Closes the node without leaving the cluster, so it keeps its vote. */
+  /** Closes the node without leaving the cluster, so that it keeps its vote. */
   halt(): Promise<void>;
 }
 
@@ -63,7 +69,7 @@ export interface StandInsOptions {
   /** Returns the host node's settings, including its current addresses. */
   readonly config: () => NodeConfig;
   readonly logger: Logger;
-  /** The `LocalNode` class. It is passed in because it imports this module. */
+  /** The `LocalNode` class. It is passed in to avoid a circular import. */
   readonly Node: new (
     config: NodeConfig,
     hooks: NodeRunnerHooks & StandInHooks,
@@ -94,7 +100,7 @@ interface StandIn {
 class StandIns {
   readonly #host: Host;
   readonly #running: Map<string, StandIn> = new Map();
-  /** For each directory, the time until which it is avoided. */
+  /** For each directory, the time until which it is skipped. */
   readonly #avoided: Map<string, number> = new Map();
   /** The directories whose logs were read during this outage and showed that their member is not a voter. */
   readonly #withoutVote: Set<string> = new Set();
@@ -129,7 +135,7 @@ class StandIns {
     this.#timer ??= setTimeout(() => this.#poll(), POLL_MS);
   }
 
-  /** A node that has a leader and no stand-ins does not poll. */
+  /** Updates the stand-ins. Polling stops while the node has a leader and is not running any stand-ins. */
   #poll(): void {
     this.#timer = undefined;
     const { handle } = this.#host;
@@ -183,7 +189,10 @@ class StandIns {
     }
   }
 
-  /** A stand-in's log may have a newer configuration than the host's. */
+  /**
+   * Returns the voters known to the host or to any stand-in, because a stand-in's log may have a newer configuration
+   * than the host's.
+   */
   #knownVoters(own: NodeView): ReadonlySet<MemberId> {
     const views = [own, ...[...this.#running.values()].flatMap(({ node }) => node.handle?.view() ?? [])];
     return new Set(views.flatMap(({ configuration }) => [...configuration.voters, ...configuration.votersOutgoing]));
@@ -200,7 +209,7 @@ class StandIns {
     };
     const node = new Node(standInConfig(config(), { dataDir: slot.path, hostId: view.id, hostGossip }), {
       lock: slot.lock,
-      // Deferred, because the node is still in the call that stops it.
+      // Defer the handler, because the node emits this event while it is still stopping.
       onEvent: (event) => void (event.kind === 'stopped' && setImmediate(onFailed, event.reason)),
     });
     const standIn: StandIn = { slot, node };
@@ -210,7 +219,7 @@ class StandIns {
     node.start().catch((error: unknown) => onFailed(errorMessage(error)));
   }
 
-  /** Halts a stand-in so that another process can have its directory. This also interrupts a graceful stop. */
+  /** Halts a stand-in so that another process can use its directory. This also interrupts a graceful stop. */
   #handBack(standIn: StandIn): void {
     const { path, member } = standIn.slot;
     this.#avoided.set(path, this.#host.handle.now() + RECLAIMED_MS);
@@ -245,8 +254,8 @@ class StandIns {
 }
 
 /**
- * Returns false while the node is still checking for copies of its data, and in states that more voters would not
- * resolve.
+ * Returns whether stand-ins could help. It returns false while the node is still checking for copies of its data, and
+ * in states that additional voters would not resolve.
  */
 function lacksVoters({ clusterId, waiting, isRemoved, minVoters = 0 }: NodeView): boolean {
   if (isRemoved === true || minVoters > 1) return false;

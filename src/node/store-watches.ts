@@ -12,7 +12,7 @@ import type { ReportFailure } from '../model/contained-failures.ts';
 /** The part of the node loop that the watches depend on. */
 export interface WatchHost {
   readonly isStopped: boolean;
-  /** The reason why this node may not read keys, or undefined if it may. */
+  /** The reason why this node is not allowed to read keys, or undefined if it is allowed. */
   readonly keysRefusal?: string | undefined;
   readonly cluster: { readonly revision: Revision; progressOf(watch: WatchId): Revision | undefined };
   post(input: ClusterInput): void;

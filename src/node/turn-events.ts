@@ -2,8 +2,8 @@
 import type { ClusterEffect } from '../core/cluster/messages.ts';
 
 /**
- * Keeps only the last shard map and the last configuration of a turn. Otherwise, a restarted node would report its
- * whole history while it replays its log.
+ * Keeps only the last shard map event and the last configuration event in a turn. Otherwise, a restarted node would
+ * report its whole history while it replays its log.
  */
 export function withoutReplaced(effects: readonly ClusterEffect[]): readonly ClusterEffect[] {
   if (!effects.some(isReplaceable)) return effects;

@@ -1,4 +1,4 @@
-/** The state that all recipes of one coordination share. */
+/** The state that is shared by all recipes in one `Coordination`. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
@@ -14,7 +14,7 @@ import { reading, type Store } from './store.ts';
 /** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;
 
-/** `close` waits at most this long for the store to record the outcome of scheduled runs. */
+/** The maximum time that `close` waits for the store to record the outcome of scheduled runs. */
 const CLOSE_WAIT_MS = 500;
 
 export interface ContextParts {
@@ -29,8 +29,8 @@ export interface ContextParts {
 }
 
 /**
- * The key under which a `funknode/testing` node exposes an {@link OpenContext}, because such a node has no client
- * endpoint to connect to.
+ * The key that a `funknode/testing` node uses to expose an {@link OpenContext}. It is needed because such a node has no
+ * client endpoint to connect to.
  */
 export const OPEN_CONTEXT: unique symbol = Symbol('openContext');
 
@@ -80,8 +80,8 @@ export class Context {
   }
 
   /**
-   * Returns the context and parts that a new schedule runs with. A test cluster overrides this, so that a test can
-   * trigger the schedule.
+   * Returns the context and definition for a new schedule. A test cluster overrides this, so that a test can trigger
+   * the schedule.
    */
   prepareSchedule(parts: ScheduleParts, _timezone: string | undefined): [Context, ScheduleParts] {
     return [this, parts];
@@ -93,8 +93,8 @@ export class Context {
   }
 
   /**
-   * Returns the prefix of a recipe's keys, which are kept separate from the application's keys. Slashes in the name are
-   * escaped, because `a/b` would otherwise fall under the prefix of `a`.
+   * Returns the prefix for a recipe's keys, which are kept separate from the application's keys. Slashes in the name
+   * are escaped, because the keys for `a/b` would otherwise fall under the prefix for `a`.
    */
   room(recipe: string, name: string): string {
     return `${this.#deps.namespace}/.${recipe}/${name.replace(/[%/]/g, encodeURIComponent)}/`;
@@ -126,7 +126,10 @@ export class Context {
     }
   }
 
-  /** Returns true if a lease belongs to a live session of another coordination that has written something. */
+  /**
+   * Returns true if a lease belongs to another coordination's session, and that session is alive and has written at
+   * least once.
+   */
   async isOtherSessionAlive(lease: LeaseId): Promise<boolean> {
     if (lease === this.#session?.lease) return false;
     const lanes = reading({ prefix: `${this.#lanes}${lease}-` }, { keysOnly: true, limit: 1 });

@@ -47,15 +47,15 @@ import { type Transaction, transaction, type TransactionOptions } from './transa
 import { WAIT_CHECKS, WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
 
 export interface CoordinationOptions {
-  /** The prefix of all keys in the store. Processes that use the same namespace coordinate with each other. */
+  /** The prefix for all keys in the store. Processes that use the same namespace coordinate with each other. */
   readonly namespace: string;
   /**
-   * How long others wait for this process's locks after it dies, in milliseconds, from 1 second to 24 hours. It is
-   * rounded up to whole seconds, and the store may raise it. Default: 10,000.
+   * The lease TTL in milliseconds, from 1 second to 24 hours. It determines how long other processes wait for this
+   * process's locks after it dies. It is rounded up to whole seconds, and the store may increase it. Default: 10,000.
    */
   readonly ttlMs?: number;
   /**
-   * The credentials for a remote secured cluster, as `readCredential` from `funknode/client` returns them. Default:
+   * The credentials for a remote secured cluster, as returned by `readCredential` from `funknode/client`. Default:
    * none.
    */
   readonly credentials?: ClusterCredentials;
@@ -78,8 +78,8 @@ const EPHEMERAL_OPTIONS: Check = optional(
 const aHold: Check = kind('a lock, permit or leadership', (value) => value instanceof Hold);
 
 /**
- * Coordination recipes for a funknode cluster or any etcd v3. The connection is opened on the first call. Calls that
- * wait can reject with the abort reason of their `signal`, or with a `TimedOutError`, an `UnreachableError` or a
+ * Coordination recipes for a funknode cluster or any etcd v3 server. The connection is opened on the first call. Calls
+ * that wait can reject with their signal's abort reason, or with a `TimedOutError`, an `UnreachableError` or a
  * `StoreRefusedError`.
  */
 export class Coordination implements AsyncDisposable {
@@ -128,7 +128,7 @@ export class Coordination implements AsyncDisposable {
     this.#context = context;
   }
 
-  /** Acquires an exclusive lock. Resolves when this call holds the lock. */
+  /** Acquires an exclusive lock. Resolves once the lock has been acquired. */
   lock(name: string, options?: WaitOptions): Promise<Hold> {
     return lock(this.#context, name, options);
   }
@@ -235,7 +235,7 @@ export class Coordination implements AsyncDisposable {
     return barrier(this.#context, name, count, options);
   }
 
-  /** Releases everything that this coordination holds, and disconnects. Any iterations over changes end. */
+  /** Releases everything that this coordination holds, and disconnects. Any active iterators over changes complete. */
   close(): Promise<void> {
     return this.#context.close();
   }

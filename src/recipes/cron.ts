@@ -1,6 +1,6 @@
 /**
- * Computes the times of a cron expression, using the croner package. This file defines the dialect and rejects
- * misleading expressions.
+ * Computes the scheduled times for a cron expression, using the croner package. This file defines the supported syntax
+ * and rejects misleading expressions.
  */
 import { Cron } from 'croner';
 import { InvalidArgumentError } from '../base/arguments.ts';
@@ -45,8 +45,9 @@ export class CronExpression implements CronTimes {
   readonly #cron: Cron;
 
   /**
-   * Accepts five fields (starting with the minute), six fields (starting with the second), or a nickname. Throws an
-   * `InvalidArgumentError` that gives the cause if the expression is invalid.
+   * Parses an expression, which can have five fields (starting with the minute) or six fields (starting with the
+   * second), or be a nickname such as `@daily`. Throws an `InvalidArgumentError` that explains the problem if the
+   * expression is invalid.
    */
   constructor(text: string, timezone?: string) {
     const invalid = (why: string): InvalidArgumentError =>

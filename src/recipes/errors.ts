@@ -2,8 +2,8 @@
 import { FunkError } from '../base/errors.ts';
 
 /**
- * A lock, permit, leadership or key has been lost, because the lease expired or its key was deleted. The message gives
- * the cause.
+ * A lock, permit, leadership or key has been lost, because the lease expired or its key was deleted. The message
+ * explains the cause.
  */
 export class LostError extends FunkError {
   readonly code = 'FUNK_LOST';
@@ -23,8 +23,8 @@ export class CoordinationClosedError extends FunkError {
 }
 
 /**
- * A scheduled run or a queue item was aborted, skipped or abandoned. The message identifies the work and gives the
- * cause. This error is passed to `onError`.
+ * A scheduled run or a queue item was aborted, skipped or abandoned. The message identifies the run or item and
+ * explains the cause. This error is passed to `onError`.
  */
 export class WorkFailedError extends FunkError {
   readonly code = 'FUNK_WORK_FAILED';

@@ -1,6 +1,6 @@
 /**
- * Calls the endpoints of an etcd-compatible store. It fails over when an endpoint does not respond, retries when none
- * does, and authenticates with a user name and password if necessary.
+ * Sends requests to the endpoints of an etcd-compatible store. It fails over when an endpoint does not respond, retries
+ * when all of them fail, and authenticates with a user name and password if necessary.
  */
 import type * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../base/backoff.ts';
@@ -22,7 +22,7 @@ import { StoreRefusedError } from './errors.ts';
 import type { ResolvedSource } from './source.ts';
 import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
 
-/** The timeouts of one attempt. Another endpoint is tried after `hedgeMs`. */
+/** The timeouts for one attempt. Another endpoint is tried after `hedgeMs`. */
 const ATTEMPT_TIMEOUTS: HedgeTimeouts = { hedgeMs: 500, limitMs: 3_000 };
 const BACKOFF_MS = 50;
 const BACKOFF_MS_MAX = 1_000;
@@ -37,22 +37,22 @@ export interface EtcdCallOptions {
   /** How long the request is retried while no endpoint responds. */
   readonly limitMs: number;
   /**
-   * Whether the request is a write. If an attempt got no response, a later rejection does not prove that nothing has
-   * changed.
+   * Whether the request is a write. If an attempt goes unanswered, a later rejection does not prove that the write had
+   * no effect.
    */
   readonly isWrite?: boolean;
 }
 
 export interface Answered<Response> {
   readonly response: Response;
-  /** Whether an earlier attempt got no response. */
+  /** Whether an earlier attempt went unanswered. */
   readonly isRepeated: boolean;
-  /** Whether there was a period in which no endpoint responded. */
+  /** Whether the request was delayed because all endpoints were temporarily unresponsive. */
   readonly wasDelayed: boolean;
 }
 
 interface Tally {
-  /** The number of attempts that have or may have taken effect. */
+  /** The number of attempts that took effect or may have taken effect. */
   doubtful: number;
 }
 
@@ -77,13 +77,13 @@ export class EtcdCalls {
   #token: string | undefined;
   #cluster: string | undefined;
   #lastResponseAt = 0;
-  /** The ID of the cluster that each endpoint last responded for, keyed by URL. */
+  /** The cluster ID in each endpoint's most recent response, keyed by URL. */
   readonly #clusters: Map<string, string> = new Map();
   #isClosed = false;
 
   /**
-   * `find` is called on the first request, and again on the next one if it throws. `onMoved` is called when a different
-   * endpoint comes into use.
+   * `find` resolves the store's address. It is called on the first request, and again on the next request if it throws.
+   * `onMoved` is called when the client switches to a different endpoint.
    */
   constructor(find: () => ResolvedSource, onMoved: () => void) {
     this.#find = find;
@@ -194,14 +194,14 @@ export class EtcdCalls {
         resolve,
       );
     });
-    // If none of the endpoints is an etcd, retrying cannot help.
+    // If none of the endpoints is an etcd server, retrying cannot help.
     const last = unsupported[members.all.length - 1];
     return last === undefined ? answer : { ...last, isRefused: true };
   }
 
   /**
-   * Rejects a response from a different cluster. A list that mixes the endpoints of two clusters would let two
-   * processes hold the same lock.
+   * Rejects a response from a different cluster. An endpoint list that mixes two clusters would let two processes hold
+   * the same lock.
    */
   #checked<Path extends EtcdPath>(
     response: ResponseFor<Path>,

@@ -1,4 +1,4 @@
-/** Converts the store's requests and responses to and from the messages of etcd's v3 API. */
+/** Converts the store's requests and responses to and from etcd v3 API messages. */
 import { unreachable } from '../base/assert.ts';
 import type {
   Compare,

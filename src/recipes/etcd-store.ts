@@ -1,4 +1,4 @@
-/** Implements the store on top of etcd's v3 API, which either etcd or a funknode cluster can serve. */
+/** Implements the store on top of the etcd v3 API. The server can be etcd or a funknode cluster. */
 import { LEASE_EXISTS, NO_LEASE } from '../io/etcd-client/etcd-failures.ts';
 import { RPC } from '../io/etcd-client/etcd-rpc.ts';
 import type { LeaseId, StoreQuery, StoreTransaction } from '../model/kv.ts';
@@ -18,7 +18,9 @@ export class EtcdStore implements Store {
   readonly #calls: EtcdCalls;
   readonly #watches: Set<EtcdWatch> = new Set();
 
-  /** `find` is called on the first request, and again on the next one if it throws. */
+  /**
+   * `find` resolves the store's address. It is called on the first request, and again on the next request if it throws.
+   */
   constructor(find: () => ResolvedSource) {
     this.#calls = new EtcdCalls(find, () => {
       for (const watch of this.#watches) watch.move();

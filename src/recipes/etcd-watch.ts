@@ -1,6 +1,6 @@
 /**
- * A single watch on a single connection. If the connection is lost or the endpoint changes, the watch waits for the
- * store and then ends with `reconnected`.
+ * A single watch on a single connection. If the connection is lost or the endpoint changes, the watch waits until the
+ * store is reachable, and then ends with the outcome `reconnected`.
  */
 import { backoffMs } from '../base/backoff.ts';
 import type { EtcdMember } from '../io/etcd-client/etcd-members.ts';
@@ -69,7 +69,7 @@ export class EtcdWatch {
     const request = { key, rangeEnd, prevKv, filters, startRevision };
     this.#cancel = watchEtcd(member.bulk, request, {
       token: this.#deps.token(),
-      // This makes the endpoint cancel the watch if it is cut off from the other members.
+      // This makes the endpoint cancel the watch if it is partitioned from the other members.
       requiresLeader: true,
       onEvents: (events, revision) => this.#deps.onOutcome({ kind: 'events', revision, events: events.map(toKvEvent) }),
       onEnd: (end) => this.#onStreamEnd(end),

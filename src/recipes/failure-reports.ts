@@ -7,8 +7,8 @@ export type ErrorListener = (error: unknown) => void;
 const STORED_CHARS_MAX = 1_000;
 
 /**
- * Returns a listener that passes errors to `onError`. If there is no `onError`, or if it fails itself, a process
- * warning is emitted instead. `what` names the recipe, as in `schedule report`.
+ * Returns a listener that passes errors to `onError`. If `onError` is not given, or if it fails itself, a process
+ * warning is emitted instead. `what` identifies the recipe in the warning, such as `schedule report`.
  */
 export function errorReporter(what: string, onError?: ErrorListener): ErrorListener {
   if (onError === undefined) return (error) => warn(what, error);

@@ -22,7 +22,7 @@ export type KeyChange =
   | { readonly kind: 'delete'; readonly keyText: string; readonly revision: Revision }
   /**
    * The store has compacted changes that had not been reported yet, or was restored from a backup. A `list` follows.
-   * `revision` is a revision that the store still has.
+   * `revision` is a revision that is still available in the store.
    */
   | { readonly kind: 'compacted'; readonly revision: Revision };
 
@@ -92,8 +92,9 @@ interface Position {
 }
 
 /**
- * Checks that the store's history still matches what was reported. A watch cannot detect a restored etcd. It would wait
- * for revisions that were already used once, or continue with changes from a different history.
+ * Checks that the store's history still matches what was reported. A watch cannot detect that etcd was restored from a
+ * backup. It would wait for revision numbers that have already been used, or continue with changes from a different
+ * history.
  */
 async function isHistoryIntact(
   { store }: Context,

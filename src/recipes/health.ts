@@ -9,7 +9,7 @@ import { reading } from './store.ts';
 const EVERY_MS = 5_000;
 
 export interface HealthOptions extends FollowOptions {
-  /** The interval between checks, and the timeout of each, in milliseconds. Default: 5,000. */
+  /** The interval between checks, in milliseconds. It is also the timeout for each check. Default: 5,000. */
   readonly everyMs?: number;
 }
 

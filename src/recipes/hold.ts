@@ -1,17 +1,17 @@
-/** Something that a process holds, such as a lock, a permit or leadership. */
+/** Represents a lock, a permit or leadership that a process holds. */
 import type { Revision, StoreCompare } from '../model/kv.ts';
 import { LostError } from './errors.ts';
 import type { Session } from './session.ts';
 
-/** The period of exclusive ownership during which a job or a service runs. */
+/** The period during which a job or a service has the exclusive right to run. */
 export interface Term {
-  /** The fencing token, which is higher than the token of any previous run. */
+  /** The fencing token, which is higher than any previous run's token. */
   readonly token: Revision;
   /** Aborted when the work must stop, because another process may start it. */
   readonly signal: AbortSignal;
   /**
-   * Returns true if the work may continue at this moment, according to the clock. Once it has returned false, it always
-   * does.
+   * Returns true if the work may still continue, based on the local clock. Once it has returned false, it never returns
+   * true again.
    */
   held(): boolean;
 }
@@ -23,8 +23,8 @@ export interface HoldParts {
   /** The revision that created the key. */
   readonly token: Revision;
   /**
-   * The condition under which a release deletes the key. By default, the key must still be the one that was created at
-   * `token`.
+   * The condition that must hold for a release to delete the key. By default, the key must still be the one that was
+   * created at revision `token`.
    */
   readonly releaseIf?: StoreCompare;
   /** Called when the key has been removed after a release. */
@@ -32,11 +32,11 @@ export interface HoldParts {
 }
 
 export class Hold implements Term, AsyncDisposable {
-  /** The name under which it was requested. */
+  /** The name that was used to acquire the hold. */
   readonly name: string;
-  /** The key that represents it in the store. */
+  /** The key that represents the hold in the store. */
   readonly key: string;
-  /** The fencing token, which is higher than the token of any previous holder. */
+  /** The fencing token, which is higher than any previous holder's token. */
   readonly token: Revision;
   readonly #parts: HoldParts;
   readonly #lost: AbortController = new AbortController();
@@ -54,14 +54,17 @@ export class Hold implements Term, AsyncDisposable {
     else parts.session.signal.addEventListener('abort', this.#onSessionLost);
   }
 
-  /** Aborted when the hold is lost, with a {@link LostError} that gives the cause. It is not aborted by a release. */
+  /**
+   * Aborted when the hold is lost, with a {@link LostError} that explains the cause. Releasing the hold does not abort
+   * it.
+   */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
   /**
-   * Returns true if it is still held at this moment, according to the clock. Once it has returned false, it always
-   * does.
+   * Returns true if the hold is still valid, based on the local clock. Once it has returned false, it never returns
+   * true again.
    */
   held(): boolean {
     return !this.#isReleased && this.#parts.session.held() && !this.#lost.signal.aborted;

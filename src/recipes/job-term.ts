@@ -1,4 +1,4 @@
-/** Tracks the term under which a job runs, and whether the job was interrupted. */
+/** Tracks a job's `Term`, and whether the job was interrupted. */
 import type { Hold, Term } from './hold.ts';
 
 export class JobTerm {
@@ -17,8 +17,9 @@ export class JobTerm {
   }
 
   /**
-   * A job that honors its signal may return normally with its work half done, so its result is discarded after an
-   * abort. A job that has used neither `signal` nor `held` cannot have returned early because of them.
+   * Whether the job may have returned early because it was aborted. A job that honors its signal may return normally
+   * with its work half done, so its result is discarded after an abort. This does not apply to a job that has never
+   * used `signal` or `held`.
    */
   get mayHaveEndedEarly(): boolean {
     return this.#isObserved && this.isAborted;

@@ -3,9 +3,12 @@ import type { Clock } from '../model/ports/clock.ts';
 
 export type Clocks = Pick<Clock, 'monotonic' | 'wall'>;
 
-/** The fraction by which the lease expires earlier in this process, because clocks run at slightly different rates. */
+/**
+ * The safety margin, as a fraction of the TTL. This process treats the lease as expiring that much earlier, because
+ * clocks run at slightly different rates.
+ */
 const MARGIN = 0.02;
-/** The tolerance for the fact that the two clocks are not read at the same instant. */
+/** The tolerance for comparing the two clocks, which are not read at the same instant. */
 const NOISE_MS = 5;
 
 export interface Instant {
@@ -34,8 +37,8 @@ export class LeaseClock {
   }
 
   /**
-   * Returns the remaining time. If it is not positive, the store may have given whatever is attached to the lease to
-   * other processes.
+   * Returns the lease's remaining time. If it is zero or negative, other processes may already have acquired the locks
+   * and keys that were attached to the lease.
    */
   remainingMs(): number {
     const { monotonic, wall } = this.now();

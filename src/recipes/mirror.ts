@@ -46,8 +46,8 @@ export class Mirror implements Disposable {
   }
 
   /**
-   * Returns a key's entry as it was in the store a moment ago or, during an outage, when the outage began. Throws if
-   * the store has rejected the request for further changes.
+   * Returns a key's entry from the local copy, which may lag slightly behind the store. During an outage, it reflects
+   * the state when the outage began. Throws if the store has rejected the request for further changes.
    */
   get(key: string): KeyEntry | undefined {
     this.#check();

@@ -16,7 +16,10 @@ export interface RunCoordinator {
 /** Matches a key such as `name:2026-01-31T03:00:00.000Z`. */
 const KEY = /^(.*):(\d{4}-[^:]+:\d\d:[^:]+)$/s;
 
-/** node-cron does not pass on a task's expression, so the period is inferred from the times that it asks about. */
+/**
+ * A node-cron task. node-cron does not provide the task's expression, so the period is inferred from the scheduled
+ * times that it passes in.
+ */
 class CronTask {
   readonly keys: ScheduleKeys;
   readonly #context: Context;

@@ -1,4 +1,4 @@
-/** Helpers for operations that must survive an outage of the store. */
+/** Helpers for operations that must survive a store outage. */
 import { abortable } from '../api/abortable.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { UnreachableError } from '../client/client-errors.ts';

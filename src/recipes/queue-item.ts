@@ -11,7 +11,10 @@ import { formatLog, type QueueKeys } from './queue-keys.ts';
 import { backoffMs, type RetryOptions } from './retry-policy.ts';
 import { deleting, putting, unchanged } from './store.ts';
 
-/** The delay for an item that cannot be moved to the failed items, so that it does not block the queue. */
+/**
+ * The redelivery delay for an item that could not be moved to the list of failed items. It keeps the item from blocking
+ * the queue.
+ */
 const PARKED_MS = 60_000;
 const RELEASED = 'it was released before it was done';
 
@@ -26,7 +29,7 @@ export interface Delivery {
   readonly id: string;
   readonly entry: KeyEntry;
   readonly attempt: number;
-  /** Holds the item's key in `taken/`. Releasing it deletes that key only if it has not been modified. */
+  /** The hold on the item's key in `taken/`. Releasing it deletes that key only if it has not been modified. */
   readonly claim: Hold;
 }
 
@@ -79,8 +82,8 @@ export class QueueItem implements Term, AsyncDisposable {
   }
 
   /**
-   * Marks this attempt as failed, unless the item is already done. The item is redelivered after its back-off or, if
-   * this was its last attempt, moved to the failed items. Never rejects.
+   * Marks this attempt as failed, unless the item is already done. The item is redelivered after its back-off. If this
+   * was its last attempt, it is moved to the list of failed items instead. Never rejects.
    */
   async fail(error?: unknown): Promise<void> {
     if (this.#ending !== undefined) return;

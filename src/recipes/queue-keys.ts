@@ -1,7 +1,7 @@
 /**
- * The keys of one queue. Processes that run 0.2.0 know only `items/` and `taken/`. They still respect a back-off,
- * because it is a key in `taken/` that is attached to its own lease. The store therefore measures the back-off, and no
- * process's clock is involved.
+ * The key layout for a queue. Processes that run version 0.2.0 know only `items/` and `taken/`. They still respect a
+ * back-off, because it is stored as a key in `taken/` that is attached to its own lease. The store therefore times the
+ * back-off, and the processes' clocks are not involved.
  */
 import { utf8 } from '../base/bytes.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
@@ -16,16 +16,16 @@ export interface AttemptLog {
   readonly error: string;
 }
 
-/** The key prefixes, to which an item's ID is appended. */
+/** The key prefixes. An item's ID is appended to a prefix to form its key. */
 export interface QueueKeys {
   readonly all: string;
   /** The items' values. */
   readonly items: string;
   /** The items that a process has claimed, or that are waiting for their next attempt. */
   readonly taken: string;
-  /** The {@link AttemptLog} of each item that has been delivered. */
+  /** The {@link AttemptLog} for each item that has been delivered. */
   readonly attempts: string;
-  /** The values and logs of the items that have exhausted their attempts. */
+  /** The values and attempt logs for items that have exhausted their attempts. */
   readonly failed: string;
   readonly errors: string;
 }

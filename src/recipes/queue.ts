@@ -1,6 +1,6 @@
 /**
  * A work queue that any process can consume. Items are delivered oldest first, each to one consumer at a time, until
- * they are done or have failed too often.
+ * they are done or have exhausted their attempts.
  */
 import { fields, optional, textOrBytes, wholeNumber } from '../base/arguments.ts';
 import { TimedOutError } from '../client/client-errors.ts';
@@ -22,19 +22,22 @@ import { WAIT_OPTIONS, Waiting, type WaitOptions } from './waiting.ts';
 const ATTEMPTS = 10;
 const FAILED_LISTED = 100;
 const SWEEP_EVERY_MS = 60_000;
-/** This is below etcd's limit of 128 operations per transaction. */
+/**
+ * The maximum number of attempt logs to delete in one sweep. It is below etcd's limit of 128 operations per
+ * transaction.
+ */
 const SWEPT_MAX = 100;
 const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
 const VANISHED = 'its consumer died or lost its lease';
 
 /**
- * Options for a queue's consumers. `maxAttempts` defaults to 10. The store rounds delays up to whole seconds, and to
- * its minimum lease TTL.
+ * Options for a queue's consumers. `maxAttempts` defaults to 10. The store rounds delays up to whole seconds, and to at
+ * least its minimum lease TTL.
  */
 export interface QueueOptions extends RetryOptions {
   /**
-   * Receives a `WorkFailedError` for each item that this process gives up on, and errors from which the loop recovers.
-   * Default: they are emitted as process warnings.
+   * Receives a `WorkFailedError` for each item that this process gives up on, and any errors that the consumer loop
+   * recovers from. Default: errors are emitted as process warnings.
    */
   readonly onError?: (error: unknown) => void;
 }
@@ -111,8 +114,9 @@ export class Queue implements AsyncIterable<QueueItem> {
   }
 
   /**
-   * Yields items one at a time. An item is marked as done when the loop requests the next one, unless it was failed or
-   * lost. It is released if the loop exits early. The iteration ends when the coordination is closed.
+   * Yields items one at a time. An item is marked as done when the loop requests the next one, unless you have called
+   * `fail` on it or its claim was lost. It is released if the loop exits early. The iteration ends when the
+   * coordination is closed.
    */
   async *items({ signal }: FollowOptions = {}): AsyncGenerator<QueueItem, void, undefined> {
     for (;;) {
@@ -161,8 +165,8 @@ export class Queue implements AsyncIterable<QueueItem> {
   }
 
   /**
-   * Marks an item as done, unless it was lost, because a loop body that stopped on the item's signal has not finished
-   * its work. An outage does not end the loop, and the item is redelivered.
+   * Marks an item as done, unless its claim was lost. In that case, the loop body may have stopped on the item's signal
+   * without finishing its work. An outage does not terminate the loop, and the item is redelivered.
    */
   async #acknowledge(item: QueueItem): Promise<void> {
     try {
@@ -177,7 +181,7 @@ export class Queue implements AsyncIterable<QueueItem> {
 
   /**
    * Claims an item and counts the attempt immediately, so that an item that crashes its consumers also reaches the
-   * limit. Returns undefined if another consumer was faster or the item has exhausted its attempts.
+   * attempt limit. Returns undefined if another consumer claimed it first or the item has exhausted its attempts.
    */
   async #claim(id: string): Promise<QueueItem | undefined> {
     const { keys, maxAttempts } = this.#settings;
@@ -205,8 +209,8 @@ export class Queue implements AsyncIterable<QueueItem> {
   }
 
   /**
-   * Deletes the logs of items that were removed by an operator or by a process that runs 0.2.0. It is called when all
-   * remaining items are taken.
+   * Deletes the attempt logs for items that were removed by an operator or by a process that runs version 0.2.0. It is
+   * called when all remaining items are claimed.
    */
   async #sweep(taken: ReadonlySet<string>): Promise<void> {
     const { store, clocks } = this.#context;

@@ -23,7 +23,7 @@ export class ReportedState {
   }
 }
 
-/** Includes the value, because a restored etcd reuses revisions. */
+/** Computes a key's digest. It includes the value, because etcd reuses revisions after a restore. */
 function digest({ modRevision, value }: KeyValue): string {
   return createHash('sha256').update(`${modRevision} `).update(value).digest('base64');
 }

@@ -1,7 +1,7 @@
 /**
  * Decides whether this process starts a scheduled run, even when the processes' clocks disagree. There is no way to
- * tell which clock is wrong, so each process trusts its own, and the record's history prevents a scheduled time from
- * running twice. If no run starts for a whole period, a process starts one regardless.
+ * tell which clock is wrong, so each process trusts its own, and the history in the run record prevents a scheduled
+ * time from running twice. If a whole period passes without a run, a process starts one regardless.
  */
 import type { Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
@@ -13,8 +13,8 @@ import { formatDuration } from '../model/text/durations.ts';
 /** Clocks that differ by less than this are considered equal. */
 const SKEW_MS_MAX = 5_000;
 /**
- * A run that started more than this long before its scheduled time is repeated at that time, unless its process is
- * still alive. Vixie cron uses the same limit for clock changes.
+ * If a run started more than this long before its scheduled time, it is repeated at the scheduled time, unless the
+ * process that ran it is still alive. Vixie cron uses the same limit for clock changes.
  */
 const EARLY_MS_MAX = 3 * 3_600_000;
 const REPORT_EVERY_MS = 3_600_000;
@@ -24,7 +24,8 @@ export interface Candidate {
   /** The current time according to this process. */
   readonly now: number;
   /**
-   * Whether `at` arrived while this process was waiting, and is the scheduled time that directly follows the record's.
+   * Whether `at` was reached while this process was waiting, and is the next scheduled time after the one in the
+   * record.
    */
   readonly isSuccessor: boolean;
   /** The interval from the record's time to the next scheduled time. */
@@ -35,7 +36,7 @@ export class RunArbiter {
   readonly #context: Context;
   readonly #report: ErrorListener;
   #revision: Revision = 0;
-  /** The time at which the record was last seen to change. Like `#reportedAt`, it is monotonic. */
+  /** The last time that a change to the record was observed. Like `#reportedAt`, it uses the monotonic clock. */
   #changedAt = 0;
   #reportedAt = Number.NEGATIVE_INFINITY;
   /** The wall clock minus the monotonic clock. */
@@ -65,8 +66,8 @@ export class RunArbiter {
   }
 
   /**
-   * Called after each read of the record, with the revision of its last change. Reports a run whose time is in the
-   * future.
+   * Called after each read of the record, with the revision of its last change. Reports a clock skew error if the
+   * recorded run's scheduled time is in the future.
    */
   observe(record: RunRecord | undefined, revision: Revision, now: number): void {
     const monotonic = this.#context.clocks.monotonic();
@@ -96,8 +97,8 @@ export class RunArbiter {
     if (spanAround(record.history, at) !== undefined) return false;
     if (record.at < at) return true;
     if (record.at <= now + SKEW_MS_MAX) return false;
-    // The record is in the future, and no process has run `at`. This process defers only to a live process whose clock
-    // has a longer history of runs.
+    // The recorded run is in the future, and no process has run `at`. Defer to the other process only if it is alive
+    // and its clock has a longer history of runs than this one's.
     if (lengthOf(spanAround(record.history, record.at)) <= lengthOf(spanBefore(record.history, at))) return true;
     return !(await this.#context.isOtherSessionAlive(record.lease));
   }

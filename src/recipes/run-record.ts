@@ -1,18 +1,19 @@
 /**
- * The record of a schedule's latest run, such as `2030-01-01T03:00:00.000Z done {"attempt":1,…}`. Release 0.2.0 reads
- * and writes only the first two words, and treats every state except `done` as unfinished.
+ * The record of a schedule's latest run, such as `2030-01-01T03:00:00.000Z done {"attempt":1,…}`. Version 0.2.0 reads
+ * and writes only the first two fields, and treats every state except `done` as unfinished.
  */
 import { isObject } from '../base/arguments.ts';
 
 /**
- * The maximum number of spans in a record. Each disagreeing clock needs one, and so does each period in which no
- * process was running.
+ * The maximum number of spans in a record. One span is needed for each clock that disagrees with the others, and one
+ * for each period when no process was running.
  */
 const SPANS_MAX = 8;
 const STATES = ['begun', 'done', 'failed', 'aborted'] as const;
 
 /**
- * The first and last of a series of consecutive scheduled times that were started. All times are in Unix milliseconds.
+ * A range of consecutive scheduled times whose runs were started, given by its first and last time. All times are in
+ * Unix milliseconds.
  */
 export type Span = readonly [from: number, to: number];
 
@@ -26,17 +27,17 @@ export interface RunRecord {
    * The number of attempts that threw, died or lost their lease. An attempt that `stop()` interrupted is not a failure.
    */
   readonly failures: number;
-  /** No scheduled run after this time and before `at` has completed. */
+  /** The start of the missed runs. None of the runs scheduled after this time and before `at` has completed. */
   readonly missedAfter: number;
-  /** The process that started the attempt, and its lease. Both are empty in a record written by 0.2.0. */
+  /** The process that started the attempt, and its lease. Both are empty in a record written by version 0.2.0. */
   readonly by: string;
   readonly lease: string;
   /**
-   * Lets other processes on the same machine detect that this one has exited (`LocalProcesses`). It is empty if
-   * unknown.
+   * An ID that lets other processes on the same machine detect that this one has exited (`LocalProcesses`). It is empty
+   * if unknown.
    */
   readonly process: string;
-  /** The spans of started times, with the most recently extended one last. */
+  /** The spans of scheduled times whose runs were started, with the most recently extended span last. */
   readonly history: readonly Span[];
 }
 
@@ -44,7 +45,7 @@ export function formatRecord({ at, state, ...details }: RunRecord): string {
   return `${new Date(at).toISOString()} ${state} ${JSON.stringify(details)}`;
 }
 
-/** Returns undefined if the text is not in a format that any release writes. */
+/** Parses a run record. Returns undefined if the text is not in a known format. */
 export function parseRecord(text: string): RunRecord | undefined {
   const [time = '', word, ...rest] = text.split(' ');
   const at = Date.parse(time);

@@ -1,6 +1,6 @@
 /**
- * The keys of one schedule, and all operations that change them. Processes that run 0.2.0 use `last` and `running` in
- * the same way.
+ * The keys for a schedule, and all operations that change them. Processes that run version 0.2.0 use `last` and
+ * `running` in the same way.
  */
 import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
@@ -25,7 +25,10 @@ const FAILED_RUNS_MAX = 100;
 /** A scheduled run whose latest attempt did not complete. */
 export interface FailedRun {
   readonly at: Date;
-  /** `failed` means that the job threw. `aborted` means that it was stopped, lost its lease, or its process died. */
+  /**
+   * `failed` means that the job threw. `aborted` means that the job was stopped or lost its lease, or that its process
+   * died.
+   */
   readonly state: 'failed' | 'aborted';
   readonly attempts: number;
   readonly error: string;
@@ -43,9 +46,9 @@ export interface ScheduleState {
   readonly record: RunRecord | undefined;
   /** The revision of the record's last change, or 0 if there is no record. */
   readonly recordRevision: Revision;
-  /** The token of the run in progress, or 0 if there is none. */
+  /** The fencing token for the run in progress, or 0 if there is none. */
   readonly runningToken: Revision;
-  /** The oldest time for which {@link FailedRun.retry} was called. */
+  /** The oldest scheduled time with a pending {@link FailedRun.retry} request. */
   readonly requested: number | undefined;
 }
 
@@ -71,7 +74,7 @@ export class ScheduleKeys {
   readonly #last: string;
   readonly #running: string;
   readonly #requests: string;
-  /** The prefix of the failed runs. It is outside `prefix`, because everything under that is read before every run. */
+  /** The prefix for failed runs. It is outside `prefix`, because all keys under `prefix` are read before every run. */
   readonly #failed: string;
 
   constructor(context: Context, name: string) {
@@ -99,7 +102,7 @@ export class ScheduleKeys {
 
   /**
    * Claims the run for a scheduled time. Like the other claim methods, it resolves with undefined if another process
-   * was faster. For `joinsFrom`, see `addToHistory`.
+   * claimed the run first. For `joinsFrom`, see `addToHistory`.
    */
   claim(state: ScheduleState, at: number, joinsFrom: number): Promise<Attempt | undefined> {
     const { record } = state;
@@ -191,7 +194,9 @@ export class ScheduleKeys {
     return { hold: new Hold({ name: this.#name, session, key: this.#running, token: revision }), record, isRequested };
   }
 
-  /** This does not use the lease, which may have been lost. */
+  /**
+   * Writes only if the schedule's state is unchanged. It does not use the session's lease, which may have been lost.
+   */
   async #writeUnlessChanged(state: ScheduleState, success: readonly StoreOperation[]): Promise<boolean> {
     const compares = this.#unchangedSince(state);
     return (await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] })).succeeded;
@@ -251,7 +256,10 @@ function exists(key: string): StoreCompare {
   return { ...created(key, 0), relation: 'greater' };
 }
 
-/** Returns undefined unless the key consists of the prefix and a time, in exactly the format that this file writes. */
+/**
+ * Parses the time from a key. Returns undefined unless the key consists of the prefix and a time, in exactly the format
+ * that this file writes.
+ */
 function timeIn(key: string, prefix: string): number | undefined {
   const at = Date.parse(key.slice(prefix.length));
   return !Number.isNaN(at) && key === `${prefix}${formatTime(at)}` ? at : undefined;

@@ -1,4 +1,4 @@
-/** Runs a job at scheduled times, each time in one of the participating processes. */
+/** Runs a job on a schedule. Each run takes place in one of the participating processes. */
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { abortable } from '../api/abortable.ts';
 import type { Revision } from '../model/kv.ts';
@@ -47,13 +47,16 @@ export type ScheduledJob = (run: Run) => Promise<void> | void;
  * scheduled time arrives.
  */
 export interface ScheduleOptions extends RetryOptions {
-  /** Runs the latest missed time immediately, and retries a run that failed or was aborted. Default: false. */
+  /**
+   * If true, the most recently missed run is started immediately, and a run that failed or was aborted is retried.
+   * Default: false.
+   */
   readonly catchUp?: boolean;
-  /** The IANA time zone of a cron expression, such as `Europe/Berlin`. Default: UTC. */
+  /** The IANA time zone for a cron expression, such as `Europe/Berlin`. Default: UTC. */
   readonly timezone?: string;
   /**
-   * Receives errors that the job throws, requests that the store rejects, `WorkFailedError` and `ClockSkewError`.
-   * Default: they are emitted as process warnings.
+   * Receives errors that the job throws, errors from requests that the store rejects, and any `WorkFailedError` or
+   * `ClockSkewError`. Default: errors are emitted as process warnings.
    */
   readonly onError?: (error: unknown) => void;
 }
@@ -81,7 +84,7 @@ export class Schedule implements AsyncDisposable {
    * already been handled.
    */
   #handledUpTo: number;
-  /** The time since which this process has followed the schedule without a clock jump. */
+  /** The time at which this process started the schedule or last detected a clock jump. */
   #steadySince: number;
   /** The time at which this process last finished waiting for a run to end. */
   #busyUntil = Number.NEGATIVE_INFINITY;
@@ -149,14 +152,14 @@ export class Schedule implements AsyncDisposable {
     }
   }
 
-  /** Performs the single action that the state calls for, or waits until there may be one. */
+  /** Performs the next action that the state requires, or waits until an action may be due. */
   async #advance(state: ScheduleState): Promise<'exhausted' | void> {
     const { record, requested } = state;
     const { clocks, processes } = this.#context;
     this.#noticeStep();
     const now = clocks.wall();
     this.#arbiter.observe(record, state.recordRevision, now);
-    // If the process has exited on this machine, there is no need to wait for its lease to expire.
+    // If the run's process was on this machine and has exited, there is no need to wait for its lease to expire.
     const isOrphaned = (): boolean => record?.state === 'begun' && processes?.hasEnded(record.process) === true;
     if (state.runningToken !== 0 && !isOrphaned()) {
       await this.#wait(state.revision, Number.POSITIVE_INFINITY, isOrphaned);
@@ -231,8 +234,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Waits for the job's outcome. Closing the coordination does not wait for the job, but a job that is about to return
-   * is given the duration of one request.
+   * Waits for the job's outcome. Closing the coordination does not wait for the job, but it allows one round trip to
+   * the store, so that a job that is about to return can finish.
    */
   async #awaitOutcome({ record }: Attempt, calling: Promise<Outcome>): Promise<Outcome> {
     const { closed } = this.#context;
@@ -298,8 +301,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Waits until the time `until` arrives, the schedule's keys change after `revision`, the clock jumps, or `isDone`,
-   * which is polled, returns true.
+   * Waits until the time `until`, a change to the schedule's keys after `revision`, or a clock jump. It also polls
+   * `isDone`, and stops waiting when that returns true.
    */
   async #wait(revision: Revision, until: number, isDone?: () => boolean): Promise<void> {
     const { store, clocks, closed } = this.#context;
@@ -336,8 +339,8 @@ function stoppedBy({ by }: RunRecord): Outcome {
 }
 
 /**
- * A schedule may be created before its embedded node has started. That is reported only if it persists for several
- * seconds.
+ * Returns true if an error should be ignored because the embedded node has not started yet. A schedule may be created
+ * before its node starts, so the error is reported only if it persists for several seconds.
  */
 function isNodeStarting(error: unknown, errors: number): boolean {
   return errors < 8 && error instanceof Error && 'code' in error && error.code === 'FUNK_NOT_RUNNING';

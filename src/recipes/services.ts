@@ -5,7 +5,7 @@ import { EphemeralKey, type EphemeralOptions } from './ephemeral-key.ts';
 import type { KeyEntry, FollowOptions } from './follow.ts';
 import { Mirror } from './mirror.ts';
 
-/** Each call announces a separate instance. */
+/** Registers an instance of a service. Each call registers a separate instance. */
 export async function announce(
   context: Context,
   service: string,

@@ -1,8 +1,8 @@
 /**
  * Detects when the store has lost a session's writes. A restored backup contains the leases that existed when it was
  * taken, so a renewal can succeed even though newer keys are missing and released keys have reappeared. Those keys
- * would block other processes for as long as the lease is renewed. It is enough to check the latest write, because it
- * is lost if any write is.
+ * would block other processes for as long as the lease is renewed. It is enough to check the latest write, because if
+ * any write was lost, the latest one was lost too.
  */
 import type { Revision } from '../model/kv.ts';
 import { reading, type Store } from './store.ts';
@@ -16,7 +16,7 @@ export class SessionAudit {
   #written: Write | undefined;
   #deleted: Write | undefined;
 
-  /** Records a write to a key that is never deleted before the lease ends. */
+  /** Records a write to a key that exists until the lease expires or is revoked. */
   wrote(key: string, revision: Revision): void {
     if (revision > (this.#written?.revision ?? 0)) this.#written = { key, revision };
   }

@@ -54,19 +54,19 @@ export class Session {
   readonly #deps: SessionParts;
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
-  /** For each guarded key, the callback to call when the store no longer has the key. */
+  /** For each monitored key, the callback to invoke when the key disappears from the store. */
   readonly #keys: Map<string, (error: LostError) => void> = new Map();
   readonly #lanes: Lane[] = [];
   readonly #audit: SessionAudit = new SessionAudit();
   #isAuditing = false;
   #keyCount = 0;
-  /** The free numbers, up to `#numberCount`. */
+  /** The waiter numbers up to `#numberCount` that are available for reuse. */
   readonly #numbers: number[] = [];
   #numberCount = 0;
   #renewal: Timer | undefined;
   #expiryTimer: Timer | undefined;
 
-  /** Rejects if the store is unreachable or rejects the request. */
+  /** Opens a session by granting a lease. Rejects if the store is unreachable or rejects the request. */
   static async open(parts: SessionParts, ttlSeconds: number): Promise<Session> {
     const clock = new LeaseClock(parts.clocks);
     const sentAt = clock.now();
@@ -88,7 +88,7 @@ export class Session {
     return this.#lost.signal;
   }
 
-  /** Returns true if the lease is valid at this moment. Once it has returned false, it always does. */
+  /** Returns true if the lease is still valid. Once it has returned false, it never returns true again. */
   held(): boolean {
     if (this.#lost.signal.aborted) return false;
     if (this.#clock.remainingMs() > 0) return true;
@@ -136,7 +136,7 @@ export class Session {
     const answer = await this.#untilAnswered(transaction, makesKey);
     const { succeeded, results, isRepeated } = answer;
     const revision = succeeded ? answer.revision : revisionIn(results);
-    // If the lane has changed, either an earlier copy of this write succeeded, the lane was deleted with the lease, or
+    // If the lane has changed, then an earlier copy of this write succeeded, the lane was deleted with the lease, or
     // the store was restored.
     const isOther = !succeeded && revision !== lane.revision;
     if (isOther && revision < lane.revision) {
@@ -208,8 +208,8 @@ export class Session {
   }
 
   /**
-   * Retries a write that got no response, and abandons the lease if the outcome remains unknown. A key that the write
-   * may have created would otherwise block other processes for as long as the lease is renewed.
+   * Retries an unanswered write, and abandons the lease if the outcome remains unknown. A key that the write may have
+   * created would otherwise block other processes for as long as the lease is renewed.
    */
   async #untilAnswered(transaction: StoreTransaction, makesKey: boolean): Promise<TxnAnswer> {
     let doubt: OutcomeUnknownError | undefined;
@@ -260,7 +260,10 @@ export class Session {
     }
   }
 
-  /** Runs independently of the renewals, so that a slow read cannot cause the lease to expire. */
+  /**
+   * Checks that the session's keys still exist. It runs independently of the renewals, so that a slow read cannot cause
+   * the lease to expire.
+   */
   async #auditKeys(): Promise<void> {
     const { store } = this.#deps;
     const guarded = [...this.#keys];
@@ -306,7 +309,7 @@ export class Session {
   }
 }
 
-/** Returns the revision at which the key that was read was last written, or 0 if it does not exist. */
+/** Returns the modification revision of the key in a read result, or 0 if the key does not exist. */
 function revisionIn([found]: readonly KvResult[]): Revision {
   return found?.kind === 'range' ? (found.kvs[0]?.modRevision ?? 0) : 0;
 }

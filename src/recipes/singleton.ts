@@ -7,7 +7,7 @@ import { isOutage, pause } from './outage-retry.ts';
 import { backoffMs } from './retry-policy.ts';
 
 /**
- * The delay before this process rejoins the queue after its service has ended, so that the next process gets its turn
+ * The delay before this process rejoins the queue after its service has exited, so that the next process can take over
  * first.
  */
 const REJOIN_DELAY_MS = 1_000;
@@ -19,8 +19,8 @@ export type Service = (term: Term) => Promise<void> | void;
 
 export interface SingletonOptions {
   /**
-   * Receives errors that the service throws, and requests that the store rejects. Default: they are emitted as process
-   * warnings.
+   * Receives errors that the service throws, and errors from requests that the store rejects. Default: errors are
+   * emitted as process warnings.
    */
   readonly onError?: (error: unknown) => void;
 }
@@ -38,7 +38,7 @@ export class Singleton implements AsyncDisposable {
     this.#done = this.#run(service, options);
   }
 
-  /** Returns true if the service may run in this process at this moment. */
+  /** Returns true if this process is currently allowed to run the service. */
   held(): boolean {
     return !this.#ended.signal.aborted && this.#turn?.held() === true;
   }

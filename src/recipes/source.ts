@@ -1,4 +1,4 @@
-/** The ways in which an application can specify the store's location. */
+/** Specifies where the store is and how to connect to it. */
 import {
   type Check,
   either,
@@ -20,22 +20,25 @@ import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } 
 import { TAG_EP_CLIENT, TAG_EP_SERF } from '../model/tags.ts';
 
 export interface StoreAddress extends EtcdCertificateFiles {
-  /** The addresses of the store, each as `host:port`, or as `host` for port 2379. The prefix `https://` selects TLS. */
+  /**
+   * The store's addresses, each written as `host:port`. The port defaults to 2379. Add the prefix `https://` to use
+   * TLS.
+   */
   readonly endpoints: readonly string[];
   /** The user name, for a store that has authentication enabled. Default: none. */
   readonly user?: string;
   /** The password for `user`. Default: empty. */
   readonly password?: string;
   /**
-   * The credentials for a secured funknode cluster, as `readCredential` from `funknode/client` returns them, instead of
-   * certificate files. Default: none.
+   * Credentials for a secured funknode cluster, as returned by `readCredential` in `funknode/client`. Use them instead
+   * of certificate files. Default: none.
    */
   readonly credentials?: ClusterCredentials;
 }
 
 /** A source whose endpoints have been converted to URLs. */
 export interface ResolvedSource extends StoreAddress {
-  /** Returns the current TLS settings of a secured embedded node. */
+  /** Returns the embedded node's current TLS settings, if the node is secured. */
   readonly nodeTls?: () => ClusterTls | undefined;
 }
 
@@ -93,7 +96,9 @@ export function resolveSource(source: StoreSource, credentials?: ClusterCredenti
   return () => resolved;
 }
 
-/** Returns undefined for a remote store, whose clients may run on machines that look identical. */
+/**
+ * Returns undefined for a remote store, because its clients may run on different machines that cannot be told apart.
+ */
 export function localProcessesFor(source: StoreSource): LocalProcesses | undefined {
   return isNode(source) ? localProcesses(() => source.view().endpoints.get(TAG_EP_SERF)?.host) : undefined;
 }

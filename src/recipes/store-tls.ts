@@ -15,7 +15,10 @@ import type { Logger } from '../model/ports/logger.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { ResolvedSource } from './source.ts';
 
-/** The interval at which a credential or a node's certificate is checked for renewal while requests are being sent. */
+/**
+ * How often to check whether the credential or the node's certificate has been renewed. The check runs only while
+ * requests are being sent.
+ */
 const CHECK_EVERY_MS = 100;
 
 export const NO_LOG: Logger = { log: () => undefined, child: () => NO_LOG };
@@ -54,8 +57,8 @@ async function fromFiles(source: ResolvedSource): Promise<StoreTls> {
 }
 
 /**
- * A credential from `funkctl login` is reloaded when its file changes, and is renewed through the management addresses
- * that it lists.
+ * Returns a function that provides the current TLS settings. A credential from `funkctl login` is reloaded when its
+ * file changes, and is renewed through the management addresses that it lists.
  */
 function renewing(given: ClusterCredentials & Partial<Pick<Credential, 'endpoints'>>): () => ClusterTls {
   const current = new CurrentCredentials(given);
@@ -67,7 +70,10 @@ function renewing(given: ClusterCredentials & Partial<Pick<Credential, 'endpoint
   };
 }
 
-/** If `read` returns undefined, as it does for a stopped node, the last settings remain in use. */
+/**
+ * Polls `read` for new TLS settings. If it returns undefined, for example because the node has stopped, the previous
+ * settings remain in use.
+ */
 function polled(read: () => ClusterTls | undefined): StoreTls {
   let channel = grpc.credentials.createInsecure();
   let loaded = '';

@@ -31,8 +31,8 @@ export interface Store {
   /** Returns the keys that are attached to the lease. */
   keysOf(lease: LeaseId): Promise<readonly Uint8Array[]>;
   /**
-   * Starts a watch. Any outcome other than `events` is final. An outage is not reported until the store responds again.
-   * Returns a function that cancels the watch.
+   * Starts a watch and returns a function that cancels it. Any outcome other than `events` ends the watch. An outage is
+   * reported only once the store responds again.
    */
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void;
   close(): void;
@@ -54,13 +54,16 @@ export interface TxnAnswer {
   readonly revision: Revision;
   readonly succeeded: boolean;
   readonly results: readonly KvResult[];
-  /** Whether an earlier attempt got no response, in which case the result may reflect that attempt's effect. */
+  /**
+   * Whether the request was retried after an attempt that got no response. If so, the result may reflect changes made
+   * by that attempt.
+   */
   readonly isRepeated: boolean;
 }
 
 /**
- * Returns true if a read's revision is not in the store, because it was compacted or the store was restored to an
- * earlier revision.
+ * Returns true if a read failed because the requested revision is unavailable: either it was compacted, or the store
+ * was restored to an earlier revision.
  */
 export function isMissingRevision(error: unknown): boolean {
   return error instanceof StoreRefusedError && /required revision (has been compacted|is a future)/.test(error.message);
@@ -81,14 +84,16 @@ export function deleting(key: string): StoreOperation {
   return { kind: 'delete', key: utf8(key), rangeEnd: EMPTY_BYTES, prevKv: false };
 }
 
-/** Builds the condition that the key was last written at this revision. 0 means that the key must not exist. */
+/**
+ * Builds a comparison that succeeds if the key was last modified at this revision. 0 means that the key must not exist.
+ */
 export function unchanged(key: string, modRevision: Revision): StoreCompare {
   return { key: utf8(key), relation: 'equal', target: 'modRevision', operand: modRevision };
 }
 
 /**
- * Builds the condition that the key was created at this revision and has not been deleted since. 0 means that the key
- * must not exist.
+ * Builds a comparison that succeeds if the key was created at this revision and has not been deleted since. 0 means
+ * that the key must not exist.
  */
 export function created(key: string, createRevision: Revision): StoreCompare {
   return { key: utf8(key), relation: 'equal', target: 'createRevision', operand: createRevision };

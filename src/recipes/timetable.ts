@@ -1,4 +1,4 @@
-/** Queries on a schedule's times, which are in Unix milliseconds. */
+/** Looks up a schedule's run times. All times are in Unix milliseconds. */
 import { InvalidArgumentError } from '../base/arguments.ts';
 import type { CronTimes } from './cron.ts';
 
@@ -22,8 +22,8 @@ export class Timetable {
   }
 
   /**
-   * Returns the latest scheduled time that is after `after` and no later than `upTo`. It searches backward in growing
-   * windows, because there may be millions of times.
+   * Returns the latest scheduled time that is after `after` and no later than `upTo`. The range may contain millions of
+   * run times, so it is searched backward in increasingly large windows.
    */
   newest(after: number, upTo: number): number | undefined {
     const first = this.next(after);

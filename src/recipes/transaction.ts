@@ -1,4 +1,4 @@
-/** Optimistic transactions, which are retried until no other writer has changed the keys that they read. */
+/** Optimistic transactions. A transaction is retried if another writer changes a key that it has read. */
 import { anything, text, textOrBytes } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { randomInt } from 'node:crypto';
@@ -28,7 +28,7 @@ export interface TransactionOptions {
 
 /** The operations that are available in a transaction. */
 export interface Transaction {
-  /** Returns the key as it was when this transaction began. The transaction does not see its own writes. */
+  /** Returns the key's entry as of the start of this transaction. The transaction does not see its own writes. */
   get(key: string): Promise<KeyEntry | undefined>;
   put(key: string, value: KvBytes): void;
   delete(key: string): void;

@@ -1,6 +1,6 @@
 /**
- * A wait queue that works like `etcdctl lock`. Each waiter creates a key, and its turn comes when few enough older keys
- * remain. The revision that created the key is the fencing token.
+ * A wait queue that works like `etcdctl lock`. Each waiter creates a key, and may proceed once there are fewer older
+ * keys than permits. The key's create revision serves as the fencing token.
  */
 import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
@@ -15,7 +15,7 @@ import { putting, type ReadAnswer, reading, type Store } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
 export interface Waiter {
-  /** A description for messages, such as `lock invoice-17`. */
+  /** A description of the resource for error messages, such as `lock invoice-17`. */
   readonly what: string;
   readonly name: string;
   /** The prefix of this waiter's key. */
@@ -99,13 +99,13 @@ interface Turn extends Joined {
 async function waitForTurn({ store }: Context, { hold, nearest, place: waiter, waiting }: Turn): Promise<boolean> {
   const { room, before = room, permits = 1 } = waiter;
   for (let seen = nearest; ; seen = undefined) {
-    // Read the waiters directly ahead. Waiting for the closest one means that a release wakes one waiter rather than
-    // all of them.
+    // Read the waiters directly ahead of this one. Watching only the closest one means that a release wakes a single
+    // waiter rather than all of them.
     const { kvs, revision } = seen ?? (await store.read(newest(before, permits, hold.token - 1)));
     const older = kvs.filter(({ createRevision }) => createRevision < hold.token);
     hold.signal.throwIfAborted();
     const isFirst = older.length < permits;
-    // This waiter's own key may have been deleted during the wait, in which case an empty queue proves nothing.
+    // This waiter's own key may have been deleted while it waited, so an empty queue does not prove that it is first.
     if (isFirst && seen === undefined) await checkStillThere(store, hold);
     if (isFirst && hold.held()) return true;
     const [last] = older;

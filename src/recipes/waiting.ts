@@ -61,7 +61,7 @@ export class Waiting {
   }
 
   /**
-   * Resolves with true when the keys have, or may have, changed after the given revision. Resolves with false on
+   * Resolves with true once the keys have changed (or may have changed) since the given revision, and with false on
    * timeout.
    */
   event({ key, rangeEnd, after, without }: Awaited, other: AbortSignal): Promise<boolean> {

@@ -1,13 +1,13 @@
 /**
- * The virtual clock of a test cluster, with the queue of its scheduled tasks. Time advances only from one task to the
- * next, so a blocked event loop or a breakpoint never causes a lease to expire. The clock normally keeps pace with real
- * time, and skips ahead while a test is waiting for the cluster.
+ * A test cluster's virtual clock and its queue of scheduled tasks. Time advances only from one task to the next, so a
+ * blocked event loop or a breakpoint never causes a lease to expire. The clock normally keeps pace with real time, and
+ * skips ahead while a test is waiting for the cluster.
  */
 import { DeadlineHeap } from '../base/deadline-heap.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { Alarm, realNow } from './real-time.ts';
 
-/** After a stall, the clock makes up at most this much of the lost real time. */
+/** After a stall, the clock catches up with real time by at most this much. */
 const LAG_MS_MAX = 50;
 
 interface Task {
@@ -69,8 +69,8 @@ export class ClusterClock {
   }
 
   /**
-   * Keeps pace with real time until `work` settles, even during `skip`, because the application's hooks need real time
-   * to meet their deadlines.
+   * Keeps the clock at real-time speed until `work` settles, even during `skip`. The application's hooks run in real
+   * time, and would otherwise miss their deadlines.
    */
   async hold<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
     let isHeld = !signal.aborted;

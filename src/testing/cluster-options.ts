@@ -1,4 +1,4 @@
-/** The options of a test cluster and of its nodes. */
+/** Options for a test cluster and its nodes. */
 import {
   callback,
   type Check,
@@ -14,11 +14,15 @@ import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../config/
 import type { FunkNode, FunkNodeHooks } from '../node/library/funk-node.ts';
 
 /**
- * The size is limited because all nodes share one thread, and the startup cost grows faster than the number of nodes.
+ * The maximum cluster size. It is limited because all nodes share one thread, and the startup cost grows faster than
+ * the number of nodes.
  */
 export const SIZE_MAX = 100;
 
-/** The other options concern sockets, files, security or other programs, none of which a test cluster has. */
+/**
+ * The supported node options. The others relate to sockets, files, security or external programs, none of which exist
+ * in a test cluster.
+ */
 const SUPPORTED = [
   'ackTimeout',
   'clusterName',
@@ -91,13 +95,13 @@ export const NODE_OPTIONS: Check = optional((value, name) => {
 });
 
 /**
- * Rejects the result of an async callback option.
+ * Rejects callback options that are async.
  *
- * @throws {InvalidArgumentError} if the function in the option `name` returned a promise.
+ * @throws {InvalidArgumentError} if the function passed as option `name` returned a promise.
  */
 export function refusePromise(result: unknown, name: string): void {
   if (typeof (result as { readonly then?: unknown } | undefined)?.then !== 'function') return;
-  // The promise's outcome is ignored, because the error below fails the start.
+  // Suppress any rejection of the promise, because the error below already makes startup fail.
   void Promise.allSettled([result]);
   throw new InvalidArgumentError(`${name} must not be async: it runs before the node starts`);
 }
@@ -110,10 +114,12 @@ const LOOPBACK = {
   internal: true,
   cidr: null,
 } as const;
-/** Keeps the real machine's interfaces and directories out of the settings. */
+/** A fake host, so that the real machine's interfaces and directories do not affect the settings. */
 const HOST: Host = { interfaces: { lo: [LOOPBACK] }, routes: '', stateHome: '' };
 
-/** Compression would only cost time on a simulated network. */
+/**
+ * Options that cannot be overridden. Compression is disabled because it would only waste time on a simulated network.
+ */
 const FIXED = { interface: '127.0.0.1', thread: 'caller', gossipCompression: false } as const;
 
 export function resolveTestNodeConfig(options: TestNodeOptions, index: number): NodeConfig {

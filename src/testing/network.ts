@@ -1,5 +1,5 @@
 /**
- * The simulated network of a test cluster, which delivers datagrams, gossip streams and peer links in memory. Each node
+ * A test cluster's simulated network, which delivers datagrams, gossip streams and peer messages in memory. Each node
  * has its own host.
  */
 import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';

@@ -1,4 +1,4 @@
-/** The contents of a test node's data directory. They are kept in memory, and survive a restart of the node. */
+/** The contents of a test node's data directory. They are kept in memory and survive node restarts. */
 import { type Random, randomBelow } from '../base/random.ts';
 import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
 import type { AbandonedCluster } from '../model/abandoned-cluster.ts';

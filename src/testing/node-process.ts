@@ -1,6 +1,6 @@
 /**
- * One run of a node in a test cluster. It uses the production core, loop, handle and hooks with the cluster's simulated
- * clock, network and storage.
+ * A simulated node process in a test cluster. It runs the production core, loop, handle and hooks on the cluster's
+ * simulated clock, network and storage.
  */
 import { assert } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
@@ -65,7 +65,7 @@ class TestNodeHandle extends LocalNodeHandle {
     this.#loop = loop;
   }
 
-  /** A killed node must not appear `Operational` to the test, which outlives it. */
+  /** Reports a killed node as `Stopping`. The test can still inspect the node, and must not see it as `Operational`. */
   override view(): NodeView {
     return this.#loop.isStopped ? { ...super.view(), state: 'Stopping' } : super.view();
   }

@@ -1,6 +1,6 @@
 /**
- * The store for recipes in a test cluster. It calls the node directly, and retries and fails in the same way as the
- * gRPC client.
+ * The store that recipes use in a test cluster. It calls the node directly, but has the same retry and error behavior
+ * as the gRPC client.
  */
 import { assert } from '../base/assert.ts';
 import { UnreachableError } from '../client/client-errors.ts';
@@ -92,7 +92,7 @@ export class NodeStore implements Store {
       if (!this.#watches.has(end) || loop.isStopped) return;
       ({ close } = loop.watches.watch(request, (outcome) => {
         if (outcome.kind !== 'events') this.#watches.delete(end);
-        // A stopped node is an outage, which a watch does not report.
+        // Treat a stopped node as an outage, which watches do not report.
         if (!loop.isStopped) listener(outcome);
       }));
     });

@@ -1,5 +1,5 @@
 /**
- * The clock and timers of one simulated process. While the process is paused, time passes but its callbacks are
+ * The clock and timers for one simulated process. While the process is paused, time passes but its callbacks are
  * deferred.
  */
 import type { MonotonicMs } from '../base/machine.ts';
@@ -7,7 +7,10 @@ import { SystemClock } from '../io/system-clock.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 
-/** Every callback takes some time, so that a busy application cannot stop the clock. */
+/**
+ * The simulated duration of each callback. It is not zero, so that a busy application cannot keep the clock from
+ * advancing.
+ */
 const STEP_MS = 0.02;
 
 export class ProcessClock extends SystemClock implements Timers {
@@ -91,7 +94,7 @@ export class ProcessClock extends SystemClock implements Timers {
         isCancelled = true;
         unschedule();
       },
-      // A running cluster always keeps the process alive, and a stopped one has no timers.
+      // This is a no-op, because a running cluster always keeps the process alive, and a stopped one has no timers.
       keepAlive: () => undefined,
     };
   }

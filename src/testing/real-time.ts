@@ -12,7 +12,10 @@ export function realNow(): number {
   return process.uptime() * 1_000;
 }
 
-/** Calls one function from the event loop, and keeps the process alive from the first wake-up until `release`. */
+/**
+ * Schedules calls to a function on the event loop. It keeps the process alive from the first scheduled call until
+ * `release`.
+ */
 export class Alarm {
   readonly #ring: () => void;
   /** This cell is never notified, so a wait on it always times out. */
@@ -31,7 +34,7 @@ export class Alarm {
   soon(): void {
     if (this.#isPosted) return;
     this.#isPosted = true;
-    // A port delivers up to 1,000 messages in one turn of the event loop, so alternating between ports lets the test's
+    // A port delivers up to 1,000 messages in one event loop turn. Alternating between the two ports lets the test's
     // own I/O run in between.
     this.#postCount += 1;
     this.#open()[Math.floor(this.#postCount / BATCH) % 2 === 0 ? 'port1' : 'port2'].postMessage(undefined);

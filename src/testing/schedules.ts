@@ -1,7 +1,7 @@
 /**
- * Lets a test trigger schedules. Each schedule has its own clock, shared by all nodes, which a trigger advances to the
- * next scheduled time. The production code then decides which node runs the job. The clock starts at the previous
- * scheduled time, so a job never runs early just because the test happened to start shortly before the hour.
+ * Lets a test trigger schedules. Each schedule has its own clock, which all nodes share. A trigger advances that clock
+ * to the next scheduled time, and the production code then decides which node runs the job. The clock starts at the
+ * previous scheduled time, so a job never runs early just because the test happened to start shortly before the hour.
  */
 import { InvalidArgumentError, describeValue } from '../base/arguments.ts';
 import { abortable } from '../api/abortable.ts';
@@ -14,14 +14,15 @@ import type { ClusterClock } from './cluster-clock.ts';
 
 const POLL_MS = 10;
 /**
- * This is longer than an election, and longer than the default lease of a process that died during the previous run.
+ * How long to wait for a triggered run to start. This must be longer than an election, and longer than the default
+ * lease, in case a process died during the previous run.
  */
 const START_TIMEOUT_MS = 30_000;
 /** The time allowed for a node to record the outcome of a run. */
 const RECORD_MS = 250;
 
 export interface TriggerOptions {
-  /** The namespace of the schedule. Default: the only namespace that has a schedule with this name. */
+  /** The schedule's namespace. It can be omitted if only one namespace has a schedule with this name. */
   readonly namespace?: string | undefined;
 }
 
@@ -42,7 +43,7 @@ export class ScheduleControl {
   /** The offset of the schedule's clock from the cluster's clock. */
   shiftMs: number;
   times: Timetable;
-  /** Functions that each wake one of the schedule's sleeps early. */
+  /** Callbacks that wake the schedule early, one for each pending sleep. */
   readonly sleepers: Set<() => void> = new Set();
   readonly #clock: ClusterClock;
   readonly #running: Set<Run> = new Set();

@@ -13,20 +13,20 @@ const POLL_MS_MIN = 60;
 const POLL_MS_MAX = 500;
 const LEASE_POLL_MS = 250;
 /**
- * This is longer than any protocol timeout with the default options. A cluster that has not changed for this long will
- * not change again.
+ * A cluster that has not changed for this long is assumed to be stable. This is longer than any protocol timeout with
+ * the default options.
  */
 const QUIET_MS = 35_000;
 const TIMEOUT_MS = 600_000;
-/** Skipping past the TTL of longer leases would take too much real time. */
+/** The longest lease TTL to wait for. Simulating a longer one would take too much real time. */
 const TTL_MS_MAX = 60_000;
 
 export interface SettlingCluster {
   readonly clock: ClusterClock;
   readonly network: Network;
-  /** The most recent run of each node. */
+  /** The current instance of each node. */
   readonly nodes: readonly TestNode[];
-  /** The earlier runs that were replaced by a restart. */
+  /** Earlier instances that were replaced by a restart. */
   readonly replaced: readonly TestNode[];
   readonly stopped: AbortSignal;
 }
@@ -44,8 +44,8 @@ interface Survey {
   /** The reason why the cluster is not working yet. */
   readonly problem: string | undefined;
   /**
-   * Whether the cluster is working and no further changes are expected. An application can prevent this permanently,
-   * for example by excluding a node from owning shards.
+   * Whether the cluster is working and no further changes are expected. An application can keep this false
+   * indefinitely, for example by excluding a node from owning shards.
    */
   readonly isComplete: boolean;
   /** A value that changes whenever the cluster makes progress. */
@@ -72,7 +72,7 @@ export async function settle(cluster: SettlingCluster): Promise<void> {
  * no such side.
  */
 export function findMajority({ nodes, replaced, network }: SettlingCluster): Reading[] {
-  // A node that has just restarted does not know the voters yet, but its predecessor did.
+  // Include replaced instances, because a node that has just restarted does not know the voters yet.
   const all = [...nodes, ...replaced].filter(({ hasStarted }) => hasStarted).map(read);
   const active = all.filter(({ source, view }) => source.isActive && view.isRemoved !== true);
   const [newest] = all.map(({ view }) => view).sort((a, b) => b.commitIndex - a.commitIndex);
@@ -146,8 +146,8 @@ function seeEachOther(views: readonly NodeView[]): boolean {
 }
 
 /**
- * Returns whether every node has the others' current tags, from which nodes learn who belongs to the cluster. A node
- * that stops before it has them would not hand over its shards.
+ * Returns whether every node has the others' current tags. Nodes use the tags to learn who belongs to the cluster, so a
+ * node that stopped before receiving them would not hand over its shards.
  */
 function knowAllTags(views: readonly NodeView[]): boolean {
   const format = ({ tags }: MemberView): string => [...tags].sort().join();
@@ -169,7 +169,7 @@ function hasPreferredLeader(majority: readonly Reading[]): boolean {
   );
 }
 
-/** Returns whether the owners are exactly the nodes that want shards, provided that there are enough shards. */
+/** Returns whether all nodes that want shards own some (if there are enough to go around), and no other nodes do. */
 function allOwnShards(majority: readonly Reading[]): boolean {
   const map = majority.map(({ view }) => view.shardMap).find((one) => one !== undefined);
   const boots = majority
@@ -204,12 +204,12 @@ async function expireLeases(cluster: SettlingCluster, majority: readonly TestNod
     .filter(({ lease, ttlMs }) => lease !== undefined && ttlMs <= TTL_MS_MAX);
   if (contexts.length === 0) return;
   const reader = majority.find(({ node }) => node.config.kind === 'voter');
-  // Without a majority, no lease expires in the store, but the holders give up their leases.
+  // Without a majority, the store cannot expire leases, so just wait until the holders consider them lost.
   if (reader === undefined) return await clock.sleep(Math.max(...contexts.map(({ ttlMs }) => ttlMs)));
   const store = reader.createStore();
   for (const until = clock.now + 2 * TTL_MS_MAX; clock.now < until && !stopped.aborted; ) {
-    // The read fails only if the test has injected another fault in the meantime, and that call waits for the leases
-    // itself.
+    // The read fails only if the test has injected another fault in the meantime. In that case, the call that injected
+    // it waits for the leases.
     const leases = await store.leases().catch(() => []);
     if (!leases.some((id) => contexts.some(({ lease }) => lease === id))) break;
     await clock.sleep(LEASE_POLL_MS);

@@ -25,7 +25,10 @@ import { Schedules, type TriggeredRun, type TriggerOptions } from './schedules.t
 import { findMajority, type SettlingCluster, settle } from './settling.ts';
 import { TestNode } from './test-node.ts';
 
-/** Every millisecond is simulated, so even one hour takes many seconds of real time. */
+/**
+ * The maximum time for one `advance` call. Every millisecond is simulated, so even one hour takes many seconds of real
+ * time.
+ */
 const ADVANCE_MS_MAX = 3_600_000;
 /** The exit code that a shell reports for a process that was killed by SIGKILL. */
 const EXIT_KILLED = 137;
@@ -46,9 +49,9 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
 }
 
 /**
- * A cluster that runs inside the test process. Methods that change the cluster take effect immediately, and resolve
- * once the nodes have finished reacting, which means that a leader has been elected, shards have moved, and the locks
- * of unreachable nodes have expired. The cluster's clock skips ahead in the meantime.
+ * A cluster that runs inside the test process. Methods that change the cluster take effect immediately. They resolve
+ * once the cluster has settled: a leader has been elected, shards have moved, and any locks held by unreachable nodes
+ * have expired. The cluster's clock skips ahead in the meantime.
  */
 export class TestCluster implements AsyncDisposable {
   readonly #options: TestClusterOptions;
@@ -122,8 +125,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Terminates a node and its recipes as SIGKILL would. The node releases nothing and does not call `onRelease`. To
-   * stop it gracefully, call `node.stop()`.
+   * Terminates a node and its recipes as SIGKILL would. The node does not release anything or call `onRelease`. To stop
+   * it gracefully, call `node.stop()`.
    */
   async kill(node: FunkNode): Promise<void> {
     this.#findRunning(node).end('killed by the test', EXIT_KILLED);
@@ -191,8 +194,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Runs the next occurrence of a schedule immediately, on one of the nodes that have the schedule. Resolves when the
-   * job has finished, or rejects with its error.
+   * Runs the next occurrence of a schedule immediately, on one of the nodes that registered it. Resolves when the job
+   * has finished, or rejects with the job's error.
    */
   async trigger(name: string, options: TriggerOptions = {}): Promise<TriggeredRun> {
     checkCall({ name: text, options: fields({ namespace: optional(text) }) }, name, options);
@@ -211,13 +214,13 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Terminates all nodes and their recipes immediately, after which the cluster does not keep the process alive. It is
-   * safe to call this more than once.
+   * Terminates all nodes and their recipes immediately, so that the process can exit. It is safe to call this more than
+   * once.
    */
   async stop(): Promise<void> {
     this.#stopped.abort(new NotRunningError('the test cluster has been stopped'));
     for (const node of this.#nodes) node.end('the test cluster was stopped', 0);
-    // Let calls that were waiting to retry fail now.
+    // Advance the clock, so that calls that are waiting to retry fail now.
     await this.#clock.skip(this.#clock.sleep(1_000));
   }
 
@@ -341,7 +344,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Returns a loopback address, in case an application connects to it. */
+/** Returns the host for a node. It is a loopback address, in case an application tries to connect to it. */
 function hostAt(index: number): string {
   return `127.0.0.${index + 1}`;
 }

@@ -10,7 +10,7 @@ import { Timetable } from '../recipes/timetable.ts';
 import type { ScheduleControl, Schedules } from './schedules.ts';
 
 export class TestContext extends Context {
-  /** The lease of the latest session, to which all locks and ephemeral keys are attached. */
+  /** The latest session's lease. All locks and ephemeral keys are attached to it. */
   lease: LeaseId | undefined;
   readonly #parts: ContextParts;
   readonly #node: FunkNode;
@@ -77,7 +77,10 @@ class ScheduleContext extends Context {
   }
 }
 
-/** Returns timers that also fire on a trigger. A schedule rereads its clock after each sleep. */
+/**
+ * Returns timers that also fire early when the schedule is triggered. This is safe because a schedule rereads its clock
+ * after each sleep.
+ */
 function wakeableTimers(timers: Timers, { sleepers }: ScheduleControl): Timers {
   return {
     now: () => timers.now(),

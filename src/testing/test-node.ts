@@ -77,7 +77,7 @@ export class TestNode {
     return new NodeStore(this.#loop, this.environment.clock);
   }
 
-  /** Terminates the node and its recipes as if their process had died. Nothing is released in the store. */
+  /** Terminates the node and its recipes as if their process had died, without releasing anything in the store. */
   end(reason: string, exitCode: number): void {
     this.#isEnded = true;
     this.#process?.end(reason, exitCode);

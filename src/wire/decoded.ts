@@ -20,7 +20,7 @@ export function readId<T extends string>(reader: ByteReader, isId: (text: string
   return id;
 }
 
-/** Returns undefined for an empty string. */
+/** Works like `readId`, but returns undefined for an empty string. */
 export function readOptionalId<T extends string>(reader: ByteReader, isId: (text: string) => text is T): T | undefined {
   const text = reader.text(ID_BYTES_MAX);
   if (text === '') return undefined;

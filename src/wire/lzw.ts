@@ -61,8 +61,8 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
 }
 
 /**
- * Throws {@link DecodeError} for an invalid code, a missing end code, or output that exceeds `outputBytesMax`. Bytes
- * after the end code are ignored.
+ * Decompresses data. Throws {@link DecodeError} for an invalid code, a missing end code, or output that exceeds
+ * `outputBytesMax`. Bytes after the end code are ignored.
  */
 export function lzwDecompress(input: Uint8Array, outputBytesMax: number): Uint8Array {
   const table = new CodeTable(Math.min(outputBytesMax, Math.max(1_024, input.length * 4)), outputBytesMax);
@@ -150,8 +150,8 @@ class CodeTable {
       const from = starts[code] as number;
       const length = lengths[code] as number;
       this.#reserve(length);
-      // Copy byte by byte if the source and target overlap, because the new entry may end with the first byte that is
-      // written.
+      // Copy byte by byte if the source and target overlap, because the new entry may end with the first byte that this
+      // copy writes.
       if (from + length <= begin) this.#out.copyWithin(begin, from, from + length);
       else for (let i = 0; i < length; i++) this.#out[begin + i] = this.#out[from + i] as number;
       this.#size = begin + length;

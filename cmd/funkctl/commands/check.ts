@@ -88,8 +88,8 @@ async function readNode(
  */
 export function plainLines(grade: Grade, findings: readonly Finding[]): readonly string[] {
   const bad = findings.filter((finding) => finding.grade !== 'ok');
-  // The `voters` value in the performance data is the number of voters that can fail, so the summary always explains
-  // it.
+  // The `voters` value in the performance data is the number of voter failures that the cluster can tolerate. This is
+  // not obvious, so the summary always explains it.
   const voters = findings.find(({ name }) => name === 'voters');
   const healthy = voters === undefined ? 'healthy' : `healthy; ${voters.text}`;
   const summary = bad.length === 0 ? healthy : bad.map(({ name, text }) => `${name}: ${text}`).join('; ');

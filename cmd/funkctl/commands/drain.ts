@@ -10,7 +10,9 @@ import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 const POLL_INTERVAL_MS = 250;
 
-/** Drains a node, by default the connected one, and prints the number of remaining shards to stderr. */
+/**
+ * Drains a node (by default, the one that funkctl is connected to) and prints the number of remaining shards to stderr.
+ */
 export async function drainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
   const drained = await withNode(options, async (client) => {
     const name = node ?? (await client.status()).status.nodeId;
@@ -36,8 +38,8 @@ export async function undrainNode(node: string | undefined, options: GlobalOptio
 }
 
 /**
- * Prints a line whenever the number of shards changes, until the drain ends. If the drain is rejected, the error
- * arrives before the first line.
+ * Prints a line whenever the node's shard count changes, until the drain finishes. The first line is delayed, so that a
+ * rejected drain prints only the error.
  */
 async function printProgress(client: ManagementClient, node: string, finished: AbortSignal): Promise<void> {
   let printed = 0;

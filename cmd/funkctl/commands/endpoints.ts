@@ -18,7 +18,7 @@ export async function showEndpoints(options: EndpointsOptions): Promise<void> {
   const answer = await withNode(options, (client) => client.endpoints({ filter, includeInactive: showInactive }));
   const rows = answer.endpoints
     .filter((endpoint) => service === undefined || endpoint.service === service)
-    // Aliases are listed only with a filter.
+    // Aliases are listed only when a filter is given.
     .filter((endpoint) => filter !== '' || endpoint.aliasOf === '');
   if (options.json || options.format === 'json') return printJson(Object.fromEntries(byNode(rows)));
   if (options.format === 'plain') return printPlain(rows);

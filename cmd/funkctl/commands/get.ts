@@ -44,7 +44,7 @@ function formatRow(member: ClusterMember): Cell[] {
   ];
 }
 
-/** Formats the STATE column, in which `Standby` means that the node has no vote. */
+/** Formats the STATE column. In this column, `Standby` means that the node is not a voter. */
 function formatState({ role, serfState }: ClusterMember): Cell {
   if (serfState === '') return { text: 'unknown', color: 'red' };
   if (serfState === 'failed' || serfState === 'left') return { text: serfState, color: 'red' };

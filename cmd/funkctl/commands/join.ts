@@ -19,8 +19,8 @@ export async function joinAddresses(addresses: readonly string[], options: Globa
 }
 
 /**
- * Resolves with an error message for each address that did not respond, and rejects if none responded. Each address
- * gets its own call, because a call with several addresses returns only the number that responded.
+ * Resolves with an error message for each address that did not respond, and rejects if none responded. Each address is
+ * joined in a separate call, because a call with several addresses reports only how many of them responded.
  */
 async function join(client: ManagementClient, addresses: readonly string[]): Promise<readonly string[]> {
   const results = await Promise.allSettled(addresses.map((address) => client.join([address])));

@@ -45,8 +45,8 @@ function describeProblem({ members, responses, failures }: KeysAnswer, silent: r
 }
 
 /**
- * Returns the names of the members that do not respond to a ping. The response to a key operation only says how many
- * members are missing.
+ * Returns the names of the members that do not respond to a ping. This is needed because the response to a key
+ * operation reports only how many members are missing.
  */
 async function findUnresponsiveMembers(
   client: ManagementClient,

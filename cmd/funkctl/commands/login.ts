@@ -19,7 +19,7 @@ import { promptSecret, readSecretInput } from '../secret-input.ts';
 
 /** The duration of an mDNS search. */
 const MDNS_SEARCH_MS = 1_000;
-/** The maximum number of nodes found by mDNS to try. */
+/** The maximum number of mDNS-discovered nodes to try. */
 const NODES_MAX = 32;
 
 export async function login(given: string | undefined, options: GlobalOptions): Promise<void> {
@@ -58,7 +58,7 @@ export function logout({ clusterName, json }: GlobalOptions): void {
 
 /**
  * Exchanges the token for a credential. Without `--endpoint`, it tries nodes on this machine and then nodes found by
- * mDNS. The token is sent only to a node of the cluster that issued it.
+ * mDNS. The token is sent only to a node in the cluster that issued it.
  */
 async function requestCredential(token: string, options: GlobalOptions): Promise<Credential> {
   const signal = AbortSignal.timeout(options.timeoutMs);
@@ -90,7 +90,7 @@ async function resolveToken(given: string | undefined): Promise<string> {
   if (given.trim().toLowerCase().startsWith('fnk1-')) return given;
   const text = readUserFile(given, { bytesMax: SECRET_BYTES_MAX });
   if (typeof text === 'string') return text.trim();
-  // A value that is not the name of a file may be a secret, so it is not printed.
+  // If the value is not a file name, it may be a secret, so it is not printed.
   throw new ExitError(
     EXIT_USAGE,
     existsSync(given)

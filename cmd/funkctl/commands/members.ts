@@ -35,8 +35,8 @@ export async function showMembers(options: MembersOptions): Promise<void> {
 }
 
 /**
- * Lists the spares, which have the `voter` role but no vote because the number of voters is kept odd. With two nodes,
- * for example, only one votes.
+ * Lists the spares, which are nodes that have the `voter` role but do not vote because the number of voters is kept
+ * odd. In a two-node cluster, for example, only one node votes.
  */
 function printSpares(members: readonly ClusterMember[]): void {
   const spare = members.filter(
@@ -55,7 +55,7 @@ function formatRow(member: ClusterMember): Cell[] {
   return [
     printable(member.name),
     member.role,
-    // Raft members that are unknown to gossip have no age.
+    // The age is not available for Raft members that are unknown to gossip.
     member.serfState === '' ? '-' : formatDuration(member.ageMs),
     member.isRemoved ? { text: 'removed', color: 'yellow' } : stateText(memberState(member)),
     member.managementAddress === '' ? '-' : printable(member.managementAddress),
@@ -64,7 +64,7 @@ function formatRow(member: ClusterMember): Cell[] {
 }
 
 function stateText(state: string): Cell {
-  // Gossip has forgotten the member, or has not seen it since the responding node started.
+  // The member has been removed from the gossip member list, or has not been seen since the responding node started.
   if (state === '') return { text: 'unknown', color: 'red' };
   return state === 'failed'
     ? { text: state, color: 'red' }

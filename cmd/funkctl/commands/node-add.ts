@@ -1,4 +1,4 @@
-/** `funkctl node add`: makes a node a voter. */
+/** `funkctl node add`: adds a node to the cluster as a voter. */
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine } from '../output.ts';

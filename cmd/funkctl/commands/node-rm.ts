@@ -1,6 +1,6 @@
 /**
- * `funkctl node rm`: removes a node from the cluster, even if it is dead, unknown to gossip, or the node that receives
- * the request.
+ * `funkctl node rm`: removes a node from the cluster. This works even if the node is dead, is unknown to gossip, or is
+ * the one handling the request.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CallRefusedError, type ManagementClient } from '../../../src/client.ts';

@@ -22,7 +22,7 @@ export async function showNodes(options: GlobalOptions): Promise<void> {
     ...nodes.map((node) => [node.leader ? '*' : ' ', printable(node.nodeId), node.raftState, memberState(node)]),
   ]);
   printLine('');
-  // `Staging` is clusterfunk's term, so explain it.
+  // `Staging` is a clusterfunk term that users may not know, so explain it.
   if (nodes.some(({ raftState }) => raftState === 'Staging'))
     printNotice(
       'Staging: waiting to become a voter. The number of voters is kept odd, so another node must join or a voter must leave first.',

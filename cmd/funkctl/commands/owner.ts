@@ -1,4 +1,4 @@
-/** `funkctl owner`: shows which node owns the shard of a key. */
+/** `funkctl owner`: shows which node owns a key's shard. */
 import { shardOfString } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';

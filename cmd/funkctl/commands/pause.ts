@@ -1,6 +1,6 @@
 /**
- * `funkctl pause` and `resume`: suspend and resume voluntary moves. During a pause, shards and votes move only when
- * necessary.
+ * `funkctl pause` and `resume`: suspend and resume voluntary moves. During a pause, shards are moved and voters are
+ * replaced only when necessary.
  */
 import type { NodeStatus } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';

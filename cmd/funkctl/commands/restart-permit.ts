@@ -18,8 +18,8 @@ export interface PermitFlags {
 }
 
 /**
- * Acquires the permit. With `waitMs`, it retries every second for that long and prints the reason for waiting to
- * stderr.
+ * Acquires the permit. If `waitMs` is set, it retries every second until that time has elapsed, and prints the reason
+ * for the wait to stderr.
  */
 export async function takePermit(flags: PermitFlags, options: GlobalOptions): Promise<void> {
   const { waitMs, ...permit } = flags;

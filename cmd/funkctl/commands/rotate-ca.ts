@@ -34,7 +34,7 @@ const NEXT_STEPS: readonly string[] = [
   'When all credentials are renewed, remove the old CA: funkctl certificate rotate-ca --drop-old',
 ];
 
-/** Rotates the CA. Each step opens a new connection, which renews the credential of the user who runs the command. */
+/** Rotates the CA. Each step opens a new connection, which also renews the current user's credential. */
 export async function rotateAuthority(dropsFormer: boolean, options: GlobalOptions): Promise<void> {
   const say = (text: string): void => {
     if (!options.json) printLine(text);

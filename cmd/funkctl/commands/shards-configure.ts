@@ -28,7 +28,7 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
   printSettings(settings);
 }
 
-/** Returns the nodes for which the change adds a setting, ignoring those for which it removes one. */
+/** Returns the nodes that the change adds a setting for. Nodes whose settings are being removed are ignored. */
 function nodesIn({ nodeWeights = [], pin = [], avoid = [], exclude = [] }: ShardSettingsChange): string[] {
   const weighted = nodeWeights.filter(({ weight }) => weight !== undefined);
   // A selector such as `zone=a` is not a node ID.

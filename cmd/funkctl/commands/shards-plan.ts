@@ -1,10 +1,10 @@
-/** `funkctl shards plan`: shows the effect of a change to the nodes or settings as a dry run. */
+/** `funkctl shards plan`: previews the effect of a change to the nodes or settings, without applying it. */
 import type { ShardPlan, ShardSettingsChange } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printTable } from '../output.ts';
 
-/** Moves beyond this number are summarized in one line. */
+/** The maximum number of moves to list. The rest are summarized in one line. */
 const MOVES_SHOWN = 20;
 
 export interface PlanRequest {

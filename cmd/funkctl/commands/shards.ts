@@ -25,7 +25,7 @@ export async function showShards(options: GlobalOptions): Promise<void> {
   printLine(`Reporting node: ${printable(nodeId)}    Total shards: ${shardCount}${change}`);
 }
 
-/** During a resize, `count` selects whether `shard` refers to the old or the new shards. */
+/** Shows one shard. During a resize, `count` specifies whether `shard` refers to the old or the new set of shards. */
 export async function showShard(shard: number, count: number | undefined, options: GlobalOptions): Promise<void> {
   const { nodeId, map } = await withNode(options, (client) => client.shardMap());
   if (map === null) throw new ExitError(EXIT_REFUSED, NO_MAP);

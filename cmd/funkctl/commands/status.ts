@@ -40,7 +40,7 @@ function statusPairs(status: NodeStatus): [string, string][] {
     ...sizePairs(status),
     ['Shards', shardsText(status)],
     ...drainedPairs(status),
-    // Omit features that are off only because nothing has needed them yet.
+    // Omit features that are disabled only because they have not been needed yet.
     ...status.features
       .filter(({ isOn, lagging }) => isOn || lagging.length > 0)
       .map((feature): [string, string] => ['Feature', featureText(feature)]),
@@ -118,8 +118,8 @@ function shardsText(status: NodeStatus): string {
 }
 
 /**
- * Describes a feature's status. Nodes that run older versions keep it disabled, and cannot join the cluster once it is
- * enabled.
+ * Describes a feature's status. The feature stays disabled while any node runs an older version, and once it is
+ * enabled, such nodes cannot join the cluster.
  */
 function featureText({ name, since, isOn, lagging }: NodeStatus['features'][number]): string {
   const nodes = lagging.map(printable).join(', ');

@@ -1,4 +1,4 @@
-/** `funkctl token`: manages the tokens with which nodes join, and users log in to, a secured cluster. */
+/** `funkctl token`: manages the tokens that nodes use to join a secured cluster and that users use to log in. */
 import type { CreatedToken, ManagementClient, NodeStatus, CreateTokenOptions } from '../../../src/client.ts';
 import { joinOptions } from '../../../src/config/join-options.ts';
 import { programCommand } from '../../../src/config/program-command.ts';
@@ -21,7 +21,7 @@ export interface TokenFlags {
 }
 
 const HOUR_MS = 3_600_000;
-/** Longer durations are shown in days. */
+/** The longest duration that is shown in hours. Longer durations are shown in days. */
 const HOURS_SHOWN_MAX = 72;
 const FOR_VOTERS: TokenFlags = { role: [], once: false };
 

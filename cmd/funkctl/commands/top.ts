@@ -10,12 +10,12 @@ import type { GlobalOptions } from '../options.ts';
 import { printJson } from '../output.ts';
 import { TopState } from '../top-screen.ts';
 
-/** The redraw interval, which keeps the displayed ages current while nothing changes. */
+/** The redraw interval. Periodic redraws keep the displayed ages up to date even when nothing changes. */
 const DRAW_MS = 1_000;
 /** The delay between a change and the redraw, so that a burst of changes is drawn once. */
 const DRAW_DEBOUNCE_MS = 100;
 const RECONNECT_DELAY_MS = 500;
-/** Escape sequences that switch to the alternate screen and hide the cursor, and that switch back. */
+/** Escape sequences that switch to the alternate screen and hide the cursor, and then restore both. */
 const BEGIN_SCREEN = '\u001b[?1049h\u001b[?25l';
 const END_SCREEN = '\u001b[?25h\u001b[?1049l';
 const HOME = '\u001b[H';
@@ -87,7 +87,7 @@ class TopScreen {
         this.#problem = 'the node closed the connection';
       } catch (error) {
         if (signal.aborted) return;
-        // Until the first state has arrived, there is no other node to fall back to.
+        // Other nodes are not known until the initial state has arrived, so there is nothing to fall back to.
         if (this.#state.facts(Date.now()) === undefined) throw error;
         this.#problem = errorMessage(error);
       }

@@ -1,4 +1,4 @@
-/** Finds the data directories that `funknode` chooses automatically: `<state home>/funknode/<cluster name>/<n>`. */
+/** Finds the default data directories of `funknode`, which have the form `<state home>/funknode/<cluster name>/<n>`. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ConfigError } from '../../../src/config/config-error.ts';
@@ -7,8 +7,8 @@ export const WHERE_DATA_IS =
   'a node prints its data directory at startup, as "data"; the system service uses /var/lib/funknode/data';
 
 /**
- * Returns the data directory of the only voter of a secured cluster under `stateHome`. Throws {@link ConfigError}
- * unless there is exactly one.
+ * Searches `stateHome` for the data directory of a voter in a secured cluster, and returns it. Throws
+ * {@link ConfigError} unless there is exactly one such directory.
  */
 export function onlyVoterDirectory(stateHome: string): string {
   const base = join(stateHome, 'funknode');

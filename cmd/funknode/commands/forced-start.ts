@@ -1,6 +1,6 @@
 /**
- * `--force-new-cluster`: after a majority of the voters is permanently lost, makes this node the only voter of a new
- * cluster that keeps its data.
+ * `--force-new-cluster`: after a majority of the voters has been permanently lost, creates a new cluster from this
+ * node's data, with this node as the only voter.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -45,8 +45,8 @@ export async function forceOnce(config: NodeConfig, floor?: string): Promise<voi
   }
   const { nodeId, configuration } = inspectDirectory(dataDir);
   const others = configuration.voters.map(nodeIdOf).filter((voter) => voter !== nodeId);
-  // Force a new cluster even for a single voter, because its directory may be an old copy that would issue the same
-  // tokens again.
+  // Force a new cluster even if this is the only voter, because its directory may be an old copy that would reissue the
+  // same fencing tokens.
   const answering = others.length === 0 ? undefined : await findLiveVoter(config, others);
   if (answering !== undefined)
     throw new ConfigError([
@@ -80,8 +80,8 @@ function markDone(dataDir: string): void {
 }
 
 /**
- * Returns the first of `voters` that gossip finds alive. It starts this node with its real configuration, so that it
- * uses the correct keys and certificates.
+ * Returns the first of `voters` that gossip reports as alive. It starts this node with its real configuration, so that
+ * the correct keys and certificates are used.
  */
 async function findLiveVoter(config: NodeConfig, voters: readonly string[]): Promise<string | undefined> {
   say(`looking for the other voters for ${formatExactDuration(POLL_COUNT * POLL_INTERVAL_MS)}: ${voters.join(', ')}`);

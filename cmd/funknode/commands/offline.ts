@@ -1,6 +1,6 @@
 /**
  * `funknode wal`, `snap`, `recover`, `backup` and `restore`: commands that operate on the data directory of a stopped
- * node. Only `restore` and the two commands that require `--yes` write to it. See raft.md 11.7 and 14.
+ * node. Only `restore` and the two commands that require `--yes` modify the directory. See raft.md 11.7 and 14.
  */
 import { existsSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
@@ -37,10 +37,10 @@ import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { printJson, printLine, printNotice, printProblem } from '../../terminal.ts';
 
 const EXIT_DAMAGED = 65;
-/** The number of bytes of an entry's data to print. */
+/** The maximum number of bytes to print from an entry's data. */
 const DATA_SHOWN = 24;
 
-/** A summary of R-1, R-2 and R-4 in recovery.md. */
+/** A summary of the recovery procedures R-1, R-2 and R-4 in recovery.md. */
 const PROCEDURES = `
 If one node's data is lost or damaged, and the other nodes have a leader:
   Run "funknode recover rejoin DATA_DIR --yes" and start the node. It rejoins as a new member.
@@ -58,7 +58,7 @@ If the root user's password is lost:
   Run "funknode recover root-password DATA_DIR" on any voter, then restart that node.
 `;
 
-/** Resolves with the exit code. */
+/** Runs an offline command and resolves with the exit code. */
 export async function runOffline(argv: readonly string[]): Promise<number> {
   let code: number = EXIT_DONE;
   const program = new Command('funknode')
@@ -184,7 +184,7 @@ function* batchLines({ offset, header, records }: BatchDump): Generator<string> 
 }
 
 /**
- * Prepares a record for printing. It adds the decoded meaning of entries, prints other bytes in hexadecimal, and
+ * Prepares a record for printing. It adds a decoded description of log entries, formats other bytes as hexadecimal, and
  * truncates long values.
  */
 function toPrintableRecord(record: LogRecord): unknown {

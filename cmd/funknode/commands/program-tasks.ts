@@ -1,4 +1,7 @@
-/** Runs the tasks that accompany the program's node. They are enabled by options that the library does not have. */
+/**
+ * Runs the tasks that the `funknode` program performs alongside its node. They are enabled by options that are not
+ * available in the library.
+ */
 import type { FunkNode } from '../../../src/index.ts';
 import type { NodeConfig } from '../../../src/config/node-config.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';

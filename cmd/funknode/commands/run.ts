@@ -14,7 +14,10 @@ import { isHangUp, listenForStop } from '../signals.ts';
 import { EXIT_FAILED } from '../../../src/model/exit-codes.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 
-/** One or two event loop turns are normally enough. After this many, the banner is printed without endpoints. */
+/**
+ * The maximum number of event loop turns to wait for the node's endpoints before printing the banner without them. One
+ * or two turns are normally enough.
+ */
 const TURNS_MAX = 100;
 
 export interface RunFacts {
@@ -27,7 +30,7 @@ export interface RunFacts {
   readonly onRunning?: (node: FunkNode, log: Log) => () => void;
 }
 
-/** Resolves with the exit code when the node has stopped. */
+/** Runs the node, and resolves with the exit code once it has stopped. */
 export async function runNode({ version, config, warnings, readSettings, onRunning }: RunFacts): Promise<number> {
   const log = await openLog({
     level: config.logLevel,
@@ -72,7 +75,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     // A stop signal may arrive before startup is complete.
     const started = node.start();
     const first = await Promise.race([started.then(() => undefined), stopRequested, ended]);
-    // A failed start also emits a `stopped` event. Await the start to get the error with the cause.
+    // A failed start also emits a `stopped` event. Await the start promise to get the underlying error.
     if (typeof first === 'number') await started;
     if (first === undefined) {
       await waitForEndpoints(node);
@@ -124,8 +127,8 @@ function showBanner(log: Log, facts: Parameters<typeof bannerText>[0]): void {
 }
 
 /**
- * Logs uncaught errors and exits without leaving the cluster. Entry points catch their own errors and the loop handles
- * the core's, so an error that gets this far has interrupted unknown work.
+ * Logs uncaught errors and exits without leaving the cluster. Entry points catch their own errors, and the loop handles
+ * errors from the core, so an error that gets this far may have left the process in an unknown state.
  */
 function exitOnUncaughtErrors(log: Log): void {
   const crash = (error: unknown): void => {

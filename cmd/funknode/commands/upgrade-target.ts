@@ -1,7 +1,7 @@
 /**
- * Finds the process that `--signal-upgrade` may signal. The pid in a lock file is not enough: it is valid only in the
- * PID namespace of the process that wrote it, and that process may be an application or an offline command, which
- * SIGUSR2 would kill.
+ * Finds the process that `--signal-upgrade` can safely signal. The PID in a lock file is not sufficient on its own. It
+ * is valid only in the PID namespace of the process that wrote it, and that process may be an application or an offline
+ * command, which SIGUSR2 would kill.
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -9,19 +9,19 @@ import { constants } from 'node:os';
 
 export type UpgradeTarget = { readonly pid: number } | { readonly problem: string };
 
-/** The link that npm installs, or the file that it points to. */
+/** Matches the symlink that npm installs, or the file that it points to. */
 const PROGRAM = /(?:^|\/)funknode(?:\/(?:start|main)\.js)?$/;
 const ELSEWHERE =
   'its process is not visible from here: run this command in the same container as the node, and as the same user';
 
-/** `recordedPid` is the pid stored in `lockFile`, which must be locked. */
+/** Finds the process that holds `lockFile`, which must be locked. `recordedPid` is the PID stored in that file. */
 export function findUpgradeTarget(lockFile: string, recordedPid: number): UpgradeTarget {
   if (process.platform !== 'linux') {
-    // Other systems have no PID namespaces.
+    // Other operating systems do not have PID namespaces.
     const command = execFileSync('ps', ['-ww', '-o', 'command=', '-p', String(recordedPid)], { encoding: 'utf8' });
     return programProblem(recordedPid, command.trim().split(' ')) ?? { pid: recordedPid };
   }
-  // If /proc was mounted for an outer namespace, its pids differ from the ones that this process uses.
+  // If /proc was mounted from an outer namespace, its PIDs differ from the ones that this process uses.
   if (readNamespacePids('self').join() !== String(process.pid)) return { problem: ELSEWHERE };
   const pid = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -49,8 +49,8 @@ function handlerProblem(pid: string): UpgradeTarget | undefined {
 }
 
 /**
- * Returns a process's pid in each namespace, from the namespace of /proc inward to its own. The list is empty if the
- * process has exited.
+ * Returns a process's PID in each namespace, from the namespace that /proc belongs to down to the process's own. The
+ * list is empty if the process has exited.
  */
 function readNamespacePids(pid: string): readonly number[] {
   return (statusField(pid, 'NSpid') ?? statusField(pid, 'Pid'))?.split(/\s+/).map(Number) ?? [];

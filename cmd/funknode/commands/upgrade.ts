@@ -21,8 +21,8 @@ import { canSendSignals } from '../../../src/io/platform/signals.ts';
 const RETRY_INTERVAL_MS = 1_000;
 
 /**
- * Signals the node that is running on the configured data directory. Resolves with the exit code.
- * @throws {ConfigError} if no node or several nodes are running, or if the node cannot be signaled.
+ * Signals the node that is using the configured data directory. Resolves with the exit code.
+ * @throws {ConfigError} if there is not exactly one running node, or if the node cannot be signaled.
  */
 export async function requestUpgrade({ dataDir, dataRoot }: NodeConfig): Promise<number> {
   if (!canSendSignals())
@@ -53,7 +53,7 @@ export async function requestUpgrade({ dataDir, dataRoot }: NodeConfig): Promise
   return EXIT_DONE;
 }
 
-/** Returns the pid that was signaled, which differs from `recordedPid` for a node in a container. */
+/** Signals the node and returns its PID, which differs from `recordedPid` if the node runs in a container. */
 function signalNode(folder: string, recordedPid: number): number {
   try {
     const target = findUpgradeTarget(join(folder, 'LOCK'), recordedPid);
@@ -71,8 +71,8 @@ function refusal(folder: string, cause: unknown): ConfigError {
 }
 
 /**
- * Stops the node once the cluster permits a restart. Rejects with the reason of `signal` if the node stops for another
- * reason first.
+ * Stops the node once the cluster permits a restart. If the node stops for another reason first, it rejects with the
+ * abort reason of `signal`.
  */
 export async function stopWhenPermitted(node: FunkNode, log: Log, signal: AbortSignal): Promise<void> {
   log.say('info', 'upgrade', 'SIGUSR2: this node will stop as soon as the cluster permits a restart');
@@ -90,7 +90,7 @@ export async function stopWhenPermitted(node: FunkNode, log: Log, signal: AbortS
 
 /**
  * Requests the restart permit. Returns the reason if it is denied, or undefined if the node may restart. The permit is
- * released when the node is back.
+ * released once the node has restarted.
  */
 async function permitRefusal(node: FunkNode): Promise<string | undefined> {
   const at = node.view().endpoints.get(TAG_EP_MANAGEMENT);
@@ -104,7 +104,8 @@ async function permitRefusal(node: FunkNode): Promise<string | undefined> {
       client.close();
     }
   } catch (error) {
-    // In a secured cluster, only voters may request the permit. A node without a vote can safely restart without it.
+    // In a secured cluster, only voters may request the permit. A node that does not vote can safely restart without
+    // it.
     if (error instanceof CallRefusedError && error.status === 'PERMISSION_DENIED') return undefined;
     return errorMessage(error);
   }

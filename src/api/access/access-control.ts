@@ -3,10 +3,7 @@ import type { Caller, AccessRequirement, Refusal, Principal } from '../../model/
 import type { NodeId } from '../../model/ids.ts';
 
 export interface AccessControl {
-  /**
-   * True if callers need permissions, or if it is not yet known whether they do. If false, every caller may do
-   * anything.
-   */
+  /** True if access control is enforced, or if this is not yet known. If false, every caller has full access. */
   readonly isEnforced: boolean;
   /**
    * Returns the reason for denying the request, or undefined if it is allowed. It decides synchronously, based on this
@@ -14,11 +11,13 @@ export interface AccessControl {
    */
   refusal(caller: Caller, need: AccessRequirement): Refusal | undefined;
   /**
-   * Fetches the cluster's latest users and roles, and verifies the caller's password, after a request was denied. It
-   * never rejects, and takes at most a few seconds.
+   * Fetches the cluster's latest users and roles and verifies the caller's password. It is called after a request has
+   * been denied, never rejects, and takes at most a few seconds.
    */
   settle(caller: Caller): Promise<void>;
-  /** Returns the user that the caller is authenticated as, or undefined if there is none or the caller is a node. */
+  /**
+   * Returns the user that the caller is authenticated as, or undefined if the caller is unauthenticated or is a node.
+   */
   userOf(caller: Caller): string | undefined;
   standingOf(caller: Caller): Principal;
   /**
@@ -29,14 +28,17 @@ export interface AccessControl {
   /** Returns the most recent records, oldest first. */
   audit(limit: number): readonly AuditRecord[];
   /**
-   * Returns a caller for a long-lived stream. It remains authenticated after its token expires, as long as the user
-   * exists and has the same password.
+   * Returns a caller for a long-lived stream. This caller remains authenticated after its token expires, as long as the
+   * user exists and the password has not changed.
    */
   lasting(caller: Caller): Caller;
-  /** Hashes a password for storage. It is undefined if passwords are not supported. Rejects with BusyError. */
+  /**
+   * Hashes a password for storage, or rejects with BusyError. This function is undefined if passwords are not
+   * supported.
+   */
   readonly hash?: (password: string) => Promise<string>;
   /**
-   * Registers a listener that is called when permissions may have changed, so that open streams can check theirs again.
+   * Registers a listener that is called when permissions may have changed, so that open streams can be reauthorized.
    * Returns a function that removes the listener.
    */
   onChange(listener: () => void): () => void;
@@ -52,13 +54,13 @@ export interface AuditRecord {
   readonly method: string;
   /** `allowed`, or the reason why the request was denied. */
   readonly outcome: string;
-  /** The log index that the node had applied. Any changes that the request made have higher indexes. */
+  /** The last log index that the node had applied at the time. Any changes made by the request have higher indexes. */
   readonly logIndex: number;
 }
 
 /** Password authentication for users. */
 export interface Logins {
-  /** Hashes a password for storage. Rejects with BusyError. */
+  /** Hashes a password for storage. May reject with BusyError. */
   hash(password: string): Promise<string>;
   /**
    * Resolves with a token that every node in the cluster accepts, or with undefined if the name or password is wrong.
@@ -77,7 +79,7 @@ export const ANONYMOUS: Principal = {
   permissions: [],
 };
 
-/** An access control that allows every request. */
+/** An implementation of `AccessControl` that allows every request. */
 export const OPEN_ACCESS: AccessControl = {
   isEnforced: false,
   refusal: () => undefined,
@@ -90,7 +92,7 @@ export const OPEN_ACCESS: AccessControl = {
   onChange: () => () => undefined,
 };
 
-/** Returns the refusal for the first of several requirements that is not met. */
+/** Checks several requirements, and returns the refusal for the first one that is not met. */
 export function firstRefusal(
   access: AccessControl,
   caller: Caller,
@@ -104,8 +106,8 @@ export function firstRefusal(
 }
 
 /**
- * Denies a request only if the whole cluster would deny it. A user, permission or token that was just added through
- * another node is taken into account.
+ * Authorizes a request against the cluster's latest state. Before denying it, this function takes into account any
+ * user, permission or token that was just added through another node.
  */
 export async function decide(
   access: AccessControl,

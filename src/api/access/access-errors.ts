@@ -1,4 +1,4 @@
-/** Authentication and authorization errors. Their `code` is stable, and the request had no effect. */
+/** Authentication and authorization errors. Each has a stable `code`, and means that the request had no effect. */
 import { FunkError } from '../../base/errors.ts';
 import type { Refusal } from '../../model/access.ts';
 import { NoLeaderError } from '../kv/kv-errors.ts';

@@ -15,8 +15,9 @@ export function basicLogin(token: string): { readonly name: string; readonly pas
 }
 
 /**
- * Returns the token from `funkctl token create` that was sent alone or as the password of a Basic login, which is the
- * only way to enter it in a browser. The user name is ignored, because the token identifies the user.
+ * Extracts a token created by `funkctl token create`. It may be sent on its own or as the password in Basic
+ * authentication, which is the only way to enter it in a browser. The user name is ignored, because the token
+ * identifies the user.
  */
 export function accessTokenIn(authorization: string): string | undefined {
   const text = (basicLogin(authorization)?.password ?? authorization).trim();

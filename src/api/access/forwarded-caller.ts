@@ -5,11 +5,12 @@
 import type { Caller, Peer } from '../../model/access.ts';
 
 /**
- * The metadata key for the user whose certificate the forwarding node has verified. It is accepted only from voters.
+ * The metadata key that carries the user whose certificate was verified by the forwarding node. It is accepted only
+ * from voters.
  */
 const USER_KEY = 'funk-user';
 
-/** `sent` returns the first value for a name in the metadata or headers. */
+/** Identifies the caller. `sent` returns the first value of the given metadata key or header. */
 export function callerOf(peer: Peer, sent: (name: string) => string | undefined): Caller {
   const { identity } = peer;
   const token = (sent('authorization') ?? sent('token'))?.replace(/^bearer /i, '');

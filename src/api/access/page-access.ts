@@ -1,4 +1,4 @@
-/** Controls access to the pages of the HTTP servers. */
+/** Controls access to the pages served over HTTP. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Caller, AccessRequirement, Peer } from '../../model/access.ts';
 import { type AccessControl, decide } from './access-control.ts';
@@ -14,8 +14,9 @@ export const AUTHENTICATE = 'Basic realm="funknode", charset="UTF-8"';
 const READ: AccessRequirement = { kind: 'manage', right: 'read' };
 
 /**
- * Returns true if the caller may see all details of a page that is polled every few seconds and shows less to other
- * callers. It decides synchronously, so a password counts only if another page has already verified it.
+ * Returns true if the caller may see the full details of a page that is polled every few seconds. Other callers see a
+ * reduced version. The check is synchronous, so a password is accepted only if it has already been verified for another
+ * page.
  */
 export function maySeeAll(access: AccessControl, peer: () => Peer, headers: IncomingHttpHeaders): boolean {
   return (

@@ -77,7 +77,9 @@ interface KvChecks {
   readonly query: ArgumentChecks;
 }
 
-/** `part` checks keys and values, and `rest` wraps the checks of fields that have a default. */
+/**
+ * Creates the checks. `part` validates keys and values, and `rest` wraps the check for each field that has a default.
+ */
 function createKvChecks(part: Check, rest: (check: Check) => Check): KvChecks {
   const flag = rest(yesOrNo);
   const range = { key: part, rangeEnd: rest(part) };
@@ -146,7 +148,7 @@ export const KV_ARGUMENTS: Readonly<
 
 // Normalization
 
-/** Returns a copy, because a request may be sent or retried long after the call that passed it. */
+/** Returns a copy of the bytes, because a request may be sent or retried long after the original call. */
 export function toKvBytes(part: KvBytes): Uint8Array {
   return toOwnBytes(part);
 }

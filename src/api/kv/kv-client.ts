@@ -42,7 +42,7 @@ import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import { timersOf } from '../timers-of.ts';
 
 export interface KvTryOptions {
-  /** The timeout of this attempt, in milliseconds. */
+  /** The timeout for this attempt, in milliseconds. */
   readonly timeoutMs: number;
   /**
    * How long the node may wait for a leader, in milliseconds. It is less than `timeoutMs`, so that the response arrives
@@ -54,8 +54,8 @@ export interface KvTryOptions {
 }
 
 /**
- * Sends a request once, without retrying. Rejects with an error that has a `code`. After `timeoutMs`, that is an
- * OutcomeUnknownError or a TimedOutError.
+ * Sends a request once, without retrying. Rejects with an error that has a `code`. If `timeoutMs` elapses, the error is
+ * an OutcomeUnknownError or a TimedOutError.
  */
 export type KvAsk = (request: KvRequest, options: KvTryOptions) => Promise<KvDone>;
 
@@ -87,7 +87,7 @@ export interface KvReadOptions extends KvCallOptions {
 export interface KvRangeOptions extends KvReadOptions {
   /** The maximum number of keys to return. Default: no limit. */
   readonly limit?: number;
-  /** Returns the keys without their values. Default: false. */
+  /** Whether to return only the keys, without their values. Default: false. */
   readonly keysOnly?: boolean;
 }
 
@@ -107,13 +107,16 @@ export interface KvTxnAnswer {
   readonly results: readonly (KvResult & KvOperationResult)[];
 }
 
-/** The errors that guarantee that a request is not in any log, so that it can be retried. */
+/** Error codes that guarantee that the request was not appended to any log, so it is safe to retry. */
 const NOT_APPLIED_CODES: ReadonlySet<string> = new Set(['FUNK_NO_LEADER', 'FUNK_BUSY']);
-/** The errors after which a write may have taken effect. It can be retried only within a session. */
+/**
+ * Error codes that leave it unknown whether a write took effect. Such a write can be retried safely only within a
+ * session.
+ */
 const UNCERTAIN_CODES: ReadonlySet<string> = new Set(['FUNK_OUTCOME_UNKNOWN', 'FUNK_TIMED_OUT', 'FUNK_UNREACHABLE']);
 /**
- * The errors that come from the store itself, which knows about a session's earlier attempts. Other errors say nothing
- * about those attempts.
+ * Error codes that come from the store itself, which tracks a session's earlier attempts. Other errors do not reveal
+ * whether an earlier attempt took effect.
  */
 const DEFINITIVE_CODES: ReadonlySet<string> = new Set([
   'FUNK_STORE_FULL',
@@ -123,14 +126,14 @@ const DEFINITIVE_CODES: ReadonlySet<string> = new Set([
 ]);
 const UNKNOWN = 'the write may have taken effect, or may still take effect: read the key before writing again';
 const TIMEOUT_MS = 10_000;
-/** The timeout of one attempt, which is longer than a node waits for a leader. */
+/** The timeout for a single attempt. It is longer than the time that a node waits for a leader. */
 const ATTEMPT_TIMEOUT_MS = 5_000;
 /** The timeout for closing a session. A session that stays open expires automatically. */
 const CLOSE_MS = 1_000;
 const TIMER_STEP_MS = 50;
 /**
- * The fraction of an attempt's timeout for which the node may wait for a leader. The rest allows its response to
- * arrive.
+ * The fraction of an attempt's timeout that the node may spend waiting for a leader. The remainder leaves time for its
+ * response to arrive.
  */
 const LEADER_WAIT_FRACTION = 0.5;
 const BACKOFF_MIN_MS = 5;
@@ -138,8 +141,8 @@ const BACKOFF_MAX_MS = 500;
 
 /**
  * A client for the key-value store. A failed call rejects with an error whose `code` indicates whether anything has
- * changed. If a write times out and may have taken effect, that error is an OutcomeUnknownError. An aborted call
- * rejects with the signal's reason.
+ * changed. If a write times out and may have taken effect, the error is an OutcomeUnknownError. An aborted call rejects
+ * with the signal's reason.
  */
 export class KvClient implements AsyncDisposable {
   static {
@@ -240,7 +243,7 @@ export class KvClient implements AsyncDisposable {
   /** Performs a put, a delete or a transaction. It takes effect at most once, no matter how often it is retried. */
   async mutate(mutation: KvMutation | KvMutationInput, options?: KvCallOptions): Promise<KvDone> {
     const done = await this.#mutate(toKvMutation(mutation), options);
-    // The result is copied because a node in this thread keeps the original for the session.
+    // Copy the result, because a node that runs in this thread keeps the original in its session cache.
     const { result } = done;
     if (result.kind !== 'txn') return { ...done, result: toOperationResult(result) };
     return { ...done, result: { ...result, results: result.results.map(toOperationResult) } };
@@ -311,7 +314,7 @@ export class KvClient implements AsyncDisposable {
       session = lane.known ?? (await this.#openSession(lane, deadline));
     } catch (error) {
       deadline.signal?.throwIfAborted();
-      // Without a session the write has not been sent.
+      // The session could not be opened, so the write has not been sent.
       return {
         kind: NOT_APPLIED_CODES.has(codeOf(error)) || UNCERTAIN_CODES.has(codeOf(error)) ? 'notDone' : 'failed',
         error,
@@ -341,7 +344,8 @@ export class KvClient implements AsyncDisposable {
         const code = codeOf(error);
         if (NOT_APPLIED_CODES.has(code)) refusal = error;
         else if (!UNCERTAIN_CODES.has(code)) throw error;
-        // A rejection that gives a reason is more informative than a timeout of the last attempt.
+        // Prefer an earlier rejection that gives a reason, because it is more informative than a timeout on the last
+        // attempt.
         await this.#backOff(retries, deadline, false, refusal ?? error);
       }
     }
@@ -367,7 +371,7 @@ export class KvClient implements AsyncDisposable {
   }
 
   /**
-   * Opens the lane's session. All waiting requests share the attempt, each with its own deadline, because a duplicate
+   * Opens the lane's session. All waiting requests share one attempt, each with its own deadline, because a duplicate
    * session would occupy a slot until it expired.
    */
   async #openSession(lane: Lane, deadline: Deadline): Promise<number> {
@@ -386,8 +390,8 @@ export class KvClient implements AsyncDisposable {
 type AttemptResult =
   | { readonly kind: 'done'; readonly done: KvDone }
   /**
-   * With `notDone`, the write is definitely not in any log. With `expired`, this attempt is not, but an earlier one may
-   * be.
+   * `notDone` means that the write is definitely not in any log. `expired` means that this attempt is not in any log,
+   * but an earlier one may be.
    */
   | { readonly kind: 'notDone' | 'expired' | 'uncertain' | 'failed'; readonly error: unknown };
 
@@ -412,8 +416,8 @@ class Deadline {
   }
 
   /**
-   * The timeout of one attempt. It is rounded up to a whole step, because Node.js groups timers that have the same
-   * duration.
+   * The timeout for a single attempt. It is rounded up to a multiple of `TIMER_STEP_MS`, because Node.js groups timers
+   * that have the same duration.
    */
   get tryMs(): number {
     return Math.min(ATTEMPT_TIMEOUT_MS, Math.max(1, Math.ceil(this.leftMs / TIMER_STEP_MS)) * TIMER_STEP_MS);

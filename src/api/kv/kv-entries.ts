@@ -8,7 +8,7 @@ import type { KeyValue, KvResult } from '../../model/kv.ts';
 /** Invalid UTF-8 becomes U+FFFD. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** The text accessors that accompany the bytes of a {@link KeyValue}. */
+/** Accessors that decode the bytes of a {@link KeyValue} as text. */
 export interface KvText {
   /** `value`, decoded as UTF-8. */
   readonly text: string;

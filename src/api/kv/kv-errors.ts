@@ -1,4 +1,4 @@
-/** The errors of the key-value store. Their `code` is stable. */
+/** Errors returned by the key-value store. Each has a stable `code`. */
 import { unreachable } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
 import type { KvAnswer, KvRefusal, KvReply, KvStateRefusal } from '../../model/kv.ts';
@@ -48,7 +48,7 @@ export class SessionMisusedError extends FunkError {
   readonly code = 'FUNK_SESSION_MISUSED';
 }
 
-/** The write took effect, but its result is not available because it was too large to be stored or returned. */
+/** The write took effect, but its result is not available because it was too large to store or return. */
 export class ReplyGoneError extends FunkError {
   readonly code = 'FUNK_REPLY_GONE';
 }
@@ -116,7 +116,7 @@ function stateError(code: KvStateRefusal, reason: string): Error {
   }
 }
 
-/** Reconstructs an error from the `code` that was received over gRPC. Returns undefined for unknown codes. */
+/** Reconstructs an error from a `code` received over gRPC. Returns undefined for unknown codes. */
 export function kvErrorFromCode(code: string, message: string): FunkError | undefined {
   const known = BY_CODE[code];
   return known === undefined ? undefined : new known(message);

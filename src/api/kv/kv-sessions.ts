@@ -1,13 +1,13 @@
 /**
- * Manages one client's sessions (raft.md 6.4). A session can have only as many outstanding requests as the cluster
- * caches responses for, so a busy client uses several. Each lane numbers its requests and has one session at a time.
- * The numbering continues when an expired session is replaced.
+ * Manages one client's sessions (raft.md 6.4). The cluster caches a limited number of responses per session, which
+ * limits the session's outstanding requests, so a busy client uses several sessions. Each lane holds one session at a
+ * time and assigns sequence numbers to its requests. The numbering continues when an expired session is replaced.
  */
 import { BusyError } from './kv-errors.ts';
 
 /**
- * The maximum number of outstanding requests per session, which is below the 64 responses that the cluster caches for
- * it.
+ * The maximum number of outstanding requests per session. It is below the 64 responses that the cluster caches per
+ * session.
  */
 const WINDOW = 60;
 const LANES_MAX = 32;
@@ -28,7 +28,7 @@ export class Lane {
     return this.#nextSeq - this.ackedBelow < WINDOW;
   }
 
-  /** All requests with a lower sequence number have completed. */
+  /** The sequence number below which all requests have completed. */
   get ackedBelow(): number {
     for (const seq of this.#unanswered) return seq;
     return this.#nextSeq;
@@ -76,7 +76,7 @@ export class Lane {
   }
 }
 
-/** A sequence number in a lane, which is reserved until it is released. */
+/** A sequence number that is reserved in a lane until it is released. */
 export interface Ticket {
   readonly lane: Lane;
   readonly seq: number;

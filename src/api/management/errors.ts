@@ -28,7 +28,7 @@ export class NodeUnreachableError extends FunkError {
   }
 }
 
-/** The leader rejected a forwarded request. `status` and `funkCode` come from the leader. */
+/** The leader rejected a forwarded request. `status` and `funkCode` are the values that the leader returned. */
 export class ForwardedRefusal extends FunkError {
   readonly code = 'FUNK_FORWARDED_REFUSAL';
   readonly status: number;

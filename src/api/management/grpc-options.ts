@@ -1,13 +1,17 @@
 /** The gRPC options for the management server and its clients. */
 import type { ChannelOptions } from '@grpc/grpc-js';
 
-/** A request to the key-value store is at most 1.5 MiB, and several requests can share one message. */
+/**
+ * The maximum size of a request message. A key-value request is at most 1.5 MiB, and several requests can share one
+ * message.
+ */
 export const REQUEST_BYTES_MAX: number = 4 * 1024 * 1024;
 /**
- * The store limits its results itself. A lower limit here would turn the response to a committed write into an error.
+ * The store enforces its own limit on result sizes. A lower limit here would turn the response to a committed write
+ * into an error.
  */
 const KV_RESPONSE_BYTES_MAX: number = 1024 * 1024 * 1024;
-/** A shard map with a million shards and their epochs takes less than 10 MB. */
+/** The maximum size of a response message. A shard map with a million shards and their epochs takes less than 10 MB. */
 export const RESPONSE_BYTES_MAX: number = 16 * 1024 * 1024;
 
 const KEEPALIVE: ChannelOptions = keepaliveOptions({ timeMs: 10_000, timeoutMs: 3_000 });
@@ -25,7 +29,7 @@ export const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.enable_http_proxy': 0,
 };
 
-/** The options for key-value clients, where a range request may return the whole store. */
+/** The channel options for key-value clients, whose range requests may return the whole store. */
 export const KV_CHANNEL_OPTIONS: ChannelOptions = {
   ...CHANNEL_OPTIONS,
   'grpc.max_receive_message_length': KV_RESPONSE_BYTES_MAX,

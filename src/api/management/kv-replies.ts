@@ -1,4 +1,4 @@
-/** Converts between responses of the key-value store and `funk.v1.Kv` messages. */
+/** Converts between key-value store responses and `funk.v1.Kv` messages. */
 import { present, unreachable } from '../../base/assert.ts';
 import type { KvDeleteResponse } from '../../gen/funk/v1/KvDeleteResponse.ts';
 import type { KvDeleteResponse__Output } from '../../gen/funk/v1/KvDeleteResponse.ts';

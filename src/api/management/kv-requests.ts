@@ -1,4 +1,4 @@
-/** Converts between `funk.v1.Kv` messages and requests to the key-value store. */
+/** Converts between `funk.v1.Kv` messages and key-value store requests. */
 import type { KvAsk, KvAsk__Output } from '../../gen/funk/v1/KvAsk.ts';
 import type { KvCompare as CompareMessage, KvCompare__Output } from '../../gen/funk/v1/KvCompare.ts';
 import type { KvMark__Output } from '../../gen/funk/v1/KvMark.ts';
@@ -16,7 +16,7 @@ import type {
 } from '../../model/kv.ts';
 import { InvalidRequestError } from './errors.ts';
 
-/** This limit matches etcd's. */
+/** The maximum number of comparisons or operations in a transaction. etcd has the same limit. */
 const TXN_PARTS_MAX = 128;
 const RELATIONS: readonly string[] = ['equal', 'notEqual', 'less', 'greater'] satisfies readonly KvRelation[];
 

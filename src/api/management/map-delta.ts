@@ -1,5 +1,6 @@
 /**
- * Pure functions that compute and apply the difference between two shard maps, for watchers that have the earlier one.
+ * Pure functions that compute and apply the difference between two shard maps, for watchers that already have the
+ * earlier map.
  */
 import { checkCall, fields, kind, wholeNumber } from '../../base/arguments.ts';
 import type { ShardChange } from '../../gen/funk/v1/ShardChange.ts';
@@ -42,7 +43,9 @@ export function shardMapDelta(map: ShardMap, before: ShardMap): ShardMapDelta | 
   };
 }
 
-/** Returns one change per epoch. A shard that moved away and back has a new epoch, so it is included. */
+/**
+ * Returns the ownership changes, grouped by epoch. A shard that moved away and back has a new epoch, so it is included.
+ */
 function ownerChanges(map: ShardMap, before: ShardMap, numbers: readonly number[]): ShardChange[] {
   const changes = new Map<number, { epoch: number; gaps: number[]; owners: number[]; next: number }>();
   for (let slot = 0; slot < slotCount(map); slot++) {

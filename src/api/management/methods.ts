@@ -1,6 +1,6 @@
 /**
- * The policy of every management method: who may call it, whether it changes anything, whether the console may call it,
- * and its timeout. The table is keyed by the generated service types, so a method without a row does not compile.
+ * Defines the policy for every management method: who may call it, whether it changes anything, whether the console may
+ * call it, and its timeout. The table is keyed by the generated service types, so a missing row is a compile error.
  */
 import type { ClusterLeaderServiceDefinition } from '../../gen/clusterpb/ClusterLeaderService.ts';
 import type { KvDefinition } from '../../gen/funk/v1/Kv.ts';
@@ -10,7 +10,7 @@ import type { SecurityDefinition } from '../../gen/funk/v1/Security.ts';
 import type { ClusterManagementDefinition } from '../../gen/managepb/ClusterManagement.ts';
 import type { ManagementRight } from '../../model/access.ts';
 
-/** The generated type of each service, by its full name. */
+/** The generated type of each service, keyed by the service's full name. */
 export interface Services {
   readonly 'managepb.ClusterManagement': ClusterManagementDefinition;
   readonly 'clusterpb.ClusterLeaderService': ClusterLeaderServiceDefinition;
@@ -20,7 +20,10 @@ export interface Services {
   readonly 'funk.v1.Operations': OperationsDefinition;
 }
 
-/** `known` admits any authenticated user or node of the cluster. `anybody` also admits unauthenticated callers. */
+/**
+ * The permission required to call a method. `known` allows any authenticated user or cluster node, and `anybody` also
+ * allows unauthenticated callers.
+ */
 export type Permission = 'anybody' | 'known' | ManagementRight;
 
 export interface MethodPolicy {
@@ -31,9 +34,12 @@ export interface MethodPolicy {
    * require `operate` or `admin` are recorded in the event history.
    */
   readonly mutates: boolean;
-  /** Where the console may call the method: on the node that serves the page, or on any node. Default: nowhere. */
+  /**
+   * Where the console may call the method: only on the node that serves the page, or on any node. If omitted, the
+   * console may not call it.
+   */
   readonly console?: 'own-node' | 'any-node';
-  /** The timeout of a unary method. Streams have none. Default: {@link DEFAULT_TIMEOUT_MS}. */
+  /** The timeout for a unary method. Streams have no timeout. Default: {@link DEFAULT_TIMEOUT_MS}. */
   readonly timeoutMs?: number;
 }
 
@@ -41,7 +47,10 @@ export type MethodTable<Of = Services> = {
   readonly [Service in keyof Of]: { readonly [Method in keyof Of[Service]]: MethodPolicy };
 };
 
-/** This is shorter than the 10 s timeout of the control tools, so that they receive the reason for the failure. */
+/**
+ * The default timeout is shorter than the 10 s used by the command-line tools, so that they receive the reason for a
+ * failure before they time out.
+ */
 const DEFAULT_TIMEOUT_MS = 9_000;
 
 export const METHODS: MethodTable = {
@@ -123,7 +132,7 @@ export const METHODS: MethodTable = {
 
 const POLICIES: ReadonlyMap<string, MethodPolicy> = indexByMethod(METHODS);
 
-/** Flattens a table by service and method into a map whose keys have the form `package.Service/Method`. */
+/** Flattens a table that is nested by service and method into a map with keys of the form `package.Service/Method`. */
 export function indexByMethod<Row>(table: Readonly<Record<string, Readonly<Record<string, Row>>>>): Map<string, Row> {
   return new Map(
     Object.entries(table).flatMap(([service, rows]) =>
@@ -132,7 +141,7 @@ export function indexByMethod<Row>(table: Readonly<Record<string, Readonly<Recor
   );
 }
 
-/** Looks up `package.Service/Method`, which may come from an untrusted caller. */
+/** Looks up the policy for `package.Service/Method`. The name may come from an untrusted caller. */
 export function findPolicy(method: string): MethodPolicy | undefined {
   return POLICIES.get(method);
 }

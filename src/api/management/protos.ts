@@ -1,4 +1,4 @@
-/** The services of the management port. */
+/** The services exposed on the management port. */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { once } from '../../base/once.ts';
 import type { ClusterLeaderServiceDefinition } from '../../gen/clusterpb/ClusterLeaderService.ts';

@@ -48,19 +48,19 @@ const ERROR_MAPPINGS: Readonly<Record<string, ErrorMapping>> = {
 /** The mapping for errors that are not in the table. */
 const UNEXPECTED: ErrorMapping = { status: status.INTERNAL, managepb: 'GENERIC' };
 
-/** The status of a call that failed because of a bug. */
+/** The status returned when a call fails because of a bug. */
 export const INTERNAL_ERROR: { readonly code: status; readonly details: string } = {
   code: status.INTERNAL,
   details: "internal error; see this node's log",
 };
 
 /**
- * A message may quote a request of any size. It is sent percent-encoded in a trailer, and common clients accept only 8
- * KiB of trailers.
+ * The maximum size of a status message, which may quote a request of any size. The message is sent percent-encoded in a
+ * trailer, and common clients accept only 8 KiB of trailers.
  */
 const DETAILS_BYTES_MAX = 2_000;
 
-/** Returns whether the table lists this error. Any other error must be reported as an internal error. */
+/** Returns true if the error is listed in the table. Any other error must be reported as an internal error. */
 export function isExpectedError(error: unknown): boolean {
   return error instanceof ForwardedRefusal || findMapping(error) !== UNEXPECTED;
 }
@@ -69,7 +69,10 @@ export function grpcStatus(error: unknown): status {
   return error instanceof ForwardedRefusal ? error.status : findMapping(error).status;
 }
 
-/** Returns a gRPC status with the stable code in its metadata. The messages of unlisted errors are not sent. */
+/**
+ * Returns a gRPC status with the stable error code in its metadata. For errors that are not in the table, the message
+ * is not sent.
+ */
 export function statusResponse(error: unknown): StatusObject {
   const metadata = new Metadata();
   const code = error instanceof ForwardedRefusal ? error.funkCode : error instanceof FunkError ? error.code : '';
@@ -99,13 +102,13 @@ function formatDetails(error: unknown): string {
 }
 
 /**
- * Shortens a long message but keeps both ends, because the reason often follows the quoted input. It also replaces lone
- * surrogates, which grpc-js cannot encode.
+ * Shortens a long message by removing its middle, because the reason often follows the quoted input. It also replaces
+ * lone surrogates, which grpc-js cannot encode.
  */
 export function boundedDetails(message: string): string {
   const bytes = Buffer.from(message);
   if (bytes.length <= DETAILS_BYTES_MAX) return bytes.toString();
-  // Leave space for the ellipsis, and for a split character at each cut.
+  // Leave space for the ellipsis, and for a partial character on each side of it.
   const kept = DETAILS_BYTES_MAX / 2 - 10;
   return `${bytes.toString('utf8', 0, kept)}…${bytes.toString('utf8', bytes.length - kept)}`;
 }

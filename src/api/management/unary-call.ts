@@ -13,7 +13,7 @@ export interface UnaryCallOptions {
   readonly deadline: Date;
   readonly signal: AbortSignal | undefined;
   readonly metadata?: Metadata;
-  /** Converts a gRPC error to the error with which the promise rejects. */
+  /** Converts a gRPC error to the error that the promise rejects with. */
   readonly errorOf: (error: ServiceError) => Error;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Queues requests that cannot be sent yet because their shard is moving or its owner has just died. Each is retried
- * when the cluster changes or its timer expires.
+ * Queues requests that cannot be sent yet because their shard is moving or its owner has just failed. Each request is
+ * retried when the cluster changes or its timer expires.
  */
 
 export interface RequestQueueLimits {
@@ -9,7 +9,7 @@ export interface RequestQueueLimits {
   readonly bytesMax?: number;
 }
 
-/** Retries a request. `isLate` is true if its timer expired without any change. */
+/** Retries a request. `isLate` is true if the retry was triggered by the timer rather than by a cluster change. */
 type Retry = (isLate: boolean) => void;
 
 export class RequestQueue {
@@ -33,8 +33,8 @@ export class RequestQueue {
   }
 
   /**
-   * Calls `retry` once, either after a change or after `ms` milliseconds. Returns a function that removes the request
-   * before then, or undefined if the queue is full.
+   * Calls `retry` once, either after a change or after `ms` milliseconds. Returns a function that cancels the retry, or
+   * undefined if the queue is full.
    */
   add(ms: number, retry: Retry, bytes = 0): (() => void) | undefined {
     const { countMax, bytesMax = Number.POSITIVE_INFINITY } = this.#limits;

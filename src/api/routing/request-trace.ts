@@ -1,11 +1,11 @@
 /**
- * Creates OpenTelemetry spans for a request on its way to the owner of its shard, if the application has registered a
- * tracer. Without one, `traceparent` and `tracestate` pass through unchanged, and the only cost per request is reading
- * a global variable.
+ * Creates OpenTelemetry spans for a request that is being routed to the owner of its shard, if the application has
+ * registered a tracer. Without a tracer, `traceparent` and `tracestate` pass through unchanged, and the only cost per
+ * request is reading a global variable.
  *
  * - A request that a client or a router sends to an owner gets a CLIENT span, with an event for each retry.
- * - A request that has to wait gets a span for each wait, which records the owner that could not serve it and the owner
- *   that can.
+ * - A request that has to wait gets a span for each wait. The span records the owner that could not serve the request
+ *   and the owner that eventually could.
  */
 import { createRequire } from 'node:module';
 import type { Context, Span, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
@@ -25,7 +25,7 @@ export interface TracedRequest {
   readonly attributes: Readonly<Record<string, string>>;
 }
 
-/** A shard and its owner, as far as they are known. */
+/** A shard and its owner. Any field may be unknown. */
 export interface TracedOwner {
   readonly shard?: number | undefined;
   readonly owner?: string | undefined;
@@ -48,7 +48,10 @@ interface Wait {
   readonly before: TracedOwner;
 }
 
-/** The global key under which every 1.x copy of the API finds what the application has registered. */
+/**
+ * The global key where every 1.x copy of the OpenTelemetry API looks up the providers that the application has
+ * registered.
+ */
 const REGISTRY: unique symbol = Symbol.for('opentelemetry.js.api.1') as never;
 
 const GETTER: TextMapGetter<HeaderReader> = { get: (read, name) => read(name), keys: () => [] };
@@ -70,7 +73,7 @@ function loadApi(): Api | undefined {
   try {
     return createRequire(import.meta.url)('@opentelemetry/api') as Api;
   } catch {
-    // The application's copy of the API cannot be resolved from here.
+    // The application's copy of the OpenTelemetry API cannot be resolved from this package.
     return undefined;
   }
 }
@@ -99,7 +102,7 @@ export class RequestTrace {
     return api === undefined ? undefined : new RequestTrace(api, request(), read);
   }
 
-  /** Calls `serve` in a context in which the application's spans belong to the request's trace. */
+  /** Calls `serve` in the request's trace context, so that the application's spans become part of that trace. */
   static continued<T>(read: HeaderReader, serve: () => T): T {
     const api = registeredApi();
     return api === undefined ? serve() : api.context.with(findParentContext(api, read), serve);
@@ -110,12 +113,15 @@ export class RequestTrace {
     this.#api.context.with(this.#origin, handle);
   }
 
-  /** Calls `send` in a context in which the spans of instrumented packages are children of the request's span. */
+  /**
+   * Calls `send` in the context of the request's span, so that spans created by instrumented packages become its
+   * children.
+   */
   send<T>(send: () => T): T {
     return this.#api.context.with(this.#context, send);
   }
 
-  /** Records that the request is waiting. Consecutive causes count as one wait. */
+  /** Records that the request is waiting. Consecutive waits are merged into one, even if their causes differ. */
   waits(cause: WaitCause, before: TracedOwner = {}): void {
     this.#wait ??= { since: new Date(), reasons: new Set(), before };
     this.#wait.reasons.add(cause);
@@ -145,7 +151,7 @@ export class RequestTrace {
     this.#span?.setAttributes(ownerAttributes(owner));
   }
 
-  /** Records that the last attempt failed. Another may follow. */
+  /** Records that the last attempt failed. The request may be retried. */
   isRefused(reason: string, asked: TracedOwner): void {
     this.#span?.addEvent('retry', { 'funknode.reason': reason, ...ownerAttributes(asked) });
   }
@@ -200,8 +206,8 @@ export class RequestTrace {
 }
 
 /**
- * Returns the parent context. An instrumented server has already read the headers, in which case its span is the active
- * one.
+ * Returns the parent context. If the server is instrumented, it has already read the headers, and its span is the
+ * active one.
  */
 function findParentContext(api: Api, read: HeaderReader): Context {
   const active = api.context.active();
@@ -216,7 +222,10 @@ function ownerAttributes({ shard, owner, epoch }: TracedOwner): Record<string, s
   };
 }
 
-/** `fault` describes a failure that occurred after the status had arrived. */
+/**
+ * Builds the trace result for an HTTP response. `fault` describes a failure that occurred after the status code was
+ * received.
+ */
 export function httpEnd(status: number, fault?: string): TraceEnd {
   return { attributes: { 'http.response.status_code': status }, error: status >= 400 ? String(status) : fault };
 }

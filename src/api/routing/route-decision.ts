@@ -16,7 +16,7 @@ export interface RouteFacts {
   readonly map: ShardMap | undefined;
   /** Returns the ownership if this node serves the shard at this instant. */
   readonly owns: (shard: ShardId) => Ownership | undefined;
-  /** Returns the endpoint at which a node publishes the service. */
+  /** Returns the endpoint that a node has published for the service. */
   readonly endpointOf: (node: NodeId) => Endpoint | undefined;
   /** The maximum number of routers that a request may pass through. */
   readonly hopsMax: number;
@@ -75,8 +75,8 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
   }
   const owner = map.owners[map.ownerOf[shard] as number]?.node;
   if (owner === undefined) return wait(shard, 'no-owner', `shard ${shard} has no owner`);
-  // The map assigns the shard to this node, but the node has no lease or is handing the shard over, or the map refers
-  // to an earlier run of the node.
+  // The map assigns the shard to this node, but the node is not serving it. Either it has no lease, it is handing the
+  // shard over, or the map refers to the node as it was before a restart.
   if (owner === self)
     return wait(
       shard,
@@ -89,8 +89,8 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
     const error = new RouteError('moved', `shard ${shard} is owned by ${owner}`, { known });
     return { kind: 'refuse', error };
   }
-  // A request can loop only if the map does not advance. If each router has a newer map, the request is following a
-  // moving shard and will catch up with it.
+  // A request can loop only if the map version does not advance. If each router has a newer map than the previous one,
+  // the request is following a moving shard and will catch up with it.
   const hasNewerMap = question.map !== undefined && map.version > question.map && Number.isFinite(question.hops);
   if (question.hops >= hopsMax && !hasNewerMap) {
     const error = new RouteError(
@@ -127,8 +127,8 @@ function computeShard(question: RouteQuestion, shardCount: number): ShardId | Ro
 }
 
 /**
- * Throws if a shard function is `async`, and prevents its promise from terminating the process with an unhandled
- * rejection.
+ * Throws if a shard function returned a promise. It also suppresses a rejection of that promise, which would otherwise
+ * be unhandled and terminate the process.
  */
 export function synchronous<Shard>(result: Shard): Shard {
   if (!(result instanceof Promise)) return result;

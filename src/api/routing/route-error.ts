@@ -12,7 +12,7 @@ export interface KnownOwner {
   readonly map: LogIndex;
 }
 
-/** A message may quote the request, and in gRPC it must fit in a header. */
+/** The maximum length of an error message. The message may quote the request, and in gRPC it must fit in a header. */
 const MESSAGE_CHARS_MAX = 500;
 
 /**
@@ -24,9 +24,7 @@ export class RouteError extends FunkError {
   readonly code = 'FUNK_ROUTE';
   readonly reason: RouteReason;
   readonly known: KnownOwner | undefined;
-  /**
-   * The node for which the request was intended, if known. It is used for metrics and is not reported to the caller.
-   */
+  /** The node that the request was intended for, if known. It is used for metrics and is not reported to the caller. */
   readonly destination?: string | undefined;
 
   constructor(
@@ -35,7 +33,7 @@ export class RouteError extends FunkError {
     options: ErrorOptions & {
       /** The owner of the shard, which is reported to the caller. Default: unknown. */
       readonly known?: KnownOwner;
-      /** The node for which the request was intended, for metrics. Default: the owner in `known`. */
+      /** The node that the request was intended for, which is used for metrics. Default: the owner in `known`. */
       readonly destination?: string | undefined;
     } = {},
   ) {
@@ -52,8 +50,8 @@ export class RouteAbandonedError extends FunkError {
 }
 
 /**
- * Returns whether an owner's rejection means that its application has not seen the request, so that the request can be
- * sent to another node.
+ * Returns true if an owner's rejection means that its application has not seen the request, so the request can be sent
+ * to another node.
  */
 export function isForAnotherNode(reason: RouteReason | undefined): reason is RouteReason {
   return reason === 'moved' || reason === 'stopping';

@@ -8,11 +8,12 @@
  *   A router rejects a request that would exceed its limit.
  * - `funknode-map` (request): The version of the map that the sender used to choose this receiver. A receiver with an
  *   older map waits until it has that version, so stale maps cannot cause routing loops.
- * - `funknode-redirect` (request): `1` to receive the shard's owner instead of having the request forwarded.
+ * - `funknode-redirect` (request): Set to `1` to be redirected to the shard's owner instead of having the request
+ *   forwarded.
  * - `funknode-owner` (every response): The node that served the request, or that owns the shard.
- * - `funknode-epoch` (response from an owner): The fencing token under which the owner served the request.
- * - `funknode-endpoint` ("Moved" response): The `host:port` at which the owner publishes this service.
- * - `funknode-map` ("Moved" response): The version of the shard map that names this owner.
+ * - `funknode-epoch` (response from an owner): The owner's fencing token at the time it served the request.
+ * - `funknode-endpoint` ("Moved" response): The `host:port` that the owner has published for this service.
+ * - `funknode-map` ("Moved" response): The version of the shard map that assigns the shard to this owner.
  * - `funknode-reason` (rejection by a router): A {@link RouteReason}.
  *
  * "Moved" is FAILED_PRECONDITION in gRPC and 421 in HTTP. It means that the application has not seen the request.
@@ -44,13 +45,13 @@ export type RouteReason =
   | 'bad-key'
   /** The request has passed through the maximum number of routers. */
   | 'too-many-hops'
-  /** Too many requests are waiting, or being forwarded to the owner. */
+  /** Too many requests are already waiting or being forwarded to the owner. */
   | 'queue-full'
-  /** The shard was still moving between owners when the request timed out waiting. */
+  /** The request timed out while the shard was still moving between owners. */
   | 'moving'
-  /** The router had no shard map, or the shard had no owner, when the request timed out waiting. */
+  /** The request timed out while the router had no shard map or the shard had no owner. */
   | 'no-owner'
-  /** The router had not received the sender's newer shard map when the request timed out waiting. */
+  /** The request timed out before the router received the sender's newer shard map. */
   | 'map-behind'
   /** The owner does not publish an endpoint for this service. */
   | 'no-endpoint'

@@ -28,18 +28,18 @@ export interface ClusterSchemeOptions {
    */
   readonly authority?: string;
   /**
-   * The zone of this program. Channels use only nodes whose `zone` tag has this value, as long as one of them is alive
-   * and publishes the endpoint. Default: no preference.
+   * The zone that this program runs in. Channels use only nodes whose `zone` tag has this value, as long as one of them
+   * is alive and publishes the endpoint. Default: no preference.
    */
   readonly zone?: string;
 }
 
-/** Default channel options that suit nodes that come and go. A channel's own options take precedence. */
+/** Default channel options, tuned for nodes that frequently join and leave. A channel's own options take precedence. */
 export const CLUSTER_CHANNEL_OPTIONS: Readonly<ChannelOptions> = {
   // A killed node restarts within seconds, so the back-off must not grow to minutes.
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
-  // Without pings, a connection to a vanished host would seem alive for many minutes.
+  // Without keepalive pings, a connection to an unreachable host would appear to be alive for many minutes.
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 3_000,
   // Closing one channel must not affect others.
@@ -75,13 +75,16 @@ class Slot {
   }
 }
 
-/** The slots by URI authority. This is global because grpc-js has one resolver per scheme in a process. */
+/**
+ * The slots, keyed by URI authority. This map is global because grpc-js allows only one resolver per scheme in a
+ * process.
+ */
 const slots: Map<string, Slot> = new Map();
 
 /**
- * Makes grpc-js resolve `cluster:///ep.name` (and `cluster:///name`) from `source` in this process. Calls on a channel
- * wait until the source has data, or until their deadline. Returns a function that unregisters the source, after which
- * channels keep their addresses until another source is registered.
+ * Registers `source` with grpc-js as the resolver for `cluster:///ep.name` (and `cluster:///name`) in this process.
+ * Calls on a channel wait until the source has data, or until their deadline. Returns a function that unregisters the
+ * source. After that, channels keep their current addresses until another source is registered.
  * @throws {SchemeTakenError} if another source is already registered for this authority.
  * @throws {ResolverInterfaceError} if the resolver interface of grpc-js has changed.
  */
@@ -99,7 +102,7 @@ export function serveClusterScheme(source: ClusterSource, options: ClusterScheme
   };
 }
 
-/** Repeated registration is harmless. */
+/** Registers the resolver with grpc-js. It is safe to call this more than once. */
 function registerScheme(): void {
   if (typeof experimental?.registerResolver !== 'function') {
     throw new ResolverInterfaceError('this version of @grpc/grpc-js has no experimental.registerResolver');

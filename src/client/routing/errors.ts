@@ -1,4 +1,4 @@
-/** The errors of `serveClusterScheme`. Their `code` is stable. */
+/** Errors thrown by `serveClusterScheme`. Each has a stable `code`. */
 import { FunkError } from '../../base/errors.ts';
 
 /** Another source is already registered for this `cluster:` authority in this process. Nothing was changed. */

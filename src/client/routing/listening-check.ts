@@ -1,14 +1,18 @@
 /**
- * Checks whether a server is listening at an address, because `fetch` has a fixed connection timeout of ten seconds.
+ * Checks whether a server is listening at an address. This is needed because `fetch` has a fixed connection timeout of
+ * ten seconds.
  */
 import { connect } from 'node:net';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
-/** A live host responds within milliseconds, and a dead host's shards are reassigned within a second or two. */
+/**
+ * The connection timeout. A live host responds within milliseconds, and a dead host's shards are reassigned within a
+ * second or two.
+ */
 const CONNECT_MS = 1_000;
 /**
- * How long a response makes the check unnecessary. `fetch` keeps a connection open for four seconds after a response,
- * and does not need a new one until then.
+ * How long to skip the check after a response from the address. `fetch` keeps the connection open for four seconds
+ * after a response, so it does not need to reconnect during that time.
  */
 const HELD_MS = 3_000;
 const ADDRESSES_MAX = 10_000;
@@ -18,7 +22,7 @@ export class ListeningCheck {
   readonly #answeredAt: Map<string, number> = new Map();
   readonly #pendingChecks: Map<string, Promise<boolean>> = new Map();
 
-  /** Resolves with whether a server is listening, and never rejects. Concurrent calls share one check. */
+  /** Resolves with true if a server is listening, and never rejects. Concurrent calls share one check. */
   isListening(endpoint: Endpoint): Promise<boolean> {
     const address = formatEndpoint(endpoint);
     if (performance.now() - (this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY) < HELD_MS)

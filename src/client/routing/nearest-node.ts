@@ -1,17 +1,17 @@
 /**
- * Chooses the node for a request that any node can serve. It prefers nodes in the client's zone until they are so busy
- * that a trip to another zone is worthwhile. A node's load is estimated from the number of requests that this client
- * has in flight to it, which is high if the node is slow.
+ * Chooses a node for a request that any node can serve. It prefers nodes in the client's zone, unless they are so busy
+ * that a cross-zone request is worthwhile. A node's load is estimated from the number of requests that this client has
+ * in flight to it, so a slow node appears busy.
  */
 
 /**
- * A node in another zone is chosen only if every local node has more in-flight requests than this margin plus twice the
- * remote node's count.
+ * A node in another zone is chosen only if every node in the client's zone has more in-flight requests than twice that
+ * node's count plus this margin.
  */
 const CROSS_ZONE_MARGIN = 8;
 /**
- * How long a node that did not respond, or that rejected a request, is tried last. By then, gossip has detected a dead
- * node, or the node has withdrawn its endpoint.
+ * How long a node is deprioritized after it fails to respond or rejects a request. This is long enough for gossip to
+ * detect a dead node, or for the node to withdraw its endpoint.
  */
 const SHUNNED_MS = 5_000;
 

@@ -9,7 +9,7 @@ import type { RouteAnswer } from '../../api/routing/route-headers.ts';
 
 import { type NearNode, NearestNode } from './nearest-node.ts';
 
-/** The node to which a request is sent. */
+/** The node that a request is sent to. */
 export interface Target {
   /** The request's shard, or undefined if any node can serve it. */
   readonly shard: ShardId | undefined;
@@ -36,13 +36,15 @@ export type ShardOf = (shardCount: number) => number;
 interface Hint {
   readonly owner: NodeId;
   readonly endpoint: Endpoint | undefined;
-  /** The version of the shard map on which the redirect is based, or undefined if the redirect did not include it. */
+  /** The version of the shard map that the redirect is based on, or undefined if the redirect did not include it. */
   readonly map: LogIndex | undefined;
   /** The version of the shard map that was used to send the redirected request. */
   readonly askedBy: LogIndex;
 }
 
-/** There is at most one hint per shard, and there are none while no shards are moving. */
+/**
+ * The maximum number of redirect hints. There is at most one per shard, and hints exist only while shards are moving.
+ */
 const HINTS_MAX = 65_536;
 
 export class OwnerCache {
@@ -75,7 +77,7 @@ export class OwnerCache {
     return this.#tag.replace(/^ep\./, '');
   }
 
-  /** Returns the service's live endpoints, by node. */
+  /** Returns the service's live endpoints, keyed by node. */
   endpoints(): ReadonlyMap<string, Endpoint> {
     const picture = this.#source.picture();
     if (picture !== this.#clusterState) {
@@ -114,8 +116,8 @@ export class OwnerCache {
   }
 
   /**
-   * Records the owner that a response reports. Returns true if it is a different node, to which the request can be
-   * resent immediately.
+   * Records the owner reported in a response. Returns true if it is a different node, in which case the request can be
+   * resent to it immediately.
    */
   learn(asked: Target, answer: RouteAnswer): boolean {
     const { shard, map: askedBy } = asked;
@@ -129,7 +131,9 @@ export class OwnerCache {
     return true;
   }
 
-  /** Discards the shard's redirect because its address does not respond, so that the shard map is used again. */
+  /**
+   * Discards the shard's redirect hint after its address has failed to respond, so that the shard map is used again.
+   */
   forget({ shard }: Target): void {
     if (shard !== undefined) this.#hints.delete(shard);
   }
@@ -140,8 +144,8 @@ export class OwnerCache {
   }
 
   /**
-   * Deprioritizes a node that did not respond or rejected a request, so that requests that other nodes can serve go to
-   * them first.
+   * Deprioritizes a node that failed to respond or rejected a request. Requests that any node can serve then go to
+   * other nodes first.
    */
   shun({ node }: Target): void {
     if (this.#zone !== undefined) this.#nearest.shun(node, performance.now());
@@ -159,7 +163,7 @@ export class OwnerCache {
     return { shard: undefined, node: node as NodeId, endpoint, address: formatEndpoint(endpoint), map: map?.version };
   }
 
-  /** Returns the shard's redirect hint, which is valid until the local shard map is at least as new. */
+  /** Returns the shard's redirect hint, which is valid until the local shard map has caught up with it. */
   #hintFor(shard: ShardId, map: ShardMap): Hint | undefined {
     const hint = this.#hints.get(shard);
     if (hint === undefined) return undefined;

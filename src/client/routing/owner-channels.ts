@@ -20,7 +20,7 @@ const CONNECT_MS_MAX = 3_000;
 
 interface OwnerChannel {
   readonly channel: ChannelInterface;
-  /** The callbacks that await the connection attempt. Each is called once with the result. */
+  /** The callbacks that are waiting for the connection attempt. Each is called once with the result. */
   readonly waiting: Set<(isReady: boolean) => void>;
   isWatched: boolean;
 }
@@ -100,7 +100,8 @@ export class OwnerChannels {
     const checkState = (): void => {
       const state = this.#open.get(address) === held ? channel.getConnectivityState(true) : connectivityState.SHUTDOWN;
       if (state === connectivityState.READY) return settle(true);
-      // The channel keeps retrying, but the caller chooses again and may pick another node.
+      // The channel keeps retrying in the background, but report a failure so that the caller can choose again and
+      // possibly pick another node.
       if (state === connectivityState.SHUTDOWN || state === connectivityState.TRANSIENT_FAILURE) return settle(false);
       channel.watchConnectivityState(state, limit, (error) => (error === undefined ? checkState() : settle(false)));
     };

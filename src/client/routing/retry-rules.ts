@@ -13,16 +13,16 @@ export const OWNER_WAIT_TIMEOUT_MS = 10_000;
 const QUEUED_MAX = 1_000;
 
 /**
- * The number of redirects that are followed without a back-off. More redirects mean that the nodes disagree about the
- * owner, so the request waits.
+ * The number of consecutive redirects to follow without a back-off. More redirects than this mean that the nodes
+ * disagree about the owner, so the request waits.
  */
 export const IMMEDIATE_REDIRECTS_MAX = 3;
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 500;
 
 /**
- * The router rejections that a retry may avoid. This excludes `broken`, because the owner may have started processing,
- * and rejections that every node would repeat.
+ * The router rejections that are safe and useful to retry. This excludes `broken`, because the owner may have started
+ * processing the request, and rejections that every node would return.
  */
 const UNSEEN: ReadonlySet<RouteReason> = new Set<RouteReason>([
   'moved',

@@ -1,6 +1,6 @@
 /**
- * One client call, which is sent to the owner of its shard and retried where that is safe. To grpc-js, it looks like
- * any other call on a channel.
+ * A single client call, which is sent to the owner of its shard and retried when it is safe to do so. To grpc-js, it
+ * looks like any other call on a channel.
  *
  * ```
  * choosing ─► connecting ─► in flight ─► done
@@ -58,11 +58,13 @@ export interface ShardCallRequest {
   readonly method: string;
   readonly deadline: Deadline;
   readonly start: (channel: ChannelInterface) => Call;
-  /** Returns undefined for a call that did not pass through the interceptor. */
+  /**
+   * Returns the interceptor's information about a call, or undefined if the call did not pass through the interceptor.
+   */
   readonly factsOf: (metadata: Metadata) => Readonly<CallFacts> | undefined;
 }
 
-/** The information about a call that the interceptor has but the channel lacks. */
+/** Information about a call that is available to the interceptor but not to the channel. */
 export interface CallFacts {
   /** Whether the response is a single message. */
   readonly hasOneAnswer: boolean;
@@ -73,7 +75,7 @@ export interface CallFacts {
 
 interface Message {
   readonly bytes: Buffer;
-  /** The context's callback allows the sender to send the next message. */
+  /** The message context. Calling its callback allows the sender to send the next message. */
   context: MessageContext;
 }
 
@@ -96,7 +98,8 @@ export class ShardCall implements Call {
    */
   #holdsAnswer = false;
   /**
-   * The messages buffered for a retry. Undefined once they have been dropped, after which the call cannot be retried.
+   * The messages buffered for a retry. It becomes undefined when they are discarded, after which the call cannot be
+   * retried.
    */
   #messages: Message[] | undefined = [];
   #heldBytes = 0;
@@ -188,7 +191,7 @@ export class ShardCall implements Call {
     return this.#inner?.getAuthContext() ?? null;
   }
 
-  /** Waits until the deadline for the first message, which determines the shard. */
+  /** Waits for the first message, which determines the shard. Fails the call if the deadline passes first. */
   #expectKey(): void {
     const leftMs = this.#leftMs();
     // A timer with a longer delay would fire immediately.
@@ -223,8 +226,8 @@ export class ShardCall implements Call {
       if (channel === undefined) this.#connect(target);
       else this.#send(target, channel);
     } catch (error) {
-      // Invalid channel options are one possible cause. After a wait, this code runs in a timer, where the caller could
-      // not catch the error.
+      // This can be caused by invalid channel options, for example. The error is reported as a status because, after a
+      // wait, this code runs in a timer where the caller could not catch it.
       this.#endAttempt();
       this.#inner = undefined;
       this.#end({
@@ -327,7 +330,7 @@ export class ShardCall implements Call {
     this.#sentCount += 1;
     this.#isSending = true;
     const { callback, ...context } = message.context;
-    // The sender's callback is called only in the first attempt.
+    // Remove the sender's callback, so that it is called only on the first attempt.
     message.context = context;
     const onTaken = (error?: Error | null): void => {
       callback?.(error);

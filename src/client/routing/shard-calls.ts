@@ -24,7 +24,7 @@ import { OWNER_WAIT_TIMEOUT_MS, queueFor } from './retry-rules.ts';
 import { type Call, type CallFacts, ShardCall, type ShardCallHost } from './shard-call.ts';
 
 /**
- * Returns the shard of a request. It must use the same function as the service, such as
+ * Returns the shard for a request. It must use the same function as the service, such as
  * `shardOfString(key, shardCount)`.
  */
 export type RequestShard = (request: unknown, shardCount: number) => number;
@@ -32,36 +32,40 @@ export type RequestShard = (request: unknown, shardCount: number) => number;
 export interface ShardCallsOptions {
   /** The source of the cluster's members and shard map, such as a `ClusterReader`. */
   readonly source: ClusterSource;
-  /** The name under which the service is published, with or without `ep.`. */
+  /** The name of the endpoint that the service publishes. The `ep.` prefix is optional. */
   readonly endpoint: string;
-  /** The gRPC credentials for the channels to the nodes. */
+  /** The gRPC credentials to use when connecting to the nodes. */
   readonly credentials: ChannelCredentials;
   /**
-   * Functions that find the shard from a call's first message, by full method name (`/package.Service/Method`). Calls
-   * of other methods go to any node, unless their metadata names a shard in `funknode-shard`. Default: none.
+   * Functions that compute the shard from a call's first message, keyed by full method name
+   * (`/package.Service/Method`). Calls to other methods go to any node, unless their metadata specifies a shard in
+   * `funknode-shard`. Default: none.
    */
   readonly shardOf?: Readonly<Record<string, RequestShard>>;
   /**
-   * The zone of this program. Requests that any node can serve go to nodes whose `zone` tag has this value, unless
-   * those are busy. Default: no preference.
+   * The zone that this program runs in. Requests that any node can serve are sent to nodes whose `zone` tag has this
+   * value, unless those nodes are busy. Default: no preference.
    */
   readonly zone?: string;
-  /** Asks nodes to redirect requests to the owner instead of forwarding them. Default: false. */
+  /** Whether nodes should redirect requests to the owner instead of forwarding them. Default: false. */
   readonly redirect?: boolean;
   /**
-   * The methods that may be retried after a broken connection, although the first attempt may have taken effect.
+   * The methods that are safe to retry after a broken connection, even though the first attempt may have taken effect.
    * Default: none.
    */
   readonly idempotent?: readonly string[];
-  /** The maximum number of calls that wait for an owner. Further calls fail with RESOURCE_EXHAUSTED. Default: 1,000. */
+  /**
+   * The maximum number of calls that can wait for an owner at the same time. Additional calls fail with
+   * RESOURCE_EXHAUSTED. Default: 1,000.
+   */
   readonly queuedMax?: number;
   /** How long a call waits for a reachable owner, in milliseconds, unless its deadline is earlier. Default: 10,000. */
   readonly waitTimeoutMs?: number;
   /** @deprecated Use `waitTimeoutMs`, which takes precedence. */
   readonly patienceMs?: number;
-  /** The gRPC options of the channels to the nodes. Default: {@link CLUSTER_CHANNEL_OPTIONS}. */
+  /** The gRPC channel options to use when connecting to the nodes. Default: {@link CLUSTER_CHANNEL_OPTIONS}. */
   readonly channelOptions?: ChannelOptions;
-  /** The source of randomness for the jitter of retries. */
+  /** The source of randomness for retry jitter. */
   readonly random: Random;
 }
 
@@ -104,9 +108,9 @@ export class ShardCalls implements Disposable {
   }
 
   /**
-   * Returns the options to pass to a client's constructor, which then ignores its address and credentials. Your own
-   * `interceptors` run before the routing interceptor. Interceptors that are passed to an individual call replace all
-   * of these, so the key cannot be extracted from such a call.
+   * Returns the options to pass to a client's constructor. The client then ignores its own address and credentials.
+   * Your own `interceptors` run before the routing interceptor. Interceptors passed to an individual call replace all
+   * of these, including the routing interceptor, so the key cannot be extracted from such a call.
    */
   clientOptions(
     own: {
@@ -154,10 +158,13 @@ export class ShardCalls implements Disposable {
   };
 }
 
-/** Keyed by the call's metadata, which both the interceptor and the channel can see. */
+/**
+ * Per-call information, keyed by the call's metadata object because both the interceptor and the channel have access to
+ * it.
+ */
 const factsOf: WeakMap<Metadata, CallFacts> = new WeakMap();
 
-/** The client's channel, on which each call chooses its own node. */
+/** The channel that the client uses. It chooses a node separately for each call. */
 class ShardChannel implements ChannelInterface {
   readonly #host: ShardCallHost;
   readonly #source: ClusterSource;
@@ -215,7 +222,7 @@ class ShardChannel implements ChannelInterface {
   }
 
   getChannelzRef(): ReturnType<ChannelInterface['getChannelzRef']> {
-    // This channel is not registered with channelz, but the channels to the nodes are.
+    // This channel is not registered with channelz, but the underlying per-node channels are.
     const ref = { kind: 'channel', id: 0, name: this.getTarget() };
     return ref as ReturnType<ChannelInterface['getChannelzRef']>;
   }

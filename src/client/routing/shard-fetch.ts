@@ -1,4 +1,4 @@
-/** Sends HTTP requests directly to the owner of their key's shard, using the global `fetch`. */
+/** Sends each HTTP request directly to the node that owns its shard, using the global `fetch`. */
 import { channel } from 'node:diagnostics_channel';
 import { FunkError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
@@ -24,18 +24,18 @@ export class NoOwnerError extends FunkError {
 export interface ShardFetchOptions {
   /** The source of the cluster's members and shard map, such as a `ClusterReader`. */
   readonly source: ClusterSource;
-  /** The name under which the service is published, with or without `ep.`. */
+  /** The name of the endpoint that the service publishes. The `ep.` prefix is optional. */
   readonly endpoint: string;
-  /** The protocol that the endpoints speak. Default: `http`. */
+  /** The protocol to use when connecting to the endpoints. Default: `http`. */
   readonly protocol?: 'http' | 'https';
   /**
-   * The zone of this program. Requests that any node can serve go to nodes whose `zone` tag has this value, unless
-   * those are busy. Default: no preference.
+   * The zone that this program runs in. Requests that any node can serve are sent to nodes whose `zone` tag has this
+   * value, unless those nodes are busy. Default: no preference.
    */
   readonly zone?: string;
-  /** Asks nodes to redirect requests to the owner instead of forwarding them. Default: false. */
+  /** Whether nodes should redirect requests to the owner instead of forwarding them. Default: false. */
   readonly redirect?: boolean;
-  /** The maximum number of requests that wait for an owner. Default: 1,000. */
+  /** The maximum number of requests that can wait for an owner at the same time. Default: 1,000. */
   readonly queuedMax?: number;
   /** How long a request waits for a reachable owner, in milliseconds. Default: 10,000. */
   readonly waitTimeoutMs?: number;
@@ -43,19 +43,19 @@ export interface ShardFetchOptions {
   readonly patienceMs?: number;
   /** The function that sends the requests. Default: the global `fetch`. */
   readonly fetch?: typeof fetch;
-  /** The source of randomness for the jitter of retries. */
+  /** The source of randomness for retry jitter. */
   readonly random: Random;
 }
 
 export interface ShardRequest extends Omit<RequestInit, 'redirect'> {
   /**
-   * Returns the shard, using the same function as the service: `(count) => shardOfString(user, count)`. Default: none,
-   * and requests go to the nodes in turn.
+   * Returns the shard, using the same function as the service: `(count) => shardOfString(user, count)`. By default,
+   * requests are distributed across the nodes in round-robin order.
    */
   readonly shardOf?: ShardOf;
   /**
-   * Whether the request may be retried after a broken connection, although the first attempt may have taken effect.
-   * Default: true for GET, HEAD, OPTIONS, PUT and DELETE.
+   * Whether the request is safe to retry after a broken connection, even though the first attempt may have taken
+   * effect. Default: true for GET, HEAD, OPTIONS, PUT and DELETE.
    */
   readonly isIdempotent?: boolean;
 }
@@ -63,13 +63,13 @@ export interface ShardRequest extends Omit<RequestInit, 'redirect'> {
 interface Failure {
   readonly why: string;
   readonly reason: WaitCause;
-  /** Whether the response named a different owner, so that the request can be retried immediately. */
+  /** Whether the response identified a different owner, in which case the request can be retried immediately. */
   readonly isNews: boolean;
 }
 
 /** The idempotent methods according to RFC 9110 §9.2.2. */
 const IDEMPOTENT: readonly string[] = ['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE'];
-/** The error codes of failed connection attempts. */
+/** The error codes that indicate a failed connection attempt. */
 const NEVER_SENT: readonly string[] = [
   'ECONNREFUSED',
   'EHOSTUNREACH',
@@ -80,7 +80,7 @@ const NEVER_SENT: readonly string[] = [
   'ETIMEDOUT',
   'UND_ERR_CONNECT_TIMEOUT',
 ];
-/** The error codes of requests and responses that `fetch` rejects regardless of which node it calls. */
+/** The error codes for invalid requests and responses, which `fetch` would reject for any node. */
 const INVALID: readonly string[] = [
   'UND_ERR_INVALID_ARG',
   'UND_ERR_NOT_SUPPORTED',
@@ -194,7 +194,8 @@ export class ShardFetch {
     this.#listening.onAnswer(target.address);
     const answer = readRouteHeaders(response);
     const isNews = this.#owners.learn(target, answer);
-    // Ignore the header on a successful response, where the application must have copied it from elsewhere.
+    // Ignore the reason header on a successful response. It can appear there only if the application copied it from
+    // another response.
     const reason = response.status >= 400 ? answer.reason : undefined;
     const isLost = reason === 'broken' && how.isIdempotent;
     if (!how.canRepeat || !(isUnseen(reason) || isLost)) {
@@ -203,7 +204,8 @@ export class ShardFetch {
     }
     trace?.isRefused(reason, { owner: target.node });
     this.#owners.shun(target);
-    // An unread body would block the connection. A truncated body should not fail the request.
+    // Discard the body, because an unread body would block the connection. Ignore errors, so that a truncated body does
+    // not fail the request.
     await response.body?.cancel().catch(() => undefined);
     return { why: `the target node refused the request: ${reason}`, reason, isNews };
   }
@@ -254,16 +256,16 @@ function isIdempotentMethod({ method = 'GET' }: ShardRequest): boolean {
   return IDEMPOTENT.includes(method.toUpperCase());
 }
 
-/**
- * Normalizes `path` so that it can never select the host, which a relative URL that starts with `//` or a scheme would
- * do.
- */
+/** Normalizes `path` so that it cannot override the host, as a relative URL that starts with `//` or a scheme would. */
 function requestTarget(path: string): string {
   const rest = String(path).replace(/^https?:\/\/[^/?#]*/i, '');
   return rest.startsWith('/') ? rest : `/${rest}`;
 }
 
-/** Detects web streams, Node.js streams and generators. A retry would send only what the first attempt left unread. */
+/**
+ * Detects web streams, Node.js streams and generators. These bodies cannot be retried, because a retry would send only
+ * the part that the first attempt did not read.
+ */
 function isStream(body: unknown): boolean {
   return typeof body === 'object' && body !== null && Symbol.asyncIterator in body;
 }

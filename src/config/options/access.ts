@@ -4,11 +4,13 @@ import { option, type OptionTable } from '../option.ts';
 
 export interface AccessOptions {
   /**
-   * The file for the audit log. When authentication is enforced, it has one line of JSON for each denied request and
-   * each request that changes the cluster, its nodes or its users. Default: the node's log.
+   * The path of the audit log file. When authentication is enforced, one line of JSON is written for each denied
+   * request and for each request that changes the cluster, its nodes or its users. Default: the node's log.
    */
   readonly auditFile?: string | undefined;
-  /** Public host names under which browsers may open the console without TLS, such as a proxy's name. Default: none. */
+  /**
+   * Public host names, such as a proxy's name, that browsers may use to open the console without TLS. Default: none.
+   */
   readonly consoleName?: string | readonly string[] | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** The options that describe the application that runs with a node: its health check and its deployment. */
+/** Options for the application that runs alongside a node, covering its health check and its deployment. */
 import { matching } from '../option-values.ts';
 import { countOption, durationOption, type DurationOption, option, type OptionTable } from '../option.ts';
 
@@ -7,7 +7,7 @@ export interface ApplicationValues {
   readonly appCheck: string | undefined;
   readonly appCheckInterval: number;
   readonly appCheckPatience: number;
-  /** How long the node may lack a lease before `/healthz` fails. 0 disables this. */
+  /** How long the node may be without a lease before `/healthz` fails. 0 disables this check. */
   readonly healthzLease: number;
   readonly deployment: string | undefined;
 }
@@ -21,31 +21,34 @@ export interface ApplicationOptions {
    */
   readonly appCheck?: string | undefined;
   /**
-   * The interval between health checks, and the timeout of each. In milliseconds or as a duration string, from 100 ms
-   * to 10 min. Default: 2 s.
+   * The interval between health checks, which is also the timeout for each check. Accepts milliseconds or a duration
+   * string, from 100 ms to 10 min. Default: 2 s.
    */
   readonly appCheckInterval?: DurationOption | undefined;
   /**
-   * The number of consecutive failed checks after which the shards move away, and of successful ones after which they
-   * return, from 2 to 100. Default: 3.
+   * The number of consecutive failed checks before this node's shards are moved away, from 2 to 100. The same number of
+   * consecutive successful checks brings them back. Default: 3.
    */
   readonly appCheckThreshold?: number | undefined;
   /** @deprecated Use `appCheckThreshold`, which takes precedence. */
   readonly appCheckPatience?: number | undefined;
   /**
-   * The deployment to which this process belongs, such as a build number. During a rolling update, shards leave only
-   * nodes that stop, and move to the newest deployment. A larger number is newer; among other names, the one that
-   * appeared last is the newest. Default: none.
+   * The deployment that this process belongs to, such as a build number. During a rolling update, shards are moved only
+   * off nodes that are stopping, and go to the newest deployment. For numbers, a larger value is newer. For other
+   * names, the most recently seen one is the newest. Default: none.
    */
   readonly deployment?: string | number | undefined;
   /**
-   * Makes `/healthz` fail when the node has had no lease for this long. In milliseconds or as a duration string, from 0
-   * to 24 h. Default: 0, which disables this.
+   * Makes `/healthz` fail when the node has been without a lease for this long. Accepts milliseconds or a duration
+   * string, from 0 to 24 h. Default: 0, which disables this check.
    */
   readonly healthzLease?: DurationOption | undefined;
 }
 
-/** Rejects an address without `http://`, which would be run as a command and always fail. */
+/**
+ * Matches a valid health check. It rejects an address without `http://`, which would be run as a command and always
+ * fail.
+ */
 const CHECK = /^(?![\w.-]+:\d+(?:\/\S*)?$).*\S.*$/;
 
 export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {

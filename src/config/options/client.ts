@@ -18,23 +18,23 @@ import { DEFAULT_PORTS } from './endpoints.ts';
 
 export interface ClientOptions {
   /**
-   * The listen address for etcd clients and recipes, as `host:port` or `:port`. Default: the address of `interface`,
-   * with port 2379, or any free port if that one is in use.
+   * The listen address for etcd clients and recipes, as `host:port` or `:port`. Default: port 2379 on the `interface`
+   * address, or any free port if that one is in use.
    */
   readonly clientEndpoint?: EndpointOption | undefined;
   /**
-   * The address at which others reach the etcd client endpoint, as `host:port` or `host`. Set it behind NAT or in a
-   * container. Default: the listen address.
+   * The advertised address of the etcd client endpoint, as `host:port` or `host`. Set it if the node is behind NAT or
+   * in a container. Default: the listen address.
    */
   readonly clientEndpointAdvertise?: EndpointOption | undefined;
   /**
-   * The limit for the total size of keys and values, in bytes. Writes beyond it are rejected. Default: 0, which means
-   * the store's maximum of 512 MiB.
+   * The maximum total size of keys and values, in bytes. Writes that would exceed it are rejected. Default: 0, which
+   * means the store's maximum of 512 MiB.
    */
   readonly quotaBackendBytes?: number | undefined;
   /**
-   * How long a key-value request waits for a leader before it fails. In milliseconds or as a duration string, from 100
-   * ms to 10 min. Default: 4 s.
+   * How long a key-value request waits for a leader before it fails. Accepts milliseconds or a duration string, from
+   * 100 ms to 10 min. Default: 4 s.
    */
   readonly clusterRequestTimeout?: DurationOption | undefined;
 }

@@ -1,4 +1,4 @@
-/** The options that name a node and its cluster, and that configure Raft. */
+/** Options for naming a node and its cluster, and for configuring Raft. */
 import type { RaftProfile } from '../../core/raft/config.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeKind } from '../../model/node-state.ts';
@@ -18,35 +18,38 @@ export interface ClusterOptions {
    */
   readonly nodeId?: string | undefined;
   /**
-   * A `voter` (or `primary`) can vote in Raft, a `non-voter` (or `secondary`) follows the log without voting, and a
-   * `non-member` (or `client`) only gossips and owns no shards. Default: `voter`.
+   * The node's role. A `voter` (or `primary`) can vote in Raft, a `non-voter` (or `secondary`) follows the log without
+   * voting, and a `non-member` (or `client`) only takes part in gossip and does not own shards. Default: `voter`.
    */
   readonly role?: NodeKind | 'primary' | 'secondary' | 'client' | undefined;
   /**
    * Makes this a gossip-only node that publishes the endpoints of the named service. It is a `non-member`, its random
-   * ID starts with `svc_`, and it opens no Raft or liveness endpoint. Default: none.
+   * ID starts with `svc_`, and it does not open a Raft or liveness endpoint. Default: none.
    */
   readonly serviceName?: string | undefined;
   /**
-   * The address or name of the network interface for all sockets and for mDNS. Default: the interface of the default
-   * route.
+   * The address or name of the network interface to use for all sockets and for mDNS. Default: the interface that has
+   * the default route.
    */
   readonly interface?: string | undefined;
   /**
-   * Promotes joining nodes to voters as needed, and lets spare nodes take over the votes of nodes that stop. Default:
+   * Whether to promote joining nodes to voters as needed, and to replace voters that stop with spare nodes. Default:
    * true.
    */
   readonly autoJoin?: boolean | undefined;
-  /** The number of voters to maintain: 1, 3, 5 or 7. Three tolerate one failure, five tolerate two. Default: 5. */
+  /**
+   * The number of voters to maintain: 1, 3, 5 or 7. Three voters tolerate one failure, and five tolerate two.
+   * Default: 5.
+   */
   readonly voters?: number | undefined;
   /**
-   * The preference for this node as the leader, from -100 to 100. A leader transfers leadership to a healthy voter with
-   * a higher priority. Default: 0.
+   * This node's priority for becoming the leader, from -100 to 100. A leader transfers leadership to a healthy voter
+   * with a higher priority. Default: 0.
    */
   readonly leaderPriority?: number | undefined;
   /**
-   * The timing of heartbeats and elections, which is fixed when the cluster is created. `fast` elects a leader within
-   * half a second; `steady` suits busy hosts and distant sites. Default: `fast`.
+   * The heartbeat and election timing, which cannot be changed after the cluster is created. `fast` elects a leader
+   * within half a second. `steady` is intended for busy hosts and geographically distant sites. Default: `fast`.
    */
   readonly raftProfile?: 'fast' | 'steady' | undefined;
   /**
@@ -55,8 +58,8 @@ export interface ClusterOptions {
    */
   readonly leaseReads?: boolean | undefined;
   /**
-   * Confirms that no machine of the cluster is ever suspended. If one is, `leaseReads` can return stale data. Default:
-   * false.
+   * Confirms that no machine in the cluster is ever suspended. If a machine is suspended, `leaseReads` can return stale
+   * data. Default: false.
    */
   readonly hostsNeverSuspend?: boolean | undefined;
 }

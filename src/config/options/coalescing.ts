@@ -7,23 +7,23 @@ import { durationOption, type DurationOption, type Option, type OptionTable } fr
 
 export interface CoalescingOptions {
   /**
-   * The longest time for which member events are batched for event handlers and RPC clients; 0 disables batching. In
-   * milliseconds or as a duration string, from 0 ms to 1 h. Default: 3 s.
+   * The maximum time to batch member events for event handlers and RPC clients. 0 disables batching. Accepts
+   * milliseconds or a duration string, from 0 ms to 1 h. Default: 3 s.
    */
   readonly coalescePeriod?: DurationOption | undefined;
   /**
-   * How long after the last member event a batch is delivered early; 0 disables batching. In milliseconds or as a
-   * duration string, from 0 ms to 1 h. Default: 1 s.
+   * A batch of member events is delivered early if no new event arrives for this long. 0 disables batching. Accepts
+   * milliseconds or a duration string, from 0 ms to 1 h. Default: 1 s.
    */
   readonly quiescentPeriod?: DurationOption | undefined;
   /**
-   * The longest time for which user events that allow coalescing are batched; 0 disables batching. In milliseconds or
-   * as a duration string, from 0 ms to 1 h. Default: 3 s.
+   * The maximum time to batch user events that allow coalescing. 0 disables batching. Accepts milliseconds or a
+   * duration string, from 0 ms to 1 h. Default: 3 s.
    */
   readonly userCoalescePeriod?: DurationOption | undefined;
   /**
-   * How long after the last coalescing user event a batch is delivered early; 0 disables batching. In milliseconds or
-   * as a duration string, from 0 ms to 1 h. Default: 1 s.
+   * A batch of coalesced user events is delivered early if no new event arrives for this long. 0 disables batching.
+   * Accepts milliseconds or a duration string, from 0 ms to 1 h. Default: 1 s.
    */
   readonly userQuiescentPeriod?: DurationOption | undefined;
 }

@@ -12,65 +12,67 @@ export type EndpointName = 'serf' | 'raft' | 'management' | 'liveness' | 'http' 
 export interface EndpointConfig {
   readonly bind: Endpoint;
   /**
-   * Whether an option sets the port. If an explicit port is in use, startup fails, whereas a default port falls back to
-   * any free port.
+   * Whether the port was set explicitly. If an explicit port is in use, startup fails, whereas a default port falls
+   * back to any free port.
    */
   readonly isPortSet: boolean;
   /** The advertised address. Port 0 means the port of the listen address. */
   readonly advertise: Endpoint;
-  /** Whether each of the two hosts is the interface's address, and therefore changes with it. */
+  /**
+   * Whether the listen host and the advertised host come from the interface's address, and therefore change with it.
+   */
   readonly follows?: { readonly bind: boolean; readonly advertise: boolean };
 }
 
 export interface EndpointOptions {
   /**
-   * The listen address for gossip over UDP and TCP, as `host:port` or `:port`. Default: the address of `interface`,
-   * with port 7946, or any free port if that one is in use.
+   * The listen address for gossip over UDP and TCP, as `host:port` or `:port`. Default: port 7946 on the `interface`
+   * address, or any free port if that one is in use.
    */
   readonly serfEndpoint?: EndpointOption | undefined;
   /**
-   * The address at which others reach the gossip endpoint, as `host:port` or `host`. Set it behind NAT or in a
+   * The advertised address of the gossip endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in a
    * container. Default: the listen address.
    */
   readonly serfEndpointAdvertise?: EndpointOption | undefined;
   /**
-   * The listen address for Raft and shard leases, as `host:port` or `:port`. Default: the address of `interface`, with
-   * port 7947, or any free port if that one is in use.
+   * The listen address for Raft and shard leases, as `host:port` or `:port`. Default: port 7947 on the `interface`
+   * address, or any free port if that one is in use.
    */
   readonly raftEndpoint?: EndpointOption | undefined;
   /**
-   * The address at which others reach the Raft endpoint, as `host:port` or `host`. Set it behind NAT or in a container.
-   * Default: the listen address.
+   * The advertised address of the Raft endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in a
+   * container. Default: the listen address.
    */
   readonly raftEndpointAdvertise?: EndpointOption | undefined;
   /**
-   * The listen address for `funkctl` and other management clients, as `host:port` or `:port`. Default: the address of
-   * `interface`, with port 7948, or any free port if that one is in use.
+   * The listen address for `funkctl` and other management clients, as `host:port` or `:port`. Default: port 7948 on the
+   * `interface` address, or any free port if that one is in use.
    */
   readonly managementEndpoint?: EndpointOption | undefined;
   /**
-   * The address at which others reach the management endpoint, as `host:port` or `host`. Set it behind NAT or in a
-   * container. Default: the listen address.
+   * The advertised address of the management endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in
+   * a container. Default: the listen address.
    */
   readonly managementEndpointAdvertise?: EndpointOption | undefined;
   /**
-   * The listen address for liveness pings over UDP, as `host:port` or `:port`. Default: the address of `interface`,
-   * with port 7949, or any free port if that one is in use.
+   * The listen address for liveness pings over UDP, as `host:port` or `:port`. Default: port 7949 on the `interface`
+   * address, or any free port if that one is in use.
    */
   readonly livenessEndpoint?: EndpointOption | undefined;
   /**
-   * The address at which others reach the liveness endpoint, as `host:port` or `host`. Set it behind NAT or in a
+   * The advertised address of the liveness endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in a
    * container. Default: the listen address.
    */
   readonly livenessEndpointAdvertise?: EndpointOption | undefined;
   /**
-   * The listen address for metrics, health checks and the console, as `host:port` or `:port`. Default: the address of
-   * `interface`, with port 7950, or any free port if that one is in use.
+   * The listen address for metrics, health checks and the console, as `host:port` or `:port`. Default: port 7950 on the
+   * `interface` address, or any free port if that one is in use.
    */
   readonly httpEndpoint?: EndpointOption | undefined;
   /**
-   * The address at which others reach the HTTP endpoint, as `host:port` or `host`. Set it behind NAT or in a container.
-   * Default: the listen address.
+   * The advertised address of the HTTP endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in a
+   * container. Default: the listen address.
    */
   readonly httpEndpointAdvertise?: EndpointOption | undefined;
 }
@@ -157,7 +159,10 @@ export function endpointConfig(
   };
 }
 
-/** Returns the same settings for another interface. An endpoint with an explicitly configured address keeps it. */
+/**
+ * Returns a copy of the settings that uses another interface. Endpoints with an explicitly configured address are
+ * unchanged.
+ */
 export function withInterface(config: NodeConfig, on: HostInterface): NodeConfig {
   const { address: host } = on;
   const endpoints = Object.fromEntries(

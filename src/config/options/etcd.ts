@@ -7,19 +7,20 @@ import { formatExactDuration } from '../../model/text/durations.ts';
 
 export interface EtcdOptions {
   /**
-   * The URLs of an external etcd that elects the leader and stores the shard map, each as `http://host:port` or
-   * `https://host:port`. Default: none, and the nodes run Raft themselves.
+   * The URLs of an external etcd to use for electing the leader and storing the shard map, each as `http://host:port`
+   * or `https://host:port`. Default: none, in which case the nodes run Raft themselves.
    */
   readonly etcdEndpoints?: string | readonly string[] | undefined;
-  /** The prefix of all keys that the cluster writes to the external etcd. Default: `/funknode/<clusterName>`. */
+  /** The prefix for all keys that the cluster writes to the external etcd. Default: `/funknode/<clusterName>`. */
   readonly etcdPrefix?: string | undefined;
   /**
-   * The TTL of the leader's lease in the external etcd, which must be a whole number of seconds. In milliseconds or as
-   * a duration string, from 2 s to 1 min. Default: 3 s.
+   * The TTL of the leader's lease in the external etcd, which must be a whole number of seconds. Accepts milliseconds
+   * or a duration string, from 2 s to 1 min. Default: 3 s.
    */
   readonly etcdLease?: DurationOption | undefined;
   /**
-   * The PEM file with the CA certificates that verify the external etcd. Default: the CAs of the system and of Node.js.
+   * The PEM file with the CA certificates used to verify the external etcd. Default: the system CAs and those bundled
+   * with Node.js.
    */
   readonly etcdCaFile?: string | undefined;
   /** The PEM file with the client certificate to present to the external etcd. Default: none. */
@@ -39,7 +40,7 @@ export interface EtcdValues {
   readonly etcdKeyFile: string | undefined;
 }
 
-/** The location of a standalone etcd, and how to use it. */
+/** The settings for using a standalone etcd. */
 export interface EtcdConfig {
   readonly endpoints: readonly string[];
   readonly prefix: string;

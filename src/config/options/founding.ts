@@ -1,5 +1,6 @@
 /**
- * The options with which a node finds or creates its cluster. Those that list the founders follow etcd and Easegress.
+ * Options that control how a node finds or creates its cluster. The options that list the initial members are modeled
+ * on etcd and Easegress.
  */
 import { type Endpoint, isLoopback, parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
@@ -12,7 +13,7 @@ export interface FoundingValues {
   readonly zeroconf: boolean;
   /** The addresses to join, in the format that `resolveJoin` accepts. */
   readonly join: readonly string[];
-  /** The Raft endpoint URL of each founding node, by node ID. It is empty if no nodes are listed. */
+  /** The Raft endpoint URL of each initial member, keyed by node ID. It is empty if no nodes are listed. */
   readonly initialCluster: ReadonlyMap<string, string>;
   readonly initialClusterState: 'new' | 'existing';
   readonly useStandaloneEtcd: boolean;
@@ -23,36 +24,46 @@ export interface FoundingValues {
 
 /** The library options that correspond to {@link FoundingValues}. */
 export interface FoundingOptions {
-  /** Finds the cluster by mDNS, or creates one with the nodes that it finds. Default: false. */
+  /**
+   * Whether to discover the cluster by mDNS. If there is no cluster yet, the discovered nodes create one. Default:
+   * false.
+   */
   readonly zeroconf?: boolean | undefined;
   /**
-   * The nodes through which to join the cluster. Each is `host`, `host:port`, the name of an SRV record, or the
+   * The nodes to contact in order to join the cluster. Each is `host`, `host:port`, the name of an SRV record, or the
    * `http://host:port` URL of a Raft endpoint. Default: none.
    */
   readonly join?: string | readonly string[] | undefined;
   /**
-   * The nodes that create the cluster, with the URLs of their Raft endpoints, as an object (`{ n1:
+   * The initial members of the cluster and the URLs of their Raft endpoints, as an object (`{ n1:
    * 'http://10.0.0.1:2380' }`) or a string (`n1=http://10.0.0.1:2380,…`). Use the same list on each node. The cluster
-   * is created as soon as a majority of these nodes see each other. Default: none.
+   * is created as soon as a majority of these nodes can reach each other. Default: none.
    */
   readonly initialCluster?: string | readonly string[] | Readonly<Record<string, string>> | undefined;
-  /** `existing` only joins a cluster and never creates one, regardless of other options. Default: `new`. */
+  /**
+   * If set to `existing`, the node only joins a cluster and never creates one, regardless of other options. Default:
+   * `new`.
+   */
   readonly initialClusterState?: 'new' | 'existing' | undefined;
-  /** Treats the addresses in `join` as those of an external etcd, instead of `etcdEndpoints`. Default: false. */
+  /**
+   * Whether the addresses in `join` refer to an external etcd. This is an alternative to `etcdEndpoints`. Default:
+   * false.
+   */
   readonly useStandaloneEtcd?: boolean | undefined;
   /**
-   * The number of voters below which graceful stops never shrink the cluster; only removing a node does. Default: 3
-   * with `bootstrapExpect` or `initialCluster` (or their size, if it is smaller), otherwise no minimum.
+   * The minimum number of voters. Graceful stops never shrink the cluster below this size, but explicitly removing a
+   * node can. Default: 3 if `bootstrapExpect` or `initialCluster` is set (or the number of nodes that they specify, if
+   * smaller), and otherwise no minimum.
    */
   readonly minVoters?: number | undefined;
   /**
-   * Creates a new cluster. Set it only for the first start of one node: a node that lost its data would create a second
-   * cluster. Default: false.
+   * Creates a new cluster. Set it on one node only, and only for its first start. Otherwise, a node that loses its data
+   * would create a second cluster. Default: false.
    */
   readonly bootstrap?: boolean | undefined;
   /**
-   * Creates a new cluster once this many nodes without a cluster see each other. Set it to the number of voters, on
-   * each of them. Default: none.
+   * Creates a new cluster once this many nodes that are not yet in a cluster have discovered each other. Set it on
+   * every voter, to the total number of voters. Default: none.
    */
   readonly bootstrapExpect?: number | undefined;
 }
@@ -120,13 +131,13 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
 };
 
 /**
- * Adjusts the other options according to the founding options. `given` holds the options as the user set them, without
- * defaults.
+ * Adjusts the other options based on the cluster creation options. `given` holds the options as the user set them,
+ * without defaults.
  */
 export function withFounders(values: OptionValues, given: NodeOptions): OptionValues {
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
-    // With a standalone etcd, every Easegress node is a secondary. In funknode one of them must lead, which a non-voter
-    // never does.
+    // With a standalone etcd, every Easegress node is a secondary. Treat them as voters, because funknode needs one
+    // node to be the leader, and a non-voter cannot lead.
     return {
       ...values,
       etcdEndpoints: values.join,
@@ -141,7 +152,10 @@ export function withFounders(values: OptionValues, given: NodeOptions): OptionVa
   return { ...values, join: [...new Set([...values.join, ...others])], voters };
 }
 
-/** Returns the largest odd number of founding nodes that can vote. */
+/**
+ * Returns the number of initial members that can vote, which is the largest odd number that does not exceed their count
+ * or the voter limit.
+ */
 function votersForFounders(founders: number): number {
   return Math.min(founders % 2 === 1 ? founders : founders - 1, VOTERS_MAX);
 }
@@ -165,13 +179,17 @@ function urlEndpoint(address: string): Endpoint | undefined {
 }
 
 /**
- * Returns the nodes that may create the cluster. The list is empty if none are specified or if this node only joins.
+ * Returns the nodes that may create the cluster. The list is empty if none are specified, or if this node may only join
+ * an existing cluster.
  */
 export function foundersOf({ initialCluster, initialClusterState }: FoundingValues): readonly NodeId[] {
   return initialClusterState === 'existing' ? [] : ([...initialCluster.keys()] as NodeId[]);
 }
 
-/** Returns the minimum number of voters that the options declare, or undefined if they declare no size. */
+/**
+ * Returns the minimum number of voters that the options specify or imply, or undefined if they do not specify a cluster
+ * size.
+ */
 export function declaredVotersMin(config: NodeConfig): number | undefined {
   if (config.kind !== 'voter' || config.etcd !== undefined) return undefined;
   const size = config.bootstrapExpect ?? config.initialCluster.size;
@@ -227,7 +245,7 @@ export function foundingProblems(
   return problems;
 }
 
-/** Returns a warning if this voter is missing from the list of founding nodes, which may be unintended. */
+/** Returns a warning if this voter is missing from the list of initial members, which may be unintended. */
 export function founderWarning(config: NodeConfig): string | undefined {
   const founders = foundersOf(config);
   if (founders.length === 0 || config.kind !== 'voter' || config.nodeId === undefined) return undefined;

@@ -17,20 +17,20 @@ import {
   switchOption,
 } from '../option.ts';
 
-/** These options are named as in memberlist and Serf. Some defaults depend on `profile`. */
+/** Gossip tuning options, which have the same names as in memberlist and Serf. Some defaults depend on `profile`. */
 export interface TuningOptions {
   /**
-   * Selects the defaults of the gossip timing: `lan` for one site, `wan` for distant sites, `local` for one machine.
-   * Default: `lan`.
+   * Selects the default gossip timing: `lan` for a single site, `wan` for geographically distant sites, or `local` for
+   * a single machine. Default: `lan`.
    */
   readonly profile?: SwimProfile | number | string | undefined;
   /** Disables computing and sending network coordinates. Default: false. */
   readonly disableCoordinates?: boolean | number | string | undefined;
-  /** Disables the TCP probe of a member that does not respond over UDP. Default: false. */
+  /** Disables the fallback TCP probe for members that do not respond over UDP. Default: false. */
   readonly disableTcpPings?: boolean | number | string | undefined;
   /**
-   * Only warns when another node has the same name, instead of letting the members vote on which one stays. Default:
-   * false.
+   * If another node has the same name, logs a warning instead of letting the members vote on which node keeps the name.
+   * Default: false.
    */
   readonly disableNameResolution?: boolean | number | string | undefined;
   /** Rejects members whose names contain characters other than letters, digits, dashes and dots. Default: false. */
@@ -38,144 +38,153 @@ export interface TuningOptions {
   /** Compresses gossip messages when that makes them smaller. Default: true. */
   readonly gossipCompression?: boolean | number | string | undefined;
   /**
-   * The interval between gossip probes, each of which checks one member for failure. In milliseconds or as a duration
+   * The interval between gossip probes, each of which checks one member for failure. Accepts milliseconds or a duration
    * string, from 10 ms to 600 s. Default: 1 s (`wan`: 5 s, `local`: 1 s).
    */
   readonly probeInterval?: DurationOption | undefined;
   /**
-   * How long a probe waits for an ack before indirect probes are sent. In milliseconds or as a duration string, from 1
-   * ms to 600 s. Default: 500 ms (`wan`: 3 s, `local`: 200 ms).
+   * How long a probe waits for an ack before indirect probes are sent. Accepts milliseconds or a duration string, from
+   * 1 ms to 600 s. Default: 500 ms (`wan`: 3 s, `local`: 200 ms).
    */
   readonly probeTimeout?: DurationOption | undefined;
   /**
-   * The number of members that are asked to send an indirect probe. From 0 to 64. Default: 3 (`wan`: 3, `local`: 1).
+   * The number of members that are asked to send an indirect probe. The range is 0 to 64. Default: 3 (`wan`: 3,
+   * `local`: 1).
    */
   readonly indirectChecks?: number | string | undefined;
   /**
-   * How long a suspected member has to refute the suspicion: this many probe intervals, times log10 of the number of
-   * members. From 1 to 64. Default: 4 (`wan`: 6, `local`: 3).
+   * The multiplier for the time that a suspected member has to refute the suspicion. The timeout is this value × the
+   * probe interval × log10 of the number of members. The range is 1 to 64. Default: 4 (`wan`: 6, `local`: 3).
    */
   readonly suspicionMult?: number | string | undefined;
   /**
-   * The factor that extends the suspicion timeout while no other member confirms the suspicion. From 1 to 64. Default:
-   * 6.
+   * The multiplier that extends the suspicion timeout as long as no other member has confirmed the suspicion. The range
+   * is 1 to 64. Default: 6.
    */
   readonly suspicionMaxTimeoutMult?: number | string | undefined;
-  /** The largest factor by which a node that is itself slow extends its probe timing. From 1 to 64. Default: 8. */
+  /**
+   * The maximum multiplier that a node applies to its probe timing when it detects that it is slow itself. The range is
+   * 1 to 64. Default: 8.
+   */
   readonly awarenessMaxMultiplier?: number | string | undefined;
   /**
-   * The interval between gossip messages. In milliseconds or as a duration string, from 5 ms to 60 s. Default: 200 ms
+   * The interval between gossip messages. Accepts milliseconds or a duration string, from 5 ms to 60 s. Default: 200 ms
    * (`wan`: 500 ms, `local`: 100 ms).
    */
   readonly gossipInterval?: DurationOption | undefined;
-  /** The number of members to which each gossip message is sent. From 1 to 64. Default: 3 (`wan`: 4, `local`: 3). */
+  /**
+   * The number of members that each gossip message is sent to. The range is 1 to 64. Default: 3 (`wan`: 4, `local`: 3).
+   */
   readonly gossipNodes?: number | string | undefined;
   /**
-   * How long gossip is still sent to a failed member, so that it can refute its failure. In milliseconds or as a
+   * How long to keep gossiping to a failed member, so that it can refute its failure. Accepts milliseconds or a
    * duration string, from 0 ms to 24 h. Default: 30 s (`wan`: 60 s, `local`: 15 s).
    */
   readonly gossipToTheDeadTime?: DurationOption | undefined;
   /**
-   * How long a member's host must refuse packets and connections before the member is considered failed. With 0, only
-   * timeouts detect failures. In milliseconds or as a duration string, from 0 ms to 600 s. Default: 1 s (`wan`: 2 s,
-   * `local`: 1 s).
+   * How long a member's host must refuse packets and connections before the member is considered failed. If set to 0,
+   * failures are detected only through timeouts. Accepts milliseconds or a duration string, from 0 ms to 600 s.
+   * Default: 1 s (`wan`: 2 s, `local`: 1 s).
    */
   readonly refusalTime?: DurationOption | undefined;
   /**
-   * How many times each message is sent: this number, times log10 of the number of members. From 1 to 64. Default: 4
-   * (`wan`: 4, `local`: 2).
+   * The multiplier for retransmissions. The number of times that each message is sent is this value × log10 of the
+   * number of members. The range is 1 to 64. Default: 4 (`wan`: 4, `local`: 2).
    */
   readonly retransmitMult?: number | string | undefined;
   /**
-   * The interval between full state exchanges with one member over TCP; 0 disables them. In milliseconds or as a
+   * The interval between full state exchanges with one member over TCP; 0 disables them. Accepts milliseconds or a
    * duration string, from 0 ms to 24 h. Default: 30 s (`wan`: 60 s, `local`: 15 s).
    */
   readonly pushPullInterval?: DurationOption | undefined;
   /**
-   * The timeout of each step on a gossip TCP connection. In milliseconds or as a duration string, from 10 ms to 600 s.
-   * Default: 10 s (`wan`: 30 s, `local`: 1 s).
+   * The timeout for each operation on a gossip TCP connection. Accepts milliseconds or a duration string, from 10 ms to
+   * 600 s. Default: 10 s (`wan`: 30 s, `local`: 1 s).
    */
   readonly tcpTimeout?: DurationOption | undefined;
   /**
-   * How long after a member's failure another address may take over its name; 0 means never. In milliseconds or as a
-   * duration string, from 0 ms to 24 h. Default: 0 ms.
+   * How long a member must have been failed before a node at another address can reclaim its name. 0 means never.
+   * Accepts milliseconds or a duration string, from 0 ms to 24 h. Default: 0 ms.
    */
   readonly deadNodeReclaimTime?: DurationOption | undefined;
   /**
-   * The interval between attempts to reach failed members. In milliseconds or as a duration string, from 10 ms to 24 h.
-   * Default: 30 s.
+   * The interval between attempts to reach failed members. Accepts milliseconds or a duration string, from 10 ms to 24
+   * h. Default: 30 s.
    */
   readonly reconnectInterval?: DurationOption | undefined;
   /**
-   * How long a failed member is kept before it is removed. In milliseconds or as a duration string, from 0 ms to 720 h.
-   * Default: 24 h.
+   * How long a failed member is kept before it is removed. Accepts milliseconds or a duration string, from 0 ms to 720
+   * h. Default: 24 h.
    */
   readonly reconnectTimeout?: DurationOption | undefined;
   /**
-   * How long a member that left is kept before it is removed. In milliseconds or as a duration string, from 0 ms to 720
-   * h. Default: 24 h.
+   * How long a member that left is kept before it is removed. Accepts milliseconds or a duration string, from 0 ms to
+   * 720 h. Default: 24 h.
    */
   readonly tombstoneTimeout?: DurationOption | undefined;
   /**
-   * How often members are checked against `reconnectTimeout` and `tombstoneTimeout`. In milliseconds or as a duration
+   * How often members are checked against `reconnectTimeout` and `tombstoneTimeout`. Accepts milliseconds or a duration
    * string, from 10 ms to 24 h. Default: 15 s.
    */
   readonly reapInterval?: DurationOption | undefined;
   /**
-   * How long join and leave messages are kept for a member that is not known yet. In milliseconds or as a duration
+   * How long join and leave messages are kept for a member that is not known yet. Accepts milliseconds or a duration
    * string, from 0 ms to 24 h. Default: 300 s.
    */
   readonly recentIntentTimeout?: DurationOption | undefined;
   /**
-   * How long a leaving node tries to send its leave message. In milliseconds or as a duration string, from 0 ms to 600
-   * s. Default: 5 s.
+   * How long a leaving node tries to send its leave message. Accepts milliseconds or a duration string, from 0 ms to
+   * 600 s. Default: 5 s.
    */
   readonly broadcastTimeout?: DurationOption | undefined;
   /**
-   * How long a leaving node keeps running after it has sent its leave message. In milliseconds or as a duration string,
-   * from 0 ms to 600 s. Default: 100 ms.
+   * How long a leaving node keeps running after it has sent its leave message. Accepts milliseconds or a duration
+   * string, from 0 ms to 600 s. Default: 100 ms.
    */
   readonly leavePropagateDelay?: DurationOption | undefined;
-  /** The size of the largest user event that this node sends. In bytes, from 1 to 9216. Default: 512. */
+  /** The maximum size of a user event sent by this node, from 1 to 9216 bytes. Default: 512. */
   readonly userEventSizeLimit?: number | string | undefined;
-  /** The size of the largest query that this node sends. In bytes, from 128 to 9216. Default: 1024. */
+  /** The maximum size of a query sent by this node, from 128 to 9216 bytes. Default: 1024. */
   readonly querySizeLimit?: number | string | undefined;
-  /** The size of the largest response to a query. In bytes, from 128 to 9216. Default: 1024. */
+  /** The maximum size of a query response, from 128 to 9216 bytes. Default: 1024. */
   readonly queryResponseSizeLimit?: number | string | undefined;
   /**
-   * How long a query collects responses: this many gossip intervals, times log10 of the number of members. From 1 to
-   * 1024. Default: 16.
+   * The multiplier for the time that a query collects responses. The timeout is this value × the gossip interval ×
+   * log10 of the number of members. The range is 1 to 1024. Default: 16.
    */
   readonly queryTimeoutMult?: number | string | undefined;
   /**
-   * The limit for the total size of a node's tags. Above 512 bytes, gossip carries a digest and funknode members fetch
-   * the tags over TCP. In bytes, from 512 to 128000. Default: 65536.
+   * The maximum total size of a node's tags, from 512 to 128000 bytes. If the tags exceed 512 bytes, gossip carries
+   * only a digest, and funknode members fetch the tags over TCP. Default: 65536.
    */
   readonly tagsSizeLimit?: number | string | undefined;
   /**
-   * How often the length of the gossip queues is checked. In milliseconds or as a duration string, from 10 ms to 24 h.
-   * Default: 30 s.
+   * How often the length of the gossip queues is checked. Accepts milliseconds or a duration string, from 10 ms to 24
+   * h. Default: 30 s.
    */
   readonly queueCheckInterval?: DurationOption | undefined;
-  /** The number of messages in a gossip queue above which a warning is logged. From 1 to 1048576. Default: 128. */
+  /** The gossip queue depth that triggers a warning when it is exceeded. The range is 1 to 1048576. Default: 128. */
   readonly queueDepthWarning?: number | string | undefined;
-  /** The maximum number of messages in a gossip queue. From 16 to 1048576. Default: 4096. */
+  /** The maximum number of messages in a gossip queue. The range is 16 to 1048576. Default: 4096. */
   readonly maxQueueDepth?: number | string | undefined;
   /**
-   * If it is above 0, each queue holds two messages per member, but at least this many, and `maxQueueDepth` is ignored.
-   * From 0 to 1048576. Default: 0.
+   * If greater than 0, each queue is limited to two messages per member or to this value, whichever is larger, and
+   * `maxQueueDepth` is ignored. The range is 0 to 1048576. Default: 0.
    */
   readonly minQueueDepth?: number | string | undefined;
-  /** The size of the largest UDP packet that this node sends. In bytes, from 1024 to 65000. Default: 1400. */
+  /** The maximum size of a UDP packet sent by this node, from 1024 to 65000 bytes. Default: 1400. */
   readonly udpBufferSize?: number | string | undefined;
   /**
-   * The number of Lamport times whose user events are kept, to drop duplicates and to inform joining nodes. From 16 to
-   * 65536. Default: 512.
+   * The size of the buffer of recent user events, measured in Lamport times. The buffer is used to drop duplicates and
+   * to replay events to joining nodes. The range is 16 to 65536. Default: 512.
    */
   readonly eventBuffer?: number | string | undefined;
-  /** The number of Lamport times whose queries are kept, to drop duplicates. From 16 to 65536. Default: 512. */
+  /**
+   * The size of the buffer of recent queries, measured in Lamport times. The buffer is used to drop duplicates. The
+   * range is 16 to 65536. Default: 512.
+   */
   readonly queryBuffer?: number | string | undefined;
-  /** The version of the Serf protocol; Serf agents older than 0.7 need 4. From 4 to 5. Default: 5. */
+  /** The Serf protocol version, either 4 or 5. Serf agents older than 0.7 require 4. Default: 5. */
   readonly serfProtocol?: number | string | undefined;
 }
 
@@ -245,7 +254,7 @@ const DAY_MS = 86_400_000;
 const MONTH_MS = 30 * DAY_MS;
 /** The space that a packet needs for headers, encryption and the label, in addition to an event or query. */
 const PACKET_HEADERS_BYTES = 100;
-/** Serf's hard limit. */
+/** Serf's hard limit on the size of a user event or query. */
 const GOSSIPED_BYTES_MAX = 9_216;
 
 function swim(setting: keyof SwimConfig, unit: Tunable['unit'], low: number, high: number, text: string): Tunable {

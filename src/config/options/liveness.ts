@@ -1,13 +1,13 @@
-/** The options of the pings with which the leader detects failed nodes. */
+/** Options for the pings that the leader uses to detect failed nodes. */
 import { countOption, durationOption, type DurationOption, type OptionTable } from '../option.ts';
 
 export interface LivenessOptions {
   /**
-   * How often the leader pings a node from which it has received nothing else. In milliseconds or as a duration string,
+   * How often the leader pings a node that it has not otherwise heard from. Accepts milliseconds or a duration string,
    * from 10 ms to 1 min. Default: 150 ms.
    */
   readonly livenessInterval?: DurationOption | undefined;
-  /** The number of consecutive unanswered pings after which a node is considered dead, from 1 to 100. Default: 3. */
+  /** The number of consecutive unanswered pings before a node is considered dead, from 1 to 100. Default: 3. */
   readonly livenessRetries?: number | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The options that only the `funknode` program has, and the library does not. They cover auxiliary files and one-time
- * actions at startup.
+ * Options that are available only in the `funknode` program, not in the library. They cover auxiliary files and
+ * one-time actions at startup.
  */
 import { duration, pathOrNone, paths } from '../option-values.ts';
 import { countOption, type Option, option, type OptionMeta, type OptionTable, switchOption } from '../option.ts';
@@ -23,7 +23,7 @@ export interface ProgramValues {
   readonly disableAccess: boolean;
 }
 
-/** The name of the file in the home directory to which objects are dumped. */
+/** The name of the object dump file in the home directory. */
 export const DUMP_FILE = 'running_objects.json';
 /** The key prefix for objects, which is the same as in Easegress. */
 export const OBJECT_PREFIX = '/config/objects/';

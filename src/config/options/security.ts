@@ -18,14 +18,14 @@ type PlainConnections = 'sent' | 'accepted' | 'refused';
 
 export interface SecurityOptions {
   /**
-   * Creates a secured cluster, which uses TLS on every port and requires a credential for every request. Set it for the
-   * first start of the first node, which saves the credential of the user `root` where `funkctl` finds it. Default:
-   * false.
+   * Creates a secured cluster, which uses TLS on every port and requires a credential for every request. Set it when
+   * starting the first node for the first time. That node saves a credential for the `root` user where `funkctl` can
+   * find it. Default: false.
    */
   readonly secure?: boolean | undefined;
   /**
-   * The token with which to join a secured cluster, or the path of a file that contains it. It is needed only for a
-   * node's first start. Default: none.
+   * The token for joining a secured cluster, or the path of a file that contains it. It is needed only the first time
+   * that a node starts. Default: none.
    */
   readonly token?: string | undefined;
   /**
@@ -43,19 +43,19 @@ export interface SecurityOptions {
   /** Enables TLS on the management port only. Requires `certFile` and `keyFile`, without `caFile`. Default: false. */
   readonly tls?: boolean | undefined;
   /**
-   * How to treat unencrypted connections while a running cluster migrates to your own certificates. `sent` connects
-   * without TLS and accepts both kinds, `accepted` connects with TLS and accepts both, and `refused` allows only TLS.
-   * Default: `refused`.
+   * How to treat unencrypted connections while a running cluster migrates to your own certificates. With `sent`, the
+   * node connects without TLS and accepts connections with or without it. With `accepted`, it connects with TLS and
+   * still accepts both. With `refused`, it allows only TLS. Default: `refused`.
    */
   readonly plainConnections?: 'sent' | 'accepted' | 'refused' | undefined;
   /**
-   * The key that encrypts gossip: 16, 24 or 32 bytes in base64. Keys that are changed later are lost on restart;
-   * `keyringFile` keeps them. Default: no encryption.
+   * The gossip encryption key: 16, 24 or 32 bytes in base64. Key changes made at run time are lost on restart, so use
+   * `keyringFile` to persist them. Default: no encryption.
    */
   readonly encrypt?: string | undefined;
   /**
-   * The file with the keys that encrypt gossip, as a JSON array of base64 strings with the primary key first. Key
-   * changes are saved to it. It cannot be combined with `encrypt`. Default: no encryption.
+   * The file that contains the gossip encryption keys, as a JSON array of base64 strings with the primary key first.
+   * Key changes are saved to it. It cannot be combined with `encrypt`. Default: no encryption.
    */
   readonly keyringFile?: string | undefined;
   /**
@@ -65,7 +65,8 @@ export interface SecurityOptions {
   /** Encrypts outgoing gossip when the node has a key. Disable it only while rolling out encryption. Default: true. */
   readonly gossipVerifyOutgoing?: boolean | undefined;
   /**
-   * Restricts gossip to nodes that have the same label, of at most 255 bytes. Serf agents have no label. Default: none.
+   * Restricts gossip to nodes that have the same label. The label can be up to 255 bytes long. Serf agents do not have
+   * a label. Default: none.
    */
   readonly label?: string | undefined;
   /** Accepts gossip without the label, for a node behind a proxy that checks and removes it. Default: false. */
@@ -87,8 +88,8 @@ export interface SecurityValues {
   /** Enables TLS on the management port only, if `caFile` is not set. */
   readonly tls: boolean;
   /**
-   * The migration stage in which a node with the user's own certificates starts, unless it has since been advanced to a
-   * later stage.
+   * The initial migration stage for a node that uses the user's own certificates. It is ignored if the node has already
+   * advanced to a later stage.
    */
   readonly plainConnections: PlainConnections;
   /** The secret gossip key. */
@@ -180,7 +181,7 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
 };
 
-/** `certManagerName` is the name that cert-manager gives the file. */
+/** Creates an option for a PEM file. `certManagerName` is the file name that cert-manager uses. */
 function fileOption(text: string, certManagerName: string): Option<string | undefined> {
   const described = `${text} (${certManagerName} in cert-manager). Reloaded when it changes`;
   const meta = { text: described, expected: 'a file', valueName: 'file', fallback: 'none' };
@@ -222,7 +223,10 @@ export function securityProblems(
   return problems;
 }
 
-/** Reads the keyring file only to validate it. The node reads it again when it starts. */
+/**
+ * Reports invalid gossip security settings. The keyring file is read here only to validate it, and is read again when
+ * the node starts.
+ */
 export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => string): string[] {
   const problems: string[] = [];
   const { encrypt, keyringFile, label } = config;

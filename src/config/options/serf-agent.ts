@@ -1,4 +1,4 @@
-/** The options for the features of a Serf agent: its RPC, its discovery, its snapshot and its event handlers. */
+/** Options for the Serf agent features: RPC, discovery, snapshots and event handlers. */
 import { type Endpoint, formatEndpoint, isLoopback } from '../../model/endpoint.ts';
 import type { HandlerSpec } from '../../model/handler-spec.ts';
 import type { NodeConfig } from '../node-config.ts';
@@ -8,24 +8,28 @@ import { type EndpointOption, option, type OptionTable, switchOption } from '../
 
 export interface SerfAgentOptions {
   /**
-   * The listen address for the Serf agent RPC, which the `serf` program expects at 127.0.0.1:7373. `:port` listens on
-   * 127.0.0.1. Default: disabled.
+   * The listen address for the Serf agent RPC. The `serf` program connects to 127.0.0.1:7373 by default. If only
+   * `:port` is given, the node listens on 127.0.0.1. Default: disabled.
    */
   readonly serfRpcAddr?: EndpointOption | undefined;
   /**
-   * The key that clients of the Serf agent RPC must send. Default: none, so anyone who can connect controls the node.
+   * The authentication key that Serf agent RPC clients must send. Default: none, so anyone who can connect can control
+   * the node.
    */
   readonly serfRpcAuth?: string | undefined;
   /** Allows the Serf agent RPC to listen on a non-loopback address without a key. Default: false. */
   readonly serfRpcOpen?: boolean | undefined;
-  /** Uses mDNS to find and join the Serf agents that run with `-discover` and this name. Default: disabled. */
+  /**
+   * Uses mDNS to find and join Serf agents that were started with this name as their `-discover` option. Default:
+   * disabled.
+   */
   readonly serfDiscover?: string | undefined;
   /**
-   * The file in which to save the known members, in Serf's snapshot format, so that the node can rejoin through them
-   * after a crash. Default: none.
+   * A file where the known members are saved in Serf's snapshot format, so that the node can rejoin through them after
+   * a crash. Default: none.
    */
   readonly snapshot?: string | undefined;
-  /** Also rejoins through `snapshot` after a graceful stop. Default: false. */
+  /** Whether to rejoin through `snapshot` even after a graceful stop. Default: false. */
   readonly rejoinAfterLeave?: boolean | undefined;
   /** Shell scripts to run on gossip events, each as `[event,…=]script`, as in a Serf agent. Default: none. */
   readonly eventHandler?: string | readonly string[] | undefined;
@@ -41,10 +45,10 @@ export interface SerfAgentValues {
   readonly eventHandler: readonly HandlerSpec[];
 }
 
-/** The settings of the Serf agent RPC. */
+/** The settings for the Serf agent RPC. */
 export interface SerfRpcConfig {
   readonly bind: Endpoint;
-  /** Undefined: clients need no key. */
+  /** The key that clients must send, or undefined if no key is required. */
   readonly authKey: string | undefined;
 }
 

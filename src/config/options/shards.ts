@@ -7,36 +7,36 @@ import { decimal, duration, ratio } from '../option-values.ts';
 import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
 
 export interface ShardOptions {
-  /** The number of shards of a new cluster, from 1 to 65535. Default: 10000. */
+  /** The number of shards in a new cluster, from 1 to 65535. Default: 10000. */
   readonly shards?: number | undefined;
   /** This node's share of the shards relative to other nodes, from 0.01 to 1000. Default: 1. */
   readonly shardWeight?: number | undefined;
   /**
-   * How long a node keeps serving its shards without contact with the leader. It is fixed when the cluster is created.
-   * In milliseconds or as a duration string, from 300 ms to 1 min. Default: 900 ms, or 3300 ms with the `steady`
-   * profile.
+   * How long a node keeps serving its shards without contact with the leader. It cannot be changed after the cluster is
+   * created. Accepts milliseconds or a duration string, from 300 ms to 1 min. Default: 900 ms, or 3300 ms with the
+   * `steady` profile.
    */
   readonly lease?: DurationOption | undefined;
   /**
-   * The largest difference in speed between two machines' clocks, as a fraction from 0 to 0.2 or a percentage such as
-   * `'2%'`. It is fixed when the cluster is created. Default: 0.02.
+   * The maximum difference between the clock rates of any two machines, as a fraction from 0 to 0.2 or a percentage
+   * such as `'2%'`. It cannot be changed after the cluster is created. Default: 0.02.
    */
   readonly clockDrift?: number | string | undefined;
-  /** Keeps this node from owning any shards. Default: false. */
+  /** Prevents this node from owning any shards. Default: false. */
   readonly noShards?: boolean | undefined;
   /**
-   * How long a node may take to release shards. If it takes longer, it loses its lease and all its shards. In
-   * milliseconds or as a duration string, from 50 ms to 1 min. Default: 500 ms.
+   * How long a node may take to release shards. If it takes longer, it loses its lease and all its shards. Accepts
+   * milliseconds or a duration string, from 50 ms to 1 min. Default: 500 ms.
    */
   readonly ackTimeout?: DurationOption | undefined;
   /**
-   * How long a node gets no shards after failing twice within five minutes. Further failures double the time, and 0
-   * disables this. In milliseconds or as a duration string, from 0 to 10 min. Default: 5 s.
+   * How long to withhold shards from a node that has failed twice within five minutes. Each further failure doubles the
+   * time, and 0 disables this feature. Accepts milliseconds or a duration string, from 0 to 10 min. Default: 5 s.
    */
   readonly flapHold?: DurationOption | undefined;
   /**
-   * How long the shards of a gracefully stopped node are reserved for it, so that a quick restart moves none. They are
-   * not served in the meantime. In milliseconds or as a duration string, from 0 to 10 min. Default: 0.
+   * How long to reserve a node's shards after it stops gracefully, so that a quick restart does not move any of them.
+   * The shards are not served in the meantime. Accepts milliseconds or a duration string, from 0 to 10 min. Default: 0.
    */
   readonly restartGrace?: DurationOption | undefined;
 }
@@ -55,7 +55,7 @@ export interface ShardValues {
 }
 
 /**
- * The default lease duration for each Raft profile, in milliseconds. A lease outlasts an ordinary election
+ * The default lease duration for each Raft profile, in milliseconds. It is longer than a normal election takes
  * (docs/ownership.md section 6).
  */
 export const LEASE_MS: Readonly<Record<RaftProfile, number>> = { fast: 900, steady: 3_300 };

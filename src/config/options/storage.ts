@@ -5,18 +5,21 @@ import { option, type OptionTable, switchOption } from '../option.ts';
 
 export interface StorageOptions {
   /**
-   * The directory for the Raft log, snapshots and the node ID. Default: a directory under the user's state directory
-   * that no running node uses.
+   * The directory for the Raft log, snapshots and the node ID. Default: a subdirectory of the user's state directory
+   * that is not in use by a running node.
    */
   readonly dataDir?: string | undefined;
-  /** The directory for the Raft log of a new node, such as one on a faster disk. Default: inside the data directory. */
+  /** The directory for a new node's Raft log, for example on a faster disk. Default: inside the data directory. */
   readonly walDir?: string | undefined;
-  /** Writes nothing to disk, so the node has no data after a restart. Default: false. */
+  /** Keeps all data in memory and does not write to disk, so the data is lost on restart. Default: false. */
   readonly inMemory?: boolean | undefined;
 }
 
 export interface StorageValues {
-  /** If undefined, the node uses the first `<dataRoot>/funknode/<clusterName>/<n>` that no running node has locked. */
+  /**
+   * If undefined, the node uses the first `<dataRoot>/funknode/<clusterName>/<n>` directory that is not locked by a
+   * running node.
+   */
   readonly dataDir: string | undefined;
   /**
    * A new node stores its log in its own subdirectory of this directory. If undefined, the log is in the data

@@ -1,4 +1,4 @@
-/** The tags that users set, and the checks for reserved names and total size. */
+/** The option for user-defined tags, and the checks for reserved names and total size. */
 import { serfConfig } from '../../core/serf/config.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import {

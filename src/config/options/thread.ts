@@ -1,4 +1,4 @@
-/** The option that selects the thread in which a node runs. */
+/** The option that selects which thread a node runs in. */
 import { choice } from '../option-values.ts';
 import { option, type OptionTable } from '../option.ts';
 
@@ -6,8 +6,8 @@ export type NodeThread = 'own' | 'caller';
 
 export interface ThreadOptions {
   /**
-   * Where the node runs. `own` uses a worker thread, which your code cannot block; `caller` uses the calling thread and
-   * less memory. Default: `own`.
+   * The thread that the node runs in. `own` uses a worker thread, which your code cannot block. `caller` uses the
+   * calling thread, which needs less memory. Default: `own`.
    */
   readonly thread?: NodeThread | undefined;
 }

@@ -42,20 +42,20 @@ export { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove } from './replica/
 export { findCreationRecord as creationIn } from './replica/replicated-state.ts';
 
 /**
- * While turns contain only routine inputs, the components are updated only at this interval. A change that results
- * purely from the passage of time can therefore appear this much later.
+ * The interval between component updates while turns contain only routine inputs. A change that is caused only by the
+ * passage of time can therefore be delayed by up to this long.
  */
 const UPDATE_COMPONENTS_MS = 250;
 
 export class Cluster {
   readonly #context: ClusterContext;
   /**
-   * Whether the previous process stopped after writing its cluster ID but before writing the first entry. In that case,
-   * it has made no promises to other nodes.
+   * Whether the previous process stopped after writing its cluster ID but before writing the first log entry. In that
+   * case, it has not acknowledged anything to other nodes.
    */
   readonly #isLogMissing: boolean;
   #isStarted = false;
-  /** The next deadline of the components that `#updateComponents` drives, as of its last run. */
+  /** The earliest deadline among the components that `#updateComponents` drives, as of its last run. */
   #componentsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Until this time, routine turns skip `#updateComponents`. */
   #steadyUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -69,8 +69,8 @@ export class Cluster {
   }
 
   /**
-   * Processes the inputs since the last turn in order, and acts on expired deadlines. Each component then checks what
-   * has changed in the others, once for the whole batch. Returns the next deadline.
+   * Processes the inputs received since the last turn in order, and handles expired deadlines. Each component then
+   * checks for changes in the other components, once for the whole batch. Returns the next deadline.
    */
   turn(inputs: readonly ClusterInput[], now: MonotonicMs, effects: ClusterEffect[]): MonotonicMs {
     this.#context.ownMember.kv.beginTurn(now);
@@ -96,7 +96,7 @@ export class Cluster {
     watches.tick(now, effects);
     if (!this.#isSteady(now) || now >= shardingDriver.nextDeadline()) shardingDriver.tick(now, effects);
     if (this.#isSteady(now)) shardingDriver.refresh(now, effects);
-    // The refresh may have gained or lost the lease.
+    // The node may have gained or lost its lease during the refresh.
     if (!this.#isSteady(now)) this.#updateComponents(now, effects);
   }
 
@@ -160,8 +160,8 @@ export class Cluster {
   }
 
   /**
-   * Returns the epoch under which this node owns `shard`, regardless of whether it holds a lease (O-1), or undefined if
-   * it does not own the shard.
+   * Returns this node's epoch for `shard`, or undefined if it does not own the shard. This does not check whether the
+   * node holds a lease (O-1).
    */
   serving(shard: ShardId): LogIndex | undefined {
     const { gracefulLeave, ownMember } = this.#context;
@@ -169,16 +169,16 @@ export class Cluster {
   }
 
   /**
-   * Returns the application state that the previous owner sent for a shard that has started on this node. Each state is
-   * returned only once.
+   * Returns the application state that the previous owner sent for a shard that this node has started serving. Each
+   * state is returned only once.
    */
   takeState(shard: ShardId, epoch: LogIndex): Uint8Array | undefined {
     return this.#context.ownMember.shardingDriver.stateTransfer.fetch(shard, epoch);
   }
 
   /**
-   * An object that is replaced whenever a result of `serving` may have changed. Undefined once the node has stopped
-   * serving.
+   * An object that is replaced whenever the result of `serving` may have changed. It is undefined once the node has
+   * stopped serving.
    */
   get servingEdition(): ServingEdition | undefined {
     const { gracefulLeave, ownMember } = this.#context;
@@ -189,12 +189,15 @@ export class Cluster {
     return this.#context.ownMember.replica.clusterId;
   }
 
-  /** The keys that encrypt gossip, primary key first. The list is empty if gossip is not encrypted. */
+  /** The gossip encryption keys, with the primary key first. The list is empty if gossip is not encrypted. */
   get gossipKeys(): readonly Uint8Array[] {
     return this.#context.serf.keyring.keys;
   }
 
-  /** Returns true if an operator has removed the node from the cluster, and it has not returned with different data. */
+  /**
+   * Returns true if an operator has removed the node from the cluster, and it has not rejoined with a new data
+   * directory.
+   */
   isRemoved(node: NodeId): boolean {
     const { state } = this.#context.ownMember.replica;
     const peer = this.#context.peers.peer(node);
@@ -313,8 +316,8 @@ export class Cluster {
   }
 
   /**
-   * Handles a packet. Gossip and liveness tolerate packet loss, so an error drops only this packet, unless it has
-   * violated an invariant.
+   * Handles a packet. Gossip and liveness tolerate packet loss, so an error only causes this packet to be dropped,
+   * unless an invariant was violated.
    */
   #onPacket(
     input: Extract<ClusterInput, { kind: 'datagram' | 'streamBytes' }>,
@@ -444,8 +447,8 @@ export class Cluster {
   }
 
   /**
-   * Whether the node fetches the replicated state from a voter. It does so if it belongs to a cluster, but is outside
-   * the Raft group or cannot find a leader in it.
+   * Whether the node fetches the replicated state from a voter. It does so if it belongs to a cluster but is not in the
+   * Raft group, or is in the group but cannot find a leader.
    */
   get #isFollowing(): boolean {
     const { config, gracefulLeave, startCheck, nodeState, ownMember } = this.#context;

@@ -1,4 +1,4 @@
-/** The settings of the node core. */
+/** The settings for the node's state machine. */
 import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
 import type { ClusterId, NodeId, DataId } from '../../model/ids.ts';
 import type { NodeKind } from '../../model/node-state.ts';
@@ -12,13 +12,13 @@ import type { CreationMode } from './identity/cluster-creation.ts';
 import type { SnapshotPolicy } from './replica/snapshot-schedule.ts';
 import type { DiscoveryMethods } from './identity/start-check.ts';
 
-/** Returns this node's values for the timing settings that all nodes of a cluster must share. */
+/** Returns this node's values for the timing settings that must be the same on all nodes in a cluster. */
 export function ownTiming({ sharding, raft }: ClusterConfig): Timing {
   const { leaseMs, clockDrift } = sharding;
   return { leaseMs, clockDrift, heartbeatMs: raft.heartbeatMs, electionMs: raft.electionMs };
 }
 
-/** A standalone etcd that stores the log. */
+/** The settings for a standalone etcd that stores the log. */
 export interface StandaloneEtcdConfig {
   /** The prefix of all of the cluster's keys. */
   readonly prefix: string;
@@ -32,7 +32,10 @@ export interface ClusterConfig {
   readonly nodeId: NodeId;
   /** The ID of the data directory. Together with the node ID, it forms the member ID. */
   readonly dataId: DataId;
-  /** The clusters that earlier runs on this data directory abandoned while being their only voter. */
+  /**
+   * The clusters that this node abandoned in earlier runs from this data directory. In each case, it was the only
+   * voter.
+   */
   readonly abandoned?: readonly AbandonedCluster[];
   /** The cluster that this node followed when it last ran (`rememberCluster`). */
   readonly followed?: ClusterId | undefined;
@@ -45,11 +48,11 @@ export interface ClusterConfig {
   readonly creation: CreationMode;
   /** The discovery mechanisms that will run. Default: none. */
   readonly seekers?: DiscoveryMethods;
-  /** Whether nodes become voters automatically, and spares take over the votes of nodes that stop. */
+  /** Whether nodes are promoted to voters automatically, and spare nodes replace voters that stop. */
   readonly isAutoJoin: boolean;
   /** The target number of voters: 1, 3, 5 or 7. */
   readonly votersWanted: number;
-  /** The minimum number of voters that this node's options declare, or undefined if they declare none. */
+  /** The minimum number of voters according to this node's options, or undefined if they do not specify one. */
   readonly votersMin?: number | undefined;
   /** A priority from -100 to 100. A voter with a higher priority is preferred as the leader. */
   readonly leaderPriority: number;
@@ -57,16 +60,18 @@ export interface ClusterConfig {
   readonly ownsShards: boolean;
   /** Whether this process has locked the data directory (O-13). It is false for an in-memory node. */
   readonly isDirectoryLocked: boolean;
-  /** Whether other nodes on this machine can run this voter from its directory after it has stopped (raft.md 9.7). */
+  /**
+   * Whether other nodes on this machine can run this voter from its data directory after it has stopped (raft.md 9.7).
+   */
   readonly hasStandIns?: boolean;
   /** Whether the application has a hook that is called before shards are released. */
   readonly hasReleaseHook: boolean;
   /**
-   * Whether the application has a hook that is notified of the shards it acquires. Without it, state that previous
-   * owners send is dropped.
+   * Whether the application has a hook that is called when shards are acquired. Without it, any state sent by previous
+   * owners is discarded.
    */
   readonly hasAcquireHook: boolean;
-  /** The Unix time in milliseconds at the monotonic instant `startedAt`. */
+  /** The Unix time in milliseconds that corresponds to the monotonic time `startedAt`. */
   readonly startedWallMs: number;
   readonly startedAt: number;
   readonly serf: SerfConfig;
@@ -84,18 +89,18 @@ export interface ClusterConfig {
    */
   readonly hasLeaseReads?: boolean;
   /**
-   * As the leader, this node rejects writes that would grow the total size of keys and values beyond this limit.
-   * Default: the store's own limit.
+   * The storage quota. While this node is the leader, it rejects writes that would increase the total size of keys and
+   * values beyond this limit. Default: the store's own limit.
    */
   readonly quotaBytes?: number | undefined;
   /**
-   * The maximum number of keys that this node returns in one result, and of leases that it grants as the leader.
-   * Default: 1,000,000.
+   * The maximum number of keys that this node returns in one result. It also limits the number of leases that the node
+   * grants as the leader. Default: 1,000,000.
    */
   readonly resultKeysMax?: number;
   /** How long a key-value request waits for a leader. Default: 4 s, which is longer than two elections. */
   readonly requestPatienceMs?: number;
-  /** Set if a standalone etcd stores the log, in which case no node votes. */
+  /** Set if the log is stored in a standalone etcd, in which case there are no voters. */
   readonly etcd?: StandaloneEtcdConfig | undefined;
   readonly sharding: ShardingConfig;
   readonly liveness: LivenessConfig;

@@ -1,6 +1,6 @@
 /**
- * The context that a node's components share, which holds the settings and the components themselves. Each component
- * receives the context when it is created, and calls the others through it synchronously, within one step.
+ * The context shared by a node's components. It holds the settings and the components themselves. Each component
+ * receives the context when it is created, and uses it to call the other components synchronously.
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -30,13 +30,13 @@ export class ClusterContext {
   readonly random: Random;
   /** The contents of the disk when the node started. */
   readonly recovered: RecoveredLog;
-  /** The gossip protocol and its member list, which includes other programs. */
+  /** The gossip protocol and its member list, which can include programs other than funknode. */
   readonly serf: Serf;
   /** Passes inputs to `serf`, and performs its effects. */
   readonly gossip: Gossip;
   /**
-   * The members of `serf` whose tags identify them as nodes with this cluster name, and the addresses at which to find
-   * more.
+   * The members of `serf` whose tags identify them as nodes with this cluster name, and the addresses to contact to
+   * discover more.
    */
   readonly peers: Peers;
   readonly router: PeerRouter;
@@ -51,13 +51,13 @@ export class ClusterContext {
   readonly leaderHealth: LeaderHealth;
   readonly livenessWatch: LivenessWatch;
   readonly shardHolds: ShardHolds;
-  /** This node as a member of its cluster. The object is replaced when the node leaves the cluster. */
+  /** This node's state as a member of its cluster. The object is replaced when the node leaves the cluster. */
   ownMember: OwnMember;
-  /** The memory pool for in-flight messages and requests. Anything that is retained needs its own memory. */
+  /** The memory pool for in-flight messages and requests. Data that is kept for longer must be allocated separately. */
   readonly pool: BytePool = new BytePool();
   /**
-   * Set when something other than heartbeats, leases and key-value requests has happened in this turn. At the end of
-   * such a turn, each component checks what has changed in the others.
+   * Set when the current turn has involved anything other than heartbeats, leases and key-value requests. At the end of
+   * such a turn, each component checks for changes in the other components.
    */
   hasChanged = true;
   #lastRequestId = 0;
@@ -94,8 +94,8 @@ export class ClusterContext {
   }
 
   /**
-   * Returns an ID for one of the node's own requests. These IDs count down and callers' IDs count up, so they never
-   * collide.
+   * Returns an ID for one of the node's internal requests. These IDs count down while callers' IDs count up, so they
+   * never collide.
    */
   nextRequestId(): RequestId {
     this.#lastRequestId -= 1;

@@ -1,4 +1,6 @@
-/** The inputs, effects, requests and outcomes of the node core, which form its interface with the runtime. */
+/**
+ * The inputs, effects, requests and outcomes that form the interface between the node's state machine and the runtime.
+ */
 import type { EntryPoint } from '../../model/contained-failures.ts';
 import type { EtcdEffect, EtcdInput } from '../etcd-backend/messages.ts';
 import type { WatchId, WatchOutput } from '../kv/messages.ts';
@@ -32,7 +34,7 @@ export type ClusterInput =
       readonly kind: 'start';
       readonly tags: ReadonlyMap<string, string>;
       readonly endpoints: ReadonlyMap<string, Endpoint>;
-      /** The last Lamport times that an earlier run knew. */
+      /** The last Lamport times recorded by an earlier run of this node. */
       readonly times?: LamportTimes;
     }
   | { readonly kind: 'datagram'; readonly channel: Channel; readonly from: Endpoint; readonly bytes: Uint8Array }
@@ -40,11 +42,11 @@ export type ClusterInput =
   | { readonly kind: 'streamOpened'; readonly stream: StreamId }
   | { readonly kind: 'streamBytes'; readonly stream: StreamId; readonly bytes: Uint8Array }
   | { readonly kind: 'streamClosed'; readonly stream: StreamId; readonly error: string | undefined }
-  /** The result of `askPort`, which says whether the host refused both the datagram and the connection. */
+  /** The result of `askPort`, which reports whether the host refused both the datagram and the connection. */
   | { readonly kind: 'portAsked'; readonly ask: number; readonly isRefused: boolean }
   /** The result of a `saveKeyring` effect. `error` is set if the keyring file could not be written. */
   | { readonly kind: 'keyringSaved'; readonly save: number; readonly error: string | undefined }
-  /** A frame from a peer. `sender` is the identity that its certificate proves, or undefined without TLS. */
+  /** A frame from a peer. `sender` is the identity in the peer's certificate, or undefined without TLS. */
   | { readonly kind: 'peerFrame'; readonly bytes: Uint8Array; readonly sender?: NodeProof | undefined }
   | { readonly kind: 'peerUnreachable'; readonly peer: MemberId }
   | StorageInput
@@ -53,17 +55,17 @@ export type ClusterInput =
    * stepped. This input precedes the other inputs of the turn.
    */
   | { readonly kind: 'clockJumped'; readonly byMs: number }
-  /** The delay of timers over the last ten seconds. */
+  /** The event loop delay over the last ten seconds. */
   | { readonly kind: 'loopDelay'; readonly p99Ms: number }
   | {
       readonly kind: 'discovered';
       readonly gossip: readonly Endpoint[];
       /** Whether the mDNS search has finished. */
       readonly searched: boolean;
-      /** All `--join` names, as they currently resolve. */
+      /** All `--join` names, with the addresses that they currently resolve to. */
       readonly named?: readonly JoinName[];
     }
-  /** The application has stopped serving the shards listed in the `shardsReleasing` event of this version. */
+  /** The application has stopped serving the shards listed in the `shardsReleasing` event with this version. */
   | {
       readonly kind: 'released';
       readonly version: LogIndex;
@@ -77,7 +79,7 @@ export type ClusterInput =
   | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: ClusterRequest }
   /** A response from the standalone etcd that stores the log, if there is one. */
   | { readonly kind: 'etcd'; readonly answer: EtcdInput }
-  /** The key-value requests of one turn. Each gets exactly one response in `kvAnswers`. */
+  /** The key-value requests received in one turn. Each gets exactly one response in `kvAnswers`. */
   | { readonly kind: 'kvRequests'; readonly requests: readonly KvCall[] }
   /** The changes that callers have made to their watches in one turn. */
   | { readonly kind: 'kvWatches'; readonly changes: readonly WatchChange[] }
@@ -114,20 +116,26 @@ export interface KvOutcome {
   readonly answer: KvAnswer;
 }
 
-/** The results of effects that write to disk, and reports of the free space. */
+/** The results of effects that write to disk, and reports about free disk space. */
 export type StorageInput =
   | { readonly kind: 'persisted'; readonly batchSeq: number }
   | { readonly kind: 'persistFailed'; readonly reason: string }
   | { readonly kind: 'snapshotSaved'; readonly meta: SnapshotMeta; readonly firstIndex: LogIndex }
-  /** The disk has no space for the snapshot from `saveSnapshot`. The only consequence is that the log stays longer. */
+  /**
+   * There is not enough disk space for the snapshot from `saveSnapshot`. The only consequence is that the log is not
+   * compacted.
+   */
   | { readonly kind: 'snapshotRefused'; readonly reason: string }
   | { readonly kind: 'snapshotInstalled'; readonly meta: SnapshotMeta }
-  /** The disk has no space for the snapshot from `installSnapshot`. Nothing has changed. */
+  /** There is not enough disk space for the snapshot from `installSnapshot`. Nothing has changed. */
   | { readonly kind: 'installRefused'; readonly reason: string }
   | { readonly kind: 'identified'; readonly clusterId: ClusterId }
-  /** The data directory has been set aside, and an empty one with this data ID is open. */
+  /** The old data has been quarantined, and an empty data directory with this data ID has been opened. */
   | { readonly kind: 'logReset'; readonly dataId: DataId }
-  /** The free space has changed. A write that does not fit is acknowledged once it does. */
+  /**
+   * The amount of free disk space has changed. A write that does not fit is not acknowledged until there is space for
+   * it.
+   */
   | { readonly kind: 'diskSpace'; readonly diskSpace: DiskSpace };
 
 export type ClusterRequest =
@@ -160,15 +168,15 @@ export type ClusterRequest =
   /** Acquires or extends the restart permit, which expires after `leaseMs`. This request must be sent to the leader. */
   | { readonly kind: 'takePermit'; readonly holder: string; readonly node: NodeId; readonly leaseMs: number }
   | { readonly kind: 'releasePermit'; readonly holder: string }
-  /** Pauses or resumes voluntary moves of shards and votes. These requests must be sent to the leader. */
+  /** Pauses or resumes voluntary shard moves and voter changes. These requests must be sent to the leader. */
   | { readonly kind: 'pause'; readonly holder: string; readonly reason: string; readonly forMs: number }
   | { readonly kind: 'resume'; readonly holder: string }
   /** Copies this node's replicated state, for a backup. */
   | { readonly kind: 'copy' }
   | { readonly kind: 'gossip'; readonly request: GossipRequest }
   /**
-   * Stops the node gracefully, by moving its shards away, giving up its vote and leaving gossip. The reply is the last
-   * effect.
+   * Stops the node gracefully by moving its shards to other nodes, giving up its vote, and leaving the gossip network.
+   * The reply is the last effect.
    */
   | { readonly kind: 'leave' };
 
@@ -177,13 +185,13 @@ export type ClusterEffect =
   | { readonly kind: 'openStream'; readonly stream: StreamId; readonly to: Endpoint }
   | { readonly kind: 'sendStream'; readonly stream: StreamId; readonly bytes: Uint8Array }
   | { readonly kind: 'closeStream'; readonly stream: StreamId }
-  /** Keeps the stream open although nothing will be sent on it, so that silence is not treated as a failure. */
+  /** Keeps the stream open even though nothing will be sent on it, so that inactivity is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
   /** Sends the datagram, and opens a TCP connection if the datagram is refused. The result arrives as `portAsked`. */
   | { readonly kind: 'askPort'; readonly ask: number; readonly to: Endpoint; readonly bytes: Uint8Array }
   /**
-   * Sends a frame over the long-lived link to a peer. Frames may be lost, but are never reordered on one link. With
-   * `soon`, the frame may be sent together with the next one, a few milliseconds later.
+   * Sends a frame over the long-lived link to a peer. Frames may be lost, but are never reordered within a link. With
+   * `soon`, the frame may be delayed by a few milliseconds so that it can be sent together with the next one.
    */
   | {
       readonly kind: 'sendPeer';
@@ -203,25 +211,25 @@ export type ClusterEffect =
   /** Records that this data directory belongs to the cluster. The result arrives as `identified`. */
   | { readonly kind: 'identify'; readonly clusterId: ClusterId }
   /**
-   * Sets the data directory aside and opens an empty one, which records the abandoned cluster. The result arrives as
-   * `logReset`.
+   * Quarantines the contents of the data directory and opens an empty one, in which the abandoned cluster is recorded.
+   * The result arrives as `logReset`.
    */
   | { readonly kind: 'resetLog'; readonly abandoned: AbandonedCluster | undefined }
   /** Stores these gossip addresses on a best-effort basis, so that the node can find its peers after a restart. */
   | { readonly kind: 'rememberPeers'; readonly gossip: readonly Endpoint[] }
   /**
-   * Stores, on a best-effort basis, that this node follows the cluster, so that it does not create another one after a
+   * Records, on a best-effort basis, that this node follows the cluster, so that it does not create another one after a
    * restart.
    */
   | { readonly kind: 'rememberCluster'; readonly clusterId: ClusterId }
   /**
-   * Stores, on a best-effort basis, that this node's cluster has yielded to another one, so that the node does not
-   * serve after a restart either. Undefined clears the record.
+   * Records, on a best-effort basis, that this node's cluster has yielded to another one, so that the node does not
+   * resume serving after a restart. Passing undefined clears the record.
    */
   | { readonly kind: 'rememberYielded'; readonly yielded: Yielded | undefined }
   /**
-   * Writes these keys (in base64, primary key first) to the keyring file. Writes are performed in the order of the
-   * effects. The result arrives as `keyringSaved`.
+   * Writes these keys (in base64, primary key first) to the keyring file. Writes are performed in the order that their
+   * effects were emitted. The result arrives as `keyringSaved`.
    */
   | { readonly kind: 'saveKeyring'; readonly save: number; readonly keys: readonly string[] }
   /** Sends a request to the standalone etcd that stores the log, if there is one. */

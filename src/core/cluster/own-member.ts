@@ -1,6 +1,7 @@
 /**
- * This node as a member of one cluster, with its copy of the log, its shards, and its duties as the leader. The whole
- * object is replaced when the node leaves the cluster, because the node comes back as a different member.
+ * Represents this node as a member of one cluster, including its copy of the log, its shards, and the components that
+ * run while it is the leader. The whole object is replaced when the node leaves the cluster, because it can rejoin only
+ * as a different member.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { ClusterClaim } from '../../model/cluster-claim.ts';
@@ -76,8 +77,8 @@ export class OwnMember {
   }
 
   /**
-   * Releases this process's shards and requests them again, as if it had restarted, so that they return with higher
-   * fencing tokens.
+   * Releases this node's shards and requests them again under a new boot ID, as if it had restarted, so that they are
+   * reassigned with higher fencing tokens.
    */
   renewOwnership(boot: Boot, now: MonotonicMs, effects: ClusterEffect[]): void {
     const before = this.#shardingDriver;
@@ -166,14 +167,17 @@ export class OwnMember {
       this.#context.gossip.onRemovals(now, effects);
   }
 
-  /** Called when all entries of a batch have been applied, through `index`. */
+  /** Called when all entries in a batch have been applied, up to and including `index`. */
   onApplied(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#shardingDriver.onApplied(index, now, effects);
     this.kv.onApplied(index, now);
     this.#context.requests.onApplied(effects);
   }
 
-  /** Called when a snapshot has replaced the state through `index`. `shardImage` is the snapshot's sharding state. */
+  /**
+   * Called when a snapshot has replaced the state up to and including `index`. `shardImage` is the snapshot's sharding
+   * state.
+   */
   onSnapshot(index: LogIndex, shardImage: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#context.hasChanged = true;
     this.#shardingDriver.step({ kind: 'imageInstalled', index, image: shardImage }, now, effects);

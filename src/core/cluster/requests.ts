@@ -65,8 +65,8 @@ export class Requests {
   }
 
   /**
-   * Handles a request. An exception rejects the request, unless it has corrupted the node's state, in which case it
-   * stops the node.
+   * Handles a request. If an exception is thrown, the request is rejected. If the exception has corrupted the node's
+   * state, the node stops instead.
    */
   onRequest(requestId: RequestId, request: ClusterRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     try {
@@ -207,7 +207,7 @@ export class Requests {
     replica.step({ kind: 'propose', requestId, items: [bytes] }, now, effects);
   }
 
-  /** Replies to committed changes once this node has applied them. */
+  /** Replies to requests to change the shard settings, once this node has applied the committed change. */
   onApplied(effects: ClusterEffect[]): void {
     if (this.#configures.size === 0) return;
     const { replica, shardingDriver } = this.#context.ownMember;
@@ -245,7 +245,8 @@ export class Requests {
       return;
     }
     const done = ({ meta, bytes: image }: StateCopy, out: ClusterEffect[]): void => {
-      // A cluster that is restored from the copy needs a voter, even if this cluster has none.
+      // A cluster restored from the copy needs at least one voter, even if this cluster has none because it stores its
+      // log in etcd.
       const configuration = replica.hasVoters ? meta.configuration : { ...meta.configuration, voters: [self] };
       const stamp = {
         meta: { ...meta, configuration },

@@ -36,7 +36,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     shrunkFrom: ownMember.size.shrunkFrom,
     commitIndex: replica.raft?.commitIndex ?? replica.state.appliedIndex,
     appliedIndex: replica.state.appliedIndex,
-    // A cluster that has yielded to another owns no shards, so clients must not be routed to its nodes.
+    // A cluster that has yielded to another does not own any shards, so clients must not be routed to its nodes.
     shardMap: replica.yieldsTo === undefined ? sharding.activeMap() : undefined,
     pendingVersion: sharding.pendingVersion,
     shardSettings: sharding.settings,
@@ -55,8 +55,8 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
 }
 
 /**
- * A node that has lost its address cannot find other nodes, so that is reported as the cause of whatever it is waiting
- * for.
+ * A node that has lost its address cannot find other nodes, so the lost address is reported as the reason that it is
+ * waiting.
  */
 function withCause(waiting: Waiting | undefined, addressLost: string | undefined): Waiting | undefined {
   return waiting === undefined || addressLost === undefined ? waiting : { ...waiting, advice: addressLost };

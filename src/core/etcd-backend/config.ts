@@ -12,13 +12,16 @@ export interface EtcdLogConfig {
   /** The maximum rate error of any clock, where 0.02 means 2%. */
   readonly clockDrift: number;
   /**
-   * Publishes this node's gossip address in etcd, where another process with the same name can find it. If undefined,
-   * no address is written.
+   * Options for publishing this node's gossip address in etcd, where another process with the same node ID can find it.
+   * If undefined, the address is not published.
    */
   readonly ownAddress?: OwnAddressConfig;
   /** Returns true if this node is currently allowed to be the leader. */
   mayLead(): boolean;
-  /** Returns the ID of a new cluster and the first command of its log. It is called if the prefix is empty. */
+  /**
+   * Returns the ID for a new cluster and the first command in its log. It is called if there is no log under the
+   * prefix.
+   */
   newCluster(): { readonly clusterId: ClusterId; readonly command: Uint8Array };
   /** The etcd endpoints, for use in messages. */
   readonly where: string;

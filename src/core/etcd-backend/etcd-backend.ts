@@ -36,11 +36,11 @@ export { decodeEntry, decodeImageHeader, encodeImageHeader, encodeIndex } from '
 export { IMAGE_PIECE_BYTES, KeyLayout } from './key-layout.ts';
 
 /**
- * Without a response from etcd, a leader is considered known for its lease TTL plus this time, which covers one
- * `LogTail` poll and an election within etcd.
+ * If etcd stops responding, this node keeps reporting the last known leader for the lease TTL plus this time, which
+ * covers one `LogTail` poll and an election within etcd.
  */
 const SILENT_MS = 2_500;
-/** The time within which another node should become the leader after a transfer. */
+/** The timeout for another node to become the leader after a leadership transfer. */
 const TRANSFER_MS = 5_000;
 const ADVICE =
   'Only funknode may write under this prefix. After restoring etcd, stop all nodes and start one with ' +
@@ -173,7 +173,7 @@ export class EtcdLog implements RaftStatusView {
     return this.#requests.failure;
   }
 
-  /** The reason why etcd rejects requests, if it does. */
+  /** The reason that etcd is rejecting requests, or undefined if it is not. */
   get refusal(): string | undefined {
     return this.#requests.refusal;
   }
@@ -351,7 +351,8 @@ export class EtcdLog implements RaftStatusView {
     const isNew = this.#leadership === undefined && term !== this.#abandoned;
     if (leader !== undefined && isNew && this.#election.isOurs(leader)) {
       if (now < this.#election.until) this.#lead(term, now, effects);
-      // The event arrived too late for this node to lead. Delete the key so that it does not block other nodes.
+      // The event arrived too late for this node to take over as the leader. Delete the key so that it does not block
+      // other nodes.
       else this.#election.resign(now, effects);
     }
     this.#settleLeader(effects);

@@ -4,12 +4,15 @@ import type { EtcdAnswer, EtcdLogEffect, EtcdRequest } from './messages.ts';
 
 export type OnAnswer = (answer: EtcdAnswer, now: MonotonicMs, effects: EtcdLogEffect[]) => void;
 
-/** The kinds of requests that etcd can reject independently of each other, because of permissions or limits. */
+/** The request types that etcd can reject independently of each other, because of permissions or limits. */
 type Refusable = 'txn' | 'lease' | 'range' | 'watch';
 
 interface PendingRequest {
   readonly onAnswer: OnAnswer;
-  /** The latest revision that was known when the request was sent. The response must not be older. */
+  /**
+   * The latest revision that was known when the request was sent. The revision in the response must be at least this
+   * high.
+   */
   readonly atLeast: number;
   readonly refusable: Refusable | undefined;
 }
@@ -34,7 +37,9 @@ export class EtcdRequests {
     return this.#failure;
   }
 
-  /** The reason why etcd rejects this node's reads, watches, writes or lease requests, if it does. */
+  /**
+   * The reason that etcd is rejecting this node's reads, watches, writes or lease requests, or undefined if it is not.
+   */
   get refusal(): string | undefined {
     return this.#refusals.values().next().value;
   }
@@ -68,7 +73,7 @@ export class EtcdRequests {
     if (this.#rollbackReason === undefined) open?.onAnswer(answer, now, effects);
   }
 
-  /** Records the state of the watch. `refusal` is the reason why it was rejected, or undefined if it works. */
+  /** Records the state of the watch. `refusal` is the reason that etcd rejected it, or undefined if it is working. */
   onWatch(refusal: string | undefined): void {
     this.#onRefusable('watch', refusal);
   }
@@ -88,7 +93,10 @@ export class EtcdRequests {
   }
 }
 
-/** A read at an old revision may fail because of compaction, which does not count as a rejection. */
+/**
+ * Returns the category used to track rejections of the request. A read at an old revision is not tracked, because it
+ * may fail simply because of compaction.
+ */
 function classifyRequest(request: EtcdRequest): Refusable | undefined {
   if (request.kind === 'txn') return 'txn';
   if (request.kind === 'range') return request.revision === undefined ? 'range' : undefined;

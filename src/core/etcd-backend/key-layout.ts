@@ -88,8 +88,8 @@ export class KeyLayout {
   }
 
   /**
-   * Returns the range of entries that an image up to `index` replaces. The last entry is kept, because it identifies
-   * the log to nodes that have already read it.
+   * Returns the range of entries that are superseded by an image at `index`. The last entry is kept, so that nodes that
+   * have already read it can verify that the log is still the same.
    */
   entriesBelow(index: number): KeyRange {
     return { from: this.#log, to: this.entry(index) };
@@ -103,7 +103,7 @@ export class KeyLayout {
     return prefixRange(`${this.#pieces}${digits(index)}/`);
   }
 
-  /** Returns the ranges of the images older than the one at `index`, and of their pieces. */
+  /** Returns the key ranges that hold all images older than the one at `index`, including their pieces. */
   imagesBelow(index: number): KeyRange[] {
     return [this.#images, this.#pieces].map((folder) => ({ from: folder, to: folder + digits(index) }));
   }

@@ -1,7 +1,7 @@
 /**
- * Elects the leader, which is the node that has created the leadership key and attached it to its lease. etcd measures
- * the lease from when it receives a keep-alive. This node measures from when it *sent* the keep-alive, and subtracts
- * the clock drift, so it steps down before etcd lets another node create the key (docs/ownership.md, C-22).
+ * Elects the leader, which is the node that has created the leadership key and attached it to its lease. etcd restarts
+ * the lease's TTL when it receives a keep-alive. This node counts from when it *sent* the keep-alive and allows for
+ * clock drift, so it steps down before etcd lets another node create the key (docs/ownership.md, C-22).
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBelow, type Random } from '../../base/random.ts';
@@ -15,8 +15,8 @@ const RETRY_MS = 500;
 /** How long a node waits after stepping down, so that another node becomes the leader. */
 const RESIGN_BACKOFF_MS = 1_000;
 /**
- * The number of keep-alives per TTL. They fail while etcd elects its own leader, and sending many ensures that one
- * succeeds soon afterward.
+ * The number of keep-alives sent per TTL. Keep-alives fail while etcd elects its own leader, so they are sent
+ * frequently to ensure that one succeeds soon afterward.
  */
 const KEEP_ALIVES_PER_LEASE = 15;
 
@@ -35,14 +35,14 @@ export class LeaderElection {
   clockDrift: number;
   /** The number of times that this node has campaigned. */
   tries = 0;
-  /** The lease of the latest campaign or of the current leadership, or 0 if there is none. */
+  /** The ID of the lease used for the latest campaign or the current leadership, or 0 if there is none. */
   #lease = 0;
   #until: MonotonicMs = Number.NEGATIVE_INFINITY;
   #isEmpty = false;
   #campaignAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #backoffUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
   #keepAliveAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** The sum of all forward jumps of the wall clock. */
+  /** The total amount by which the wall clock has jumped forward. */
   #jumpedMs = 0;
 
   constructor(
@@ -56,7 +56,9 @@ export class LeaderElection {
     this.#random = random;
   }
 
-  /** The time until which no other node can have created the leadership key, or -Infinity if this node has no lease. */
+  /**
+   * The time until which no other node can create the leadership key, or -Infinity if this node does not hold a lease.
+   */
   get until(): MonotonicMs {
     return this.#until;
   }
@@ -95,8 +97,8 @@ export class LeaderElection {
   }
 
   /**
-   * Revokes the lease, which deletes the key. Other nodes then do not have to wait for it to expire, and get to
-   * campaign first.
+   * Revokes the lease, which deletes the key so that other nodes do not have to wait for it to expire. This node then
+   * backs off to let them campaign first.
    */
   resign(now: MonotonicMs, effects: EtcdLogEffect[]): void {
     this.#backoffUntil = now + RESIGN_BACKOFF_MS;
@@ -121,7 +123,8 @@ export class LeaderElection {
   }
 
   #campaign(now: MonotonicMs, effects: EtcdLogEffect[]): void {
-    // There is no timeout, because a new campaign would revoke the lease of one that may be about to succeed.
+    // A campaign does not time out, because starting a new one would revoke the lease of a campaign that may be about
+    // to succeed.
     this.#campaignAt = Number.POSITIVE_INFINITY;
     this.#revokeLease(effects);
     if (!this.#config.mayLead()) {

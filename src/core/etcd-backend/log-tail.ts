@@ -37,7 +37,7 @@ export interface TailHost {
   onBroken(reason: string, effects: EtcdLogEffect[]): void;
 }
 
-/** The result of a poll, which the watch must have caught up with by the next poll. */
+/** The result of a poll. The watch must catch up with it before the next poll. */
 interface Polled {
   readonly end: LogIndex;
   readonly leaderRevision: number | undefined;
@@ -114,7 +114,7 @@ export class LogTail {
     for (const event of events) {
       const key = keyOf(event);
       if (key === this.#layout.leader) {
-        // Report the entries that were written before the leader change first.
+        // First report the entries that were written before the leader changed.
         this.#report(entries.splice(0), now, effects);
         this.#leaderKeyRevision = event.kind === 'put' ? event.kv.modRevision : event.modRevision;
         this.#setLeader(event.kind === 'put' ? event.kv : undefined, now, effects);
@@ -226,7 +226,7 @@ export class LogTail {
     this.#watch += 1;
     this.#isWatching = true;
     this.#polled = undefined;
-    // A watch that keeps breaking must not postpone the polls, because their responses show that etcd is reachable.
+    // A watch that keeps failing must not postpone the polls, because their responses show that etcd is reachable.
     this.#pollAt = Math.min(this.#pollAt, now + POLL_MS);
     const range = this.#layout.agreed;
     effects.push({ kind: 'watchEtcd', watch: this.#watch, range, fromRevision: this.#revision + 1 });
@@ -283,13 +283,14 @@ export class LogTail {
     const watch = this.#watch;
     const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (watch !== this.#watch || !this.#isWatching) return;
-      // The watch may still work, or the same outage may have broken it silently.
+      // The watch may still be working, or the outage that made the poll fail may have broken it silently.
       if (answer.kind !== 'range') {
         this.#hasMissed = true;
         this.#pollAt = now + RETRY_MS;
         return;
       }
-      // A watch is silent while nothing changes, so only a comparison with the polls shows whether it works.
+      // A watch does not report anything while there are no changes, so the only way to verify that it works is to
+      // compare it with the polls.
       const isBehind = this.#lacks(this.#polled);
       if (isBehind || this.#hasMissed) {
         out.push({ kind: 'unwatchEtcd', watch });

@@ -45,7 +45,7 @@ interface PendingImage {
   written: number;
 }
 
-/** A request that was not committed when the leadership ended. */
+/** A request that was still uncommitted when this node lost leadership. */
 export interface UnfinishedRequest {
   readonly requestId: RequestId;
   /** Whether its entries may be in the log, or may still be written. */
@@ -132,7 +132,7 @@ export class LogWriter {
     return this.#pending[0]?.requestId === first.requestId ? undefined : first.requestId;
   }
 
-  /** Stops writing because the leadership has ended. Returns the requests that were not committed. */
+  /** Stops writing because this node is no longer the leader. Returns the requests that were not committed. */
   end(): UnfinishedRequest[] {
     this.#isOver = true;
     const unfinished = new Map<RequestId, UnfinishedRequest>();

@@ -45,7 +45,7 @@ export type EtcdRequest =
       readonly limit: number;
       /** The revision to read at. Defaults to the latest. */
       readonly revision?: number;
-      /** Allows more time, because the response may be large. */
+      /** Whether to use a longer timeout, because the response may be large. */
       readonly isPage?: boolean;
     };
 
@@ -71,7 +71,7 @@ export type EtcdAnswer =
       readonly revision: number;
       readonly store: number;
     }
-  /** The request got an error or no response. It may have been executed, unless `isRefused` is true. */
+  /** The request failed or did not get a response. It may still have been executed, unless `isRefused` is true. */
   | { readonly kind: 'failed'; readonly reason: string; readonly isRefused: boolean };
 
 export type EtcdEvent =
@@ -88,8 +88,8 @@ export type EtcdInput =
       readonly revision: number;
     }
   /**
-   * `isCompacted` is true if etcd has deleted the history from which the watch would resume. `refusal` is the reason
-   * why etcd denied the watch.
+   * `isCompacted` is true if etcd has compacted the revision that the watch would resume from. `refusal` is set to the
+   * reason if etcd rejected the watch.
    */
   | {
       readonly kind: 'etcdWatchEnded';
@@ -101,7 +101,7 @@ export type EtcdInput =
 /** Effects for the runtime. */
 export type EtcdEffect =
   | { readonly kind: 'requestEtcd'; readonly id: number; readonly request: EtcdRequest }
-  /** Requests a report of every change in `range`, starting at `fromRevision`. */
+  /** Starts a watch that reports every change in `range` from `fromRevision` onward. */
   | {
       readonly kind: 'watchEtcd';
       readonly watch: number;

@@ -1,6 +1,6 @@
 /**
- * Writes this node's gossip address to etcd under its name. Another process with the same name, perhaps started from a
- * copy of the data, finds the address there and can check whether this process is alive.
+ * Writes this node's gossip address to etcd under its node ID. Another process with the same ID, such as one started
+ * from a copy of the data, finds the address there and can check whether this process is alive.
  */
 import { equalBytes, fromUtf8, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -11,7 +11,7 @@ import type { EtcdRequests } from './etcd-requests.ts';
 export interface OwnAddressConfig {
   /** Returns the current gossip address, as `host:port`. */
   address(): string;
-  /** Called if etcd had a different address under this name, which belongs to an earlier or concurrent process. */
+  /** Called if etcd had a different address for this node ID, which belongs to an earlier or concurrent process. */
   onOther(address: string, now: MonotonicMs): void;
   /** Called with the leader's gossip address, if the leader is another node. */
   onLeader?(address: string, now: MonotonicMs): void;

@@ -33,8 +33,8 @@ import {
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 
 /**
- * The first byte of a store image that contains users and roles. They precede the rest of the image, which is
- * unchanged.
+ * The first byte of a store image that contains users and roles. The auth state comes first, followed by the rest of
+ * the image in its usual format.
  */
 const IMAGE_WITH_AUTH = 16;
 const FIRST_REVISION = 1;
@@ -109,8 +109,8 @@ export class Auth {
   }
 
   /**
-   * Raises the revision after a restore. Certificates contain the revision at which they were issued, and those from
-   * the lost cluster must not be mistaken for new ones.
+   * Raises the revision after a restore. Certificates contain the revision at which they were issued, and certificates
+   * issued by the lost cluster must not be mistaken for new ones.
    */
   raiseRevision(revision: number): void {
     if (!this.isUsed || revision <= this.#revision) return;
@@ -118,7 +118,7 @@ export class Auth {
     this.#measure();
   }
 
-  /** Writes the first part of a store image. */
+  /** Writes the auth state as the first part of a store image. */
   writePart(out: ByteWriter): void {
     out.u8(IMAGE_WITH_AUTH).section((section) => this.write(section));
   }
@@ -146,7 +146,7 @@ export class Auth {
     for (const node of this.#shutOut) writeShutOut(out, node);
   }
 
-  /** Throws `DecodeError`. */
+  /** Decodes the auth state. Throws `DecodeError` if the data is malformed. */
   static read(bytes: Uint8Array): Auth {
     // Copy the bytes, because a key would otherwise keep the whole image in memory.
     const reader = new ByteReader(new Uint8Array(bytes));
@@ -245,7 +245,7 @@ export class Auth {
     return undefined;
   }
 
-  /** Returns true if the user is required, because users could not be managed without it. */
+  /** Returns true for the root user while authentication is enabled, because users cannot be managed without it. */
   #isNeeded(user: string): boolean {
     return this.#isEnabled && user === ROOT;
   }
@@ -320,7 +320,7 @@ export class Auth {
   }
 }
 
-/** Splits an image into the auth state and the `rest`. Throws `DecodeError`. */
+/** Splits an image into the auth state and the remaining bytes. Throws `DecodeError` if the auth state is malformed. */
 export function readAuthPart(image: Uint8Array): { readonly auth: Auth; readonly rest: Uint8Array } {
   if (image[0] !== IMAGE_WITH_AUTH) return { auth: new Auth(), rest: image };
   const reader = new ByteReader(image);

@@ -130,8 +130,8 @@ export class Cells {
 }
 
 /**
- * Returns true if the next allocation of this size would have to create the page again. A size class's only page is not
- * kept, because a small page is cheap to create.
+ * Returns true if an empty page should be kept, because the next allocation of this size would otherwise have to create
+ * it again. If it is the only page in its size class, it is not kept, because a small page is cheap to create.
  */
 function isWorthKeeping({ bytes, capacity }: CellPage, sizeClass: SizeClass): boolean {
   return capacity > 1 && sizeClass.withRoom.length === 1 && sizeClass.bytes > bytes.length;
@@ -142,7 +142,10 @@ export function offsetInPage(address: CellAddress): number {
   return address & OFFSET_MASK;
 }
 
-/** Returns the cell size for `bytes`, which is rounded up by at most an eighth and to a multiple of 8. */
+/**
+ * Returns the cell size for `bytes`. The size is rounded up to a multiple of 8, with a step of at most one eighth of
+ * the size for larger cells.
+ */
 function cellBytesFor(bytes: number): number {
   const step = 1 << Math.max(3, 31 - Math.clz32(bytes) - 3);
   return Math.ceil(bytes / step) * step;

@@ -27,7 +27,7 @@ const LEASED_KEY = 2;
 const DELETION = 3;
 const LEASE = 4;
 const KIBIBYTE_BITS = 10;
-/** Far more marks than the age and size limits can leave. */
+/** The maximum number of history marks in an image. It is far more than the age and size limits can ever produce. */
 const MARKS_MAX = 1_000;
 
 export interface KvImage {
@@ -40,20 +40,20 @@ export interface KvImage {
 
 export interface ImageOptions {
   readonly timeMs: number;
-  /** Set only for an extended image. */
+  /** The retention state, which is set only for an extended image. */
   readonly retention: Retention | undefined;
   /** The amount of work per step. Each key or event counts as one unit, plus one for each KiB of its value. */
   readonly stepMax: number;
 }
 
-/** The amount of work that a step may still do. */
+/** The amount of work remaining in the current step. */
 interface Budget {
   left: number;
 }
 
 /**
- * Serializes the state as of the first step, in several steps. The store may change between steps, and retains the data
- * that the image needs until the last one.
+ * Serializes the state incrementally. The image reflects the state at the time of the first step. The store may change
+ * between steps, and retains the data that the image needs until the last step.
  */
 export function* writeKvImage(
   out: ByteWriter,
@@ -88,7 +88,10 @@ export function* writeKvImage(
   }
 }
 
-/** Calls `write` once per step. It writes one part and returns the start of the next, or undefined at the end. */
+/**
+ * Calls `write` once per step. Each call writes one part and returns the start of the next part, or undefined at the
+ * end.
+ */
 function* inSteps<T>(first: T, stepMax: number, write: (next: T, budget: Budget) => T | undefined): Steps<void> {
   for (let next = write(first, { left: stepMax }); next !== undefined; next = write(next, { left: stepMax })) yield;
 }

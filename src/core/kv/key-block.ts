@@ -1,7 +1,7 @@
 /**
  * A block of a few hundred sorted keys, each with the address of its newest record. The block also stores each key's
- * head, which is the four bytes that follow the prefix common to all its keys. Heads are contiguous and records are
- * scattered in memory, so a search reads records only where heads are equal.
+ * head, which is the four bytes that follow the prefix common to all its keys. Heads are contiguous in memory while
+ * records are scattered, so a search compares heads first and reads records only to break ties.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
@@ -119,7 +119,7 @@ export class KeyBlock {
     const records = this.#records;
     let low = from;
     let high = to;
-    // Every key between two bounds starts with the prefix that both bounds share with `key`.
+    // Any prefix that both bounds share with `key` is also shared by every key between them, so it can be skipped.
     let equalLow = this.#prefix.length;
     let equalHigh = equalLow;
     while (low < high) {

@@ -8,7 +8,9 @@ import { type CellAddress, NO_CELL } from './cells.ts';
 import { BLOCK_MAX, KeyBlock } from './key-block.ts';
 import type { Records } from './records.ts';
 
-/** The position at which a key is, or would be inserted. It is valid until the next insertion or removal. */
+/**
+ * The position of a key, or the position where it would be inserted. It is valid until the next insertion or removal.
+ */
 export interface KeyPosition {
   readonly block: number;
   readonly at: number;
@@ -62,7 +64,7 @@ export class KeyIndex {
     this.#count(block, Number(!this.#records.isDeletion(address)) - Number(!this.#records.isDeletion(newest)));
   }
 
-  /** The key must not be in the index yet. */
+  /** Inserts a key, which must not be in the index yet. */
   insert(position: KeyPosition, address: CellAddress): void {
     const { block, at } = this.#splitIfFull(position, address);
     block.insert(at, address);
@@ -153,7 +155,8 @@ export class KeyIndex {
   #splitIfFull({ block: number, at }: KeyPosition, address: CellAddress): { block: KeyBlock; at: number } {
     const block = this.#blocks[number] as KeyBlock;
     if (block.size < BLOCK_MAX) return { block, at };
-    // Keys that are inserted in ascending order fill their blocks completely.
+    // When appending past the last key, start a new block instead of splitting, so that keys inserted in ascending
+    // order fill their blocks completely.
     const isAfterAll = number === this.#blocks.length - 1 && at === block.size;
     const half = isAfterAll ? block.size : BLOCK_MAX / 2;
     const lowest = this.#records.keyView(isAfterAll ? address : (block.addresses[half] as CellAddress));
@@ -173,8 +176,8 @@ export class KeyIndex {
   }
 
   /**
-   * Returns the number of the block that holds or would hold `key`, which is the last block whose lowest key is not
-   * above it.
+   * Returns the number of the block that holds or would hold `key`. This is the last block whose lower bound is less
+   * than or equal to `key`.
    */
   #blockOf(key: Uint8Array): number {
     let low = 0;

@@ -53,13 +53,13 @@ export class Keyspace {
   readonly #events: EventLog = new EventLog(this.#records);
   #revision: Revision;
   #compacted: Revision;
-  /** The first revision from which all events are retained. */
+  /** The first revision whose events are all retained. */
   #eventsFrom: Revision;
   #bytes = 0;
   /** The sum of the hashes of all keys, updated by every write. */
   #sum = 0;
   #written = 0;
-  /** For each image that is being written, the first revision whose events it needs. */
+  /** For each image that is being written, the earliest revision that it needs. */
   readonly #keptFrom: Set<{ readonly revision: Revision }> = new Set();
   #recordsSinceFreed = 0;
 
@@ -101,7 +101,7 @@ export class Keyspace {
     return this.#records.bytes;
   }
 
-  /** Returns {@link sum} as of a revision, which must not be compacted. Revision 0 means the latest. */
+  /** Returns {@link sum} as of a revision, which must not have been compacted. Revision 0 means the latest. */
   sumAt(revision: Revision): number {
     if (this.#isNewest(revision)) return this.#sum;
     const found = this.#visible({ key: EMPTY_BYTES, rangeEnd: NO_END }, revision);
@@ -129,8 +129,8 @@ export class Keyspace {
   }
 
   /**
-   * Writes a copy of a key and value at `revision`, which {@link commit} then makes the store's revision. Returns the
-   * previous value if it was requested and fits the budget.
+   * Writes a copy of a key and value at `revision`, which becomes the store's revision on {@link commit}. Returns the
+   * previous value if it was requested and fits within the budget.
    */
   put(put: Extract<StoreOperation, { kind: 'put' }>, revision: Revision, budget: ResultBudget): KeyValue | undefined {
     const records = this.#records;
@@ -150,8 +150,8 @@ export class Keyspace {
   }
 
   /**
-   * Deletes the range at `revision`, which {@link commit} then makes the store's revision. The budget limits only the
-   * previous values.
+   * Deletes the range at `revision`, which becomes the store's revision on {@link commit}. The budget limits only the
+   * previous values that are returned.
    */
   delete(
     range: KeyRange & { readonly prevKv: boolean },
@@ -205,14 +205,14 @@ export class Keyspace {
     this.compact(revision);
   }
 
-  /** Makes reads below `revision` fail from now on. */
+  /** Marks the history before `revision` as compacted, so that reads at earlier revisions fail. */
   compact(revision: Revision): void {
     this.#compacted = Math.max(this.#compacted, revision);
   }
 
   /**
-   * Retains the events from `revision` onward, and the keys as they were before it, until the returned function is
-   * called.
+   * Retains the events from `revision` onward, and the state of the keys just before that revision, until the returned
+   * function is called.
    */
   keepFrom(revision: Revision): () => void {
     const kept = { revision };
@@ -263,7 +263,10 @@ export class Keyspace {
     return rangeEnd.length === 0 ? Number(this.has(key)) : this.#index.count(key, toUpperBound(rangeEnd));
   }
 
-  /** Returns whether `holds` is true for every key in a range, or undefined if the range is empty. Copies nothing. */
+  /**
+   * Returns whether `holds` is true for every key in a range, or undefined if the range is empty. It does not copy any
+   * data.
+   */
   every({ key, rangeEnd }: KeyRange, holds: (view: KeyValue) => boolean): boolean | undefined {
     let result: boolean | undefined;
     const visit = (newest: CellAddress): boolean => {
@@ -276,8 +279,8 @@ export class Keyspace {
   }
 
   /**
-   * Visits keys in order, starting at `from` and as they were at `revision`, until the budget is spent. Returns the key
-   * to continue from, or undefined at the end.
+   * Visits the keys as of `revision` in order, starting at `from`, until the budget is spent. Returns the key to
+   * continue from, or undefined at the end.
    */
   visitKeys(
     from: Uint8Array,
@@ -338,7 +341,8 @@ export class Keyspace {
   }
 
   /**
-   * Finds the records that a range returns, and counts them against the budget. Returns none if the budget is exceeded.
+   * Finds the records that a range request returns, and counts them against the budget. Returns an empty selection if
+   * the budget is exceeded.
    */
   #select(query: StoreQuery, budget: ResultBudget): Selection {
     if (budget.isExceeded) return NO_SELECTION;
@@ -346,7 +350,7 @@ export class Keyspace {
     const revision = this.#isNewest(query.revision) ? undefined : query.revision;
     const isCountedByIndex = revision === undefined && rangeEnd.length > 0;
     const first = isLimitedFirst(query) ? limit + 1 : Number.POSITIVE_INFINITY;
-    // One record more than the budget allows is enough to exceed it.
+    // Fetch at most one record more than the budget allows, which is enough to detect that it is exceeded.
     const wanted =
       isCountedByIndex && !needsFullScan(query) ? Math.min(first, budget.keysLeft + 1) : Number.POSITIVE_INFINITY;
     const isListed = !(countOnly && isCountedByIndex);
@@ -473,8 +477,8 @@ export class StoredEvent {
   }
 
   /**
-   * The key's value before this revision. It is undefined if that value is compacted, or if this event created the key,
-   * even if the same revision had deleted it first.
+   * The key's value before this revision. It is undefined if that value has been compacted, or if this event created
+   * the key, even if the key was deleted earlier in the same revision.
    */
   get prev(): KeyValue | undefined {
     const { revision } = this;

@@ -67,8 +67,8 @@ export function* readKv(bytes: Uint8Array): Steps<RestoredKv> {
 }
 
 /**
- * The quota of version 0.1.0, which does not support history. It applies while history is off, because all members must
- * reject the same writes.
+ * The storage quota in version 0.1.0, which does not support history. It applies while history is disabled, because all
+ * members must reject the same writes.
  */
 const BYTES_MAX_WITHOUT_HISTORY: number = 64 * 1024 * 1024;
 
@@ -76,7 +76,7 @@ const BYTES_MAX_WITHOUT_HISTORY: number = 64 * 1024 * 1024;
 const EMPTY_RESULT: KvResult = { kind: 'session', session: 0 };
 
 /**
- * Once the results of writes in one turn add up to this multiple of the limit, further writes return only small
+ * Once the write results in one turn add up to this multiple of the result limit, further writes may return only small
  * results.
  */
 const WRITE_LOAD_MAX = 2;
@@ -120,7 +120,7 @@ export class Kv {
     return { revision, keys: size, bytes, bytesMax: this.#bytesMax, sessions: this.#sessions.size };
   }
 
-  /** Whether no request has ever been applied. */
+  /** Whether the store is still in its initial state, with no requests applied. */
   get isUntouched(): boolean {
     return this.#timeMs === 0 && this.#keys.revision === FIRST_REVISION;
   }
@@ -171,7 +171,9 @@ export class Kv {
     return budget;
   }
 
-  /** Returns the amount by which the request would change `stats.bytes` if it were applied next, ignoring deletions. */
+  /**
+   * Returns the amount by which the request would change `stats.bytes` if it were applied next. Deletions are ignored.
+   */
   growthBy(item: KvItem): number {
     if (item.kind === 'mutate') return growthBy(this.#keys, item.mutation);
     return item.kind === 'store' ? growthBy(this.#keys, item.operation) : 0;
@@ -245,7 +247,7 @@ export class Kv {
     yield* writeKvImage(out, this.#keys, this.#sessions, { timeMs: this.#timeMs, retention, stepMax });
   }
 
-  /** An estimate of the image size, for preallocating memory. An image is at most slightly larger. */
+  /** An estimate of the image size, used to preallocate memory. The actual image is at most slightly larger. */
   get imageBytes(): number {
     return this.#keys.memory + this.#sessions.bytes;
   }
@@ -279,8 +281,8 @@ export class Kv {
 
   /**
    * Prepares a state that was restored into a new cluster. Raises the key and auth revisions above any that the old
-   * cluster may have reached since, and closes all sessions, because their last requests may be missing from this state
-   * (raft.md 14, R-4 and R-5).
+   * cluster may have reached after the backup was taken. It also closes all sessions, because their last requests may
+   * be missing from this state (raft.md 14, R-4 and R-5).
    */
   jump(by: number, authRevision = 0): void {
     this.#auth.raiseRevision(authRevision);
@@ -301,8 +303,8 @@ export class Kv {
         this.#sessions.close(item.session);
         return this.#done({ kind: 'session', session: item.session });
       case 'expireSessions':
-        // Ignore the command if the leader that proposed it has lost its term, because its time may be wrong (raft.md
-        // 6.5).
+        // Ignore the command if it was proposed by the leader of a different term, because that leader's clock may be
+        // wrong (raft.md 6.5).
         if (item.term === term) this.#sessions.expire(this.#timeMs, item.idleMs);
         return this.#done(EMPTY_RESULT);
       default:
@@ -319,7 +321,7 @@ export class Kv {
         keys.compact(item.revision);
         return EMPTY_RESULT;
       case 'keepHistory':
-        // A snapshot omits the limits while history is off, so none may be kept then.
+        // A snapshot omits the limits while history is disabled, so they must be reset in that case.
         this.#retention =
           item.limits.revisions > 0 ? new Retention(item.limits, this.#retention.marks) : new Retention();
         return EMPTY_RESULT;
@@ -331,7 +333,8 @@ export class Kv {
         keys.leases.grant({ id: item.id, ttlSeconds: item.ttlSeconds, remainingMs: item.ttlSeconds * 1_000 });
         return EMPTY_RESULT;
       case 'revokeLease':
-        // As with sessions, the clock of a leader that has lost its term may be wrong.
+        // As with sessions, ignore the command if it was proposed by the leader of a different term, whose clock may be
+        // wrong.
         if (item.term !== undefined && item.term !== term) return EMPTY_RESULT;
         return keys.revoke(item.id) ? EMPTY_RESULT : invalid(STORE_ERRORS.leaseNotFound);
       case 'checkpointLeases':
@@ -347,7 +350,7 @@ export class Kv {
     }
   }
 
-  /** Compacts the history that exceeds the retention limits, or all of it if history is off. */
+  /** Compacts the history that exceeds the retention limits, or all of it if history is disabled. */
   #limitHistory(): void {
     const { revision, written } = this.#keys;
     const now = { revision, timeMs: this.#timeMs, written };
@@ -379,11 +382,12 @@ export class Kv {
   }
 
   #budgetFor(item: WriteItem, wanted: WantedResults): ResultBudget {
-    // The reply that a session keeps is part of the replicated state.
+    // A reply that is cached in a session is part of the replicated state, so it must be built even if no caller is
+    // waiting for it.
     if (wanted === 'none')
       return new ResultBudget(item.kind === 'mutate' && item.session !== undefined ? SESSION_RESULT : NO_RESULT);
     const { kind } = item.kind === 'mutate' ? item.mutation : item.operation;
-    // A put returns only the value that it replaces.
+    // A put is always allowed its full result, because it returns at most the one value that it replaces.
     const isAffordable = kind === 'put' || wanted.load < WRITE_LOAD_MAX;
     return isAffordable ? wanted.budgetFor(kind, this.#keys.bytes) : new ResultBudget(SESSION_RESULT);
   }

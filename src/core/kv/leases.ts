@@ -1,7 +1,7 @@
 /**
- * Leases, whose attached keys are deleted together when the holder has been silent for too long. The set of leases and
- * their keys are replicated. Only the leader tracks their remaining time, which it periodically checkpoints for its
- * successor.
+ * Stores etcd leases. The keys attached to a lease are deleted together if its holder does not renew it in time. The
+ * set of leases and their keys are replicated. Only the leader tracks their remaining time, which it periodically
+ * checkpoints for its successor.
  */
 import { binaryText, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -57,14 +57,14 @@ export class Leases {
     return this.#leases.get(id)?.keys.size ?? 0;
   }
 
-  /** The ID must not be in use. */
+  /** Adds a lease. Its ID must not be in use. */
   grant({ id, ttlSeconds, remainingMs }: Lease): void {
     const lease = { id, ttlSeconds, remainingMs, keys: new Set<string>() };
     this.#leases.set(id, lease);
     this.#add(hashLease(lease));
   }
 
-  /** The lease's keys must already have been deleted. */
+  /** Removes a lease. Its keys must already have been deleted. */
   remove(id: LeaseId): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;

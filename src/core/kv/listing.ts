@@ -9,8 +9,9 @@ import type { CellAddress } from './cells.ts';
 import type { Records } from './records.ts';
 
 /**
- * Returns true if the limit is applied in key order, before anything else. etcd also does this when a sort target is
- * given without a sort order. It then sorts the first keys instead of finding those with the smallest targets.
+ * Returns true if the limit is applied first, to the keys in key order. etcd also does this when a sort target is given
+ * without a sort order. In that case, it sorts only the first keys in the range instead of finding the keys with the
+ * smallest target values.
  */
 export function isLimitedFirst(query: StoreQuery): boolean {
   return query.limit > 0 && query.order === undefined && !hasFilter(query);

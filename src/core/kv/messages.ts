@@ -6,7 +6,9 @@ import type { WatchOutcome } from '../../model/store-request.ts';
 /** The ID of a watch. The caller that opens the watch chooses it, and it must be unique among open watches. */
 export type WatchId = number;
 
-/** Watches that need the same outcome share one object, so that it is encoded only once. */
+/**
+ * An outcome for one or more watches. Watches with the same outcome share one object, so that it is encoded only once.
+ */
 export interface WatchOutput {
   readonly watches: readonly WatchId[];
   readonly outcome: WatchOutcome;

@@ -22,9 +22,9 @@ const NO_LEASE_WORDS = [0, 0] as const;
 const SUPERSEDED = 0x8000_0000;
 const LENGTH_MASK = 0x7fff_ffff;
 const SHARED_COPIES_BYTES = 8 * 1024;
-/** The maximum number of records whose copies share one buffer. */
+/** The maximum number of records that are copied into one shared buffer. */
 const COPIED_TOGETHER = 1_024;
-/** From this size on, a native copy is faster than a loop. */
+/** At this size and above, a native copy is faster than a loop. */
 const LONG_COPY_BYTES = 512;
 
 export interface NewRecord {
@@ -46,7 +46,7 @@ interface CopyBuffer {
 export class Records {
   readonly #cells: Cells = new Cells();
   #copies: CopyBuffer = newCopyBuffer(0);
-  /** The length of the common prefix that the last {@link compareKey} found. */
+  /** The length of the common prefix found by the last call to {@link compareKey}. */
   equal = 0;
 
   /** The allocated memory, including free space for more records. */
@@ -85,7 +85,7 @@ export class Records {
     return this.#cells.pageOf(address).numbers[offsetInPage(address)] as number;
   }
 
-  /** Returns 0 for a deletion. */
+  /** Returns the create revision, which is 0 for a deletion. */
   createRevision(address: CellAddress): Revision {
     return this.#cells.pageOf(address).numbers[offsetInPage(address) + 1] as number;
   }
@@ -182,8 +182,8 @@ export class Records {
   }
 
   /**
-   * Returns copies of the records. They share buffers, because the overhead of many small buffers would exceed their
-   * contents.
+   * Returns copies of the records. The copies share buffers, because the overhead of many small buffers would exceed
+   * the size of their contents.
    */
   readAll(addresses: readonly CellAddress[], isKeyOnly = false): KeyValue[] {
     const kvs: KeyValue[] = [];
@@ -215,8 +215,8 @@ export class Records {
   }
 
   /**
-   * Returns a buffer for copies. Small requests share a pool across calls, as Node.js buffers do, because a separate
-   * allocation would take longer than everything else.
+   * Returns a buffer for copies. Small requests share a pool across calls, as Node.js buffers do, because allocating a
+   * separate buffer would dominate the cost of the read.
    */
   #memoryFor(size: number): CopyBuffer {
     if (size > SHARED_COPIES_BYTES / 4) return newCopyBuffer(size);

@@ -1,6 +1,6 @@
 /**
- * Limits on the results of requests. A small request can ask for a huge result, so each result is measured before it is
- * built. The limits are local to a node: they decide what a caller receives, and never what a write does to the
+ * Limits the size of request results. A small request can produce a huge result, so each result is measured before it
+ * is built. The limits are local to a node. They affect what a caller receives, but never how a write changes the
  * replicated state.
  */
 import type { StoreOperation } from '../../model/kv.ts';
@@ -46,7 +46,7 @@ export class ResultBudget {
     return this.#limit.scanned - this.scanned;
   }
 
-  /** A message that names the exceeded limit and the remedy. */
+  /** An error message that states which limit was exceeded and how to avoid it. */
   get problem(): string {
     const { keys, bytes, scanned } = this.#limit;
     if (this.keys > keys) return resultLimitText(`return more than ${keys} keys`);
@@ -67,7 +67,7 @@ export class ResultBudget {
   }
 }
 
-/** A node's result limits, and the amount of results that it has built since the last {@link reset}. */
+/** A node's result limits, and the total size of the results that it has built since the last {@link reset}. */
 export class ResultLimits {
   readonly keysMax: number;
   /** The sum of {@link shareOf} over all results. */
@@ -77,7 +77,10 @@ export class ResultLimits {
     this.keysMax = Math.max(keysMax, SESSION_RESULT.keys);
   }
 
-  /** A single operation returns each key at most once, so only a transaction needs a limit in bytes. */
+  /**
+   * Returns the budget for one request. A single operation returns each key at most once, so only a transaction needs a
+   * limit in bytes.
+   */
   budgetFor(kind: StoreOperation['kind'], storeBytes: number): ResultBudget {
     const bytes = kind === 'txn' ? Math.max(KV_RESULT_BYTES_MAX, storeBytes) : Number.POSITIVE_INFINITY;
     return new ResultBudget({ keys: this.keysMax, bytes, scanned: KV_SCANNED_KEYS_MAX });
@@ -88,7 +91,9 @@ export class ResultLimits {
     return Math.max(keys / this.keysMax, bytes / KV_RESULT_BYTES_MAX, scanned / KV_SCANNED_KEYS_MAX);
   }
 
-  /** Adds a result to {@link load}. Building stops at the limit, so a result that exceeded it counts as one limit. */
+  /**
+   * Adds a result to {@link load}. A result that exceeded the limit counts as 1, because building stops at the limit.
+   */
   charge(budget: ResultBudget): void {
     this.load += budget.isExceeded ? 1 : this.shareOf(budget);
   }

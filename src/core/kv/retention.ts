@@ -12,7 +12,7 @@ const STEPS = 16;
 export interface Mark {
   readonly revision: Revision;
   readonly timeMs: number;
-  /** The number of bytes that had been written. */
+  /** The total number of bytes written up to that point. */
   readonly written: number;
 }
 

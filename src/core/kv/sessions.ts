@@ -7,7 +7,10 @@ import type { KeyValue, KvReply, KvResult, Revision, SessionMark } from '../../m
 
 export const SESSIONS_MAX = 10_000;
 export const REPLIES_MAX = 64;
-/** For a larger reply, only the fact that the request was applied is stored. `SESSION_RESULT` depends on this limit. */
+/**
+ * The maximum size of a cached reply. For a larger reply, the session records only that the request was applied.
+ * `SESSION_RESULT` depends on this limit.
+ */
 const REPLY_BYTES_MAX = 4_096;
 /** The maximum total size of the cached replies of all sessions. */
 const ALL_REPLIES_BYTES_MAX = 16 * 1024 * 1024;
@@ -70,7 +73,7 @@ export class Sessions {
     return true;
   }
 
-  /** Closes the sessions that have been idle for longer than `idleMs`, and returns their number. */
+  /** Closes the sessions that have been idle for longer than `idleMs`, and returns how many were closed. */
   expire(timeMs: number, idleMs: number): number {
     let count = 0;
     for (const session of this.#sessions.values()) {

@@ -2,8 +2,8 @@
  * Applies a mutation to the keys as a single atomic write. Mutations from `node.kv` and from etcd clients differ in
  * their validation and their error messages.
  *
- * A budget limits the result that is built, and never affects what is written. If the budget has been exceeded on
- * return, the result is incomplete.
+ * A budget limits the size of the result, but never affects what is written. If the budget has been exceeded when a
+ * function returns, its result is incomplete.
  *
  * Sessions cache rejections together with their messages. The messages in this file are therefore part of the
  * replicated state, and must be identical in all versions.
@@ -75,7 +75,7 @@ export function mutateStore(
     : invalid(missing);
 }
 
-/** Performs a read-only operation. Unlike in a write, its comparisons count against the budget. */
+/** Performs a read-only operation. Its comparisons count against the budget, unlike the comparisons in a write. */
 export function readStore(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): KvResult | Refused {
   const problem = validateStoreRequest(operation);
   if (problem !== undefined) return invalid(problem);
@@ -85,8 +85,8 @@ export function readStore(keys: Keyspace, operation: StoreOperation, budget: Res
 }
 
 /**
- * Counts a write against the budget without performing it. Each of its operations is measured on the state before the
- * write.
+ * Counts a write against the budget without performing it. Each of its operations is measured against the state before
+ * the write.
  */
 export function estimate(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): void {
   const step = resolveStep(keys, operation, budget);
@@ -103,7 +103,7 @@ function measure(keys: Keyspace, step: Step, budget: ResultBudget): void {
   } else if (step.kind === 'delete') budget.scan(keys.count(step));
 }
 
-/** Returns the reason why a read at the revision is rejected, or undefined if it can be served. */
+/** Returns an error message if the revision cannot be read, or undefined if it can. */
 export function validateRevision({ revision: now, compacted }: Keyspace, revision = 0): string | undefined {
   if (revision === 0) return undefined;
   if (revision > now) return STORE_ERRORS.futureRevision;
@@ -115,8 +115,8 @@ export function invalid(reason: string): Refused {
 }
 
 /**
- * Evaluates an operation's comparisons. Comparisons that exceed the budget, if there is one, are skipped, and the
- * request is then rejected.
+ * Evaluates an operation's comparisons. If a budget is given, comparisons that exceed it are skipped, and the request
+ * is then rejected.
  */
 function resolveStep(keys: Keyspace, operation: StoreOperation, budget?: ResultBudget): Step {
   if (operation.kind !== 'txn') return operation;
@@ -237,7 +237,10 @@ function satisfiesRelation(difference: number, relation: KvRelation): boolean {
   }
 }
 
-/** Returns the reason why a mutation from `node.kv` is invalid regardless of the state, or undefined if it is valid. */
+/**
+ * Returns an error message if a mutation from `node.kv` is invalid regardless of the state, or undefined if it is
+ * valid.
+ */
 function validateMutation(mutation: KvMutation): string | undefined {
   if (mutation.kind !== 'txn') return validateOperation(mutation);
   const { compares, success, failure } = mutation;
@@ -257,7 +260,10 @@ function validateOperation({ key }: KvOperation): string | undefined {
   return key.length > KV_KEY_BYTES_MAX ? `a key may have ${KV_KEY_BYTES_MAX} bytes` : undefined;
 }
 
-/** Writing a key twice is rejected, as in etcd, because its version and revision would be undefined. */
+/**
+ * Returns true if the operations write the same key twice. This is rejected, as in etcd, because the key's version and
+ * revision would be undefined.
+ */
 function writesTwice(operations: readonly KvOperation[]): boolean {
   const puts = new Set<string>();
   for (const operation of operations) {

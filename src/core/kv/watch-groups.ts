@@ -28,7 +28,7 @@ export class WatchGroups {
   readonly #byKey: Map<string, WatchGroup[]> = new Map();
   /** The range groups, sorted by range start. */
   readonly #ranges: WatchGroup[] = [];
-  /** For each range, the greatest end in its subtree. An empty array means that it must be rebuilt. */
+  /** For each range, the maximum range end in its subtree. The array is empty when it must be rebuilt. */
   #ends: (string | undefined)[] = [];
 
   /** Adds a new watch to its group, and returns the group. */
@@ -88,7 +88,7 @@ export class WatchGroups {
     this.#ends = [];
   }
 
-  /** Computes the greatest ends for the subtree from `low` up to `high`. */
+  /** Computes the maximum range ends for the subtree from `low` up to `high`. */
   #findEnds(low: number, high: number): string | undefined {
     if (low >= high) return '';
     const middle = (low + high) >>> 1;

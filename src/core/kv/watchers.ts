@@ -22,20 +22,22 @@ interface Watch {
 }
 
 /**
- * The costs within a catch-up step, in units of one examined event: the cost of delivering an event to one watch, and
- * the number of copied bytes that count as one unit.
+ * The costs charged during a catch-up step, where examining one event costs one unit. The first constant is the cost of
+ * delivering an event to one watch, and the second is the number of copied bytes per unit.
  */
 const DELIVERY_COST = 0.25;
 const COPIED_BYTES_PER_UNIT = 2_048;
 
-/** A reference to an event takes far less memory than the event. */
+/**
+ * The number of references that count as one event, because a reference takes far less memory than the event itself.
+ */
 const REFERENCES_PER_EVENT = 32;
-/** A watch that receives at most this many events at once is never canceled for having too many. */
+/** A watch that receives at most this many events at once is never canceled for exceeding the event limit. */
 const FEW_EVENTS = 1_024;
 
 interface Collected {
   readonly collected: ReadonlyMap<WatchGroup, KvEvent[]>;
-  /** The groups that have too many events, each with the last revision that it missed. */
+  /** The groups that exceeded the event limit, each with the last revision that it missed. */
   readonly overflowed: ReadonlyMap<WatchGroup, Revision>;
   /** The first revision that was not collected. */
   readonly next: Revision;
@@ -43,8 +45,8 @@ interface Collected {
 
 export class Watchers {
   /**
-   * The maximum number of events that are built at once. A revision cannot be split, so watches that would need more
-   * are canceled as compacted.
+   * The maximum number of events that are built at once. A revision cannot be split, so a watch that would need more is
+   * canceled as if its revision had been compacted.
    */
   eventsMax: number = Number.POSITIVE_INFINITY;
   /** Returns the current keyspace, which a snapshot can replace. */
@@ -80,8 +82,8 @@ export class Watchers {
   }
 
   /**
-   * Opens a watch. The caller must choose an ID that no open watch has. If the start revision is compacted, the watch's
-   * first output reports that it was canceled.
+   * Opens a watch. The caller must choose an ID that is not used by another open watch. If the start revision has been
+   * compacted, the watch's first output reports that it was canceled.
    */
   open(id: WatchId, request: WatchRequest): void {
     const next = request.startRevision === 0 ? this.#published + 1 : request.startRevision;
@@ -147,7 +149,10 @@ export class Watchers {
     for (const [group, missed] of overflowed) this.#endAsCompacted([...group.live], missed + 1);
   }
 
-  /** Called when a snapshot has replaced the state. The skipped revisions are either in its history or compacted. */
+  /**
+   * Called when a snapshot has replaced the state. The skipped revisions are either in the snapshot's history or have
+   * been compacted.
+   */
   onReplaced(): void {
     const from = this.#published + 1;
     this.#published = this.#keys().revision;
@@ -186,8 +191,9 @@ export class Watchers {
   }
 
   /**
-   * Cancels the watches whose history is compacted, and returns the revision at which the step starts. To be fair to
-   * all watches, each step continues where the last one ended, and eventually wraps around to the oldest.
+   * Cancels the watches whose history has been compacted, and returns the revision at which the step starts. For
+   * fairness, each step continues where the last one ended, and eventually wraps around to the watch that is furthest
+   * behind.
    */
   #startOfStep(keys: Keyspace): Revision | undefined {
     const kept = Math.max(keys.compacted, keys.eventsFrom);
@@ -238,7 +244,7 @@ export class Watchers {
     return { collected, overflowed, next };
   }
 
-  /** Delivers to each watch the events that it needs out of those collected for its group. */
+  /** Delivers the events collected for each watch's group, skipping those that precede the watch's next revision. */
   #deliverRemaining(
     watches: readonly Watch[],
     collected: ReadonlyMap<WatchGroup, readonly KvEvent[]>,
@@ -296,7 +302,9 @@ export class Watchers {
   }
 }
 
-/** Copies one event in the forms that the groups need, and shares the copies among them. */
+/**
+ * Copies an event with or without its previous value, as each group requires, and shares the copies among the groups.
+ */
 class EventCopies {
   readonly #event: StoredEvent;
   #plain: KvEvent | undefined;

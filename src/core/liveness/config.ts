@@ -7,8 +7,8 @@ export interface LivenessConfig {
    */
   readonly intervalMs: number;
   /**
-   * A peer is dead when its misses exceed its echoes by this number. A healthy peer can build up a credit of the same
-   * number of echoes (`--liveness-retries`).
+   * A peer is declared dead when its missed probes outnumber its echoes by this amount. A healthy peer can accumulate
+   * up to the same number of echoes as credit (`--liveness-retries`).
    */
   readonly retries: number;
   /** The interval between probes of a dead peer. */
@@ -25,8 +25,8 @@ export interface LivenessConfig {
    */
   readonly watchedMax: number;
   /**
-   * The maximum number of outstanding probes per peer for which a late echo still counts. This limit is specific to
-   * funknode. At twice the usual probe rate, it covers more than a second.
+   * The maximum number of outstanding probes to remember per peer, so that a late echo still counts. This limit is
+   * specific to funknode. Even at twice the usual probe rate, it covers more than a second.
    */
   readonly probesKeptMax: number;
   /**

@@ -1,7 +1,7 @@
 /**
  * Limits the rate of echoes per source. A forged packet can make two echo endpoints respond to each other indefinitely,
  * and dropping a single response breaks the loop. Sources share a fixed number of buckets, so a flood of forged sources
- * uses no extra memory and barely affects real ones.
+ * does not use extra memory and barely affects real ones.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 

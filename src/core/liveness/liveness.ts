@@ -40,7 +40,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   readonly #secret: Uint8Array;
   readonly #limiter: EchoLimiter;
   readonly #peers: Map<string, WatchedPeer> = new Map();
-  /** Several IDs may share an address. */
+  /** The watched peers, indexed by address. Several IDs may share an address. */
   readonly #byAddress: Map<string, Set<WatchedPeer>> = new Map();
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
   readonly #stats: LivenessStats = { watched: 0, alive: 0, checksSent: 0, echoesReceived: 0, deaths: 0, dropped: 0 };
@@ -58,7 +58,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     return this.#stats;
   }
 
-  /** Returns undefined if `id` is not watched. A new peer is considered alive. */
+  /** Returns whether the peer is alive, or undefined if `id` is not watched. A new peer is considered alive. */
   isAlive(id: string): boolean | undefined {
     return this.#peers.get(id)?.alive;
   }
@@ -174,8 +174,8 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       this.#drop(candidates === undefined ? 'an echo from an unknown address' : 'an echo without a probe', effects);
       return;
     }
-    // This must be a late echo, because clusterfunk sends no probes from its echo endpoint and funknode's probes are
-    // longer.
+    // This must be a late echo, because clusterfunk does not send probes from its echo endpoint, and funknode's probes
+    // are longer.
     if (candidates !== undefined && bytes.length <= SHORT_ECHO_BYTES) {
       this.#drop('an echo without a probe', effects);
       return;

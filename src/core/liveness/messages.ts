@@ -2,11 +2,13 @@
 import type { Endpoint } from '../../model/endpoint.ts';
 
 export type LivenessInput =
-  /** Starts probing `id` at `endpoint`, replacing any endpoint at which it was watched before. */
+  /** Starts probing `id` at `endpoint`, which replaces any previous endpoint for that ID. */
   | { readonly kind: 'watch'; readonly id: string; readonly endpoint: Endpoint }
   | { readonly kind: 'unwatch'; readonly id: string }
   | { readonly kind: 'clear' }
-  /** Reports other traffic from `id`. As long as that continues, the peer is probed as rarely as a dead one. */
+  /**
+   * Reports other traffic from `id`. As long as the traffic continues, the peer is probed only every `deadIntervalMs`.
+   */
   | { readonly kind: 'heard'; readonly id: string }
   | { readonly kind: 'datagram'; readonly from: Endpoint; readonly bytes: Uint8Array };
 

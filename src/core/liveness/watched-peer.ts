@@ -146,7 +146,7 @@ export class WatchedPeer {
     assert(this.#probes.length <= probesKeptMax, 'the number of pending probes must not exceed its limit');
   }
 
-  /** Returns true if this miss makes the peer dead. */
+  /** Returns true if this miss causes the peer to be declared dead. */
   #onMiss(probe: Probe, now: MonotonicMs): boolean {
     const { retries, intervalMs, deadIntervalMs } = this.#config;
     this.#counter = Math.min(retries, this.#counter + 1);

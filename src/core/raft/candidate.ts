@@ -1,6 +1,6 @@
 /**
- * Runs elections. A pre-vote first checks whether a campaign would succeed, and the campaign follows (raft.md 4.4;
- * dissertation 9.6).
+ * Runs elections. A node first holds a pre-vote to check whether it could win, and only then starts a campaign (raft.md
+ * 4.4; dissertation 9.6).
  */
 import { randomBetween } from '../../base/random.ts';
 import type { MemberId, Term } from '../../model/ids.ts';
@@ -11,16 +11,18 @@ import { voteOutcome, votersOf } from './quorum.ts';
 import type { RaftState } from './state.ts';
 
 /**
- * After a split vote, the next attempt starts sooner than a follower's timeout, so that it still completes before the
- * shard leases expire. This does not affect the voters' leader stickiness (raft.md 4.1).
+ * After a split vote, the retry timeout is shorter than a follower's election timeout, so that the election still
+ * completes before the shard leases expire. This does not affect the voters' leader stickiness (raft.md 4.1).
  */
 const RETRY_FROM = 0.4;
 
-/** Starts a pre-vote when the election timer fires. No term changes until a quorum has granted it. */
+/**
+ * Starts a pre-vote when the election timer fires. The term is not incremented until a quorum has granted the pre-vote.
+ */
 export function startPreVote(state: RaftState): void {
   randomizeRetryTimeout(state);
   state.counters.electionsStarted += 1;
-  // A pre-candidate must have no leader, or pre-vote and stickiness could block each other (P-12).
+  // A pre-candidate must forget its leader, or pre-vote and leader stickiness could deadlock (P-12).
   const votes = new Map<MemberId, boolean>([[state.self, true]]);
   state.setRole({ kind: 'preCandidate', votes });
   const nextTerm = (state.term + 1) as Term;
@@ -37,7 +39,7 @@ export function startCampaign(state: RaftState, transferSeq: number): void {
   state.adoptTerm((state.term + 1) as Term, state.self);
   state.setRole({ kind: 'candidate', votes: new Map() });
   // Hold the requests until the term and the log are durable. Otherwise, the node could win votes based on entries that
-  // a crash removes (P-4).
+  // would be lost in a crash (P-4).
   for (const voter of otherVoters(state)) {
     state.sendDurably(voter, { kind: 'voteReq', term: state.term, lastLog: state.log.lastLog, transferSeq });
   }
@@ -54,7 +56,10 @@ export function onPreVoteResp(
   tallyVotes(state);
 }
 
-/** The caller has checked that the terms match, so a response to an earlier campaign never counts (P-5). */
+/**
+ * Counts a vote. The caller has checked that the terms match, so a response to an earlier campaign is never counted
+ * (P-5).
+ */
 export function onVote(state: RaftState, from: MemberId, granted: boolean): void {
   if (state.role.kind !== 'candidate') return state.drop();
   state.role.votes.set(from, granted);

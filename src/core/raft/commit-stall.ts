@@ -1,7 +1,7 @@
 /**
- * Detects a leader that cannot commit. CheckQuorum is satisfied by heartbeats, which get through a link that drops all
- * large packets. The leader therefore also monitors whether its entries make progress, and steps down in favor of a
- * better connected voter if they do not (raft.md 4.7, I-36).
+ * Detects a leader that cannot commit entries. CheckQuorum only requires heartbeats, which can get through even on a
+ * link that drops all large packets. The leader therefore also monitors whether replication makes progress, and steps
+ * down in favor of a better-connected voter if it does not (raft.md 4.7, I-36).
  */
 import type { LogIndex } from '../../model/ids.ts';
 import { becomeFollower } from './follower.ts';
@@ -11,21 +11,21 @@ import { hasQuorum, isVoter } from './quorum.ts';
 import type { RaftState } from './state.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** The time limit is the longer of these two. */
+/** The stall timeout is the longer of this fixed minimum and `STALL_TIMEOUTS` election timeouts. */
 const STALL_MS_MIN = 3_000;
 const STALL_TIMEOUTS = 5;
-/** The limit doubles with each step-down that is not followed by a commit, up to this many times. */
+/** The stall timeout doubles with each step-down that is not followed by a commit, up to this many times. */
 const DOUBLINGS_MAX = 5;
 /**
- * The number of election timeouts for which the former leader does not campaign, because its longer log would win. The
- * other voters need two, or more after a split vote.
+ * The former leader does not campaign for this many election timeouts, because it would win again with its longer log.
+ * The other voters need two timeouts to elect a leader, or more after a split vote.
  */
 const ABSTAIN_TIMEOUTS = 8;
 
 export class CommitStall {
   readonly #state: RaftState;
   readonly #leadership: Leadership;
-  /** The time of the last progress, in healthy time. */
+  /** The time of the last progress, measured on the clock that excludes process stalls (`healthyMs`). */
   #progressAt: number;
 
   constructor(state: RaftState, leadership: Leadership) {
@@ -35,8 +35,8 @@ export class CommitStall {
   }
 
   /**
-   * Counts it as progress if a voter that the next commit needs is catching up. `before` is the peer's `match` before
-   * its response.
+   * Records progress if a voter that is needed for the next commit is catching up. `before` is the peer's `match`
+   * before this response.
    */
   onAcknowledged(peer: Progress, before: LogIndex): void {
     if (peer.match > before && before < this.#nextCommit && isVoter(this.#state.configuration, peer.id))
@@ -61,7 +61,7 @@ export class CommitStall {
     becomeFollower(state, { term, leader: undefined, reason });
   }
 
-  /** The index that a quorum must have before anything more can be committed. */
+  /** The index that must be replicated to a quorum before anything more can be committed. */
   get #nextCommit(): number {
     return Math.max(this.#state.commitIndex + 1, this.#leadership.noopIndex);
   }
@@ -77,7 +77,9 @@ export class CommitStall {
     });
   }
 
-  /** Returns true if any leader would have to wait for this peer's disk or snapshot. */
+  /**
+   * Returns true if the peer is waiting for its disk or receiving a snapshot, which would delay any other leader too.
+   */
   #isExcused(peer: Progress): boolean {
     const { clock, config } = this.#state;
     const isReceivingSnapshot = peer.state.kind === 'snapshot' && !peer.hasSnapshotFailed;

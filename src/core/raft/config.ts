@@ -31,7 +31,7 @@ export interface RaftConfig {
    */
   readonly batchesInFlightMax: number;
   readonly learnersMax: number;
-  /** A snapshot transfer is abandoned if it has no result after this time. */
+  /** A snapshot transfer is abandoned if it has not finished within this time. */
   readonly snapshotTimeoutMs: number;
 }
 
@@ -69,7 +69,7 @@ export const RAFT_PROFILES: Readonly<Record<RaftProfile, RaftConfig>> = {
 export function validateRaftConfig(config: RaftConfig): string[] {
   const problems: string[] = [];
   if (!(config.heartbeatMs >= 20)) problems.push(`heartbeatMs is ${config.heartbeatMs}; it must be at least 20`);
-  // Garbage collection has been measured to stall the event loop for 57 ms. Below 150 ms, that alone would trigger
+  // Garbage collection pauses of 57 ms have been measured. With a timeout below 150 ms, such pauses alone would trigger
   // elections.
   if (!(config.electionMs >= 150)) problems.push(`electionMs is ${config.electionMs}; it must be at least 150`);
   if (!(config.electionMs >= 5 * config.heartbeatMs)) {
@@ -91,8 +91,8 @@ export function validateRaftConfig(config: RaftConfig): string[] {
 }
 
 /**
- * Returns LL = E·(1 − d)/(1 + d), which is how long an acknowledged heartbeat round prevents voters from voting,
- * measured from when it was sent (raft.md 7.2).
+ * Returns the leader lease duration, LL = E·(1 − d)/(1 + d). After a heartbeat round is acknowledged, the voters will
+ * not vote for another node for this long, measured from when the round was sent (raft.md 7.2).
  */
 export function leaderLeaseMs(config: RaftConfig): number {
   return (config.electionMs * (1 - config.clockDrift)) / (1 + config.clockDrift);

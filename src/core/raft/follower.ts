@@ -14,7 +14,7 @@ const SLOW_WRITE_MS = 1_000;
 export interface FollowerTransition {
   readonly term: Term;
   readonly leader: MemberId | undefined;
-  /** The reason why a leader steps down, which is reported in its event and to its clients. */
+  /** The reason for stepping down, if this node was the leader. It is included in the event and reported to clients. */
   readonly reason: string;
 }
 
@@ -52,10 +52,10 @@ export function followLeader(state: RaftState, from: MemberId): boolean {
 export function onAppend(state: RaftState, from: MemberId, message: AppendReq): void {
   if (!followLeader(state, from)) return state.drop();
   noteLeaderMessage(state, from, message);
-  // A log that is about to be replaced by a snapshot accepts no entries. The leader sends them again.
+  // Do not accept entries while the log is about to be replaced by a snapshot. The leader will resend them.
   if (state.install !== undefined) return state.drop();
-  // A node with a full disk accepts no entries either. The leader resends them, and commits with the other voters in
-  // the meantime (raft.md 11.6).
+  // Do not accept entries while the disk is full. The leader will resend them, and commits with the other voters in the
+  // meantime (raft.md 11.6).
   if (state.diskSpace === 'full' && message.entries.length > 0) return state.drop();
   const ok = (match: LogIndex): void => {
     const answer = {
@@ -64,7 +64,8 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
       match,
       readSeq: message.readSeq,
     } as const;
-    // The response to a commit notice tells the leader nothing new, so it is not urgent.
+    // An append without entries only announces a commit. Its response does not give the leader any new information, so
+    // it is not urgent.
     if (message.entries.length === 0 && state.outbox.isDurable) state.sendSoon(from, answer);
     else state.sendDurably(from, answer);
   };
@@ -84,7 +85,8 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
     state.log.append(entry);
     if (state.log.latest !== before) state.announceConfiguration();
   }
-  // Commit no further than this message has verified, because the rest of the log may come from another leader (P-6).
+  // Commit only up to the last entry that this message has verified, because the rest of the log may come from another
+  // leader (P-6).
   const commit = Math.min(message.commit, end) as LogIndex;
   if (commit > state.commitIndex) state.commitTo(commit);
   ok(end);
@@ -132,7 +134,10 @@ function noteLeaderMessage(state: RaftState, from: MemberId, message: AppendReq 
   if (seq > 0 && (cancelled.term < term || cancelled.seq < seq)) state.cancelledTransfer = { term, seq };
 }
 
-/** The hint lets the leader skip a whole term per round trip instead of one entry (raft.md 5.3, P-16). */
+/**
+ * Rejects an append. The hint lets the leader skip a whole term per round trip instead of one entry (raft.md 5.3,
+ * P-16).
+ */
 function reject(state: RaftState, from: MemberId, message: AppendReq): void {
   const index = state.log.lastWithTermAtMost(message.prev.index, message.prev.term);
   const hint: LogId = { term: state.log.termAt(index) as Term, index };

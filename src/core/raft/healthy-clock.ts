@@ -1,17 +1,17 @@
 /**
- * A monotonic clock with two readings. Leases use `now`, which is the actual time. Elections use `healthyMs`, which
- * counts only a small part of any pause of this process, so that a node that was paused for three seconds does not
- * conclude that its leader was silent for three seconds (raft.md 4.1 and 12.3).
+ * A monotonic clock with two readings. Leases use `now`, which is the actual time. Elections use `healthyMs`, called
+ * "healthy time", which excludes most of the time that this process was paused. A node that was paused for three
+ * seconds therefore does not conclude that its leader was silent for three seconds (raft.md 4.1 and 12.3).
  *
- * Each call advances healthy time by at most the planned sleep plus a margin. A distant timer therefore needs no
- * intermediate wake-ups, and yet a pause alone never makes it fire. Sleeps end early (see `sleepFor`), and the
- * remainder is slept in short steps, between which the loop reads its sockets.
+ * Each call advances healthy time by at most the planned sleep plus a margin. A long timer therefore does not need
+ * periodic wake-ups, and a pause alone can never make it fire. To achieve this, the node wakes up shortly before the
+ * deadline (see `sleepFor`) and waits out the rest in short steps, reading its sockets in between.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 
 /** A call can always advance healthy time by this much, regardless of the planned sleep. */
 const STEP_MAX_MS = 50;
-/** A wake-up can be this late and still count in full. */
+/** A wake-up can be this late without the delay being treated as a pause. */
 const LATENESS_MS = 25;
 const SHORT_SLEEP_MS = 25;
 

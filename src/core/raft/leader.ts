@@ -26,18 +26,19 @@ import type { RaftState } from './state.ts';
 import { Transfer } from './transfer.ts';
 
 /**
- * The number of election timeouts for which a removed member still receives messages, so that it learns of its removal.
+ * The leader keeps sending messages to a removed member for this many election timeouts, so that the member learns of
+ * its removal.
  */
 const REMOVAL_TIMEOUTS = 4;
 
 /**
- * The maximum delay before peers are notified of a new commit index. The next entries also carry it, so no separate
- * message is needed while clients are writing.
+ * The maximum delay before peers are notified of a new commit index. Every append also carries the index, so a separate
+ * message is not needed while clients are writing.
  */
 export const COMMIT_NOTICE_MS = 3;
 
 const DISK_FULL_REASON = "the leader's disk is full: free disk space, or transfer leadership to another node";
-/** The number of recent heartbeat rounds that are always kept, which is more than fit in a leader lease. */
+/** The number of recent heartbeat rounds that are always kept. They span more than one leader lease. */
 const ROUNDS_KEPT = 16;
 
 type PeerAnswer = Extract<RaftMessage, { kind: 'appendOk' | 'appendRejected' | 'heartbeatResp' }>;
@@ -48,7 +49,7 @@ interface Proposal {
   readonly last: LogIndex;
 }
 
-/** Called in the step in which the deciding vote is counted. */
+/** Makes this node the leader. It is called in the same step that counts the deciding vote. */
 export function becomeLeader(state: RaftState): void {
   const restedOnLease = previousLeaseHolder(state, state.log.lastLog.term);
   const leadership = new Leadership(state);
@@ -71,15 +72,17 @@ export class Leadership {
   readonly #state: RaftState;
   readonly #reads: ReadBarriers;
   readonly #stall: CommitStall;
-  /** The peers, sorted by ID so that the order of effects does not depend on history. */
+  /** The peers, sorted by ID so that the order of effects does not depend on the order in which they were added. */
   #peers: Progress[] = [];
   #byId: ReadonlyMap<MemberId, Progress> = new Map();
-  /** This node's own contribution to commits, which is the index that is durable in this term (I-12). */
+  /**
+   * The leader's own match index, which is the last index that is known to be durable on this node in this term (I-12).
+   */
   #selfMatch: LogIndex;
   #proposals: Proposal[] = [];
   #change: { readonly requestId: RequestId; readonly index: LogIndex } | undefined;
   #nextHeartbeatAt: MonotonicMs;
-  /** The time at which to notify peers that lack the commit index, or Infinity if none does. */
+  /** The time at which to send the commit index to peers that do not have it yet, or Infinity if they all have it. */
   #commitNoticeAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
   /** The time at which entries that are being batched for a peer are sent, or Infinity if there are none. */
@@ -93,7 +96,7 @@ export class Leadership {
     this.#selfMatch = state.outbox.durableIndex;
     this.#nextHeartbeatAt = state.clock.now + state.config.heartbeatMs;
     this.#alignPeers();
-    // The first round starts with the leadership, so that responses to the `noop` count toward it.
+    // Start the first round immediately, so that responses to the `noop` count toward it.
     this.rounds.begin(state.clock.now);
     this.noopIndex = this.#append('noop', EMPTY_BYTES);
   }
@@ -112,7 +115,8 @@ export class Leadership {
   }
 
   /**
-   * The lowest index that any peer needs after its current snapshot transfer, or Infinity if there are no transfers.
+   * The lowest index that any peer will need once its snapshot transfer completes, or Infinity if there are no
+   * transfers.
    */
   get compactFloor(): number {
     return Math.min(
@@ -135,8 +139,8 @@ export class Leadership {
   }
 
   /**
-   * Returns the expiry of the leader lease, which is measured from the start of the latest round that a quorum has
-   * acknowledged (raft.md 7.2). A sole voter needs no acknowledgement (ownership.md C-15).
+   * Returns the time at which the leader lease expires. The lease runs from the start of the latest round that a quorum
+   * has acknowledged (raft.md 7.2). A sole voter does not need an acknowledgement (ownership.md C-15).
    */
   leaseUntil(): MonotonicMs {
     if (!this.isReady || this.transfer.hasSentTimeoutNow) return Number.NEGATIVE_INFINITY;
@@ -196,8 +200,8 @@ export class Leadership {
   }
 
   /**
-   * Leaves a committed joint configuration, even one that an earlier leader entered (raft.md 9.2 rule 4). A leader that
-   * is only in the outgoing half also does this, and steps down when the new configuration is committed.
+   * Transitions out of a committed joint configuration, even if an earlier leader entered it (raft.md 9.2 rule 4). A
+   * leader that is only in the outgoing half also does this, and steps down when the new configuration is committed.
    */
   #leaveJoint(): void {
     const { log, commitIndex } = this.#state;
@@ -205,7 +209,7 @@ export class Leadership {
     const isCommitted = index <= commitIndex && this.noopIndex <= commitIndex;
     if (!isJoint(configuration) || !isCommitted || this.transfer.isUnderWay) return;
     const left = this.#configure(configurationAfterJoint(configuration));
-    // The change request gets its response when the final configuration is committed.
+    // Respond to the change request only when the final configuration is committed.
     if (this.#change?.index === index) this.#change = { ...this.#change, index: left };
     this.advanceCommit();
   }
@@ -308,7 +312,8 @@ export class Leadership {
     const state = this.#state;
     const { now } = state.clock;
     const isNoticeDue = now >= this.#commitNoticeAt;
-    // Do not delay entries during a read or a transfer, because a reading peer and the next leader both wait for them.
+    // Do not delay entries during a read or a transfer, because the peer that is serving the read or the next leader is
+    // waiting for them.
     const mayGather = !isRead && !isNoticeDue && !this.transfer.isUnderWay;
     let isNoticeOwed = false;
     this.#batchedUntil = Number.POSITIVE_INFINITY;
@@ -496,8 +501,8 @@ export class Leadership {
   }
 
   /**
-   * Maintains a `Progress` for each member of the latest configuration, and for removed members until they have learned
-   * of their removal.
+   * Maintains a `Progress` for each member of the latest configuration. A removed member's `Progress` is kept until it
+   * has learned of its removal.
    */
   #alignPeers(): void {
     const { log, self, configuration, clock, config } = this.#state;

@@ -18,7 +18,10 @@ export class Log {
   /** The entry that precedes the first one in memory. Only its term and index are known. */
   #base: LogId = { term: NO_TERM, index: NO_INDEX };
   #entries: Entry[] = [];
-  /** For each entry, the cumulative size of all entries appended up to it. `#baseBytes` is the total at the base. */
+  /**
+   * For each entry, the cumulative size of all entries up to and including it. `#baseBytes` is the cumulative size at
+   * the base.
+   */
   #bytesThrough: number[] = [];
   #baseBytes = 0;
   #snapshot: SnapshotMeta | undefined;
@@ -89,7 +92,9 @@ export class Log {
     return this.#configurations.filter((record) => record.index > after && record.index <= through);
   }
 
-  /** Returns undefined if the index has been compacted or has not been written yet. */
+  /**
+   * Returns the term of the entry at `index`, or undefined if the entry has been compacted or has not been written yet.
+   */
   termAt(index: number): Term | undefined {
     if (index === this.#base.index) return this.#base.term;
     return this.#entries[index - this.#base.index - 1]?.term;
@@ -152,7 +157,7 @@ export class Log {
     assert(meta.lastLog.index <= this.lastIndex, 'a snapshot must end at an entry of the log');
     assert(meta.lastLog.index >= this.snapshotIndex, 'a snapshot must not be older than the previous one');
     this.#snapshot = meta;
-    // Keep the entries that no snapshot includes, because a follower has no other way to get them.
+    // Keep the entries that the snapshot does not cover, because a follower has no other way to get them.
     const first = Math.min(firstIndex, this.snapshotIndex + 1);
     if (first <= this.firstIndex) return;
     const base = {

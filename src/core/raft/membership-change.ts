@@ -1,9 +1,9 @@
 /**
  * A pure function that plans a membership change, and returns the next configuration or the reason for rejecting the
- * change. If one voter changes, any majority of the old configuration overlaps with any majority of the new one, so a
- * single entry is enough. If more change, the next configuration is joint: until the leader leaves it, every decision
- * needs a majority of both the old and the new voters (dissertation 4.3). The leader checks additional conditions
- * (raft.md 9.2 rule 2, P-32).
+ * change. If only one voter changes, any majority of the old configuration overlaps with any majority of the new one,
+ * so a single entry is enough. If several voters change, the next configuration is a joint one, in which every decision
+ * needs a majority of both the old and the new voters until the leader completes the transition (dissertation 4.3). The
+ * leader checks additional conditions (raft.md 9.2 rule 2, P-32).
  */
 import { unreachable } from '../../base/assert.ts';
 import type { MemberId } from '../../model/ids.ts';
@@ -13,7 +13,7 @@ import { isJoint, majorityOf } from './quorum.ts';
 
 export type ChangePlan =
   | { readonly kind: 'change'; readonly configuration: Configuration }
-  /** The configuration already has the requested state. */
+  /** The configuration is already in the requested state. */
   | { readonly kind: 'none' }
   | { readonly kind: 'refused'; readonly code: RaftRefusal; readonly reason: string };
 

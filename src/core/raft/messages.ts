@@ -46,17 +46,17 @@ export type RaftInput =
   | { readonly kind: 'snapshotReceived'; readonly from: MemberId; readonly term: Term; readonly meta: SnapshotMeta }
   /** The snapshot from `installSnapshot` is durable. */
   | { readonly kind: 'snapshotInstalled'; readonly meta: SnapshotMeta }
-  /** The disk had no space for that snapshot, and the log is unchanged. */
+  /** There was not enough disk space to install the snapshot, and the log is unchanged. */
   | { readonly kind: 'installRefused' }
   /** The transport cannot reach a peer. This is only a hint, and correctness does not depend on it. */
   | { readonly kind: 'peerUnreachable'; readonly peer: MemberId }
   | { readonly kind: 'snapshotStatus'; readonly peer: MemberId; readonly ok: boolean }
   /**
-   * Reports the p99 event loop delay over the last 10 s, according to which this node extends its election timeout
-   * (raft.md 12.3).
+   * Reports the p99 event loop delay over the last 10 s, which this node uses to extend its election timeout (raft.md
+   * 12.3).
    */
   | { readonly kind: 'loopDelay'; readonly p99Ms: number }
-  /** The cluster's timing, which overrides the node's own. */
+  /** The cluster's timing settings, which override the node's own. */
   | { readonly kind: 'timing'; readonly timing: Timing }
   /**
    * The wall clock has jumped forward relative to the monotonic clock, which shortens the leader lease (raft.md 7.4).
@@ -72,7 +72,7 @@ export type RaftEffect =
       readonly message: RaftMessage;
       readonly when?: 'soon';
     }
-  /** These entries can now be applied, in order. They never extend beyond min(commit, durable). */
+  /** These entries can now be applied, in order. They are both committed and durable on this node. */
   | { readonly kind: 'commit'; readonly entries: readonly Entry[] }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: RaftOutcome }
   /** Sends the latest snapshot (at or above `minIndex`) to a peer. The result is reported with `snapshotStatus`. */
@@ -120,12 +120,12 @@ export type RaftEvent =
   | {
       readonly kind: 'becameLeader';
       readonly term: Term;
-      /** The time of the step in which the deciding vote was counted (ownership.md O-14). */
+      /** The time at which the deciding vote was counted (ownership.md O-14). */
       readonly electedAt: number;
       /**
-       * The leader of the term of the last entry before this leader's noop, provided that during that term it sent this
-       * node a commit index that covers an entry of that term. Otherwise undefined. These are the first two conditions
-       * of ownership.md O-15.
+       * The previous leader, if it is known to have served under its leader lease, and otherwise undefined. This is the
+       * leader that wrote the last entry before this leader's noop. During its term, it must have sent this node a
+       * commit index that covers an entry from that term. These are the first two conditions of ownership.md O-15.
        */
       readonly restedOnLease: MemberId | undefined;
       readonly noopIndex: LogIndex;
@@ -156,7 +156,7 @@ export interface RaftStatusView {
   readonly configuration: Configuration;
   readonly commitIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** The index up to which the current log is on this node's disk. */
+  /** The last log index that is durable on this node's disk. */
   readonly durableIndex: LogIndex;
   /** Whether this leader's noop for the current term is committed. */
   readonly isReady: boolean;

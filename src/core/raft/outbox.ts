@@ -18,7 +18,7 @@ export type Held =
 interface Batch {
   readonly batchSeq: number;
   readonly underTerm: Term;
-  /** The index up to which this batch makes the log durable. Truncating the batch's entries lowers it (P-9). */
+  /** The last log index that this batch makes durable. Truncating the batch's entries lowers it (P-9). */
   lastIndex: LogIndex;
   readonly held: Held[];
   /** The time at which the batch was passed to storage. */
@@ -48,7 +48,7 @@ export class Outbox {
     this.#durable = log.lastIndex;
   }
 
-  /** The index up to which the current log is on this node's disk. */
+  /** The last log index that is durable on this node's disk. */
   get durableIndex(): LogIndex {
     return this.#durable;
   }
@@ -148,7 +148,8 @@ export class Outbox {
   check(): void {
     assert(this.#durable <= this.#submitted, 'only entries that were submitted to storage can be durable');
     assert(this.#submitted <= this.#log.lastIndex, 'entries submitted to storage must be within the log');
-    // This also holds after a truncation, which always comes with a newer term that must be written.
+    // This also holds after a truncation, because a truncation is always accompanied by a newer term that must be
+    // written.
     assert(this.#held.length === 0 || this.hasUnwritten, 'effects may wait for a write only while one is pending');
     const seqs = this.#inFlight.map((batch) => batch.batchSeq);
     assert(

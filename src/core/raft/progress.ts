@@ -20,11 +20,13 @@ export type ProgressState =
   | { readonly kind: 'probe'; sent: boolean }
   /** Appends are pipelined, up to the window size. */
   | { readonly kind: 'replicate' }
-  /** The entries that the peer needs have been compacted, so none are sent until it has a snapshot. */
+  /** The entries that the peer needs have been compacted, so replication is paused until it has received a snapshot. */
   | { readonly kind: 'snapshot'; readonly index: LogIndex; readonly since: MonotonicMs };
 
 interface CatchUp {
-  /** The last index of the leader's log when the round started, which the round must replicate (raft.md 9.3). */
+  /**
+   * The index that this round must replicate, which is the leader's last index when the round started (raft.md 9.3).
+   */
   target: LogIndex;
   startedAt: MonotonicMs;
   lastRoundWasShort: boolean;
@@ -37,21 +39,21 @@ export class Progress {
   match: LogIndex = NO_INDEX;
   next: LogIndex;
   sentCommit: LogIndex = NO_INDEX;
-  /** The healthy time of the peer's last response in this term. */
+  /** The time of the peer's last response in this term, as measured by `HealthyClock`. */
   lastHeardAt: number;
   /** The latest round that the peer has acknowledged. */
   echoedRound = 0;
-  /** Whether the last commit was reached without this peer's acknowledgement. */
+  /** Whether the last commit was made without this peer's acknowledgement. */
   isOutrun = false;
   /** The time at which entries were last sent. */
   sentAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** The healthy time at which the peer last reported that it was waiting for its disk. */
+  /** The time at which the peer last reported that it was waiting for its disk, as measured by `HealthyClock`. */
   diskWaitAt: number = Number.NEGATIVE_INFINITY;
-  /** Whether a snapshot transfer has failed, and the peer has acknowledged nothing new since. */
+  /** Whether a snapshot transfer has failed and the peer has not acknowledged any new entries since. */
   hasSnapshotFailed = false;
   /**
-   * Set for a removed member, which still receives messages until it has learned of its removal or until the given
-   * healthy time.
+   * Set for a removed member. The leader keeps sending it messages until it has learned of its removal or
+   * `untilHealthyMs` has passed.
    */
   removal: { readonly index: LogIndex; readonly untilHealthyMs: number } | undefined;
   #inFlight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = [];
@@ -127,8 +129,8 @@ export class Progress {
   }
 
   /**
-   * Starts the next round once `match` has reached the current round's target. Returns true if the peer has just become
-   * caught up.
+   * Starts the next catch-up round once `match` has reached the current round's target. Returns true if the peer has
+   * just caught up.
    */
   advanceCatchUp(lastIndex: LogIndex, now: MonotonicMs, roundMsMax: number): boolean {
     const round = this.#catchUp;
@@ -139,7 +141,10 @@ export class Progress {
     return isShort && !was;
   }
 
-  /** Returns true if the last round was short, and the current one has not taken too long so far. */
+  /**
+   * Returns true if the last catch-up round took less than `roundMsMax`, and the current one has not exceeded that
+   * limit.
+   */
   isCaughtUp(now: MonotonicMs, roundMsMax: number): boolean {
     const round = this.#catchUp;
     if (round === undefined || !round.lastRoundWasShort || this.state.kind !== 'replicate') return false;

@@ -1,6 +1,6 @@
 /**
- * Pure functions for majorities, either of one set of voters or of both halves of a joint configuration (raft.md 6.1;
- * dissertation 4.3).
+ * Pure functions that compute majorities, either for a single set of voters or for both halves of a joint configuration
+ * (raft.md 6.1; dissertation 4.3).
  */
 import { assert } from '../../base/assert.ts';
 import type { MemberId } from '../../model/ids.ts';
@@ -29,13 +29,13 @@ export function hasQuorum(configuration: Configuration, has: (member: MemberId) 
   return quorumValue(configuration, (member) => (has(member) ? 1 : 0)) === 1;
 }
 
-/** Returns `pending` as long as the missing votes could change the result. */
+/** Returns the outcome of an election, which is `pending` as long as the missing votes could change it. */
 export function voteOutcome(configuration: Configuration, votes: ReadonlyMap<MemberId, boolean>): VoteOutcome {
   if (hasQuorum(configuration, (member) => votes.get(member) === true)) return 'won';
   return hasQuorum(configuration, (member) => votes.get(member) !== false) ? 'pending' : 'lost';
 }
 
-/** Returns true during a transition between two sets of voters, when both sets count. */
+/** Returns true during a transition between two sets of voters, when decisions require a majority of both. */
 export function isJoint(configuration: Configuration): boolean {
   return configuration.votersOutgoing.length > 0;
 }
@@ -61,7 +61,7 @@ export function votersOf(configuration: Configuration): MemberId[] {
 
 /**
  * Returns the highest value that a majority of the voters has reached. It counts instead of sorting, because there are
- * only a few voters and it runs for each of their responses.
+ * only a few voters and it is called for every response.
  */
 function majorityValue(voters: readonly MemberId[], reached: (member: MemberId) => number): number {
   const majority = majorityOf(voters.length);

@@ -39,7 +39,7 @@ import { settleHandover } from './transfer.ts';
 import type { TornWriteGuard } from './voting.ts';
 import { createTornWriteGuard, isUncancelled, mayAdoptVoteTerm, onPreVoteReq, onVoteReq } from './voting.ts';
 
-/** The tolerance for rounding errors at a deadline. No sleep is this short. */
+/** The tolerance for rounding errors when checking a deadline. It is shorter than any actual sleep. */
 const TIMER_GRAIN_MS = 0.01;
 /** The maximum factor by which event loop lag extends this node's election timeout (raft.md 12.3). */
 const TIMEOUT_FACTOR_MAX = 8;
@@ -136,8 +136,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   }
 
   /**
-   * The first index that compaction should keep, because snapshots that end just before it are being transferred. It is
-   * Infinity if there are no transfers.
+   * The first index that compaction should keep, because peers that are receiving a snapshot need the entries from
+   * there on. It is Infinity if there are no transfers.
    */
   get compactFloor(): number {
     const { role } = this.#state;
@@ -152,7 +152,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     this.#enter(now, effects);
     if ('requestId' in input) this.#onRequest(input);
     else if (!this.#state.isStopped) this.#onOtherInput(input);
-    // An `applied` input produces nothing to send or write.
+    // An `applied` input never causes anything to be sent or written.
     this.#isFlushDue ||= input.kind !== 'applied';
     this.#leave();
   }
@@ -417,8 +417,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   }
 
   /**
-   * Starts a campaign without a pre-vote. Ignores a transfer that the leader has canceled (P-75), or that may date from
-   * before a restart.
+   * Starts a campaign without a pre-vote. Ignores a transfer that the leader has canceled (P-75), or that may have been
+   * started before this node restarted.
    */
   #onTimeoutNow(from: MemberId, seq: number): void {
     const state = this.#state;
@@ -452,8 +452,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   }
 
   /**
-   * Stops the node. A failed write may or may not be on disk, so the only safe option is to stop responding (raft.md
-   * 11.6).
+   * Stops the node after a failed write. The write may or may not have reached the disk, so the only safe option is to
+   * stop responding (raft.md 11.6).
    */
   #stop(reason: string): void {
     const state = this.#state;
@@ -475,8 +475,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   }
 
   /**
-   * Returns true during the period after a torn write, in which this node does not campaign because it may be missing
-   * entries that it has acknowledged.
+   * Returns true for a limited time after a torn write. During that time, this node does not campaign, because it may
+   * be missing entries that it has acknowledged.
    */
   #isCautious(): boolean {
     return this.#caution !== undefined && this.#state.clock.healthyMs < this.#caution.untilHealthyMs;

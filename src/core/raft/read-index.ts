@@ -1,7 +1,7 @@
 /**
- * Implements both the leader's and the follower's side of ReadIndex, which provides linearizable reads without a log
- * entry. A read uses the commit index from the start of a round in which a quorum confirms the leader (raft.md 7.1;
- * dissertation 6.4).
+ * Implements both the leader's and the follower's side of ReadIndex, which provides linearizable reads without writing
+ * a log entry. A read uses the commit index from the start of a heartbeat round, once a quorum has confirmed the leader
+ * in that round (raft.md 7.1; dissertation 6.4).
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import { NO_INDEX } from '../../model/ids.ts';
@@ -20,7 +20,7 @@ interface Barrier {
   readonly askers: readonly ReadOrigin[];
 }
 
-/** The leader's side. Reads that arrive in the same turn share a round. */
+/** The leader's side of ReadIndex. Reads that arrive in the same turn share a heartbeat round. */
 export class ReadBarriers {
   readonly #state: RaftState;
   #waiting: ReadOrigin[] = [];
@@ -60,7 +60,10 @@ export class ReadBarriers {
     this.#waiting = [];
   }
 
-  /** Responds to the reads of this round and earlier rounds, once a quorum has acknowledged it. */
+  /**
+   * Responds to the reads assigned to `round` and to earlier rounds. It is called once a quorum has acknowledged
+   * `round`.
+   */
   confirm(round: number): void {
     for (let barrier = this.#started[0]; barrier !== undefined && barrier.round <= round; barrier = this.#started[0]) {
       this.#started.shift();
@@ -88,10 +91,10 @@ export class ReadBarriers {
   }
 }
 
-/** The number of election timeouts for which a forwarded read waits for a response. */
+/** The timeout for a forwarded read, as a number of election timeouts. */
 const FORWARD_TIMEOUTS = 2;
 
-/** The follower's side. Each attempt has an ID that is unique even across restarts (P-19). */
+/** The follower's side of ReadIndex. Each attempt has an ID that is unique even across restarts (P-19). */
 export class ForwardedReads {
   readonly #state: RaftState;
   #nextId: number;

@@ -10,15 +10,15 @@ import { isVoter } from './quorum.ts';
 import type { RaftState } from './state.ts';
 
 /**
- * The minimum interval between appends to a voter that the majority does not need. If a faster voter fails, one commit
- * is delayed by this much.
+ * The minimum interval between appends to a voter that is not needed for a majority. If a faster voter fails, one
+ * commit is delayed by this much.
  */
 export const BATCH_INTERVAL_MS = 10;
 
 /**
- * Returns the time until which entries for this peer are batched. A time that is not in the future means that they are
- * sent immediately. When entries arrive in quick succession, the fastest voters commit them, and the others receive
- * several entries with one message and one sync (raft.md 5.4).
+ * Returns the time until which entries for this peer are batched. If that time has already passed, they are sent
+ * immediately. When entries arrive in quick succession, the fastest voters commit them, and the others receive several
+ * entries with one message and one disk sync (raft.md 5.4).
  */
 export function batchDeadline(state: RaftState, peer: Progress): MonotonicMs {
   const { log, commitIndex } = state;
@@ -65,7 +65,8 @@ export function onAppendOk(
   if (message.match > state.log.lastIndex) return state.drop();
   const hasAdvanced = peer.acknowledge(message.match);
   if (peer.state.kind === 'probe' && message.match === peer.match) peer.becomeReplicate();
-  // With or without a snapshot, the peer's log now reaches the entries that this leader retains (E-28, P-28).
+  // Whether or not it has installed the snapshot, the peer's log now extends to the entries that this leader retains
+  // (E-28, P-28).
   if (peer.state.kind === 'snapshot' && peer.match + 1 >= state.log.firstIndex) peer.becomeReplicate();
   if (hasAdvanced) advanceCatchUp(state, peer);
 }
@@ -88,14 +89,15 @@ export function onAppendRejected(
   // In the `probe` state, only the response to the outstanding probe counts.
   if (progress.kind !== 'probe' || message.rejectedPrev !== peer.next - 1) return;
   const limit = Math.min(message.hint.index, message.rejectedPrev - 1);
-  // No terms are known below the base of the log, so probing there leads to a snapshot.
+  // Terms below the base of the log are unknown, so probing there results in a snapshot transfer.
   const meeting = limit < state.log.baseIndex ? limit : state.log.lastWithTermAtMost(limit, message.hint.term);
   peer.becomeProbe((meeting + 1) as LogIndex);
 }
 
 /** Handles a heartbeat response from the peer by resending messages that may have been lost. */
 export function onContact(state: RaftState, leadership: Leadership, peer: Progress): void {
-  // A learner that has the whole log receives no appends, so this response ends its round.
+  // A learner that has the whole log does not receive any appends, so the heartbeat response completes its catch-up
+  // round.
   advanceCatchUp(state, peer);
   switch (peer.state.kind) {
     case 'probe':

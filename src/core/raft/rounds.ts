@@ -11,8 +11,8 @@ export class Rounds {
   /** The rounds that are still relevant, in ascending order. */
   #started: { readonly round: number; beganAt: MonotonicMs }[] = [];
   /**
-   * Earlier rounds do not count toward the lease. After a canceled transfer, only messages sent later do (raft.md
-   * section 8).
+   * The first round that counts toward the lease. After a canceled transfer, only messages sent after the cancellation
+   * count (raft.md section 8).
    */
   #leaseFloor = 0;
 
@@ -47,8 +47,8 @@ export class Rounds {
   }
 
   /**
-   * Shortens the leases that are based on these rounds, because the virtual machine was suspended for `byMs` that the
-   * monotonic clock did not count.
+   * Moves the start times of the rounds back, which shortens the lease. This is needed when the virtual machine was
+   * suspended for `byMs` and the monotonic clock did not advance.
    */
   shiftBack(byMs: number): void {
     for (const started of this.#started) started.beganAt -= byMs;

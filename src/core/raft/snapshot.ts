@@ -1,6 +1,6 @@
 /**
- * Handles compaction and the snapshots received from the leader (raft.md section 10). Their contents are handled by
- * storage and `cluster/`.
+ * Handles log compaction and the snapshots received from the leader (raft.md section 10). The contents of snapshots are
+ * handled by the storage layer and `cluster/`.
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
@@ -33,8 +33,8 @@ export function onSnapshotReceived(state: RaftState, received: ReceivedSnapshot)
   const { from, term, meta } = received;
   if (term < state.term) return state.drop();
   if (term > state.term) becomeFollower(state, { term, leader: undefined, reason: 'a newer term' });
-  // A snapshot that arrives during an installation is dropped, and is sent again later. It does replace one whose
-  // installation has not started.
+  // A snapshot that arrives during an installation is dropped, and is sent again later. If the pending installation has
+  // not started yet, the new snapshot replaces it.
   if (!followLeader(state, from) || state.install?.hasBegun === true) return state.drop();
   if (meta.lastLog.index <= state.commitIndex) return acknowledge(state, from, state.commitIndex);
   if (state.log.has(meta.lastLog)) {
@@ -74,6 +74,6 @@ export function onSnapshotInstalled(state: RaftState, meta: SnapshotMeta): void 
 
 /** Sends a normal acknowledgement, which makes the leader move this peer out of the `snapshot` state (E-27). */
 function acknowledge(state: RaftState, leader: MemberId, match: LogIndex): void {
-  // Do not echo a round, because a snapshot does not show when the leader sent it.
+  // Do not echo a round number, because a snapshot does not indicate when the leader sent it.
   state.sendDurably(leader, { kind: 'appendOk', term: state.term, match, readSeq: 0 });
 }

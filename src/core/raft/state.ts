@@ -72,31 +72,40 @@ export class RaftState {
   emittedIndex: LogIndex;
   appliedIndex: LogIndex;
 
-  /** The healthy time of the last message from a leader of any term. Startup counts as such a message (P-71). */
+  /**
+   * The time of the last message from a leader of any term, as measured by `HealthyClock`. Startup counts as such a
+   * message (P-71).
+   */
   heardAt = 0;
   timerStartedAt = 0;
   timeoutMs: number;
   /** The factor that extends the election timeout while the event loop lags, as in Lifeguard (raft.md 12.3). */
   timeoutFactor = 1;
   /**
-   * The latest term whose leader this node has heard from, and the highest commit index that it sent (ownership.md
-   * O-15).
+   * The latest term in which this node has heard from a leader, and the highest commit index that this leader sent
+   * (ownership.md O-15).
    */
   heardCommit: { readonly term: Term; readonly leader: MemberId; readonly commit: LogIndex } | undefined;
   /** The latest transfer that is known to have been canceled, with its term (raft.md section 8). */
   cancelledTransfer: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
   /** A received snapshot that is waiting to replace the log. */
   install: { readonly meta: SnapshotMeta; hasBegun: boolean } | undefined;
-  /** A transfer that this node started as the leader, while the new leader is still unknown. */
+  /**
+   * A transfer that this node started as the leader. It is set after the node steps down, until the new leader is
+   * known.
+   */
   handover: Handover | undefined;
-  /** With `low`, another node should be the leader. With `full`, no entries are accepted (raft.md 11.6). */
+  /**
+   * The state of the disk. If it is `low`, another node should be the leader. If it is `full`, this node does not
+   * accept entries (raft.md 11.6).
+   */
   diskSpace: DiskSpace = 'enough';
   /**
    * The number of times since the last commit that this node has stepped down because it could not commit (raft.md
    * 4.7).
    */
   stalls = 0;
-  /** The healthy time until which this node does not campaign after such a step-down. */
+  /** After such a step-down, this node does not campaign until this time, as measured by `HealthyClock`. */
   abstainsUntil = 0;
   isStopped = false;
   effects: RaftEffect[] = [];
@@ -142,7 +151,7 @@ export class RaftState {
     return randomBetween(this.random, this.config.electionMs, 2 * this.config.electionMs);
   }
 
-  /** Overrides the node's own timing with the cluster's. */
+  /** Overrides the node's own timing settings with the cluster's. */
   setTiming({ clockDrift, heartbeatMs, electionMs }: Timing): void {
     this.config = { ...this.config, clockDrift, heartbeatMs, electionMs };
     if (!this.isOnlyVoter) this.timeoutMs = this.randomElectionTimeout();
@@ -152,23 +161,23 @@ export class RaftState {
     this.timerStartedAt = this.clock.healthyMs;
   }
 
-  /** The healthy time, in milliseconds, until the election timer fires. */
+  /** The number of milliseconds until the election timer fires, as measured by `HealthyClock`. */
   get timerLeftMs(): number {
     const factor = this.timeoutFactor * (this.diskSpace === 'low' ? LOW_SPACE_FACTOR : 1);
     return Math.max(this.timerStartedAt + this.timeoutMs * factor, this.abstainsUntil) - this.clock.healthyMs;
   }
 
   /**
-   * Whether leader stickiness applies, which forbids voting within E of the last message from any leader. The leader
-   * lease depends on this (raft.md 4.4).
+   * Whether leader stickiness applies. A node must not vote within one election timeout of the last message from any
+   * leader. The leader lease depends on this (raft.md 4.4).
    */
   get isBoundToLeader(): boolean {
     return this.role.kind === 'leader' || this.clock.healthyMs - this.heardAt < this.config.electionMs;
   }
 
   /**
-   * Whether less than E has passed since startup. During this time, not even a transfer overrides stickiness, because
-   * messages from before the restart have been forgotten.
+   * Whether less than one election timeout has passed since startup. During this time, not even a transfer overrides
+   * stickiness, because the node does not remember messages from before the restart.
    */
   get isFreshlyStarted(): boolean {
     return this.clock.healthyMs < this.config.electionMs;
@@ -188,7 +197,7 @@ export class RaftState {
     return later.some(({ configuration }) => isVoter(configuration, this.self));
   }
 
-  /** The latest configuration that is known to be committed, including by commits from before a restart. */
+  /** The latest configuration that is known to be committed, taking into account commits from before a restart. */
   get settledConfiguration(): Log['latest'] {
     return this.log.configurationAt(this.#settledIndex);
   }
@@ -201,7 +210,7 @@ export class RaftState {
     return Math.max(this.commitIndex, Math.min(this.#commitHint, this.log.lastIndex)) as LogIndex;
   }
 
-  /** Whether this node is the sole voter, which needs no other votes (ownership.md C-15). */
+  /** Whether this node is the sole voter, and so does not need any other votes (ownership.md C-15). */
   get isOnlyVoter(): boolean {
     const { voters, votersOutgoing } = this.configuration;
     return voters.length === 1 && voters[0] === this.self && votersOutgoing.length === 0;
@@ -269,7 +278,7 @@ export class RaftState {
     this.reply(requestId, { kind: 'refused', code, reason, leader: this.leader });
   }
 
-  /** Advances the commit index, and reports the configurations that this commits. */
+  /** Advances the commit index, and reports any newly committed configurations. */
   commitTo(index: LogIndex): void {
     assert(
       index >= this.commitIndex && index <= this.log.lastIndex,

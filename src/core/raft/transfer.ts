@@ -17,13 +17,12 @@ interface Attempt {
   readonly seq: number;
   readonly giveUpAt: number;
   readonly requestIds: RequestId[];
-  /** The healthy time at which `timeoutNow` was last sent. */
+  /** The time at which `timeoutNow` was last sent, as measured by `HealthyClock`. */
   sentAt: number | undefined;
 }
 
 /**
- * The pending transfer requests of a leader that has stepped down. They get their responses when the new leader is
- * known.
+ * The transfer requests that were pending when the leader stepped down. They are answered once the new leader is known.
  */
 export interface Handover {
   readonly target: MemberId;

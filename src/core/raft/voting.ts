@@ -15,8 +15,8 @@ type VoteReq = Extract<RaftMessage, { kind: 'voteReq' }>;
 const CAUTION_TIMEOUTS = 6;
 
 /**
- * A temporary restriction after a torn write, which may have removed acknowledged entries from the log. This node then
- * votes only for candidates whose logs reach `claimed`.
+ * A temporary restriction after a torn write, which may have removed acknowledged entries from the log. While it
+ * applies, this node votes only for candidates whose logs extend at least to `claimed`.
  */
 export interface TornWriteGuard {
   readonly claimed: LogId;
@@ -40,8 +40,8 @@ export function onPreVoteReq(
       : (logRefusal(state, message.lastLog, caution) ?? stickinessRefusal(state));
   state.sendDurably(from, {
     kind: 'preVoteResp',
-    // A grant carries the term of the election. Otherwise, a candidate with a higher term than ours would treat it as
-    // stale.
+    // A granted pre-vote carries the term of the upcoming election. Otherwise, a candidate with a higher term than this
+    // node's would treat it as stale.
     term: refusal === undefined ? message.nextTerm : state.term,
     nextTerm: message.nextTerm,
     granted: refusal === undefined,
@@ -87,8 +87,8 @@ function voteRefusal(
   if (message.term < state.term) return 'the term is stale';
   if (state.vote !== null && state.vote !== from) return 'already voted in this term';
   if (state.leader !== undefined) return 'this term has a leader';
-  // Check this even if the terms are equal, because a delayed rejection may have raised our term while the lease was
-  // valid (P-74).
+  // Check this even if the terms are equal, because a delayed rejection may have raised this node's term while the
+  // leader's lease was still valid (P-74).
   if (!isLiveTransfer(state, message) && state.isBoundToLeader) return 'recently heard from a leader';
   return logRefusal(state, message.lastLog, caution);
 }
@@ -117,13 +117,19 @@ function isRemoved(state: RaftState): boolean {
   return !isMember(committed.configuration, state.self) && !isMember(state.configuration, state.self);
 }
 
-/** Transfers are numbered within their leader's term, which is the term before the candidate's. */
+/**
+ * Returns true if the vote request belongs to a transfer that has not been canceled. Transfers are numbered within
+ * their leader's term, which is the term before the candidate's.
+ */
 function isLiveTransfer(state: RaftState, message: VoteReq): boolean {
   if (message.transferSeq === 0 || state.isFreshlyStarted) return false;
   return isUncancelled(state, { term: (message.term - 1) as Term, seq: message.transferSeq });
 }
 
-/** A canceled transfer stays canceled, both for the voters and for its target (P-73, P-75). */
+/**
+ * Returns true unless the transfer is known to have been canceled. Both the voters and the target ignore a canceled
+ * transfer (P-73, P-75).
+ */
 export function isUncancelled(state: RaftState, transfer: { readonly term: Term; readonly seq: number }): boolean {
   const { cancelledTransfer } = state;
   return cancelledTransfer.term !== transfer.term || transfer.seq > cancelledTransfer.seq;

@@ -7,8 +7,8 @@ import { type BroadcastOptions, BroadcastQueue } from '../swim/swim.ts';
 export type BroadcastKind = 'intent' | 'query' | 'event';
 
 /**
- * The size of the type bytes and headers around a message in a packet. A message that left no space for them would
- * never fit in a packet, and would stay queued forever.
+ * The size of the type bytes and headers around a message in a packet. A message that is too large to leave room for
+ * them would never fit in a packet, and would stay queued forever.
  */
 const PACKET_OVERHEAD = 64;
 

@@ -7,11 +7,11 @@ import { TAG_SET_BYTES_MAX } from '../../wire/serf/tag-set.ts';
 
 export interface SerfConfig {
   readonly swim: SwimConfig;
-  /** How long a failed member is remembered and reconnection is attempted (Serf's ReconnectTimeout). */
+  /** How long to remember a failed member and keep trying to reconnect to it (Serf's ReconnectTimeout). */
   readonly reconnectTimeoutMs: number;
   /** How long a member that has left is remembered (Serf's TombstoneTimeout). */
   readonly tombstoneTimeoutMs: number;
-  /** How often members whose timeout has passed are removed (Serf's ReapInterval). */
+  /** How often to remove former members that have timed out (Serf's ReapInterval). */
   readonly reapIntervalMs: number;
   /** The interval between attempts to reconnect to a failed member (Serf's ReconnectInterval). */
   readonly reconnectIntervalMs: number;
@@ -27,20 +27,21 @@ export interface SerfConfig {
   /** The maximum number of entries in each of the three broadcast queues (Serf's MaxQueueDepth). */
   readonly queueEntriesMax: number;
   /**
-   * If above 0, each queue is instead limited to two entries per member, but no fewer than this (Serf's MinQueueDepth).
+   * If this is above 0, each queue is instead limited to two entries per member, with this value as the minimum (Serf's
+   * MinQueueDepth).
    */
   readonly queueEntriesMin: number;
   /** The queue length that triggers a warning (Serf's QueueDepthWarning). */
   readonly queueDepthWarning: number;
   /** How often the queue lengths are checked (Serf's QueueCheckInterval). */
   readonly queueCheckIntervalMs: number;
-  /** The number of Lamport times for which user events are remembered (Serf's EventBuffer). */
+  /** The number of recent Lamport times to remember user events for (Serf's EventBuffer). */
   readonly recentEventTimes: number;
-  /** The number of Lamport times for which queries are remembered (Serf's QueryBuffer). */
+  /** The number of recent Lamport times to remember queries for (Serf's QueryBuffer). */
   readonly recentQueryTimes: number;
   /** The number of distinct events or queries remembered per Lamport time. A well-behaved cluster has one or two. */
   readonly recentPerTime: number;
-  /** The maximum size of the name and payload of an incoming user event (Serf's hard UserEventSizeLimit). */
+  /** The maximum combined size of an incoming user event's name and payload (Serf's hard UserEventSizeLimit). */
   readonly userEventBytesMax: number;
   /**
    * The maximum size of an outgoing user event, which applies both to its name and payload and to its encoding (Serf's
@@ -56,9 +57,13 @@ export interface SerfConfig {
   readonly queryTimeoutMult: number;
   /** The maximum encoded size of an outgoing response, including the relay wrapper (Serf's QueryResponseSizeLimit). */
   readonly queryResponseBytesMax: number;
-  /** The maximum encoded size of any node's tags. Serf's limit is 512 bytes, which is as much as gossip carries. */
+  /**
+   * The maximum encoded size of any node's tags. Serf's limit is 512 bytes, which is the most that gossip can carry.
+   */
   readonly tagsBytesMax: number;
-  /** The maximum total size of the stored tags of other nodes that are too large for gossip. */
+  /**
+   * The maximum total size of the tag sets that this node stores for other nodes because they are too large for gossip.
+   */
   readonly tagsHeldBytesMax: number;
   /** The maximum number of buffered intents for unknown members. Beyond this, the oldest is dropped. */
   readonly recentIntentsMax: number;
@@ -78,8 +83,8 @@ export interface SerfConfig {
    */
   readonly membersMax: number;
   /**
-   * Whether acks carry network coordinates, and other nodes' acks update this node's (the inverse of Serf's
-   * DisableCoordinates).
+   * Whether this node includes its network coordinate in acks, and updates it from other nodes' acks (the inverse of
+   * Serf's DisableCoordinates).
    */
   readonly hasCoordinates: boolean;
   /** Whether keyring changes are written to disk through the `saveKeyring` effect. */

@@ -6,7 +6,10 @@ import type { MonotonicMs } from '../../base/machine.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
 const REPEAT_MS = 30_000;
-/** Limits the memory that forged conflicts can use. Beyond this, the oldest is dropped. */
+/**
+ * The maximum number of conflicts to remember, which limits the memory that forged conflicts can use. Beyond this, the
+ * oldest is dropped.
+ */
 const CONFLICTS_MAX = 64;
 
 export class ConflictLog {

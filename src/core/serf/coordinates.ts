@@ -1,8 +1,8 @@
 /**
- * Maintains this node's network coordinate, which acks update, and the latest known coordinate of every member
+ * Maintains this node's network coordinate, which is updated from acks, and the latest known coordinate of every member
  * (serf-wire.md 18.3).
  *
- * Impossible samples are counted as rejected and have no effect. Unlike Serf, this class also rejects a coordinate that
+ * Invalid samples are counted as rejected and otherwise ignored. Unlike Serf, this class also rejects a coordinate that
  * is farther from the origin than the longest accepted round trip. Otherwise, a single ack from a malicious member
  * could move this node far away from all others.
  */
@@ -21,12 +21,15 @@ import {
   START,
 } from './vivaldi.ts';
 
-/** The median of the last few samples filters out isolated slow ones (Ledlie §3). */
+/** The number of samples kept per member. Using their median filters out isolated slow samples (Ledlie §3). */
 const LATENCIES_KEPT = 3;
 const ADJUSTMENT_WINDOW = 20;
 /** The longest round-trip time that Serf accepts. */
 export const ROUND_TRIP_SECONDS_MAX = 10;
-/** No well-behaved node is farther from the origin, because longer round trips are rejected. */
+/**
+ * The maximum magnitude of a coordinate component. A well-behaved node never exceeds it, because longer round trips are
+ * rejected.
+ */
 const COMPONENT_SECONDS_MAX = ROUND_TRIP_SECONDS_MAX;
 
 export class Coordinates {
@@ -88,8 +91,8 @@ export class Coordinates {
   }
 
   /**
-   * Updates this node's coordinate from an ack that `name` returned after `seconds`. Returns false if the sample was
-   * rejected.
+   * Updates this node's coordinate from an ack that took `seconds` to arrive from the member `name`. Returns false if
+   * the sample was rejected.
    */
   learn(name: string, peer: NetworkCoordinate, seconds: number): boolean {
     if (!isCredible(peer) || !(seconds >= 0 && seconds <= ROUND_TRIP_SECONDS_MAX)) {
@@ -151,7 +154,7 @@ export class Coordinates {
 function isCredible(peer: NetworkCoordinate): boolean {
   if (peer.vec.length !== DIMENSIONS || !isFiniteCoordinate(peer)) return false;
   const isNear = [...peer.vec, peer.adjustment, peer.height].every((part) => Math.abs(part) <= COMPONENT_SECONDS_MAX);
-  // A negative error would give the peer's coordinate more weight than ours can ever have. Other agents may use a
-  // different minimum height.
+  // A negative error would give the peer's coordinate more weight than this node's can ever have. The height only has
+  // to be non-negative, because other agents may use a different minimum.
   return isNear && peer.error >= 0 && peer.height >= 0;
 }

@@ -17,7 +17,10 @@ export interface ExchangeDependencies {
 
 export interface MergeOptions {
   readonly selfName: string;
-  /** Whether this node is not leaving. If so, a leave intent for it is wrong, and `refute` corrects it. */
+  /**
+   * True unless this node is leaving. If true, any leave intent for this node is wrong, and `refute` is called to
+   * correct it.
+   */
   readonly isStaying: boolean;
   /** Whether this node is joining and should ignore older user events. */
   readonly skipOldEvents: boolean;
@@ -47,8 +50,9 @@ export function localState({ memberRecords, queries, userEvents }: ExchangeDepen
   const leftMembers: string[] = [];
   for (const { name, status, statusTime, isReturning } of memberRecords.records()) {
     statusTimes.set(name, statusTime);
-    // The peer treats this list as leave intents, one tick after the status time. A returning member's status time is
-    // the time of its join, so the peer would conclude that it is leaving. Serf agents list such members anyway.
+    // The peer treats each name in this list as a leave intent that is one tick later than the member's status time. A
+    // returning member's status time is the time of its join, so the peer would wrongly conclude that it is leaving.
+    // Serf agents list such members regardless.
     if (status === 'left' && !isReturning) leftMembers.push(name);
   }
   return {
@@ -84,8 +88,8 @@ export function mergeState(
   for (const [node, lamportTime] of state.statusTimes) {
     if (!left.has(node)) memberRecords.onJoinIntent(node, lamportTime, now);
   }
-  // An intent for this node that is newer than its own is either from before a restart or wrong. Peers would ignore the
-  // older intent, so send a new one.
+  // If the peer has a newer intent for this node than this node has, the intent is either wrong or from before a
+  // restart. Peers would ignore this node's older intent, so send a new one.
   if (options.isStaying && !left.has(options.selfName)) {
     if ((state.statusTimes.get(options.selfName) ?? 0) > ownTime) options.refute();
   }

@@ -1,6 +1,6 @@
 /**
- * Reaps members that have failed or left after a timeout, and tries to reconnect to failed members until then
- * (serf-wire.md 14.6).
+ * Reaps failed and departed members after a timeout, and tries to reconnect to failed members until then (serf-wire.md
+ * 14.6).
  */
 import { unreachable } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -39,7 +39,7 @@ export class FormerMembers {
   tick(now: MonotonicMs): void {
     const { config, memberRecords, random, leaveStage, dial } = this.#dependencies;
     for (let due = this.#deadlines.popDue(now); due !== undefined; due = this.#deadlines.popDue(now)) {
-      // A node that has left neither reaps nor reconnects.
+      // A node that has left does not reap members or reconnect to them.
       if (leaveStage() === 'gone') continue;
       switch (due) {
         case 'reap':

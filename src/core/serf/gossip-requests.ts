@@ -30,11 +30,11 @@ export interface GossipRequestsHost {
   readonly userEvents: UserEvents;
   readonly pendingQueries: PendingQueries;
   readonly broadcasts: Broadcasts;
-  /** Undefined if coordinates are disabled. */
+  /** The network coordinates, or undefined if they are disabled. */
   readonly coordinates: Coordinates | undefined;
   readonly selfName: string;
   readonly send: SendDirect;
-  /** Returns the number of present members, including this node. */
+  /** Returns the number of current members, including this node. */
   presentCount(): number;
   notify(event: GossipEvent): void;
   reply(requestId: RequestId, outcome: GossipOutcome): void;
@@ -93,7 +93,8 @@ export class GossipRequests {
   }
 
   /**
-   * Sends a query to all members, including this node. It is also used for internal queries, such as a vote on a name.
+   * Sends a query to all members, including this node. It is also used for internal queries, such as the vote in a name
+   * conflict.
    */
   openQuery(ownQuery: OwnQuery, listener: QueryListener, now: MonotonicMs): QueryKey | string {
     const { pendingQueries, queries, broadcasts, send } = this.#host;

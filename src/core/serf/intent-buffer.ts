@@ -1,6 +1,6 @@
 /**
- * Buffers intents for unknown members, because gossip may deliver a leave intent before the member itself (serf-wire.md
- * 14.5).
+ * Buffers intents for unknown members, because gossip may deliver a member's leave intent before this node has learned
+ * of the member (serf-wire.md 14.5).
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';

@@ -25,7 +25,10 @@ const OPERATIONS: ReadonlyMap<string, KeyOperation> = new Map(
 
 /** The maximum number of changes that are waiting to be written to disk. Further changes are rejected. */
 const SAVES_MAX = 64;
-/** Serf's minEncodedKeyLength, which limits the number of keys to try to fit in one response. */
+/**
+ * The minimum encoded length of a key (Serf's minEncodedKeyLength). It gives an upper bound on the number of keys that
+ * fit in one response.
+ */
 const ENCODED_KEY_BYTES_MIN = 25;
 
 type Change = Exclude<KeyOperation, 'list'>;

@@ -1,6 +1,6 @@
 /**
  * Changes or lists the keyrings of all members. It sends one internal query to all of them, including this node, and
- * aggregates their responses. The request completes when all present members have responded or the query ends
+ * aggregates their responses. The request completes when all current members have responded or the query times out
  * (serf-wire.md 17.2).
  */
 import { decodeBase64 } from '../../base/base64.ts';
@@ -14,12 +14,12 @@ type KeysRequest = Extract<GossipRequest, { kind: 'keys' }>;
 
 /**
  * The maximum number of distinct keys across all responses, which limits the memory that forged keys can use. A keyring
- * holds 64.
+ * holds at most 64 keys.
  */
 const KEYS_COUNTED_MAX = 1_024;
 
 export interface KeyRequestHost {
-  /** The number of present members, which is the number of expected responses. */
+  /** The number of current members, which is the number of expected responses. */
   readonly members: number;
   openQuery(ownQuery: OwnQuery, listener: QueryListener): QueryKey | string;
   close(key: QueryKey): void;
@@ -47,7 +47,7 @@ export function requestKeys(request: KeysRequest, host: KeyRequestHost): void {
     return;
   }
   open = opened;
-  // A node with no other members has already received its own response.
+  // If this node is the only member, it has already received its own response.
   if (tally.isComplete) host.close(open);
 }
 

@@ -1,15 +1,15 @@
 /**
- * Implements this node's graceful leave, and forcing a failed node to leave (serf-wire.md 14.7).
+ * Implements this node's graceful leave, and forces failed nodes to leave on request (serf-wire.md 14.7).
  *
  * ```
  * staying --leave--> announcing --intent sent or 5 s--> departing --dead(self) sent--> lingering --0.1 s--> gone
  * ```
  *
- * The leave intent is sent before SWIM's `dead` message. In the opposite order, peers would see a failure until the
- * intent reached them.
+ * The leave intent is sent before SWIM's `dead` message. In the opposite order, peers would consider this node failed
+ * until the intent reached them.
  *
- * Gossip takes up to a second to spread each of the two. Except in large clusters, this node therefore also sends both
- * directly to every member, 0.1 s apart.
+ * Gossip takes up to a second to spread each message. Except in large clusters, this node therefore also sends both
+ * messages directly to every member, 0.1 s apart.
  */
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -21,9 +21,12 @@ import { isPresent, type MemberRecord, type MemberRecords } from './member-recor
 import type { SerfInput, SerfOutcome } from './messages.ts';
 import type { SendDirect } from './query-handler.ts';
 
-/** If more members than this are present, a leave is spread only by gossip. */
+/** In clusters with more members than this, a leave is spread only by gossip. */
 const DIRECT_MEMBERS_MAX = 256;
-/** The intent's head start, during which members that missed the direct message learn of it from others. */
+/**
+ * The delay between the leave intent and the `dead` message. It gives members that missed the direct message time to
+ * learn of the intent from others.
+ */
 const DIRECT_ANNOUNCE_MS = 100;
 /** A member that is still `leaving` after this long is asked to confirm it. */
 const CONFIRM_AFTER_MS = 2_000;
@@ -35,12 +38,15 @@ export interface LeaveStagesOptions {
   readonly memberRecords: MemberRecords;
   readonly broadcasts: Broadcasts;
   readonly reply: (requestId: RequestId, outcome: SerfOutcome) => void;
-  /** Makes SWIM broadcast that this node is gone. `onGossipLeft` must be called afterward. */
+  /** Tells SWIM to broadcast that this node has left. `onGossipLeft` must be called afterward. */
   readonly leaveGossip: (delivery: { readonly isDirect: boolean }, now: MonotonicMs) => void;
   readonly send: SendDirect;
 }
 
-/** A stage of this node's leave, or a `forceLeave` request whose intent is being broadcast. */
+/**
+ * The key of a deadline, which is either a stage of this node's leave or the ID of a `forceLeave` request whose intent
+ * is being broadcast.
+ */
 type Deadline = 'announce' | 'linger' | RequestId;
 
 export class LeaveStages {
@@ -137,7 +143,7 @@ export class LeaveStages {
 
   /**
    * Sends a newer leave intent to each member that is stuck in `leaving`. If a node restarts right after leaving, stale
-   * messages about that leave can override its return without ever reaching the node itself. Such a node refutes the
+   * messages about the leave can override its rejoin without ever reaching the node itself. Such a node refutes the
    * newer intent. All members send the same Lamport time, so a node that really is leaving rebroadcasts the intent only
    * once.
    */
@@ -177,7 +183,7 @@ export class LeaveStages {
     return intent;
   }
 
-  /** Returns true if any other member is present. */
+  /** Returns true if any other member is alive or leaving. */
   #hasOtherMembers(): boolean {
     const { config, memberRecords } = this.#options;
     for (const record of memberRecords.records())

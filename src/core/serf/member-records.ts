@@ -1,5 +1,5 @@
 /**
- * Serf's record of each member, whose status is changed by intents and by SWIM (serf-wire.md 14).
+ * Serf's record of each member. Both intents and SWIM events change a member's status (serf-wire.md 14).
  *
  * ```
  *        join                leave intent            gone
@@ -9,8 +9,9 @@
  *                +--------> failed -------------------------+
  * ```
  *
- * "Gone" means that SWIM has declared the member dead or left. A member that rejoins becomes alive from any status. A
- * member's status time is the Lamport time of the latest intent for it, and older intents have no effect.
+ * "Gone" means that SWIM has declared the member dead or left, and "present" means that it is alive or leaving. A
+ * member that rejoins becomes alive from any status. A member's status time is the Lamport time of the latest intent
+ * for it, and older intents have no effect.
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -38,16 +39,17 @@ export interface MemberRecord {
   gossipedTags: ReadonlyMap<string, string>;
   tagsComplete: boolean;
   versions: readonly number[];
-  /** The time since which the member has been continuously present. */
+  /** The time at which the member most recently joined or rejoined. */
   presentSince: MonotonicMs;
-  /** The time at which the member failed or left. It is not valid while the member is present. */
+  /** The time at which the member failed or left. It is meaningless while the member is alive or leaving. */
   goneAt: MonotonicMs;
   /** The time of the last packet from the member's address, or -Infinity if there has been none. */
   heardAt: MonotonicMs;
   /** Whether the member is gone but its latest intent is a join, which means that SWIM has not seen it return yet. */
   isReturning: boolean;
   /**
-   * Whether to erase the member as soon as it is gone, because of a leave intent with `prune` that it has not refuted.
+   * Whether to erase the member as soon as it is gone. This is set by a leave intent with `prune`, and cleared if the
+   * member refutes the intent.
    */
   isPruneRequested: boolean;
   /** The cached public view, which every change invalidates. */
@@ -73,7 +75,7 @@ export class MemberRecords {
   readonly #tags: TagReader;
   readonly #notify: (event: SerfEvent) => void;
   readonly #records: Map<string, MemberRecord> = new Map();
-  /** The present members, keyed by `host:port`. */
+  /** The current members, keyed by `host:port`. */
   readonly #byAddress: Map<string, MemberRecord> = new Map();
   readonly #intents: IntentBuffer;
   #list: readonly Member[] | undefined;
@@ -106,7 +108,7 @@ export class MemberRecords {
     return [...this.#records.values()].filter((record) => record.status === status);
   }
 
-  /** Returns the present member whose gossip address is `address`. */
+  /** Returns the current member with this gossip address, if any. */
   at(address: Endpoint): MemberRecord | undefined {
     return this.#byAddress.get(formatEndpoint(address));
   }
@@ -135,7 +137,7 @@ export class MemberRecords {
     return this.#list;
   }
 
-  /** Called when SWIM reports that the member is present. */
+  /** Called when SWIM reports that the member has joined. */
   onJoined(member: SwimMember, now: MonotonicMs): void {
     const held = this.#records.get(member.name);
     const record = held ?? this.#create(member.name, now);
@@ -199,8 +201,8 @@ export class MemberRecords {
   }
 
   /**
-   * Returns `news` if the intent should be rebroadcast, and `refute` if it is for this node, which is not leaving
-   * (`isStaying`).
+   * Applies a leave intent. Returns `news` if the intent should be rebroadcast, and `refute` if it refers to this node
+   * even though this node is not leaving (`isStaying`).
    */
   onLeaveIntent(intent: LeaveIntentFields, isStaying: boolean, now: MonotonicMs): 'news' | 'old' | 'refute' {
     const { node, lamportTime } = intent;
@@ -231,7 +233,7 @@ export class MemberRecords {
     if (record !== undefined) record.heardAt = now;
   }
 
-  /** Removes the members and intents whose timeouts have passed (serf-wire.md 14.6). */
+  /** Removes the former members and buffered intents that have timed out (serf-wire.md 14.6). */
   reap(now: MonotonicMs): void {
     for (const record of [...this.#records.values()]) {
       if (isPresent(record)) continue;
@@ -362,8 +364,8 @@ export class MemberRecords {
   }
 
   /**
-   * Erases one former member. It prefers members that left to members that failed, and then the one that has been gone
-   * the longest.
+   * Erases one former member. Members that left are erased before members that failed, and within each group, the one
+   * that has been gone the longest is erased first.
    */
   #eraseOne(): void {
     let victim: MemberRecord | undefined;

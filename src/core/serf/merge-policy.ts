@@ -8,8 +8,8 @@ import type { SwimClaim, SwimMember } from '../swim/messages.ts';
 import { decodeTags } from '../../wire/serf/tags.ts';
 
 /**
- * Returns the reason why a node with these tags must not be a member, or undefined if it may be one. The function must
- * be pure, because it is called repeatedly for the same node.
+ * Returns a reason to reject a node with these tags, or undefined to accept it as a member. The function must be pure,
+ * because it is called repeatedly for the same node.
  */
 export type MergeFilter = (tags: ReadonlyMap<string, string>, name: string) => string | undefined;
 
@@ -42,7 +42,7 @@ export class MergePolicy {
   }
 
   /**
-   * Rejects the whole push/pull if it contains any present member that is rejected, because two clusters must not
+   * Rejects the whole push/pull if any of its alive or suspect members is rejected, because two clusters must not
    * merge.
    */
   refuseMerge(claims: readonly SwimClaim[]): string | undefined {
@@ -65,10 +65,10 @@ export class MergePolicy {
   }
 
   /**
-   * Returns true if the claim may take over the name. The name of a member that is gone is available. The name of a
-   * present member is available only to the same node, meaning one with the same data ID that restarted at another
-   * address before its failure was detected. A claim to this node's own name may come from an earlier run or from a
-   * process that uses a copy of its data, and the claim alone does not show which.
+   * Returns true if the claimant may take over the name. The name of a member that has failed or left is available to
+   * any node. A current member's name is available only to the same node, meaning one with the same data ID that
+   * restarted at another address before its failure was detected. A claim to this node's own name is never accepted
+   * here, because it may come either from an earlier run or from a process that uses a copy of its data.
    */
   mayReclaim(held: SwimMember, claim: SwimClaim): boolean {
     if (held.name === this.#selfName) return false;
@@ -77,16 +77,16 @@ export class MergePolicy {
 }
 
 /**
- * Returns true if a process may take over the name of an unresponsive one before its failure is detected. Their tags
- * must show that both are funknodes in the same cluster. As among Serf agents, a plain Serf agent's name becomes
- * available only after it has failed.
+ * Returns true if a process may take over the name of an unresponsive process before its failure is detected. Their
+ * tags must show that both are funknodes in the same cluster. A plain Serf agent's name becomes available only after it
+ * has failed, as in Serf.
  */
 export function mayTakeOverName(heldMeta: Uint8Array, claimedMeta: Uint8Array): boolean {
   const held = decodeTags(heldMeta) ?? NO_TAGS;
   const claimed = decodeTags(claimedMeta) ?? NO_TAGS;
   if (!held.has(TAG_DATA_ID) || !claimed.has(TAG_DATA_ID)) return false;
   const cluster = claimed.get(TAG_CLUSTER_ID);
-  // A node that restarted without data has no cluster yet.
+  // A node that restarted without its data does not belong to a cluster yet.
   return cluster === undefined || cluster === held.get(TAG_CLUSTER_ID);
 }
 
@@ -102,6 +102,6 @@ export function isSameNode(heldMeta: Uint8Array, claimedMeta: Uint8Array): boole
   if (dataId === undefined || dataId !== claimed.get(TAG_DATA_ID)) return false;
   const cluster = held.get(TAG_CLUSTER_ID);
   const claimedCluster = claimed.get(TAG_CLUSTER_ID);
-  // A node that had no cluster may have joined one since.
+  // A node that did not belong to a cluster may have joined one in the meantime.
   return cluster === undefined || claimedCluster === undefined || cluster === claimedCluster;
 }

@@ -16,8 +16,8 @@ type WithRequestId<Request> = Request extends unknown ? Request & { readonly req
 
 export type SerfInput =
   /**
-   * Adds this node to its own member table with these tags, and starts gossip. It is sent once, after the sockets are
-   * bound and before all other inputs.
+   * Adds this node to its own member table with these tags, and starts gossip. This input is sent once, after the
+   * sockets are bound and before all other inputs.
    */
   | {
       readonly kind: 'start';
@@ -40,13 +40,13 @@ export type SerfInput =
   | { readonly kind: 'portAsked'; readonly ask: number; readonly isRefused: boolean }
   /**
    * Performs a push/pull with each address, and replies with the number that succeeded. The runtime has already
-   * resolved any names.
+   * resolved any host names.
    */
   | {
       readonly kind: 'join';
       readonly requestId: RequestId;
       readonly addresses: readonly Endpoint[];
-      /** Whether to also deliver the older user events that the joined members remember. */
+      /** Whether to also deliver past user events that the other members still have in their buffers. */
       readonly replay?: boolean;
     }
   /**
@@ -77,7 +77,7 @@ export type SerfEffect =
   | { readonly kind: 'sendStream'; readonly stream: StreamId; readonly bytes: Uint8Array }
   /** Closes the stream after all earlier data has been sent. */
   | { readonly kind: 'closeStream'; readonly stream: StreamId }
-  /** Keeps the stream open while nothing is sent on it, so that being idle does not count as a failure. */
+  /** Keeps the stream open even while it is idle, so that inactivity is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
   /**
    * Sends the datagram, and opens a TCP connection if the datagram is refused. The result is reported with `portAsked`.
@@ -112,7 +112,7 @@ export type SerfEvent =
       readonly member: Member;
     }
   /**
-   * Two live processes have the same name (a conflict, in memberlist's terms). This is reported at most once every 30 s
+   * Two live processes have the same name, which memberlist calls a conflict. This is reported at most once every 30 s
    * per name and address.
    */
   | { readonly kind: 'nameConflict'; readonly name: string; readonly ours: Endpoint; readonly theirs: Endpoint }
@@ -121,7 +121,7 @@ export type SerfEvent =
    * cluster. `isCopy` is true if one of the two runs from a copy of the other's data.
    */
   | { readonly kind: 'nameLost'; readonly reason: string; readonly isCopy: boolean }
-  /** The `mergeFilter` has rejected the merge of a push/pull. */
+  /** The `mergeFilter` has rejected a push/pull. */
   | { readonly kind: 'mergeRefused'; readonly reason: string }
   /**
    * A broadcast queue is growing faster than gossip drains it. `dropped` is the number of entries that were deleted.
@@ -133,7 +133,8 @@ export type SerfEvent =
       readonly dropped: number;
     }
   /**
-   * The keyring was changed at the request of a member or of this node. `keys` is the number of keys that it contains.
+   * The keyring was changed at the request of this node or another member. `keys` is the number of keys that it
+   * contains.
    */
   | { readonly kind: 'keysChanged'; readonly operation: 'install' | 'use' | 'remove'; readonly keys: number }
   /** The keyring was changed but not written to disk, so a restart would lose the change. */

@@ -1,7 +1,7 @@
 /**
  * Resolves a conflict with another funknode that has this node's name. The two processes exchange name claims over TCP,
- * and both rank them in the same way (model/name-claim.ts). Each keeps sending the other the same claim for as long as
- * both run, so that they reach the same decision.
+ * and both rank the claims in the same way (model/name-claim.ts). Each process keeps sending the same claim for as long
+ * as both are running, so that they reach the same decision.
  *
  * When gossip delivers a claim to this node's name, the node sends a request to the claimant's address. There are three
  * outcomes:
@@ -35,9 +35,12 @@ export interface NameClaimExchangeHost {
   address(): Endpoint;
   ownClaim(): OwnClaim;
   request(to: Endpoint, request: SwimRequest): void;
-  /** Raises this node's incarnation above that of a claim that no live process is making. */
+  /** Raises this node's incarnation above the incarnation of a stale claim. */
   refuteAbove(incarnation: number): void;
-  /** Called if an older funknode that does not support these requests has this node's name but different data. */
+  /**
+   * Called if the claimant has this node's name but different data, and runs an older version of funknode that does not
+   * support name claims.
+   */
   onOlder(theirs: Endpoint, now: MonotonicMs): void;
   /**
    * Returns true if one of the two processes must stop. It returns false if name conflict resolution is disabled and
@@ -63,11 +66,13 @@ interface Claimant extends GossipedClaim {
    * after the claimant has exited.
    */
   ours: NameClaim | undefined;
-  /** The `run` in the claimant's claim, or undefined before its first message. */
+  /**
+   * The `run` from the claimant's claim, which identifies its process. It is undefined until the first message arrives.
+   */
   run: string | undefined;
   /**
-   * In `asking`, a request is pending. In `mute`, the claimant has closed the stream without responding. In `beaten`,
-   * the conflict is decided.
+   * The state of the exchange. `asking` means that a request is pending, `mute` that the claimant has closed the stream
+   * without responding, and `beaten` that the conflict has been decided.
    */
   state: 'new' | 'asking' | 'mute' | 'beaten' | 'gone';
   incarnation: number;
@@ -77,24 +82,29 @@ interface Claimant extends GossipedClaim {
 }
 
 /**
- * The connection timeout. A running machine accepts or refuses a connection much faster, no matter how busy the process
- * is.
+ * The connection timeout. A machine that is up accepts or refuses a connection much faster than this, no matter how
+ * busy the process is.
  */
 const OPEN_MS = 500;
-/** The time within which a peer that closed the stream without responding must send an ack. It allows for two pings. */
+/**
+ * How long to wait for a ping ack from a peer that closed the stream without responding. This is enough for two pings.
+ */
 const MUTE_MS = 1_500;
 /**
  * The minimum interval between requests to one address. Gossip delivers a claim repeatedly, even after its process has
  * exited.
  */
 const ASK_AGAIN_MS = 1_000;
-/** Limits the memory that forged claims can use. */
+/** The maximum number of claimants to track, which limits the memory that forged claims can use. */
 const CLAIMANTS_MAX = 16;
 
 export class NameClaimExchange {
   readonly #host: NameClaimExchangeHost;
   readonly #claimants: Map<string, Claimant> = new Map();
-  /** The time at which each claimant may be sent the next request or, if it is mute, at which it is considered gone. */
+  /**
+   * For each claimant, the earliest time for the next request. For a claimant in the `mute` state, it is instead the
+   * time at which the claimant is considered gone.
+   */
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
   #run: string | undefined;
   #loss: NameLoss | undefined;
@@ -104,7 +114,7 @@ export class NameClaimExchange {
     this.#host = host;
   }
 
-  /** Whether this process must stop, or it is still unclear if another live process has its name. */
+  /** Whether this process must stop, or has yet to determine whether another live process has its name. */
   get isInDoubt(): boolean {
     for (const { state } of this.#claimants.values()) if (state === 'asking' || state === 'mute') return true;
     return this.#loss !== undefined;
@@ -117,8 +127,8 @@ export class NameClaimExchange {
     if (claimant === undefined) return;
     claimant.incarnation = Math.max(claimant.incarnation, incarnation);
     claimant.hasOurData = hasOurData;
-    // A claim with this node's data is most likely from an earlier run, so a node that is already participating refutes
-    // it immediately. A starting node checks with the claimant first.
+    // A claim with this node's data ID is most likely from an earlier run, so a node that is already participating
+    // refutes it immediately. A node that is still starting checks with the claimant first.
     if (hasOurData && (this.#host.ownClaim().stage > 0 || claimant.state === 'gone'))
       this.#host.refuteAbove(incarnation);
     if (!this.#deadlines.has(claimant.key)) this.#ask(claimant, now);
@@ -148,7 +158,7 @@ export class NameClaimExchange {
     this.#recordRun(claimant, claim.run);
     claimant.hasOurData = claim.dataId === this.#host.ownClaim().dataId;
     const ours = this.#claimSentTo(claimant);
-    // A claim that is addressed to an earlier process of this node decides nothing.
+    // Ignore a claim that is addressed to an earlier run of this node when deciding the conflict.
     if (to === '' || to === this.#ownRun) this.#judge(claimant, claim, now);
     return encodeNameClaim({ kind: 'nameClaimAnswer', claim: ours, to: claim.run });
   }
@@ -218,7 +228,8 @@ export class NameClaimExchange {
   }
 
   /**
-   * Records the run of the claimant's process. Returns true if it has changed, in which case the exchange starts over.
+   * Records the run ID of the claimant's process. Returns true if it has changed, in which case the exchange starts
+   * over.
    */
   #recordRun(claimant: Claimant, run: string): boolean {
     const isAnother = claimant.run !== undefined && claimant.run !== run;

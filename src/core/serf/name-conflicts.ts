@@ -40,7 +40,10 @@ export class NameConflicts {
   readonly #claimed: ConflictLog = new ConflictLog();
   readonly #reported: ConflictLog = new ConflictLog();
   readonly #vote: NameVote;
-  /** The most recent addresses of processes from other clusters, whose names do not conflict with this cluster's. */
+  /**
+   * The addresses of recently seen processes from other clusters. Their names do not conflict with names in this
+   * cluster.
+   */
   readonly #foreign: Set<string> = new Set();
 
   constructor(host: NameConflictsHost) {
@@ -91,13 +94,16 @@ export class NameConflicts {
     this.exchange.onClaim({ theirs, incarnation, hasOurData: isSameNode(held.meta, meta) }, now);
   }
 
-  /** Called when both processes respond to pings under that name. */
+  /** Called when both processes respond to pings addressed to the same name. */
   #onShared(name: string, ours: Endpoint, theirs: Endpoint, now: MonotonicMs): void {
     if (this.#foreign.has(formatEndpoint(theirs)) || !this.#reported.shouldReport(name, theirs, now)) return;
     this.#host.notify({ kind: 'nameConflict', name, ours, theirs });
   }
 
-  /** `isTaken` is true if the process at `theirs` responds to pings under this node's name. */
+  /**
+   * Handles the result of a ping. `isTaken` is true if the process at `theirs` responds to pings addressed to this
+   * node's name.
+   */
   #onPinged(theirs: Endpoint, isTaken: boolean, now: MonotonicMs): void {
     if (this.#foreign.has(formatEndpoint(theirs))) return;
     if (this.exchange.onPinged(theirs, isTaken, now) || !isTaken) return;

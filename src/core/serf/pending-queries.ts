@@ -21,13 +21,17 @@ import type { SerfConfig } from './config.ts';
 import type { MemberRecords } from './member-records.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** Limits the memory used by queries that are never closed. Serf has no such limit. */
+/**
+ * The maximum number of open queries, which limits the memory used by queries that are never closed. Serf has no such
+ * limit.
+ */
 const OPEN_QUERIES_MAX = 1_024;
 /**
- * Responses are accepted from as many members as there were at the start, plus this many that may have joined since.
+ * The number of responses accepted beyond the member count at the start of the query, to allow for members that join
+ * later.
  */
 const LATECOMERS = 16;
-/** Serf's ID is a non-negative Go int32. */
+/** The exclusive upper bound for query IDs, which are non-negative Go int32 values in Serf. */
 const ID_BELOW = 2 ** 31;
 export const RELAY_FACTOR_MAX = 5;
 export const QUERY_TIMEOUT_MS_MAX = 3_600_000;
@@ -52,7 +56,7 @@ export interface QueryListener {
   onEnd(counts: { readonly acks: number; readonly responses: number }): void;
 }
 
-/** Identifies an open query of this node. */
+/** Identifies one of this node's open queries. */
 export type QueryKey = number;
 
 export type Opened =
@@ -95,8 +99,8 @@ export class PendingQueries {
   }
 
   /**
-   * Registers the query and returns the message that the caller must send. `lamportTime` is the time of the query
-   * clock.
+   * Registers the query and returns the message that the caller must send. `lamportTime` is the current value of the
+   * query clock.
    */
   openQuery(ownQuery: OwnQuery, lamportTime: number, listener: QueryListener, now: MonotonicMs): Opened {
     const problem = this.#validate(ownQuery);

@@ -1,11 +1,11 @@
 /**
  * Handles each query that reaches this node exactly once, including the node's own. A query is rebroadcast, and is
- * acknowledged if it requests that. This class responds to Serf's internal queries and passes all others to the
- * application, which may respond once before the deadline (serf-wire.md 16, 17).
+ * acknowledged if the sender requested acks. This class responds to Serf's internal queries and passes all others to
+ * the application, which may respond once before the deadline (serf-wire.md 16, 17).
  *
- * Unlike Serf agents, this node sends responses and relays only to the addresses of present members. A query specifies
- * its own response address, so anyone who can reach one node could otherwise direct the responses of all nodes at a
- * third party.
+ * Unlike Serf agents, this node sends responses and relayed messages only to the addresses of current members. A query
+ * specifies its own response address, so anyone who can reach one node could otherwise make all nodes send their
+ * responses to a third party.
  */
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -44,12 +44,12 @@ export interface QueryHandlerOptions {
   /** Delivers this node's response to its own query. */
   readonly answerSelf: (response: QueryResponse) => void;
   /**
-   * Returns true if the process at that address claims a member's name. Such a process may hold a vote on the name,
+   * Returns true if the process at that address claims a member's name. Such a process may start a vote on the name,
    * even though it is not a member itself.
    */
   readonly isClaimant: (name: string, address: Endpoint) => boolean;
   readonly keys: KeyQueryHandler;
-  /** Sends a response in a later turn than its query. */
+  /** Sends a response that is produced after the turn in which its query arrived. */
   readonly sendLater: SendDirect;
   /** Passes a query to the application. */
   readonly deliver: (event: GossipEvent & { readonly kind: 'queryAsked' }) => void;
@@ -65,7 +65,7 @@ interface Unanswered {
   readonly deadline: MonotonicMs;
 }
 
-/** Members with an older memberlist protocol cannot relay. */
+/** The minimum memberlist protocol version that a member needs in order to relay responses. */
 const RELAY_PROTOCOL_MIN = 5;
 
 export class QueryHandler {
@@ -137,8 +137,8 @@ export class QueryHandler {
   }
 
   /**
-   * Sends the application's only response to the query with this `token`. Returns an error message on failure, and
-   * undefined otherwise.
+   * Sends the application's response to the query with this `token`. Each query can be answered only once. Returns an
+   * error message on failure, and undefined otherwise.
    */
   respond(token: number, payload: Uint8Array, now: MonotonicMs, send: SendDirect): string | undefined {
     const asked = this.#unanswered.get(token);
@@ -205,7 +205,10 @@ export class QueryHandler {
     return undefined;
   }
 
-  /** Only one of two processes with the same name is a member, but the other must also receive the votes. */
+  /**
+   * Returns the address of a process that has started a vote on its name. Only one of two processes with the same name
+   * is a member, but the other must also receive the votes.
+   */
   #claimantOf({ name, sourceNode, address, port }: Query): Endpoint | undefined {
     const host = formatIpAddress(address);
     if (name !== '_serf_conflict' || host === undefined) return undefined;
@@ -238,8 +241,8 @@ export class QueryHandler {
   }
 
   /**
-   * Returns this node's vote in a name conflict, which is the member that it knows by that name. A node does not vote
-   * on its own name.
+   * Returns this node's vote in a name conflict, which is its record for the member with that name. A node does not
+   * vote on its own name.
    */
   #voteOnName(payload: Uint8Array | undefined): Uint8Array | undefined {
     const name = payload === undefined ? undefined : decodeConflictName(payload);

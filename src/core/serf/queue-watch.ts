@@ -46,7 +46,10 @@ export class QueueWatch {
     return this.#nextAt;
   }
 
-  /** If `queueEntriesMin` is set, the limit grows with the cluster, as in Serf's getQueueMax. */
+  /**
+   * Returns the maximum queue length. If `queueEntriesMin` is set, the limit grows with the cluster, as in Serf's
+   * getQueueMax.
+   */
   #depthMax(): number {
     const { queueEntriesMax, queueEntriesMin } = this.#options.config;
     if (queueEntriesMin === 0) return queueEntriesMax;

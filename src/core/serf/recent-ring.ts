@@ -9,7 +9,7 @@ export interface RecentSlot<Item> {
   readonly items: readonly Item[];
 }
 
-/** `full` means that there are too many items with the same Lamport time. */
+/** The result of `remember`. `full` means that there are too many items with the same Lamport time. */
 export type Novelty = 'new' | 'seen' | 'tooOld' | 'full';
 
 export interface RecentRingLimits {

@@ -79,7 +79,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   readonly #tags: TagStore;
   readonly #broadcasts: Broadcasts;
   readonly #queueWatch: QueueWatch;
-  /** Undefined if coordinates are disabled. */
+  /** The network coordinates, or undefined if they are disabled. */
   readonly #coordinates: Coordinates | undefined;
   readonly #leaveStages: LeaveStages;
   readonly #formerMembers: FormerMembers;
@@ -211,7 +211,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return at === undefined || at === Number.NEGATIVE_INFINITY ? undefined : at;
   }
 
-  /** Returns the time since which the member has been continuously present, or undefined if it is unknown or gone. */
+  /** Returns the time at which the member most recently joined or rejoined, or undefined if it is unknown or gone. */
   knownSince(name: string): MonotonicMs | undefined {
     const record = this.#memberRecords.get(name);
     return record !== undefined && isPresent(record) ? record.presentSince : undefined;
@@ -231,14 +231,14 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     };
   }
 
-  /** Returns the reason why this node cannot use these tags, or undefined if it can. */
+  /** Returns an error message if this node cannot use these tags, or undefined if it can. */
   checkTags(tags: ReadonlyMap<string, string>): string | undefined {
     return checkTags(tags, this.#config.tagsBytesMax);
   }
 
   /**
-   * Whether another process may be using this node's name. Either it is not yet known whether that process is alive, or
-   * this process must stop because of it.
+   * Whether another process may be using this node's name. This is true while it is unknown whether that process is
+   * alive, and once this process has lost the conflict and must stop.
    */
   get isNameInDoubt(): boolean {
     return this.#conflicts.exchange.isInDoubt;

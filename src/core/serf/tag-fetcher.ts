@@ -15,15 +15,15 @@ import type { SerfEvent } from './messages.ts';
 export interface TagSources {
   readonly owner: Endpoint;
   /**
-   * The other funknodes that are present. Plain Serf agents are omitted, because they would log the request as an
-   * error.
+   * The other current members that are funknodes. Plain Serf agents are omitted, because they would log the request as
+   * an error.
    */
   readonly others: readonly Endpoint[];
 }
 
 export interface TagFetcherHost {
   readonly random: Random;
-  /** The timeout of one request. */
+  /** The timeout for each request. */
   readonly timeoutMs: number;
   /** Returns the addresses from which to fetch the tags of `node`, or undefined if it is gone or is not a funknode. */
   sources(node: string): TagSources | undefined;
@@ -44,21 +44,23 @@ interface WantedSet {
   readonly node: string;
   /** The digest as it appears in gossip. A different digest replaces this entry. */
   readonly text: string;
-  /** Undefined if the set cannot be fetched. */
+  /** The parsed digest, or undefined if the set cannot be fetched. */
   readonly digest: TagDigest | undefined;
   /** The node's tags that gossip carries directly. */
   readonly carried: ReadonlyMap<string, string>;
-  /** The reason why the set cannot be fetched, until it has been reported. */
+  /** The reason that the set cannot be fetched. It is cleared once it has been reported. */
   unreported: string | undefined;
   attempts: number;
 }
 
-/** The maximum number of concurrent requests, and the minimum interval between starting two. */
+/**
+ * The maximum number of concurrent requests, and the minimum interval between the start of one request and the next.
+ */
 const OPEN_MAX = 8;
 const START_INTERVAL_MS = 10;
 /**
- * All members learn of a change at about the same time, so their requests are spread over this much time per member, up
- * to a limit.
+ * All members learn of a change at about the same time, so their requests are spread over a period that grows by this
+ * much per member, up to a limit.
  */
 const SPREAD_PER_MEMBER_MS = 5;
 const SPREAD_MAX_MS = 2_000;

@@ -3,7 +3,7 @@
  * the set itself is fetched from its owner or another funknode (tag-fetcher.ts). The format is defined in
  * wire/serf/tag-set.ts.
  *
- * Until a changed set has arrived, a member shows its previous tags, overlaid with those that gossip carries.
+ * Until a changed set has been fetched, a member keeps its previous tags, merged with the tags that gossip carries.
  * Otherwise, its endpoints would disappear and reappear with every change.
  */
 import { assert } from '../../base/assert.ts';
@@ -44,7 +44,7 @@ interface HeldSet {
   readonly tags: ReadonlyMap<string, string>;
 }
 
-/** Requests beyond this rate get a response without a set, which other members may be able to provide. */
+/** Requests beyond this rate get an empty response, and the requester can try another member. */
 const ANSWERS_PER_SECOND = 200;
 
 const NO_TAGS: ReadonlyMap<string, string> = new Map();
@@ -91,8 +91,8 @@ export class TagStore {
   }
 
   /**
-   * Returns the tags of a member whose gossiped tags are `gossiped`. `isNew` is true if the member was not present
-   * before, in which case its previous tags are ignored.
+   * Returns a member's full tags, given the tags that it has gossiped. `isNew` is true if the member has just joined or
+   * rejoined, in which case its previous tags are ignored.
    */
   read(node: string, gossiped: ReadonlyMap<string, string>, isNew: boolean): TagReading {
     if (node === this.#host.selfName) return this.#readSelf(gossiped);
@@ -160,7 +160,7 @@ export class TagStore {
   }
 
   #readSelf(gossiped: ReadonlyMap<string, string>): TagReading {
-    // Gossip may still carry the tags of an earlier process of this node.
+    // Gossip may still carry the tags from an earlier run of this node.
     const isOurs = gossiped.get(TAG_SET) === this.#ownDigest?.text;
     return { tags: isOurs ? this.#own : gossiped, isComplete: isOurs };
   }
@@ -184,7 +184,7 @@ export class TagStore {
     return this.#heldBytes - (this.#held.get(node)?.digest.size ?? 0) + size <= this.#host.heldBytesMax;
   }
 
-  /** Returns the reason why the set was rejected, or undefined if it was stored. */
+  /** Verifies and stores a fetched set. Returns the reason if it was rejected, and undefined otherwise. */
   #accept(
     node: string,
     digest: TagDigest,

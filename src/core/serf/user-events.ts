@@ -47,7 +47,10 @@ export class UserEvents {
     return { event, bytes };
   }
 
-  /** Ignores events before that time, which a node that has just joined does not want (serf-wire.md 15.4). */
+  /**
+   * Ignores events before `lamportTime`, so that a node that has just joined does not replay old events (serf-wire.md
+   * 15.4).
+   */
   forgetBefore(lamportTime: number): void {
     this.#recent.forgetBefore(lamportTime);
   }

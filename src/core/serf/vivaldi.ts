@@ -10,10 +10,10 @@ import type { Random } from '../../base/random.ts';
 import type { NetworkCoordinate } from '../../model/gossip-request.ts';
 
 export const DIMENSIONS = 8;
-/** The error of a node that has no measurements, which is also the maximum error. */
+/** The error estimate for a node without any measurements, which is also the maximum error. */
 export const ERROR_MAX = 1.5;
 export const HEIGHT_MIN = 1e-5;
-/** How much one sample changes the error and the position (c_e and c_c in Dabek §3.3). */
+/** The weight of one sample when updating the error and the position (c_e and c_c in Dabek §3.3). */
 const ERROR_SHARE = 0.25;
 const FORCE_SHARE = 0.25;
 /**
@@ -24,7 +24,7 @@ const GRAVITY_RHO = 150;
 const ZERO_BELOW = 1e-6;
 const NS_PER_S = 1e9;
 
-/** The coordinate of a node that has no measurements, which is the origin. */
+/** The initial coordinate for a node without any measurements, which is the origin. */
 export const START: NetworkCoordinate = {
   vec: new Array<number>(DIMENSIONS).fill(0),
   error: ERROR_MAX,

@@ -1,14 +1,15 @@
 /**
- * Detects whether the rates of the leader's clock and this node's clock differ by more than the allowed drift
+ * Detects whether the leader's clock and this node's clock run at rates that differ by more than the allowed drift
  * (docs/ownership.md sections 1 and 8). Each grant carries the leader's time at some instant between the request and
- * the response, which bounds the offset between the clocks. Two such bounds, taken a minute apart, bound the difference
- * in rate. A slow network only widens the bounds, so it causes no false alarms.
+ * the response, which gives lower and upper bounds on the offset between the clocks. Comparing two such measurements,
+ * taken a minute apart, gives bounds on the difference in rate. A slow network only widens the bounds, so it does not
+ * cause false alarms.
  */
 import type { Term } from '../../model/ids.ts';
 
-/** The time between the two bounds that are compared. */
+/** The time between the two measurements that are compared. */
 const APART_MS = 60_000;
-/** Only the narrowest bounds are kept from all responses within this period. */
+/** Of all responses within this period, only the one with the narrowest bounds is kept. */
 const BUCKET_MS = 5_000;
 const BUCKETS: number = APART_MS / BUCKET_MS;
 
@@ -39,8 +40,8 @@ export class ClockRates {
   ): boolean {
     const { term, sentAt, receivedAt: at, leaderNow } = grant;
     const most = (1 + drift) / (1 - drift);
-    // During a long silence, one of the machines may have been suspended, so earlier bounds say nothing about the
-    // rates.
+    // After a long gap between grants, one of the machines may have been suspended, so earlier measurements cannot be
+    // used to compare the rates.
     const silenceMs = ((most - 1) * APART_MS) / 2;
     if (term !== this.#term || at - this.#heardAt > silenceMs) this.forget();
     this.#term = term;
@@ -58,15 +59,15 @@ export class ClockRates {
   }
 
   /**
-   * Discards the bounds, which are invalid after a local clock jump or a leader change. `isApart` keeps its value until
-   * there are enough new ones.
+   * Discards the measurements, which are invalid after a local clock jump or a leader change. `isApart` keeps its value
+   * until there are enough new ones.
    */
   forget(): void {
     this.#buckets.length = 0;
     this.#bucketFrom = Number.NEGATIVE_INFINITY;
   }
 
-  /** Records the bounds. Returns true if there are now two that are `APART_MS` apart. */
+  /** Records a measurement. Returns true once there are two measurements that are `APART_MS` apart. */
   #note(bounds: Bounds): boolean {
     const { at } = bounds;
     const last = this.#buckets.at(-1);

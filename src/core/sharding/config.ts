@@ -6,45 +6,52 @@ export interface ShardingConfig {
   /** The number of shards in a cluster's first map, which later maps inherit. Defaults to 10000, as in clusterfunk. */
   readonly shardCount: number;
   /**
-   * False with `--no-shards`. The node then gets no shards, but still renews its lease so that it can become the
-   * leader.
+   * Whether the node accepts shards. It is false with `--no-shards`, in which case the node still renews its lease so
+   * that it can become the leader.
    */
   readonly wantsShards: boolean;
-  /** The lease duration `L`, measured from when the request was sent. Defaults to 900. */
+  /** The lease duration `L`, measured from when the renewal request was sent. Defaults to 900 ms. */
   readonly leaseMs: number;
   /**
    * If true, a shard that a commit assigns to this process is served only after the `acquired` input. Defaults to
    * false.
    */
   readonly startsLoading: boolean;
-  /** The interval between renewals. Defaults to a ninth of the lease, but at most 100. */
+  /** The interval between renewals. Defaults to a ninth of the lease, but at most 100 ms. */
   readonly renewIntervalMs: number;
   /** The assumed maximum rate error `d` of any clock. Defaults to 0.02. */
   readonly clockDrift: number;
   /**
-   * The time that a loser has to acknowledge a proposal before it is left out (`--ack-timeout`, O-20). Defaults to 500.
+   * How long an owner that loses shards has to acknowledge the proposal before it is left out of the next map
+   * (`--ack-timeout`, O-20). Defaults to 500 ms.
    */
   readonly ackTimeoutMs: number;
-  /** A holder that has not renewed for this long is silent (O-19). Defaults to a third of the lease. */
-  readonly silentAfterMs: number;
   /**
-   * The time that a new leader allows its predecessor before considering it silent (O-19). Defaults to a sixth of the
+   * A holder that has not renewed its lease for this long is considered silent (O-19). Defaults to a third of the
    * lease.
    */
+  readonly silentAfterMs: number;
+  /**
+   * How long a new leader waits to hear from its predecessor before considering it silent (O-19). Defaults to a sixth
+   * of the lease.
+   */
   readonly predecessorGraceMs: number;
-  /** The minimum interval between plans (O-22). Defaults to 20. */
+  /** The minimum interval between plans (O-22). Defaults to 20 ms. */
   readonly planSpacingMs: number;
-  /** The token bucket rate for maps that are not caused by a failure or a drain (O-22). Defaults to 5. */
+  /**
+   * The rate limit for new maps, enforced with a token bucket. It does not apply to maps that are caused by a failure
+   * or a drain (O-22). Defaults to 5.
+   */
   readonly mapsPerSecond: number;
-  /** An `append` that has not been applied is retried after this time. Defaults to 50. */
+  /** An `append` that has not been applied is retried after this time. Defaults to 50 ms. */
   readonly appendRetryMs: number;
-  /** A cluster's first map is delayed until no new holder has appeared for this long. Defaults to 150. */
+  /** A cluster's first map is delayed until no new holder has appeared for this long. Defaults to 150 ms. */
   readonly formationQuietMs: number;
-  /** The maximum delay of a cluster's first map. Defaults to 500. */
+  /** The maximum time by which a cluster's first map is delayed. Defaults to 500 ms. */
   readonly formationMaxMs: number;
   /**
    * How long shards are withheld from a node after its second failure in five minutes (`--flap-hold`). The time doubles
-   * with each further failure, and 0 disables the hold. Defaults to 5000.
+   * with each further failure, and 0 disables the hold. Defaults to 5000 ms.
    */
   readonly flapHoldMs: number;
   /**
@@ -54,7 +61,7 @@ export interface ShardingConfig {
   readonly restartGraceMs: number;
   /**
    * If the leader's own application does not release its shards in time, the leader keeps them and retries after this
-   * delay. Defaults to 5000.
+   * delay. Defaults to 5000 ms.
    */
   readonly ownReleaseRetryMs: number;
 }
@@ -80,8 +87,8 @@ export function shardingConfig(settings: Partial<ShardingConfig> = {}): Sharding
 }
 
 /**
- * Derives the intervals that depend on the lease: a renewal interval that tolerates two lost renewals, and the time
- * after which a holder that does not renew is silent.
+ * Derives the intervals that depend on the lease duration: a renewal interval that tolerates two lost renewals, and the
+ * timeouts after which a holder that has not renewed is considered silent.
  */
 export function leaseTiming(
   leaseMs: number,
@@ -96,20 +103,21 @@ export function leaseTiming(
 
 /**
  * The longest gap between renewals, as a multiple of the renewal interval. A Raft member that hears from the leader
- * piggybacks its renewals on its responses, which cause a wake-up anyway, and sends a separate one only after this gap.
- * Two 50 ms heartbeats take slightly more than 100 ms, and the defaults allow 107 ms.
+ * piggybacks its renewals on its responses, which wake up the leader anyway. It sends a separate renewal only after
+ * this gap. Two 50 ms heartbeat intervals take slightly more than 100 ms, and the defaults allow 107 ms.
  */
 export const RENEWAL_LATEST = 1.05;
 /**
- * A holder stops serving this much early, because smaller clock jumps are not detected (docs/ownership.md section 1).
+ * A holder stops serving this long before its lease expires, because clock jumps smaller than this are not detected
+ * (docs/ownership.md section 1).
  */
 export const LEASE_MARGIN_MS = 5;
 /** The fraction of the acknowledgement timeout that the application has for releasing shards (O-5). */
 export const RELEASE_SHARE = 0.8;
 
 /**
- * Returns the lease wait `W`. After this time on the leader's clock, a grant has definitely expired on its holder's
- * clock (docs/ownership.md section 1).
+ * Returns `W`, the time that the leader must wait for a lease to expire. After this time on the leader's clock, the
+ * lease has definitely expired on its holder's clock (docs/ownership.md section 1).
  */
 export function leaderWaitMs(config: ShardingConfig): number {
   return (config.leaseMs * (1 + config.clockDrift)) / (1 - config.clockDrift);

@@ -1,11 +1,11 @@
 /**
- * The leader's part in moving shards, which is to plan, propose, collect acknowledgements and commit. `grants.ts`
- * decides which owners have definitely stopped serving, and only applied log entries take effect (docs/ownership.md
- * section 5).
+ * Moves shards on the leader by planning a map, proposing it, collecting acknowledgements and committing it.
+ * `grants.ts` decides which owners have definitely stopped serving, and only applied log entries take effect
+ * (docs/ownership.md section 5).
  *
  * 1. Append a proposal. `#inFlight` is set until it is applied, and `maps.pending` is set from then until the commit is
  *    applied.
- * 2. Wait until each loser has released its shards or is gone.
+ * 2. Wait until each owner that loses shards (a "loser") has released them or is gone.
  * 3. Append the commit. `#inFlight` is set until it is applied.
  *
  * A new proposal replaces the pending one if a loser's acknowledgement is overdue (O-20), or if an earlier leader's
@@ -32,8 +32,8 @@ import { changedSettings, type SettingsProblem } from './settings-change.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 /**
- * The rounding error within which a token counts as whole. Otherwise, the deadline for the remainder might not be later
- * than `now`.
+ * The rounding error to tolerate when checking whether the token bucket holds a whole token. Without it, the wait for
+ * the missing fraction could be so short that the deadline equals `now`.
  */
 const TOKEN_TOLERANCE = 1e-6;
 
@@ -59,7 +59,7 @@ export class Coordinator {
   readonly #grants: Grants;
   readonly #own: LocalOwner;
   readonly #wallMs: ((now: number) => number) | undefined;
-  /** The input of the last plan, or undefined before the first. */
+  /** The input to the last plan, or undefined if there has not been one yet. */
   #candidates: Candidates | undefined;
   #traits: ReadonlyMap<NodeId, NodeTraits> = new Map();
   #readyAt = NEVER;
@@ -120,7 +120,10 @@ export class Coordinator {
     return this.#wakeAt;
   }
 
-  /** Whether no node can take shards. In that case, a leader that is draining alone counts as drained. */
+  /**
+   * Whether no node is eligible for shards. In that case, a draining leader is considered drained, because there is
+   * nowhere to move its shards.
+   */
   get hasNoEligibleNodes(): boolean {
     return this.#hasNoEligibleNodes;
   }
@@ -151,7 +154,7 @@ export class Coordinator {
     this.#grants.noteChange();
   }
 
-  /** Returns the plan for a hypothetical change, or the reason why there is none. It has no side effects. */
+  /** Returns the plan for a hypothetical change, or an error if no plan can be computed. It has no side effects. */
   whatIf({ without, joined, change }: ShardWhatIf, now: number): ShardPlanReport | SettingsProblem {
     const candidates = this.#candidates;
     if (candidates === undefined) return { problem: 'the leader has not computed a plan yet: try again in a second' };
@@ -227,7 +230,9 @@ export class Coordinator {
     this.#isAtRest = restsAt === NEVER && this.#inFlight === undefined && this.#maps.pending === undefined;
   }
 
-  /** Returns the time at which shards may leave live nodes again even though the rolling update has not finished. */
+  /**
+   * Returns the time at which shards may be moved off live nodes again, even if the rolling update has not finished.
+   */
   #updateRestsAt({ eligible }: Candidates, now: number): number {
     const atMs = this.#wallMs?.(now);
     if (atMs === undefined) return NEVER;
@@ -255,8 +260,8 @@ export class Coordinator {
   }
 
   /**
-   * An entry that is not applied in time was rejected, unless the log has unapplied entries, which may include it
-   * (O-22).
+   * Retries an entry that has not been applied in time, on the assumption that it was rejected. If the log has
+   * unapplied entries, the entry may be one of them, so it is not retried yet (O-22).
    */
   #retryAppendIfDue(now: number): void {
     if (this.#inFlight === undefined) return;
@@ -299,12 +304,12 @@ export class Coordinator {
   }
 
   #commit(version: LogIndex, now: number, effects: ShardingEffect[]): void {
-    // The floor rises in the step that appends the entry, not when the entry is applied (O-11).
+    // Raise the minimum map version for leases as soon as the commit is appended, not when it is applied (O-11).
     this.#grants.onCommitAppended(version);
     this.#append({ kind: 'shardCommit', term: this.#leadership.term, version }, now, effects);
   }
 
-  /** Returns false if a plan is needed but has to wait. */
+  /** Proposes a new map if one is needed. Returns false if planning has to be deferred. */
   #plan(candidates: Candidates, now: number, effects: ShardingEffect[]): boolean {
     const active = this.#maps.active;
     this.#hasNoEligibleNodes = candidates.eligible.length === 0;
@@ -381,8 +386,8 @@ export class Coordinator {
   }
 
   /**
-   * Retiring a set of shards after a resize takes shards from all owners at once, so it waits until no owner is silent
-   * (O-18).
+   * Returns the shard counts for the next map. Retiring a set of shards after a resize takes shards from all owners at
+   * once, so it is deferred while any owner is silent (O-18).
    */
   #numbering(settings: ShardSettings, hasSilentOwner: boolean): Numbering {
     const { active, pending } = this.#maps;
@@ -401,7 +406,8 @@ export class Coordinator {
   #mayPlanFrom(candidates: Candidates, now: number): number {
     const active = this.#maps.active;
     if (active !== undefined) {
-      // Include the winners of an inherited proposal, because a plan without them would needlessly replace it (O-21).
+      // Include the owners in an inherited proposal, because a plan without them would needlessly replace that proposal
+      // (O-21).
       const known = [...active.owners, ...(this.#maps.pending?.owners ?? [])];
       if (this.#isFirstPlanMade || this.#grants.hasHeardAll(known, now)) return now;
       return this.#leadership.electedAt + this.#config.predecessorGraceMs;
@@ -417,8 +423,8 @@ export class Coordinator {
   }
 
   /**
-   * Takes a token for a map that is not caused by a failure or a drain (O-22). If none is left, sets a deadline and
-   * returns false.
+   * Takes a token from the rate limiter for a map that is not caused by a failure or a drain (O-22). If none is
+   * available, schedules a wake-up and returns false.
    */
   #takeToken(now: number): boolean {
     const perMs = this.#config.mapsPerSecond / 1_000;
@@ -433,7 +439,7 @@ export class Coordinator {
     return true;
   }
 
-  /** Asserts that the plan takes no shards from a silent owner (O-18). */
+  /** Asserts that the plan does not take any shards from a silent owner (O-18). */
   #checkLosers(plan: PlannedMap, statuses: readonly OwnerStatus[]): void {
     for (const loser of this.#losersOf(plan)) {
       const status = statuses[indexOfOwner(this.#maps.active?.owners ?? [], loser)];

@@ -1,12 +1,13 @@
 /**
- * Minimizes shard moves during a rolling update, in which nodes from several deployments are present and the older ones
+ * Minimizes shard moves during a rolling update, in which nodes from several deployments are running and the older ones
  * are replaced one at a time. A shard that moves to a node that is about to stop would have to move again, as would a
- * shard that later has to make way for the next new node. Therefore no shard leaves a live node. Instead, the newest
- * node waits and receives the shards of the next node that stops.
+ * shard that is later rebalanced onto the next new node. Shards are therefore never moved off a live node. Instead, the
+ * newest node waits and receives the shards of the next node that stops.
  *
- * Each shard then moves once, except for the share of the first node, whose successor has not started yet, and the
- * share of the last node, whose successor finds all shards already placed. When nodes are replaced in place, no order
- * of moves does better. Akka holds back shards in the same way while members have different values of `app-version`.
+ * Each shard then moves only once, with two exceptions: the first node's shards, because its successor has not started
+ * yet, and the last node's share, because all shards have already been placed by the time its successor starts. When
+ * nodes are replaced in place, this is the minimum number of moves. Akka delays rebalancing in the same way while
+ * members have different values of `app-version`.
  */
 import type { NodeId } from '../../model/ids.ts';
 import { computeShares } from './quotas.ts';
@@ -22,7 +23,7 @@ export const UPDATE_STEP_MS = 300_000;
 export interface RollingUpdate {
   /** The candidates that do not belong to the newest deployment. */
   readonly older: ReadonlySet<NodeId>;
-  /** The time, in Unix milliseconds, at which shards may leave live nodes again. */
+  /** The time, in Unix milliseconds, at which shards may be moved off live nodes again. */
   readonly restsAtMs: number;
 }
 
@@ -32,13 +33,13 @@ export interface RollingUpdate {
  */
 const TAG_PROPAGATION_MS = 1_000;
 
-/**
- * The processes whose deployment may still be unknown, each with the time in Unix milliseconds at which that
- * uncertainty ends.
- */
+/** The processes whose deployment may not be known yet, each with the time in Unix milliseconds by which it will be. */
 export type Arrivals = ReadonlyMap<NodeId, number>;
 
-/** `ageOf` returns how long the leader has known the process. */
+/**
+ * Returns the candidates that appeared so recently that their tags may be outdated. `ageOf` returns how long the leader
+ * has known the process.
+ */
 export function arrivalsAmong(
   candidates: readonly OwnerPair[],
   ageOf: (pair: OwnerPair) => number,
@@ -52,7 +53,10 @@ export function arrivalsAmong(
   return arrivals;
 }
 
-/** Returns undefined if all candidates belong to the same deployment, or the most recent one started too long ago. */
+/**
+ * Returns the rolling update that is in progress. Returns undefined if all candidates belong to the same deployment, or
+ * if the most recent one started too long ago.
+ */
 export function rollingUpdate(
   candidates: readonly OwnerPair[],
   traits: ReadonlyMap<NodeId, NodeTraits>,
@@ -67,7 +71,8 @@ export function rollingUpdate(
   });
   for (const { name, startedMs } of known) {
     since.set(name, Math.min(since.get(name) ?? Number.POSITIVE_INFINITY, startedMs));
-    // Ignore a start time far in the future. It comes from a wrong clock, and would hold back shards until then.
+    // Ignore a start time far in the future. It must come from an incorrect clock, and would block rebalancing until
+    // then.
     if (startedMs < atMs + UPDATE_STEP_MS) restsAtMs = Math.max(restsAtMs, startedMs + UPDATE_STEP_MS);
   }
   if (since.size < 2) restsAtMs = Number.NEGATIVE_INFINITY;
@@ -91,9 +96,9 @@ function parseDeploymentNumber(name: string): number {
 }
 
 /**
- * Computes the shares for a plan during a rolling update. No target loses shards. Unowned shards go to the newest
- * targets as far as their fair shares allow, and otherwise to the older ones. `held` is the load that each target has
- * and may keep.
+ * Computes the shares for a plan during a rolling update, in which targets do not lose shards. Unowned shards go to the
+ * newest targets, up to their fair shares, and the rest go to the older ones. `held` is the load that each target
+ * currently has and may keep.
  */
 export function sharesInUpdate(
   targets: readonly Target[],

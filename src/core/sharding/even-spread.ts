@@ -1,6 +1,6 @@
 /**
  * Distributes shards that have equal costs and no placement rules. This is the common case, and is optimized because a
- * plan is computed whenever a node joins or leaves. It moves no more shards than the quotas require (measured by
+ * plan is computed whenever a node joins or leaves. It moves only as many shards as the quotas require (measured by
  * bench/shards.ts).
  */
 import { assert } from '../../base/assert.ts';
@@ -14,7 +14,7 @@ export interface EvenSpread {
   readonly targets: readonly Target[];
   readonly quotas: readonly number[];
   readonly shardCount: number;
-  /** Undefined if no shard has an owner yet. */
+  /** The previous assignment, or undefined if the shards do not have owners yet. */
   readonly before:
     | {
         readonly ownerOf: Uint16Array;
@@ -53,8 +53,8 @@ export function spreadEvenly(spread: EvenSpread): Uint16Array {
 }
 
 /**
- * Replaces the previous owners with their targets in place, within the quotas. Returns the shards that need a new
- * owner, in ascending order.
+ * Replaces each shard's previous owner with the corresponding target, in place and within the quotas. Returns the
+ * shards that need a new owner, in ascending order.
  */
 function keepWithinQuotas(
   ownerOf: Uint16Array,
@@ -70,15 +70,16 @@ function keepWithinQuotas(
     targetOf[from] = i;
     excess[from] = Math.max(0, (loads[from] as number) - (quotas[i] as number));
   }
-  // An owner above its quota loses its first shards, until it is down to the quota.
+  // An owner that is above its quota gives up its lowest-numbered shards until it meets the quota.
   const staysAt = Uint16Array.from(targetOf);
   for (let from = 0; from < excess.length; from++) if ((excess[from] as number) > 0) staysAt[from] = NO_TARGET;
   return sortShards(ownerOf, { staysAt, targetOf, excess });
 }
 
 /**
- * Makes the only pass over all shards. Maps are large and most shards stay, so it works in place, and handles two
- * shards at a time as long as both stay. The result does not depend on the byte order.
+ * Separates the shards that stay from those that move, in a single pass over all shards. Maps are large and most shards
+ * stay, so it works in place, and handles two shards at a time as long as both stay. The result does not depend on the
+ * byte order.
  */
 function sortShards(
   ownerOf: Uint16Array,

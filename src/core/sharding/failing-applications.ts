@@ -1,7 +1,7 @@
 /**
  * Places shards according to the health of the nodes' applications, which the nodes publish in their tags. A node whose
  * application is failing gives up its shards as if it were drained. If most applications fail at the same time, they
- * have a common cause, such as a database, so their shards stay in place.
+ * probably have a common cause, such as a database outage, so their shards stay in place.
  */
 import type { NodeId } from '../../model/ids.ts';
 import type { Owner } from '../../model/shard-map.ts';
@@ -9,7 +9,7 @@ import type { Candidates } from './grants.ts';
 import { keyOf } from './holders.ts';
 import type { NodeTraits } from './targets.ts';
 
-/** Applications that failed together recover one at a time, so the last ones keep their shards for this long. */
+/** Applications that failed together recover one at a time, so the slowest ones keep their shards for this long. */
 const RECOVERY_MS = 30_000;
 
 /** Describes a situation in which most applications are failing, so that their shards stay in place. */
@@ -25,12 +25,12 @@ export class ApplicationHealth {
   #spared: FailingApplications | undefined;
   #failing: NodeId | undefined;
 
-  /** A node whose application is not working, if there is one. */
+  /** A node whose application is unhealthy, if there is one. */
   get failing(): NodeId | undefined {
     return this.#failing;
   }
 
-  /** Undefined as long as shard placement follows application health. */
+  /** Set while most applications are failing and their shards are being left in place. */
   get spared(): FailingApplications | undefined {
     return this.#spared;
   }
@@ -47,7 +47,8 @@ export class ApplicationHealth {
     const absent = eligible.filter(({ node }) => stateOf(node) === 'down' || stateOf(node) === 'starting');
     this.#failing = absent[0]?.node;
     const owned = new Set(owners.map(keyOf));
-    // An application that has never worked and has no shards is no evidence about the others.
+    // An application that has never been healthy and does not own any shards does not indicate a common failure, so do
+    // not count it.
     const counted = eligible.filter((pair) => stateOf(pair.node) !== 'starting' || owned.has(keyOf(pair)));
     // Also count applications that have only started to fail, because when several fail together, one is always
     // declared down first.

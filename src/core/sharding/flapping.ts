@@ -1,7 +1,7 @@
 /**
- * Implements flap damping. A node that fails repeatedly would move its shards twice each time. After its second failure
- * within `MEMORY_MS`, it therefore gets no shards for a few seconds, and the time doubles with each further failure. A
- * new leader does not inherit this history.
+ * Implements flap damping. Each time that a node fails and returns, its shards move twice. After its second failure
+ * within `MEMORY_MS`, a node is therefore not assigned shards for a few seconds, and the time doubles with each further
+ * failure. A new leader does not inherit this history.
  */
 import type { NodeId } from '../../model/ids.ts';
 
@@ -15,7 +15,7 @@ interface FailureHistory {
   readonly lastAt: number;
 }
 
-/** A period after a failure during which a node gets no shards. */
+/** A period after a failure during which a node is not assigned any shards. */
 export interface Hold {
   readonly node: NodeId;
   /** The number of recent failures, including this one. It is at least two. */

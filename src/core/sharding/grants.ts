@@ -1,7 +1,7 @@
 /**
  * The leader's side of the shard lease. It decides which processes get a lease, and when a process has definitely
- * stopped serving. The leader may consider a lease expired too late but never too early, so it measures from its own
- * response (docs/ownership.md section 4).
+ * stopped serving. The leader must never consider a lease expired too early, so it measures the lease from when it sent
+ * the grant (docs/ownership.md section 4).
  */
 import { assert } from '../../base/assert.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
@@ -17,7 +17,7 @@ import type { OwnerPair, OwnershipRules } from './rules.ts';
 /** The information that this leader has at the time of its election. */
 export interface Election {
   readonly term: Term;
-  /** The time of the step in which the deciding vote was counted (O-14). */
+  /** The time at which the deciding vote was counted (O-14). */
   readonly electedAt: number;
   readonly restedOnLease: NodeId | undefined;
   readonly predecessor: NodeId | undefined;
@@ -33,7 +33,7 @@ export interface Election {
  */
 export type OwnerStatus = 'candidate' | 'leaving' | 'pinned' | 'gone';
 
-/** The input of a plan. */
+/** The input to a plan. */
 export interface Candidates {
   /** The status of each owner in the active map. */
   readonly statuses: readonly OwnerStatus[];
@@ -43,7 +43,7 @@ export interface Candidates {
   readonly nextChangeAt: number;
 }
 
-/** An owner is gone only strictly after its lease wait, so deadlines are set this much later. */
+/** An owner is considered gone only strictly after its lease has expired, so deadlines are set this much later. */
 const STRICTLY_LATER_MS = 0.001;
 
 export class Grants {
@@ -97,12 +97,15 @@ export class Grants {
     return this.#isReady;
   }
 
-  /** Whether the cluster has yielded to another, in which case this leader issues no leases or maps. */
+  /** Whether the cluster has yielded to another, in which case this leader does not grant leases or propose maps. */
   get isSuspended(): boolean {
     return this.#isSuspended;
   }
 
-  /** The floor (O-11). It never decreases within a term (SO-8). */
+  /**
+   * The minimum map version that a holder must have applied to be granted a lease (O-11). It never decreases within a
+   * term (SO-8).
+   */
   get floor(): LogIndex {
     return this.#rules.floor({ active: this.#activeVersion, appended: this.#appendedVersion });
   }
@@ -150,8 +153,8 @@ export class Grants {
   }
 
   /**
-   * Called when a map has become active. A process that was left out may hold a lease again if it is not in this map
-   * (O-12).
+   * Called when a map has become active. A process that missed its acknowledgement deadline may be granted a lease
+   * again once it is no longer in the active map (O-12).
    */
   onActive(version: LogIndex, owners: readonly Owner[]): void {
     assert(version >= this.#activeVersion, 'SO-8: the active map version must not decrease within a term');
@@ -164,12 +167,15 @@ export class Grants {
     this.#hasChanged = true;
   }
 
-  /** From the step that appends a commit onward, no holder below that version gets a lease (O-11). */
+  /**
+   * Records that a commit was appended. From then on, holders that have not applied that version are not granted a
+   * lease (O-11).
+   */
   onCommitAppended(version: LogIndex): void {
     if (version > this.#appendedVersion) this.#appendedVersion = version;
   }
 
-  /** Leaves out a process whose acknowledgement is overdue (O-12, O-20). */
+  /** Marks a process whose acknowledgement is overdue, so that it is left out of the next map (O-12, O-20). */
   leaveOut(pair: OwnerPair, now: number): void {
     this.#hasChanged = true;
     if (this.#isSelf(pair)) this.#ownPinnedUntil = now + this.#config.ownReleaseRetryMs;
@@ -209,7 +215,7 @@ export class Grants {
     return this.#holders.find(pair)?.releasedVersion ?? (0 as LogIndex);
   }
 
-  /** Returns the node's boot, if it is renewing its lease. */
+  /** Returns the node's boot ID, or undefined if the node is not renewing its lease. */
   liveBoot(node: NodeId, now: number): Boot | undefined {
     const holder = this.#holders.get(node);
     return holder === undefined || this.#isSilent(holder, now) ? undefined : holder.boot;
@@ -221,8 +227,8 @@ export class Grants {
   }
 
   /**
-   * Handles clusterfunk's acknowledgement. It specifies no boot, so it is attributed to the boot that this leader
-   * accepts.
+   * Handles clusterfunk's acknowledgement. It does not include a boot ID, so it is attributed to the process that this
+   * leader currently accepts for the node.
    */
   confirm(node: NodeId, version: LogIndex): void {
     const holder = this.#holders.get(node);
@@ -243,7 +249,9 @@ export class Grants {
     return at > now ? at : Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the input for the next plan. It also forgets holders that are gone, are silent and own nothing. */
+  /**
+   * Returns the input for the next plan. It also removes holders that are gone, are silent and do not own any shards.
+   */
   candidates(owners: readonly Owner[], now: number, effects: ShardingEffect[]): Candidates {
     this.#settleClaims(now, effects);
     const statuses = owners.map((owner) => this.#statusOf(owner, now));
@@ -279,10 +287,11 @@ export class Grants {
       if (heldUntil > now) nextChangeAt = Math.min(nextChangeAt, heldUntil);
       (heldUntil > now ? held : candidates).push({ node: holder.node, boot: holder.boot });
     }
-    // A node whose older boot may still be serving gets nothing, because a map lists each node only once.
+    // A node is not assigned shards while an earlier process of that node may still be serving, because a map lists
+    // each node only once.
     const isFree = ({ node }: OwnerPair): boolean => !waitedFor.has(node);
     const free = candidates.filter(isFree);
-    // If there is no other candidate, a node that may fail again is better than none.
+    // If there are no other candidates, fall back to the nodes that are on hold for failing repeatedly.
     const ready = free.length > 0 ? free : held.filter(isFree);
     return { statuses, eligible: ready.sort((a, b) => (a.node < b.node ? -1 : 1)), nextChangeAt };
   }
@@ -292,7 +301,7 @@ export class Grants {
     return this.#holders.find(pair)?.since ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** Returns true if every owner has either contacted this leader or been silent for long enough (O-19). */
+  /** Returns true if every owner has either contacted this leader or is already considered silent (O-19). */
   hasHeardAll(owners: readonly Owner[], now: number): boolean {
     return owners.every(
       (owner) =>
@@ -368,7 +377,7 @@ export class Grants {
     this.#refuse(renew, 'idInUse', effects);
   }
 
-  /** Makes each claimant the holder if the older boot is gone, and responds to its last renewal. */
+  /** Promotes each claimant to holder if the node's older process is gone, and responds to its last renewal. */
   #settleClaims(now: number, effects: ShardingEffect[]): void {
     for (const claimant of [...this.#holders.claimed()]) {
       const accepted = this.#holders.get(claimant.node);
@@ -382,8 +391,8 @@ export class Grants {
   }
 
   /**
-   * Returns true if the lock held by `newer` proves that `older` is dead. Both held the lock, and `newer` was alive
-   * after `older` was last heard from.
+   * Returns true if the data directory lock held by `newer` proves that `older` is dead. This is the case if both
+   * processes held the lock, and `newer` was alive after `older` was last heard from.
    */
   #replaces(newer: Holder, older: { readonly boot: number; readonly heardAt?: number }): boolean {
     if (newer.boot === older.boot) return false;
@@ -396,7 +405,10 @@ export class Grants {
     });
   }
 
-  /** Checks conditions (b) and (c) of O-14. */
+  /**
+   * Returns true if the process has released its lease or has been replaced by a newer process. These are conditions
+   * (b) and (c) of O-14.
+   */
   #hasEnded(pair: OwnerPair): boolean {
     if (this.#isSelf(pair)) return false;
     if (this.#holders.hasEnded(pair)) return true;
@@ -408,14 +420,17 @@ export class Grants {
   }
 
   /**
-   * Returns true if the process led the previous term, was serving under its leader lease, and has no grant from this
-   * leader (O-15).
+   * Returns true if there is no need to wait for the process's lease to expire. This applies to the previous term's
+   * leader if it was serving under its leader lease and has not been granted a lease by this leader (O-15).
    */
   #isExempt(pair: OwnerPair): boolean {
     return pair.node === this.#election.restedOnLease && this.#holders.find(pair)?.grantedAt === undefined;
   }
 
-  /** Returns the time after which the process is gone according to condition (a) of O-14. */
+  /**
+   * Returns the time after which the process is considered gone because its lease has expired. This is condition (a) of
+   * O-14.
+   */
   #goneAt(pair: OwnerPair): number {
     if (this.#isSelf(pair)) return Number.POSITIVE_INFINITY;
     const recordedAt = this.#holders.find(pair)?.grantedAt;
@@ -423,8 +438,8 @@ export class Grants {
   }
 
   /**
-   * Returns the time at which the process becomes silent unless it is heard from first (O-19). The liveness checker can
-   * make this earlier.
+   * Returns the time at which the process will be considered silent unless it is heard from first (O-19). A report from
+   * the liveness checker can bring this time forward.
    */
   #silentAt(pair: OwnerPair): number {
     if (this.#isSelf(pair)) return Number.POSITIVE_INFINITY;
@@ -445,7 +460,7 @@ export class Grants {
     return pair.node === this.#self.node && pair.boot === this.#self.boot;
   }
 
-  /** Returns the boot that this leader accepts for the node. */
+  /** Returns the boot ID that this leader accepts for the node. */
   #bootOf(node: NodeId): number | undefined {
     return node === this.#self.node ? this.#self.boot : this.#holders.get(node)?.boot;
   }
@@ -484,8 +499,8 @@ export class Grants {
   }
 
   /**
-   * Returns true if the owner stopped gracefully and may still return within `restartGraceMs`, and no newer process of
-   * that node has a lease yet.
+   * Returns true if the owner stopped gracefully and may still return within `restartGraceMs`, and the restarted node
+   * has not been granted a lease yet.
    */
   #isAwaited(owner: OwnerPair, now: number): boolean {
     const until = this.#awaitedUntil.get(keyOf(owner));
@@ -493,8 +508,8 @@ export class Grants {
   }
 
   /**
-   * A holder may get shards if it is renewing its lease, wants shards, and has a grant, which proves that it is keeping
-   * up with the maps.
+   * Returns true if the holder may be assigned shards. It must be renewing its lease, accept shards, and have a grant,
+   * which proves that it is keeping up with the maps.
    */
   #mayWin(holder: Holder, isOwner: boolean, now: number): boolean {
     if (isOwner) return this.#statusOf(holder, now) === 'candidate';

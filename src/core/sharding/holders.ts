@@ -1,6 +1,7 @@
 /**
- * Tracks the processes that renew their leases with this leader. For each node, it stores the accepted boot and at most
- * one other boot that claims the same node ID (docs/ownership.md O-10, O-13). A new leader starts with an empty list.
+ * Tracks the processes that renew their leases with this leader. For each node, it stores the accepted process and at
+ * most one other process that claims the same node ID. Processes are distinguished by their boot IDs (docs/ownership.md
+ * O-10, O-13). A new leader starts with an empty list.
  */
 import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
 import type { LeaseRenew } from '../../wire/sharding/lease.ts';
@@ -9,8 +10,8 @@ import type { OwnerPair } from './rules.ts';
 /** The maximum number of nodes in a cluster that can hold leases. It limits the memory that forged renewals can use. */
 export const HOLDERS_MAX = 5_000;
 /**
- * The maximum number of processes that are remembered as having ended. If one is forgotten, its shards move only after
- * the lease wait W.
+ * The maximum number of exited processes to remember. If one is forgotten, its shards move only after its lease has
+ * expired.
  */
 const ENDED_MAX = 4_096;
 
@@ -25,7 +26,7 @@ export interface Holder {
   releasedVersion: LogIndex;
   dirLocked: boolean;
   wantsShards: boolean;
-  /** The time of the last grant (O-10), or undefined before the first. */
+  /** The time of the last grant (O-10), or undefined if there has not been one yet. */
   grantedAt: number | undefined;
   /**
    * A time after which the process was definitely alive, because it has echoed a response that was sent then. It is
@@ -41,7 +42,10 @@ export interface Holder {
 /** Classifies the sender of a renewal. */
 export type RenewalSender =
   | { readonly kind: 'holder' | 'claimant'; readonly holder: Holder; readonly isNew: boolean }
-  /** The renewal is a stale duplicate, comes from a process that has ended, or would exceed `HOLDERS_MAX` nodes. */
+  /**
+   * The renewal is a stale duplicate, comes from a process that has exited, or would exceed the limit of `HOLDERS_MAX`
+   * nodes.
+   */
   | { readonly kind: 'ignored' };
 
 const IGNORED: RenewalSender = { kind: 'ignored' };
@@ -60,7 +64,7 @@ export class Holders {
     return this.#accepted.get(node);
   }
 
-  /** Returns the node's accepted holder, if it has this boot. */
+  /** Returns the node's accepted holder, if it has this boot ID. */
   find(pair: OwnerPair): Holder | undefined {
     const holder = this.#accepted.get(pair.node);
     return holder?.boot === pair.boot ? holder : undefined;
@@ -79,8 +83,8 @@ export class Holders {
   }
 
   /**
-   * Records a renewal. If its `seq` is not higher than the last one, it is a stale duplicate (O-10). The first boot of
-   * a node becomes its holder (O-13).
+   * Records a renewal. If its `seq` is not higher than the last one, it is a stale duplicate (O-10). The first process
+   * to renew under a node ID becomes that node's holder (O-13).
    */
   hear(renew: LeaseRenew, now: number): RenewalSender {
     if (this.hasEnded(renew)) return IGNORED;
@@ -133,13 +137,13 @@ export class Holders {
     return this.#ended.size > 0 && this.#ended.has(keyOf(pair));
   }
 
-  /** Accepts the claimant in place of a boot that is gone. */
+  /** Accepts the claimant in place of a process that is gone. */
   accept(claimant: Holder): void {
     this.#claimants.delete(claimant.node);
     this.#accepted.set(claimant.node, claimant);
   }
 
-  /** Forgets a process that is gone and owns nothing. */
+  /** Removes a process that is gone and does not own any shards. */
   forget(holder: Holder): void {
     if (this.#accepted.get(holder.node) === holder) this.#accepted.delete(holder.node);
   }

@@ -1,7 +1,7 @@
 /**
  * The holder's side of the shard lease. It sends renewals, receives grants, and determines how long this process may
- * serve. A lease may expire too early but never too late, so it is measured from when the renewal was sent, and every
- * forward jump of the wall clock shortens it (docs/ownership.md sections 1 and 3).
+ * serve. The holder must never consider its lease valid for too long, so it measures the lease from when the renewal
+ * was sent, and shortens it whenever the wall clock jumps forward (docs/ownership.md sections 1 and 3).
  */
 import { assert } from '../../base/assert.ts';
 import { type Random, randomBetween } from '../../base/random.ts';
@@ -12,7 +12,10 @@ import { LEASE_MARGIN_MS, RENEWAL_LATEST, type ShardingConfig } from './config.t
 import type { ShardingEffect } from './messages.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
 
-/** This is more renewals than fit in one lease, so responses to older ones could not extend the lease (O-2). */
+/**
+ * The maximum number of outstanding renewals. This many renewals span more than one lease, so a response to an older
+ * one could not extend the lease anyway (O-2).
+ */
 export const OPEN_REQUESTS_MAX = 32;
 /**
  * Each interval is chosen at random between this fraction of the setting and its full value, so that many holders do
@@ -74,7 +77,7 @@ export class HolderLease {
   get until(): number {
     if (this.#isStopped || this.#isSuspended) return NEVER;
     if (this.#basis === 'onGrant') return this.#grantUntil;
-    // A ready leader has no grant (O-3), so the maximum is its leader lease.
+    // A ready leader does not hold a grant (O-3), so this evaluates to its leader lease.
     return Math.max(this.#leaderUntil, this.#grantUntil);
   }
 
@@ -110,9 +113,9 @@ export class HolderLease {
   }
 
   /**
-   * Called when this turn responds to a frame from the leader. Returns true if the renewal should be sent with the
-   * response, because the next frame would arrive too late. Otherwise, the timer waits slightly longer than usual for
-   * the next frame.
+   * Called when this node responds to a frame from the leader. Returns true if the renewal should be sent with the
+   * response, because the next frame is expected to arrive too late. Otherwise, the renewal timer is extended slightly
+   * to wait for the next frame.
    */
   onLeaderHeard(now: number): boolean {
     const gapMs = now - this.#leaderHeardAt;
@@ -150,7 +153,7 @@ export class HolderLease {
     };
   }
 
-  /** Handles a grant (O-2). It has no effect unless it responds to an outstanding request from this boot. */
+  /** Handles a grant (O-2). It has no effect unless it responds to an outstanding request from this process. */
   onGrant(grant: LeaseGrant, now: number, effects: ShardingEffect[]): void {
     if (grant.boot !== this.#self.boot || this.#isStopped) return;
     this.#onAnswer(grant, now);
@@ -173,8 +176,8 @@ export class HolderLease {
   }
 
   /**
-   * A leader drops its grant in the step in which it becomes ready (O-3), and its leader lease ends in the step in
-   * which it stops being the leader (O-4).
+   * Handles a leadership change. A leader discards its grant as soon as it becomes ready (O-3), and its leader lease
+   * expires as soon as it steps down (O-4).
    */
   onLeadership(role: { readonly isLeader: boolean; readonly isReady: boolean }, now: number): void {
     if (role.isLeader) this.#renewAt = Number.POSITIVE_INFINITY;
@@ -194,14 +197,17 @@ export class HolderLease {
     this.#leaderUntil = until;
   }
 
-  /** The process holds no lease while it is suspended. A grant that has not expired becomes valid again afterward. */
+  /**
+   * Suspends or resumes the lease. The process does not hold a lease while it is suspended, but a grant that has not
+   * expired becomes valid again afterward.
+   */
   onSuspended(active: boolean): void {
     this.#isSuspended = active;
   }
 
   /**
-   * Ages the leases and outstanding renewals because the wall clock has jumped ahead of the monotonic clock, as it does
-   * after a virtual machine was suspended.
+   * Shortens the leases and backdates the outstanding renewals, because the wall clock has jumped ahead of the
+   * monotonic clock. This happens after a virtual machine was suspended.
    */
   onJump(byMs: number): void {
     if (!(byMs > 0)) return;
@@ -211,7 +217,7 @@ export class HolderLease {
     for (const [seq, sentAt] of this.#open) this.#open.set(seq, sentAt - byMs);
   }
 
-  /** Ends the lease and stops renewing it. Late grants are ignored, because no renewal is outstanding. */
+  /** Gives up the lease and stops renewing it. Late grants are ignored, because there are no outstanding renewals. */
   stop(): void {
     this.#isStopped = true;
     this.#renewAt = Number.POSITIVE_INFINITY;

@@ -16,9 +16,9 @@ import { type Numbering, numberingAfter } from './resizing.ts';
 export type { PendingMap } from '../../wire/sharding/map-image.ts';
 
 /**
- * The effect of an entry. It is `ignored` if its command comes from a different term than the entry, has a number of
- * shards that the settings do not allow, reuses a quarantined worker ID, commits a map that is not pending, or is based
- * on settings that have since changed.
+ * The effect of applying an entry. An entry is `ignored` if its command comes from a different term, has a shard count
+ * that the settings do not allow, reuses a quarantined worker ID, commits a map that is not pending, or is based on
+ * settings that have since changed.
  */
 export type MapChange = 'ignored' | 'proposed' | 'committed' | 'configured';
 
@@ -31,7 +31,8 @@ export class MapState {
   #quarantined: Map<number, number> = new Map();
   #moved = 0;
   /**
-   * The encoded state, which is cached until it changes because state digests request it while keys are being written.
+   * The encoded state. It is cached until it changes, because it is needed for every state digest while keys are being
+   * written.
    */
   #image: Uint8Array | undefined;
 
@@ -67,7 +68,10 @@ export class MapState {
     return Math.max(this.#logTimeMs, atMs);
   }
 
-  /** Returns true if a worker ID is quarantined at `atMs`, which is the wall clock time of the planning leader. */
+  /**
+   * Returns true if a worker ID is quarantined at `atMs`, which is the leader's wall clock time when it computed the
+   * plan.
+   */
   isQuarantined(workerId: number, atMs: number): boolean {
     const since = this.#quarantined.get(workerId);
     return since !== undefined && this.timeAt(atMs) - since < this.#settings.workerQuarantineMs;
@@ -84,8 +88,8 @@ export class MapState {
   }
 
   /**
-   * Applies a command from the entry with this `index` and `term`. A command from a different term was delayed beyond
-   * its author's leadership, and is ignored (raft.md 6.5).
+   * Applies a command from the entry with this `index` and `term`. A command from a different term was delayed until
+   * after its proposer lost leadership, and is ignored (raft.md 6.5).
    */
   apply(index: LogIndex, term: Term, command: ShardCommand): MapChange {
     if (command.term !== term) return 'ignored';
@@ -219,8 +223,8 @@ export function indexOfOwner(owners: readonly Owner[], wanted: Pick<Owner, 'node
 
 /**
  * Returns the new value for `last`, which is the newly assigned ID that is furthest ahead of the old value. Worker IDs
- * wrap around, and an ID that is more than half the range ahead counts as behind, because a replaced proposal had
- * already assigned it.
+ * wrap around, and an ID that is more than half the range ahead is treated as being behind, because it was assigned by
+ * an earlier proposal that has been replaced.
  */
 function furthestWorkerId(last: number, owners: readonly Owner[], before: readonly Owner[]): number {
   const kept = new Set(before.map((owner) => owner.workerId));

@@ -22,14 +22,20 @@ export type ShardingInput =
       readonly term: Term;
       readonly electedAt: number;
       /**
-       * The predecessor, if it was definitely serving under its leader lease and has never held a grant from this
-       * leader (O-15). Otherwise undefined.
+       * The previous leader, if it was definitely serving under its leader lease and has never held a grant from this
+       * leader (O-15). Otherwise, it is undefined.
        */
       readonly restedOnLease: NodeId | undefined;
-      /** The predecessor, regardless of what is known about its lease. O-19 gives it 150 ms. */
+      /**
+       * The previous leader, regardless of what is known about its lease. It has a 150 ms grace period to respond
+       * (O-19).
+       */
       readonly predecessor: NodeId | undefined;
     }
-  /** The leader lease has been extended, or has ended (-Infinity), for example because `TimeoutNow` was sent (O-4). */
+  /**
+   * The leader lease has been extended or has ended. `until` is -Infinity if it has ended, for example because
+   * `TimeoutNow` was sent (O-4).
+   */
   | { readonly kind: 'leaderLease'; readonly until: number }
   /**
    * This node's cluster has yielded to another cluster with the same name. Until that is reversed, no leases are
@@ -41,8 +47,8 @@ export type ShardingInput =
   /** Specifies where to send renewals. `leader` is undefined if no leader is known. */
   | { readonly kind: 'leaderKnown'; readonly leader: NodeId | undefined; readonly term: Term }
   /**
-   * This node is responding to a frame from the leader, so a piggybacked renewal would cause no extra wake-up on either
-   * side (O-8).
+   * This node is responding to a frame from the leader, so a renewal can be piggybacked without causing an extra
+   * wake-up on either side (O-8).
    */
   | { readonly kind: 'leaderHeard' }
   /**
@@ -56,7 +62,7 @@ export type ShardingInput =
   /** A snapshot has replaced the map state with this image (O-7, C-20). */
   | { readonly kind: 'imageInstalled'; readonly index: LogIndex; readonly image: Uint8Array }
   | { readonly kind: 'received'; readonly message: LeaseMessage }
-  /** The liveness checker's verdict. It speeds up planning, but never makes an owner count as gone (O-19). */
+  /** The liveness checker's verdict. It speeds up planning, but never causes an owner to be considered gone (O-19). */
   | { readonly kind: 'livenessChanged'; readonly node: NodeId; readonly alive: boolean }
   /** The voters in the latest configuration. `dirLocked` is honored only for them (O-13). */
   | { readonly kind: 'votersChanged'; readonly nodes: readonly NodeId[] }
@@ -74,14 +80,16 @@ export type ShardingInput =
    * `startsLoading`.
    */
   | { readonly kind: 'acquired'; readonly shards: readonly ShardId[]; readonly epoch: LogIndex }
-  /** clusterfunk's acknowledgement of a map, which specifies no boot. See `Sharding.confirm`. */
+  /** A map acknowledgement from clusterfunk, which does not include a boot ID. See `Sharding.confirm`. */
   | { readonly kind: 'confirmed'; readonly node: NodeId; readonly version: LogIndex }
   | { readonly kind: 'clockJumped'; readonly byMs: number }
   /** The cluster's lease and clock drift, which override the node's own settings. */
   | { readonly kind: 'timing'; readonly leaseMs: number; readonly clockDrift: number }
-  /** Starts moving this node's shards to other nodes (O-23), or cancels that. */
+  /** Starts or cancels moving this node's shards to other nodes (O-23). */
   | { readonly kind: 'drain' | 'undrain' }
-  /** The node is stopping gracefully. It sends `release` after its last request, and serves nothing from now on. */
+  /**
+   * The node is stopping gracefully. It stops serving all shards, and sends `release` after its last renewal request.
+   */
   | { readonly kind: 'stopping' };
 
 export type ShardingEffect =
@@ -94,20 +102,20 @@ export type ShardingEffect =
   /** Appends a command to the log (leader only). If it is rejected, the coordinator retries after `appendRetryMs`. */
   | { readonly kind: 'append'; readonly command: WrittenShardCommand }
   /**
-   * These shards accept no new work. The application must finish its work on them, and `released{version}` reports that
-   * it has.
+   * These shards no longer accept new work. The application must finish its work on them, and then report that with the
+   * `released` input for this version.
    */
   | {
       readonly kind: 'release';
       readonly shards: readonly ShardId[];
       /** For each shard, the epoch under which this process served it. */
       readonly epochs: readonly LogIndex[];
-      /** For each shard, its next owner, or undefined if no map known to this node has one. */
+      /** For each shard, its next owner, or undefined if this node does not know of one. */
       readonly to: readonly (OwnerPair | undefined)[];
       readonly version: LogIndex;
       readonly deadline: number;
     }
-  /** The `release` with this version no longer applies, or was completed too late. */
+  /** The `release` with this version is no longer in effect, or was completed too late. */
   | { readonly kind: 'releaseOver'; readonly version: LogIndex; readonly reason: ReleaseEnd }
   | {
       readonly kind: 'start';
@@ -129,7 +137,7 @@ export type ShardingEvent =
   | { readonly kind: 'leaseGained' | 'leaseLost' }
   | { readonly kind: 'refused'; readonly reason: LeaseRefusalReason }
   | { readonly kind: 'holderGone'; readonly node: NodeId; readonly boot: Boot }
-  /** A node has failed repeatedly and gets no shards for a while (leader only). */
+  /** A node has failed repeatedly and is temporarily not assigned shards (leader only). */
   | ({ readonly kind: 'held' } & Hold)
   /**
    * Reports whether the rates of the leader's clock and this node's clock definitely differ by more than the allowed
@@ -138,7 +146,7 @@ export type ShardingEvent =
   | { readonly kind: 'clocksApart'; readonly isApart: boolean }
   /**
    * Most applications are failing at the same time, so their shards stay in place (leader only). `spared` is undefined
-   * when this has ended.
+   * once normal placement resumes.
    */
   | { readonly kind: 'applicationsSpared'; readonly spared: FailingApplications | undefined }
   | { readonly kind: 'drained' };

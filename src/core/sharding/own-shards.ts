@@ -44,7 +44,7 @@ export interface MapView {
   readonly before?: ShardMap | undefined;
 }
 
-/** Shards with the same epoch that start for the same reason, which are reported in one effect. */
+/** Shards that have the same epoch and start for the same reason. They are reported in one effect. */
 interface Starting {
   readonly epoch: LogIndex;
   readonly isResumed: boolean;
@@ -59,7 +59,7 @@ export class OwnShards {
   #status: Uint8Array = new Uint8Array(0);
   #epochs: Float64Array = new Float64Array(0);
   #numbering: Numbering = { shardCount: 0 };
-  /** Whether no map has assigned a shard to this process yet. */
+  /** Whether this process has never been assigned a shard. */
   #isBlank = true;
   #servingCount = 0;
   #loadingCount = 0;
@@ -98,9 +98,9 @@ export class OwnShards {
   }
 
   /**
-   * Applies a change of the maps. It stops lost shards immediately, starts new ones, and asks the application to
-   * release the lost ones by `deadline`. Returns true if the pending map takes only shards that were already released
-   * for an older map, in which case a renewal should acknowledge it immediately.
+   * Applies a change to the maps. It stops serving lost shards immediately, starts new ones, and asks the application
+   * to release the lost ones by `deadline`. Returns true if the pending map takes only shards that were already
+   * released for an older map, in which case a renewal should acknowledge it immediately.
    */
   follow(maps: MapView, deadline: number, effects: ShardingEffect[]): boolean {
     const { active, pending } = maps;
@@ -176,7 +176,8 @@ export class OwnShards {
       if (this.#status[shard] === DRAINING) this.#status[shard] = DRAINED;
       else if (this.#status[shard] === LEFT) this.#status[shard] = NOT_MINE;
     }
-    // It is too late to acknowledge (O-5). The leader will leave this node out, or has already made a new proposal.
+    // It is too late to acknowledge the release (O-5). The leader will leave this node out of the next map, or has
+    // already made a new proposal.
     if (now > releasing.deadline) return false;
     return this.#acknowledge(version);
   }
@@ -210,7 +211,8 @@ export class OwnShards {
   }
 
   /**
-   * Asks the application to release `shards`. Returns true if there are none and the leader must be notified of that.
+   * Asks the application to release `shards`. Returns true if there is nothing to release and the leader must be
+   * notified of that.
    */
   #requestRelease(
     request: { readonly version: LogIndex; readonly deadline: number },
@@ -260,7 +262,10 @@ export class OwnShards {
     return true;
   }
 
-  /** Shards that also exist in the new numbering keep their status, and the others are dropped. */
+  /**
+   * Switches to a new shard numbering. Shards that also exist in the new numbering keep their status, and the others
+   * are dropped.
+   */
   #renumber(numbering: Numbering): void {
     const { shardCount, nextShardCount } = numbering;
     if (shardCount === this.#numbering.shardCount && nextShardCount === this.#numbering.nextShardCount) return;
@@ -288,7 +293,7 @@ export class OwnShards {
   }
 }
 
-/** Returns the owner's first shard, and the shard after its last. */
+/** Returns the range that spans the owner's shards, from its first shard to one past its last. */
 function findSpan(ownerOf: Uint16Array | undefined, owner: number): readonly [number, number] {
   return ownerOf?.includes(owner) === true ? [ownerOf.indexOf(owner), ownerOf.lastIndexOf(owner) + 1] : [0, 0];
 }
@@ -332,7 +337,7 @@ function afterLoss(before: number, byActive: boolean): number {
     case LEFT:
       return LEFT;
     default:
-      // The pending map takes the shard before it was ever served here, so there is nothing to release.
+      // The pending map takes the shard away before this node ever served it, so there is nothing to release.
       return byActive ? DRAINED : NOT_MINE;
   }
 }

@@ -19,7 +19,7 @@ import { NO_TRAITS, type NodeTraits } from './targets.ts';
 import { computeShares } from './quotas.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** The upper limit on the reported number of maps that a capped plan needs. */
+/** The maximum number of steps to report for a plan that is limited by the move cap. Each step is one map. */
 const STEPS_MAX = 100_000;
 
 export interface ReportRequest {
@@ -27,7 +27,7 @@ export interface ReportRequest {
   readonly active: ShardMap | undefined;
 }
 
-/** Returns undefined if there are no candidates. */
+/** Builds the report for a plan. Returns undefined if there are no candidates. */
 export function explainPlan({ request, active }: ReportRequest): ShardPlanReport | undefined {
   const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
   const plan = planShards({ ...request, isPaused: false, settings: { ...settings, moveCap: 0 } });

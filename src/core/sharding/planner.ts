@@ -1,6 +1,6 @@
 /**
  * The planner, which computes the next map from the current map and the live processes. It is pure and deterministic.
- * It moves no more shards than balancing requires, and leaves each candidate's load within one shard of its share.
+ * It moves only as many shards as balancing requires, and leaves each candidate's load within one shard of its share.
  *
  * - targets.ts lists the owners in the next map.
  * - quotas.ts computes how many shards each one gets.
@@ -27,15 +27,15 @@ import { assignWorkerIds } from './worker-ids.ts';
 
 export interface PlanRequest {
   readonly shardCount: number;
-  /** Set during a resize. */
+  /** The new number of shards, which is set during a resize. */
   readonly nextShardCount?: number;
-  /** The active map, or undefined before the first. */
+  /** The active map, or undefined if there is none yet. */
   readonly previous: PreviousMap | undefined;
   /** The number of shards per previous owner, if the caller has already counted them. It is ignored during a resize. */
   readonly loads?: Uint32Array;
   /**
-   * The indexes of the previous owners that keep exactly the shards that they have (O-18). No candidate has the same
-   * node ID as any of them.
+   * The indexes of the previous owners whose shards must not change (O-18). None of them shares a node ID with a
+   * candidate.
    */
   readonly pinned: ReadonlySet<number>;
   /** The indexes of the previous owners that must give up all their shards but are still serving them. */
@@ -43,8 +43,8 @@ export interface PlanRequest {
   /** If true, only shards whose owners are gone or leaving are moved. */
   readonly isPaused?: boolean;
   /**
-   * The processes that can take shards, sorted by node ID, with at most one per node. A restarted process inherits the
-   * shards of its previous boot.
+   * The processes that can take shards, sorted by node ID, with at most one per node. A restarted node inherits the
+   * shards of its previous process.
    */
   readonly candidates: readonly OwnerPair[];
   /** The weights and zones from the nodes' tags. */
@@ -53,7 +53,7 @@ export interface PlanRequest {
   readonly atMs?: number | undefined;
   readonly arrivals?: Arrivals | undefined;
   readonly settings?: ShardSettings;
-  /** The owners in the pending map. A candidate that was promised a worker ID in that map gets the same ID. */
+  /** The owners in the pending map. A candidate that was assigned a worker ID in that map keeps the same ID. */
   readonly promised: readonly Owner[];
   readonly lastWorkerId: number;
   /** Returns true if a worker ID may not be assigned yet. */
@@ -71,7 +71,7 @@ export interface PreviousMap {
 export interface Plan {
   readonly owners: readonly Owner[];
   readonly ownerOf: Uint16Array;
-  /** Omitted if no standbys are configured. */
+  /** The standbys, ordered by rank. This is omitted if no standbys are configured. */
   readonly standbys?: readonly Uint16Array[];
 }
 
@@ -117,8 +117,8 @@ export function countLoads(ownerOf: Uint16Array, ownerCount: number): Uint32Arra
 }
 
 /**
- * The shards of one numbering. Each numbering is distributed separately, so that the loads are still balanced when the
- * other one is retired.
+ * The old or the new set of shards during a resize, or all shards otherwise. Each set is distributed separately, so
+ * that the loads are still balanced when the other one is retired.
  */
 interface Section {
   readonly count: number;
@@ -191,7 +191,7 @@ interface SpreadContext {
 
 function spreadSection(section: Section, context: SpreadContext): Uint16Array {
   const { settings, request } = context;
-  // Costs and rules apply only to the shards of the old numbering.
+  // During a resize, costs and rules apply only to the old set of shards.
   const hasRules = settings.shardCosts.length + settings.pins.length + settings.avoided.length > 0;
   const isRuled = hasRules && section.base === 0 && section.count === request.shardCount;
   return isRuled ? spreadWithRules(section, context) : spreadPlain(section, context);
@@ -217,7 +217,10 @@ function spreadPlain(section: Section, { request, previous, targets, isUpdating 
   return spreadEvenly({ targets, quotas, shardCount: count, before });
 }
 
-/** Returns, for each target, the number of shards whose owner is gone and for which it is the first standby. */
+/**
+ * Returns, for each target, the number of shards that have lost their owner and have that target as their first
+ * standby.
+ */
 function countStandbyClaims(
   targets: readonly Target[],
   { ownerOf, loads, standbys }: { ownerOf: Uint16Array; loads: Uint32Array; standbys: readonly Uint16Array[] },
@@ -299,8 +302,8 @@ interface MoveLimit {
 }
 
 /**
- * Reverts the moves that exceed the cap and, during a pause, all voluntary moves. A later map performs them. The shards
- * of dead owners always move.
+ * Reverts the moves that exceed the cap and, during a pause, all voluntary moves. They are deferred to a later map. The
+ * shards of dead owners always move.
  */
 function limitMoves(ownerOf: Uint16Array, limit: MoveLimit): void {
   const { before } = formerCopies(limit);

@@ -47,7 +47,7 @@ export interface QuotaRequest {
   readonly total: number;
   /** For each target, the number of its current shards that it may keep. */
   readonly held: ArrayLike<number>;
-  /** For each target, the number of unowned shards for which it is the first standby. */
+  /** For each target, the number of unowned shards that have it as their first standby. */
   readonly wanted?: ArrayLike<number>;
 }
 

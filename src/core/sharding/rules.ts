@@ -20,13 +20,13 @@ export interface OwnershipRules {
   /** Returns true if the leader may grant leases (O-9). */
   mayGrant(leader: { readonly isReady: boolean; readonly isSuspended: boolean; readonly holdsLease: boolean }): boolean;
   /**
-   * Returns the floor (O-11). `active` is the version of the active map, and `appended` is the latest version for which
-   * a commit was appended.
+   * Returns the minimum map version that a holder must have applied to be granted a lease (O-11). `active` is the
+   * version of the active map, and `appended` is the latest version whose commit has been appended.
    */
   floor(versions: { readonly active: LogIndex; readonly appended: LogIndex }): LogIndex;
   /**
-   * Returns true if a new boot proves that the old one is dead (O-13). `seenAfter` is true if the new boot has proved
-   * that it was alive after the old one was last heard from.
+   * Returns true if a node's new process proves that its old one is dead (O-13). `seenAfter` is true if the new process
+   * has proved that it was alive after the old one was last heard from.
    */
   isProvenDead(oldBoot: {
     readonly newLocked: boolean;

@@ -24,7 +24,10 @@ export interface SettingsProblem {
   readonly problem: string;
 }
 
-/** `map` is the active map, which provides the shard counts. */
+/**
+ * Returns the settings with the change applied, or the reason that the change is rejected. `map` is the active map,
+ * which provides the shard counts.
+ */
 export function changedSettings(
   settings: ShardSettings,
   change: ShardSettingsChange,

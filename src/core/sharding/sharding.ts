@@ -53,22 +53,22 @@ export interface ShardingSelf {
   /** Whether this process holds the lock on its data directory (O-13). */
   readonly dirLocked: boolean;
   /**
-   * The wall clock minus the monotonic clock at process startup, in milliseconds. Without it, this leader's maps have
-   * no timestamps.
+   * The wall clock minus the monotonic clock at process startup, in milliseconds. Without it, the maps that this node
+   * proposes do not have timestamps.
    */
   readonly wallOffsetMs?: number;
 }
 
 type LeaderState = { readonly term: Term; readonly grants: Grants; readonly coordinator: Coordinator };
 
-/** The maximum number of dead nodes that are remembered, which equals the number that can hold leases. */
+/** The maximum number of dead nodes to remember, which equals the maximum number of lease holders. */
 const REPORTED_DEAD_MAX = 5_000;
 
-/** The replicated part on its own, for tools that read a log. */
+/** The replicated shard state is also exported separately, for tools that read a log. */
 export { MapState };
 
 export class Sharding implements Machine<ShardingInput, ShardingEffect> {
-  /** All components share this object, so the cluster's timing takes effect in all of them at once. */
+  /** All components share this object, so the cluster's timing settings take effect in all of them at once. */
   readonly #config: { -readonly [Setting in keyof ShardingConfig]: ShardingConfig[Setting] };
   readonly #self: ShardingSelf;
   readonly #rules: OwnershipRules;
@@ -90,8 +90,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
   #hasLease = false;
   /**
-   * Whether to renew as soon as an entry is applied, because a response said `behind` or a new leader's noop is in
-   * flight (O-8).
+   * Whether to renew the lease as soon as an entry is applied. This is set if a renewal was rejected as `behind`, or if
+   * a new leader's noop is in flight (O-8).
    */
   #renewOnApply = false;
   #drain: { readonly sinceSeq: number; isReported: boolean } | undefined;
@@ -115,15 +115,15 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   /**
-   * Returns the boot of `node` that this leader accepts as the holder and has heard from recently. For other nodes, it
-   * returns undefined unless this node is the leader.
+   * Returns the boot ID of the process that holds `node`'s lease, if it has renewed recently. Only the leader knows
+   * this for other nodes, so elsewhere the result for them is undefined.
    */
   holderBoot(node: NodeId): Boot | undefined {
     return node === this.#self.node ? this.#self.boot : this.#leading?.grants.liveBoot(node, this.#now);
   }
 
   /**
-   * Returns the reason why this leader does not consider the shards settled. Returns undefined if the map matches the
+   * Returns the reason that this leader does not consider the shards settled. Returns undefined if the map matches the
    * plan and every owner is renewing its lease.
    */
   unsettled(now: MonotonicMs): string | undefined {
@@ -134,7 +134,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   /**
-   * Returns the epoch under which the maps allow this process to serve `shard`. This is O-1 without the lease check.
+   * Returns the epoch under which the maps allow this process to serve `shard`. This implements rule O-1, except that
+   * it does not check the lease.
    */
   serving(shard: ShardId): LogIndex | undefined {
     return this.#isStopped ? undefined : this.#shards.epochOf(shard);
@@ -145,7 +146,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return this.#drain !== undefined;
   }
 
-  /** Whether no shards are moving and no node can take any. It is true only on the leader. */
+  /** Whether no node is eligible for shards and no map is pending. It can be true only on the leader. */
   get hasNoCandidates(): boolean {
     return this.#leading?.coordinator.hasNoEligibleNodes === true && this.#maps.pending === undefined;
   }
@@ -162,14 +163,14 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return this.#shards.servingCount + this.#shards.loadingCount;
   }
 
-  /** The lease's expiry as of the last step, or -Infinity if there is no lease (O-2). */
+  /** The time at which the lease expires, as of the last step, or -Infinity if there is no lease (O-2). */
   get leaseUntil(): number {
     return this.#leaseUntil;
   }
 
   /**
-   * The time of the leader's last response, or -Infinity if there has been none. After a long silence, a non-voter
-   * switches to another voter (O-16).
+   * The time of the leader's last response, or -Infinity if there has been none. A non-voter switches to another voter
+   * if the leader has not responded for too long (O-16).
    */
   get answeredAt(): number {
     return this.#lease.answeredAt;
@@ -187,19 +188,20 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return this.#stats;
   }
 
-  /** The replicated settings that operators have made. */
+  /** The replicated shard settings, as configured by operators. */
   get settings(): ShardSettings {
     return this.#maps.settings;
   }
 
   /**
-   * On the leader, returns the plan for a hypothetical change, or the reason why there is none. It has no side effects.
+   * On the leader, returns the plan for a hypothetical change, or an error if no plan can be computed. It has no side
+   * effects.
    */
   whatIf(question: ShardWhatIf, now: MonotonicMs): ShardPlanReport | SettingsProblem | undefined {
     return this.#leading?.grants.isReady === true ? this.#leading.coordinator.whatIf(question, now) : undefined;
   }
 
-  /** On the leader, returns the log entry that changes the settings, or the reason why the change is rejected. */
+  /** On the leader, returns the log entry that changes the settings, or the reason that the change is rejected. */
   configure(change: ShardSettingsChange): WrittenShardCommand | SettingsProblem | undefined {
     if (this.#leading?.grants.isReady !== true) return undefined;
     const { settings, active } = this.#maps;
@@ -213,14 +215,14 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     };
   }
 
-  /** Serializes the replicated part for a snapshot at the applied index. */
+  /** Serializes the replicated shard state for a snapshot at the applied index. */
   image(): Uint8Array {
     return this.#maps.image();
   }
 
   /**
-   * Handles clusterfunk's `ConfirmShardMap`, which is an acknowledgement by RPC. It fails if this node is not the
-   * leader or a different map is pending.
+   * Handles clusterfunk's `ConfirmShardMap` RPC, which acknowledges a map. It fails if this node is not the leader or a
+   * different map is pending.
    */
   confirm(
     confirmation: { readonly node: NodeId; readonly version: LogIndex },
@@ -398,7 +400,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       this.#voided(pending.version, effects);
     }
     const change = this.#maps.activeVersion === activeVersion ? 'proposed' : 'committed';
-    // The intermediate maps are unknown to this node, so the previous owners are too.
+    // This node has not seen the intermediate maps, so it does not know the previous owners.
     this.#followMaps({ change, before: undefined }, now, effects);
   }
 
@@ -410,7 +412,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#lease.renewNow(now);
   }
 
-  /** Applies the new maps to this process's shards (O-5, O-6, O-7) and to the leader's floor. */
+  /**
+   * Applies the new maps to this process's shards (O-5, O-6, O-7). On the leader, it also raises the minimum map
+   * version for leases.
+   */
   #followMaps(
     { change, before }: { readonly change: MapChange; readonly before: ShardMap | undefined },
     now: number,
@@ -503,7 +508,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   /**
-   * Reports the drain as complete when this process appears in no map and the leader has seen the drain request (O-23).
+   * Reports the drain as complete once this process is no longer in any map and the leader has seen the drain request
+   * (O-23).
    */
   #reportDrained(effects: ShardingEffect[]): void {
     const drain = this.#drain;

@@ -1,19 +1,25 @@
 /**
  * Places each shard's standbys on nodes other than its owner, and in other zones if there are enough. The standbys for
- * one node's shards are spread over all other nodes, so that its failure adds little load to each. Existing standbys
- * stay in place if possible.
+ * one node's shards are spread over all other nodes, so that each of them gains only a little load if that node fails.
+ * Existing standbys stay in place if possible.
  */
 import { NO_STANDBY } from '../../model/shard-map.ts';
 import type { Target } from './targets.ts';
 
-/** The maximum number of passes that move standbys from nodes with many to nodes with few. A few passes are enough. */
+/**
+ * The maximum number of balancing passes, which move standbys from heavily loaded nodes to lightly loaded ones. A few
+ * passes are enough.
+ */
 const BALANCING_PASSES = 8;
 /**
  * A prime that is much larger than any shard count (from Knuth's multiplicative hash), so its multiples visit each
  * shard exactly once.
  */
 const STRIDE = 2_654_435_761;
-/** Levels are floating-point quotients, so smaller differences are rounding errors. */
+/**
+ * A node's level is its number of standbys divided by its weight. Differences in level below this value are rounding
+ * errors.
+ */
 const ROUNDING = 1e-9;
 
 export interface StandbyRequest {
@@ -28,7 +34,7 @@ export interface StandbyRequest {
   readonly isForbidden: (shard: number, target: number) => boolean;
 }
 
-/** Returns one column per rank. */
+/** Places the standbys, and returns one array per rank, indexed by shard. */
 export function placeStandbys(request: StandbyRequest): Uint16Array[] {
   if (request.replicas === 0) return [];
   const places = new StandbyPlacement(request);
@@ -64,7 +70,8 @@ class StandbyPlacement {
     this.columns = Array.from({ length: replicas }, () => new Uint16Array(ownerOf.length).fill(NO_STANDBY));
     this.#perZone = copiesPerZone(targets, replicas);
     this.#loads = new Float64Array(targets.length);
-    // In a very large cluster, each node is a standby for only a few of another's shards even without this table.
+    // A very large cluster does not need this table, because each node is a standby for only a few of another node's
+    // shards anyway.
     if (targets.length <= 512) this.#pairs = new Uint32Array(targets.length * targets.length);
   }
 
@@ -91,7 +98,7 @@ class StandbyPlacement {
   }
 
   /**
-   * Moves standbys from nodes that have many to nodes that have few. Returns false if no single move improves the
+   * Moves standbys from heavily loaded nodes to lightly loaded ones. Returns false if no single move improves the
    * balance.
    */
   balance(): boolean {
@@ -154,7 +161,7 @@ class StandbyPlacement {
     const owner = ownerOf[shard] as number;
     const place = targets[target];
     if (place === undefined || place.kind === 'leaving' || target === owner || isForbidden(shard, target)) return false;
-    // A silent node keeps its standbys until it is gone or heard from again.
+    // A silent node keeps its standby assignments until it is considered gone or is heard from again.
     if (place.kind === 'pinned')
       return this.#request.standbysOf(shard).includes(target) && !this.#has(shard, target, rank);
     let inZone = targets[owner]?.zone === place.zone ? 1 : 0;

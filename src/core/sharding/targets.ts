@@ -34,7 +34,7 @@ export const NO_TRAITS: NodeTraits = { weight: 1, zone: '' };
 
 /**
  * A `candidate` may gain and lose shards. A `pinned` target keeps exactly the shards that it has (O-18). A `leaving`
- * target loses all of them, as fast as the cap on moves allows.
+ * target loses all of its shards, as quickly as the move cap allows.
  */
 export type TargetKind = 'candidate' | 'pinned' | 'leaving';
 
@@ -53,8 +53,8 @@ export interface Target {
 }
 
 /**
- * The maximum number of owners in a map. It is far more than one leader can grant leases to, and leaves enough worker
- * IDs to quarantine old ones.
+ * The maximum number of owners in a map. It is far more than one leader can grant leases to, and leaves enough spare
+ * worker IDs to quarantine old ones.
  */
 export const PLAN_OWNERS_MAX = 5_000;
 

@@ -68,15 +68,16 @@ class Assignment {
       if (shards.length === 0) this.#orphans.delete(cost);
       const target = this.#bestFor(shard);
       this.#put(shard, target);
-      // If even the best target was full, keep the shard there and make the target give up others.
+      // If even the best target was already at its quota, keep the shard there and make the target give up other
+      // shards.
       if (this.#deficit(target) <= -cost + ROUNDING) this.#movable[target]?.delete(shard);
       this.#shed(target);
     }
   }
 
   /**
-   * Moves shards to targets that are still short by more than the most expensive shard. This can happen if no other
-   * target was far enough above its quota to give one up.
+   * Moves shards to targets that are still below their quota by more than the cost of the most expensive shard. This
+   * can happen if no other target was far enough above its quota to give up a shard.
    */
   fillUnderloaded(): void {
     const { targets, costs } = this.#spread;
@@ -142,7 +143,10 @@ class Assignment {
     }
   }
 
-  /** Returns a standby that is below its quota, or otherwise the allowed target that is furthest below its quota. */
+  /**
+   * Returns the best target for a shard. This is a standby that is below its quota if there is one, and otherwise the
+   * allowed target that is furthest below its quota.
+   */
   #bestFor(shard: number): number {
     const { targets, standbysOf, isForbidden } = this.#spread;
     const mayBe = (target: number): boolean => this.#isOpen(target) && !isForbidden(shard, target);

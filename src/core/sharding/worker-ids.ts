@@ -18,7 +18,7 @@ export interface WorkerIds {
   readonly isQuarantined: ((workerId: number) => boolean) | undefined;
 }
 
-/** Assigns each target its worker ID. Targets for which no ID is free are dropped. */
+/** Assigns each target its worker ID. If there are not enough free IDs, the remaining targets are dropped. */
 export function assignWorkerIds(
   targets: readonly Target[],
   ids: WorkerIds,

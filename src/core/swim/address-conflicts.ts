@@ -1,7 +1,7 @@
 /**
  * Checks whether a member still responds when another address claims its name. The member is pinged directly and
- * immediately. If it is silent, a restarted node does not have to wait until all members have detected the failure of
- * its previous process.
+ * immediately. If it does not respond, a restarted node can take over the name without waiting for all members to
+ * detect that its previous process has failed.
  */
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -13,9 +13,9 @@ import type { Outbox } from './outbox.ts';
 import { sourceFields } from './prober.ts';
 
 /**
- * The number of pings, one probe timeout apart, before a member counts as silent. With 10% loss in each direction, one
- * live member in thirty is missed. That is harmful only if two live processes have the same name, and their vote
- * corrects it.
+ * The number of pings, sent one probe timeout apart, before a member is considered unresponsive. With 10% packet loss
+ * in each direction, one live member in thirty is misjudged. That matters only if two live processes have the same
+ * name, and the name conflict vote then corrects it.
  */
 const PINGS = 2;
 /** The maximum number of concurrent checks, which limits the work that forged conflicts can cause. */
@@ -72,7 +72,7 @@ export class AddressConflicts {
     return this.#running.has(name);
   }
 
-  /** Returns true if the ack belongs to a ping from this class. */
+  /** Returns true if the ack responds to a ping sent by this class. */
   onAck(sequence: number): boolean {
     const running = this.#bySequence.get(sequence);
     if (running === undefined) return false;

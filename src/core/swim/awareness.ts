@@ -1,6 +1,6 @@
 /**
- * Lifeguard's local health awareness. The worse this node performs, the longer the timeouts that it applies to other
- * nodes (serf-wire.md 9.5).
+ * Lifeguard's local health awareness. The less healthy this node is, the longer it waits for other nodes to respond
+ * (serf-wire.md 9.5).
  */
 
 export class Awareness {
@@ -16,7 +16,7 @@ export class Awareness {
     return this.#score;
   }
 
-  /** A positive `delta` makes the health worse. */
+  /** Adjusts the score. A positive `delta` means that this node is less healthy. */
   apply(delta: number): void {
     this.#score = Math.min(this.#maxMultiplier - 1, Math.max(0, this.#score + delta));
   }

@@ -7,8 +7,8 @@ import type { SwimClaim, SwimMemberState } from './messages.ts';
 import { META_BYTES_MAX } from './config.ts';
 
 /**
- * Claims with this incarnation or a higher one are rejected, because the wire format has 32 bits and the accused member
- * must be able to refute with a higher number.
+ * Claims with an incarnation at or above this limit are rejected, because incarnations have 32 bits on the wire and an
+ * accused member must be able to refute with a higher number.
  */
 export const INCARNATION_LIMIT = 0xffff_fff0;
 /**
@@ -36,14 +36,17 @@ export function supersedes(claim: IncarnationState, held: IncarnationState): boo
   }
 }
 
-/** A suspect still counts as present, so it is probed, counted and sent gossip. */
+/**
+ * Returns true if a member in this state is considered present. This includes suspects, which are still probed, counted
+ * and sent gossip.
+ */
 export function isPresent(state: SwimMemberState): boolean {
   return state === 'alive' || state === 'suspect';
 }
 
 export type ClaimFault = 'badName' | 'badAddress' | 'badVersions' | 'metaTooLarge' | 'badIncarnation';
 
-/** Returns the reason why an alive claim is invalid regardless of the state, or undefined if it is valid. */
+/** Returns the reason that an alive claim is invalid regardless of the current state, or undefined if it is valid. */
 export function validateClaim(claim: SwimClaim): ClaimFault | undefined {
   if (!isValidMemberName(claim.name)) return 'badName';
   if (claim.addressBytes.length !== 4 && claim.addressBytes.length !== 16) return 'badAddress';
@@ -78,8 +81,8 @@ export interface Versioned {
 }
 
 /**
- * Returns the reason why the two lists cannot form one cluster, or undefined if they can. The live nodes determine the
- * allowed versions, and all nodes must use one of them.
+ * Returns the reason that the two member lists cannot be merged, or undefined if their protocol versions are
+ * compatible. The live nodes determine the range of allowed versions, and all nodes must use a version in that range.
  */
 export function versionConflict(remote: readonly Versioned[], local: readonly Versioned[]): string | undefined {
   const all = [...remote, ...local];

@@ -26,7 +26,7 @@ export interface SwimTiming {
   /** A broadcast is sent `retransmitMult` * ceil(log10(n + 1)) times. */
   readonly retransmitMult: number;
   readonly suspicionMult: number;
-  /** A suspicion without confirmations lasts for this multiple of the minimum timeout. */
+  /** The timeout for a suspicion without any confirmations, as a multiple of the minimum timeout. */
   readonly suspicionMaxTimeoutMult: number;
   /** The interval between push/pulls. A value of 0 disables periodic push/pulls. */
   readonly pushPullIntervalMs: number;
@@ -39,8 +39,9 @@ export interface SwimTiming {
   /** How long dead members still receive gossip and stay in the table. */
   readonly gossipToTheDeadMs: number;
   /**
-   * A member has failed if its host refuses both UDP and TCP on its port for this long, as confirmed by two other
-   * members. A process that restarts sooner is not reported. With 0, only silence counts, as in memberlist.
+   * A member is declared dead if its host refuses both UDP and TCP on its port for this long, and two members observe
+   * this. A process that restarts sooner is not reported. A value of 0 disables this, so that failures are detected
+   * only by timeouts, as in memberlist.
    */
   readonly refusalMs: number;
 }
@@ -57,7 +58,9 @@ export interface SwimConfig extends SwimTiming {
   readonly tcpPing: boolean;
   /** Whether to compress messages when that makes them shorter. Compressed messages are always accepted. */
   readonly compression: boolean;
-  /** The maximum size of an outgoing datagram. It must fit one member's name, metadata and addresses. */
+  /**
+   * The maximum size of an outgoing datagram. It must be large enough for one member's name, metadata and addresses.
+   */
   readonly packetBytesMax: number;
   /**
    * After this time, another address may take over a dead member's name without the delegate's consent. A value of 0
@@ -72,8 +75,8 @@ export interface SwimConfig extends SwimTiming {
   /** The time allowed for a leave to spread, which corresponds to Serf's broadcast timeout. */
   readonly leaveTimeoutMs: number;
   /**
-   * A deadline that is overdue by more than this means that this process was paused. That time is not held against
-   * other members.
+   * If a deadline is overdue by more than this, this process is assumed to have been paused. The pause does not count
+   * toward other members' timeouts.
    */
   readonly stallMs: number;
   /**

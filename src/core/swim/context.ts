@@ -17,7 +17,7 @@ import { Keyring } from './keyring.ts';
 import { MemberTable } from './member-table.ts';
 import type { SwimDelegate, SwimEffect, SwimEvent } from './messages.ts';
 
-/** The histogram's buckets cover round trips from within one machine to between continents. */
+/** The histogram buckets, which cover everything from loopback to intercontinental round trips. */
 const ROUND_TRIP_BOUNDS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500];
 
 export interface SwimOptions {
@@ -28,7 +28,7 @@ export interface SwimOptions {
 }
 
 export class SwimContext {
-  /** Only `advertise` ever changes, when the node's address does. */
+  /** The settings. Only `advertise` can change at run time, when the node's address changes. */
   config: SwimConfig;
   readonly random: Random;
   readonly delegate: SwimDelegate;
@@ -81,8 +81,8 @@ export class SwimContext {
 
   /**
    * Returns the next sequence number for a direct or indirect ping. It has 32 bits and is never 0. The first number is
-   * derived from the clock, so that a late ack for a previous process of this node is not mistaken for one for this
-   * process. memberlist always starts at 1.
+   * derived from the clock, so that this process does not accept a late ack that was meant for its predecessor.
+   * memberlist always starts at 1.
    */
   nextSequence(): number {
     if (this.#sequence === 0) this.#sequence = Math.floor(Math.abs(this.now) * 1_000) % 2 ** 31;
@@ -100,7 +100,9 @@ export class SwimContext {
     return networksAllowed.length === 0 || isHostIn(host, networksAllowed);
   }
 
-  /** `reason` must come from a fixed set, because it is used as a metric label. */
+  /**
+   * Counts and reports a dropped message. `reason` must come from a fixed set, because it is used as a metric label.
+   */
   drop(reason: string, from: Endpoint | undefined): void {
     this.stats.dropped[reason] = (this.stats.dropped[reason] ?? 0) + 1;
     this.emit({ kind: 'dropped', reason, from });

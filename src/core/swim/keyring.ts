@@ -5,8 +5,9 @@
 import { keyProblem, sameKey } from '../../wire/memberlist/sealing.ts';
 
 /**
- * Unlike in memberlist, the number of keys is limited, because a hostile packet costs one decryption per key. A
- * rotation needs two keys. With this many keys, 64 KiB encrypted with an unknown key costs a few milliseconds.
+ * The maximum number of keys. Unlike memberlist, funknode limits it, because a hostile packet costs one decryption
+ * attempt per key. A key rotation needs only two. At this limit, rejecting 64 KiB encrypted with an unknown key takes a
+ * few milliseconds.
  */
 export const KEYS_MAX = 64;
 
@@ -18,7 +19,7 @@ export interface GossipChecks {
 }
 
 export class Keyring {
-  /** These settings change while a running cluster is being secured. */
+  /** The encryption checks, which change when encryption is enabled on a running cluster. */
   checks: GossipChecks;
   #keys: readonly Uint8Array[] = [];
 
@@ -33,13 +34,16 @@ export class Keyring {
     return this.#keys;
   }
 
-  /** Whether gossip is unencrypted. This cannot change at run time, because a first key cannot be added. */
+  /**
+   * Whether the keyring is empty, in which case gossip is unencrypted. This cannot change at run time, because the
+   * first key can only be added at startup.
+   */
   get isEmpty(): boolean {
     return this.#keys.length === 0;
   }
 
   /**
-   * Adds a key, which may already be installed. Like `use` and `remove`, it returns an error message on failure and
+   * Adds a key, unless it is already installed. Like `use` and `remove`, it returns an error message on failure and
    * undefined on success.
    */
   install(key: Uint8Array): string | undefined {
@@ -57,7 +61,7 @@ export class Keyring {
     return undefined;
   }
 
-  /** Removing an unknown key is allowed. */
+  /** Removes a key. It is not an error if the key is not installed. */
   remove(key: Uint8Array): string | undefined {
     const [primary] = this.#keys;
     if (primary !== undefined && sameKey(primary, key)) return 'removing the primary key is not allowed';

@@ -39,7 +39,7 @@ export class MemberTable {
   /** The rows for each endpoint. There can be several, because two names may have been seen at one address. */
   readonly #byEndpoint: Map<string, Set<Row>> = new Map();
   readonly #counts: Record<SwimMemberState, number> = { alive: 0, suspect: 0, dead: 0, left: 0 };
-  /** The number of times that a member has become present or gone. */
+  /** The number of times that any member has joined, failed or left. */
   changes = 0;
 
   constructor(random: Random) {
@@ -63,7 +63,7 @@ export class MemberTable {
     return this.#rows.get(name);
   }
 
-  /** Returns the member at `endpoint`, preferring a present one if there are several. */
+  /** Returns the member at `endpoint`. If there are several, one that is alive or suspect is preferred. */
   at(endpoint: Endpoint): Row | undefined {
     const rows = this.#byEndpoint.get(formatEndpoint(endpoint));
     if (rows === undefined) return undefined;
@@ -213,7 +213,10 @@ export function toSwimMember(row: Row): SwimMember {
   };
 }
 
-/** Claims are validated before they reach the table, so the bytes are always a valid address. */
+/**
+ * Converts address bytes to an endpoint. Claims are validated before they reach the table, so the bytes are always a
+ * valid address.
+ */
 export function endpointFromBytes(addressBytes: Uint8Array, port: number): Endpoint {
   return { host: present(formatIpAddress(addressBytes), 'an address must have 4 or 16 bytes'), port };
 }

@@ -39,15 +39,14 @@ import type { Tombstones } from './tombstones.ts';
 const REFUTE_INTERVAL_MS = 20;
 
 /**
- * The number of times that a suspect is sent the suspicion directly, one gossip interval apart, before it is declared
- * dead. Its refutation may not have reached this node, because under packet loss gossip misses a few nodes, which then
- * learn of it only at the next push/pull. Lifeguard's buddy system (§IV-C) notifies the suspect with the next ping,
- * which is too late in a large cluster. At 30% loss, at least one of six datagrams gets a response with a probability
- * of 98%.
+ * The number of times that a suspect is notified directly, one gossip interval apart, before it is declared dead. Its
+ * refutation may not have reached this node, because under packet loss, gossip misses a few nodes until the next
+ * push/pull. Lifeguard's buddy system (§IV-C) notifies the suspect with the next ping, which is too late in a large
+ * cluster. At 30% packet loss, there is a 98% chance that at least one of six notices gets a response.
  */
 const SUSPECT_NOTICES = 6;
 
-/** With more members, only gossip spreads an urgent change of the metadata. */
+/** In clusters with more members than this, urgent metadata changes are spread only by gossip. */
 const DIRECT_MEMBERS_MAX = 256;
 
 /** A suspect or dead message. */
@@ -69,7 +68,7 @@ export class MemberUpdates {
   readonly #checks: AddressConflicts;
   readonly #tombstones: Tombstones;
   readonly #suspicions: DeadlineHeap<string> = new DeadlineHeap();
-  /** The time at which each suspect is next sent its suspicion. */
+  /** For each suspect, the time at which to send it the next notice. */
   readonly #notices: DeadlineHeap<string> = new DeadlineHeap();
   #incarnation = 0;
   /** The time at which this node last sent a refutation directly to another node. */
@@ -96,7 +95,7 @@ export class MemberUpdates {
     );
   }
 
-  /** Adds this node to the table, or updates its metadata or address, using the next incarnation. */
+  /** Adds this node to the table, or updates its metadata or address, and increments its incarnation. */
   announceSelf(meta: Uint8Array): void {
     assert(meta.length <= META_BYTES_MAX, "this node's metadata must fit within memberlist's limit");
     if (this.#context.isLeaving) return;
@@ -121,7 +120,10 @@ export class MemberUpdates {
     if (hasMoved && !isMetaNew) this.#context.emit({ kind: 'memberUpdated', member: toSwimMember(self) });
   }
 
-  /** Sends this node's metadata to every member without waiting for gossip, which still repairs any loss. */
+  /**
+   * Sends this node's metadata to every member without waiting for gossip. If a message is lost, gossip still delivers
+   * the update.
+   */
   sendSelfDirectly(): void {
     const { table, isLeaving } = this.#context;
     const others = [...table.rows()].filter((row) => isPresent(row.state) && !this.#context.isSelf(row.name));
@@ -200,8 +202,8 @@ export class MemberUpdates {
   }
 
   /**
-   * Handles a dead message (serf-wire.md 8.3). `onSpread` is called when this node's own leave has been fully
-   * retransmitted.
+   * Handles a dead message (serf-wire.md 8.3). `onSpread` is called when the broadcast of this node's own leave has
+   * finished.
    */
   onDead(accusation: Accusation, from: Endpoint | undefined, onSpread?: () => void): void {
     const row = this.#accused(accusation, from);
@@ -241,9 +243,10 @@ export class MemberUpdates {
   }
 
   /**
-   * Handles a datagram from `from`. If this node considers that member suspect, dead or left, the member is evidently
-   * alive, but only it can refute. It is therefore sent the accusation, and refutes immediately unless it is leaving.
-   * memberlist relies instead on gossip, which may miss this node, and on the next push/pull.
+   * Handles a datagram from `from`. If this node considers that member suspect, dead or left, the datagram shows that
+   * it is alive, but only the member itself can refute the accusation. This node therefore sends it the accusation,
+   * which it refutes immediately unless it is leaving. memberlist relies instead on gossip, which may miss this node,
+   * and on the next push/pull.
    */
   onContact(from: Endpoint): void {
     const { config, isLeaving, now, table } = this.#context;
@@ -260,8 +263,8 @@ export class MemberUpdates {
   }
 
   /**
-   * Raises this node's incarnation above that of an alive claim to its name that no live process is making, so that
-   * members that hold that claim accept this node's.
+   * Raises this node's incarnation above the incarnation of a stale claim to its name, so that members that accepted
+   * the stale claim switch to this node's.
    */
   refuteAbove(incarnation: number): void {
     if (!this.#context.isLeaving) this.#refute(incarnation);
@@ -353,8 +356,8 @@ export class MemberUpdates {
   }
 
   /**
-   * Sends a refutation directly to a node that repeats a refuted accusation. The original refutation has not reached
-   * it, and might not until the next push/pull.
+   * Sends a refutation directly to a node that repeats an accusation that has already been refuted. The original
+   * refutation has not reached that node, and might not until the next push/pull.
    */
   #refuteTo(accuser: Endpoint): void {
     const { isLeaving, now, table } = this.#context;
@@ -378,12 +381,12 @@ export class MemberUpdates {
       this.#checkHolder(row, claim, theirs);
       return;
     }
-    // The claim comes from a previous process of this node. Raise the incarnation above it, so that members that hold
-    // it accept this node's.
+    // The claim comes from an earlier run of this node. Use a higher incarnation, so that members that accepted the old
+    // claim switch to this node's.
     if (this.#context.isSelf(row.name)) this.#refute(claim.incarnation);
     else if (isGone) this.#takeOver(row, claim);
-    // If one node has two addresses, the one with the higher incarnation is newer, because the node raises its
-    // incarnation above that of its previous address.
+    // If a node has been seen at two addresses, the claim with the higher incarnation is newer, because a node raises
+    // its incarnation when it moves.
     else if (claim.incarnation > row.incarnation) this.#takeOver(row, claim);
   }
 
@@ -436,7 +439,7 @@ export class MemberUpdates {
   }
 
   /**
-   * Refutes an accusation against this node by broadcasting a higher incarnation, and worsens the local health score
+   * Refutes an accusation against this node by broadcasting a higher incarnation, and penalizes the local health score
    * (serf-wire.md 8.4).
    */
   #refute(accusedIncarnation: number): void {
@@ -459,9 +462,9 @@ export class MemberUpdates {
   }
 
   /**
-   * Sets the deadline of a suspicion. A late confirmation may move its timeout into the past, but the verdict still
-   * waits for the last notices to the suspect. memberlist does not wait, and so declares a member dead if two nodes
-   * that missed its refutation accuse it.
+   * Sets the deadline for a suspicion. A late confirmation may move the timeout into the past, but the member is not
+   * declared dead until it has been sent the final notices. memberlist does not wait, and so declares a member dead if
+   * it is accused by two nodes that missed its refutation.
    */
   #setDeadline(row: Row, { deadline }: Suspicion): void {
     const { config, now } = this.#context;
@@ -472,13 +475,16 @@ export class MemberUpdates {
     this.#notices.set(row.name, at - noticesMs);
   }
 
-  /** Sends a suspect its suspicion. If it has already refuted, it repeats the refutation directly to this node. */
+  /**
+   * Notifies a member that it is suspected. If it has already refuted the suspicion, it repeats the refutation directly
+   * to this node.
+   */
   #notifySuspect(row: Row): void {
     const { config, now } = this.#context;
     const { incarnation, name: node } = row;
     this.#outbox.send(row.endpoint, encodeSuspect({ kind: 'suspect', incarnation, node, from: config.name }));
     const nextAt = now + config.gossipIntervalMs;
-    // Skip a notice shortly before the verdict, because its response would arrive too late.
+    // Skip a notice that would be sent just before the deadline, because the response would arrive too late.
     const verdictAt = present(this.#suspicions.deadlineOf(node), 'a suspicion must have a deadline');
     if (nextAt < verdictAt - config.gossipIntervalMs / 2) this.#notices.set(node, nextAt);
   }

@@ -11,8 +11,8 @@ import type { RequestId, StreamId } from '../../model/ids.ts';
 
 export type SwimInput =
   /**
-   * Adds this node to its own table, and starts probing and gossip. It is sent once, after the sockets are bound and
-   * before all other inputs.
+   * Adds this node to its own table, and starts probing and gossip. This input is sent once, after the sockets are
+   * bound and before all other inputs.
    */
   | { readonly kind: 'start'; readonly meta: Uint8Array }
   | { readonly kind: 'datagram'; readonly from: Endpoint; readonly bytes: Uint8Array }
@@ -26,17 +26,17 @@ export type SwimInput =
    * stream.
    */
   | { readonly kind: 'streamClosed'; readonly stream: StreamId; readonly error: string | undefined }
-  /** Performs a push/pull with each address. Names must already be resolved. The reply is `joined`. */
+  /** Performs a push/pull with each address. Host names must already be resolved. The reply is `joined`. */
   | { readonly kind: 'join'; readonly requestId: RequestId; readonly addresses: readonly Endpoint[] }
   /**
-   * Replaces this node's metadata (Serf's tags) using the next incarnation, and its address if that has changed. The
-   * caller must have checked that the metadata is at most {@link META_BYTES_MAX} bytes long.
+   * Replaces this node's metadata (Serf's tags), and its address if that has changed, and increments its incarnation.
+   * The caller must have checked that the metadata is at most {@link META_BYTES_MAX} bytes long.
    */
   | { readonly kind: 'setMeta'; readonly meta: Uint8Array; readonly advertise?: Endpoint; readonly isDirect?: boolean }
   /**
    * Broadcasts this node's own `dead` message. The reply `left` is sent when the broadcast completes or times out, or
-   * immediately if there are no other members. With `isDirect`, the message is also sent to every present member, and
-   * the reply does not wait for gossip.
+   * immediately if there are no other members. With `isDirect`, the message is also sent directly to every current
+   * member, and the reply does not wait for gossip.
    */
   | { readonly kind: 'leave'; readonly requestId: RequestId; readonly isDirect?: boolean }
   /**
@@ -54,7 +54,7 @@ export type SwimEffect =
   | { readonly kind: 'sendStream'; readonly stream: StreamId; readonly bytes: Uint8Array }
   /** Closes the stream after all earlier data has been sent. Later inputs for the stream are ignored. */
   | { readonly kind: 'closeStream'; readonly stream: StreamId }
-  /** Keeps the stream open while nothing is sent on it, so that being idle does not count as a failure. */
+  /** Keeps the stream open even while it is idle, so that inactivity is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
   /**
    * Checks whether a process is listening on the port. It sends the datagram, and opens a TCP connection if the
@@ -126,7 +126,9 @@ export type SwimEvent =
     }
   /** Two live processes have the name `held.name`, because the known one has responded to a ping. */
   | { readonly kind: 'nameShared'; readonly held: SwimMember; readonly theirs: Endpoint }
-  /** Reports whether the process at `theirs`, which claims this node's name, responds to pings under that name. */
+  /**
+   * Reports whether the process at `theirs`, which claims this node's name, responds to pings addressed to that name.
+   */
   | { readonly kind: 'nameTaken' | 'nameFree'; readonly theirs: Endpoint }
   /** A push/pull was not merged, because the versions are incompatible or the delegate rejected it. */
   | { readonly kind: 'mergeRefused'; readonly reason: string; readonly peer: Endpoint }
@@ -144,7 +146,7 @@ export interface SwimClaim {
   readonly addressBytes: Uint8Array;
   readonly port: number;
   readonly meta: Uint8Array;
-  /** Empty if the peer sent no versions. */
+  /** The protocol versions, which are empty if the peer did not send any. */
   readonly versions: Uint8Array;
   readonly incarnation: number;
   readonly state: SwimMemberState;
@@ -220,12 +222,13 @@ export interface SwimDelegate {
   /** Returns a reason to ignore a gossiped or merged alive message entirely, or undefined to accept it. */
   refuseAlive(claim: SwimClaim): string | undefined;
   /**
-   * Returns true if `claim`, which comes from another address, may take over the name of `held`:
+   * Returns true if `claim`, which comes from another address, may take over the name of `held`. If it returns true,
+   * the effect depends on `held`:
    *
    * - If `held` is dead, the claim takes over immediately, without waiting for the reclaim time.
-   * - If `held` is present, the claim is from the same node after a restart. The higher incarnation wins, and no
-   *   conflict is reported.
-   * - If `held` is this node, the claim is from its previous process, and is refuted.
+   * - If `held` is alive or suspect, the claim is from the same node after a restart. The higher incarnation wins, and
+   *   no conflict is reported.
+   * - If `held` is this node, the claim is from an earlier run, and is refuted.
    */
   mayReclaim(held: SwimMember, claim: SwimClaim): boolean;
   /** Returns true if the member is a funknode, which supports extensions that Serf agents do not. */

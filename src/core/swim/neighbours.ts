@@ -3,8 +3,8 @@
  * around at the end. When a process exits, the kernel closes its streams immediately, so both of its neighbors notice
  * and check on it (`refusals.ts`). No packets are sent in the meantime.
  *
- * A broken stream proves nothing by itself. A member that is unreachable over TCP, or that closes the stream because it
- * runs an older version, is left alone.
+ * A broken stream alone does not prove that a member has failed. A member that is unreachable over TCP, or that closes
+ * the stream because it runs an older version, is not suspected because of that.
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -17,8 +17,8 @@ import type { Refusals } from './refusals.ts';
 import type { HeldStream, Streams } from './streams.ts';
 
 /**
- * The maximum number of incoming held streams. A member has one predecessor, but more streams accumulate when members
- * join in between or streams break unnoticed.
+ * The maximum number of idle incoming streams. A member has only one predecessor, but extra streams accumulate when new
+ * members join between the two or when streams break unnoticed.
  */
 const ACCEPTED_MAX = 32;
 
@@ -34,12 +34,13 @@ export class Neighbours {
   readonly #refusals: Refusals;
   #next: Neighbour | undefined;
   /**
-   * A member whose stream could not be opened or closed soon after opening. It is not retried until its state changes.
+   * A member whose stream could not be opened, or was closed soon after it was opened. It is not retried until its
+   * state changes.
    */
   #avoided: { readonly name: string; readonly changedAt: MonotonicMs } | undefined;
-  /** The streams from members whose neighbor is this node, keyed by name. */
+  /** The streams from members that have chosen this node as their neighbor, keyed by name. */
   readonly #before: Map<string, StreamId> = new Map();
-  /** The member table's change count at the time when `#next` was chosen. */
+  /** The member table's change count when `#next` was last chosen. */
   #chosenAt = 0;
 
   constructor(context: SwimContext, streams: Streams, refusals: Refusals) {
@@ -51,7 +52,7 @@ export class Neighbours {
     };
   }
 
-  /** Must be called at the end of each turn. */
+  /** Updates the neighbor if the membership has changed. It must be called at the end of each turn. */
   settle(): void {
     const { changes } = this.#context.table;
     if (changes === this.#chosenAt) return;
@@ -63,8 +64,8 @@ export class Neighbours {
   }
 
   /**
-   * Accepts a request from the member `name`, which this node may not know yet, to hold the stream open. Returns
-   * undefined if there are too many.
+   * Accepts a request from the member `name` to hold the stream open. This node may not know the member yet. Returns
+   * undefined if too many streams are already open.
    */
   accept(name: string, stream: StreamId): HeldStream | undefined {
     const older = this.#before.get(name);
@@ -91,7 +92,7 @@ export class Neighbours {
     assert(this.#next === undefined || !this.#context.isSelf(this.#next.name), 'a node must not be its own neighbor');
   }
 
-  /** Returns the next present funknode in name order. */
+  /** Returns the next funknode in name order that is alive or suspect. */
   #choose(): string | undefined {
     const { config, delegate, isLeaving, table } = this.#context;
     if (isLeaving || !config.tcpPing || config.refusalMs === 0) return undefined;

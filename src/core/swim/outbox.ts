@@ -15,7 +15,7 @@ import type { Row } from './member-table.ts';
 
 /** The overhead of a user message in a compound packet, which consists of its entry and its type byte. */
 const USER_PART_BYTES: number = COMPOUND_PART_BYTES + 1;
-/** Peers understand checksums if their maximum memberlist version is at least this (serf-wire.md 3.1). */
+/** Peers support checksums if their maximum memberlist version is at least this high (serf-wire.md 3.1). */
 const CRC_VERSION = 5;
 
 export class Outbox {

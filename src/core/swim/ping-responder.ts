@@ -12,8 +12,8 @@ import type { Outbox } from './outbox.ts';
 import { sourceFields } from './prober.ts';
 
 /**
- * The maximum number of pending indirect pings. Each member requests at most one per probe interval, so this only
- * limits floods.
+ * The maximum number of pending indirect pings. Each member requests at most one per probe interval, so the limit is
+ * reached only during a flood.
  */
 const RELAYS_MAX = 1_024;
 
@@ -102,8 +102,8 @@ export class PingResponder {
   }
 
   /**
-   * Sends an ack. A member also gets updates and the payload. An unknown address gets the shortest possible ack, so
-   * that this node cannot be used to flood it.
+   * Sends an ack. An ack to a member includes piggybacked updates and the payload. An unknown address gets the shortest
+   * possible ack, so that this node cannot be used to flood it.
    */
   #ack(to: Endpoint, sequence: number, payload: Uint8Array | undefined): void {
     if (this.#context.table.at(to) === undefined) {

@@ -27,9 +27,9 @@ const TCP_PING_VERSION = 3;
 const NACK_VERSION = 4;
 
 /**
- * While a ping is outstanding, the prober wakes up periodically to detect pauses of this process. It first wakes after
- * `WATCH_MS`, which is also the tolerated delay, and then each time after an eighth of the time since the ping. A
- * measured round-trip time is therefore off by at most an eighth.
+ * While a ping is outstanding, the prober wakes up periodically to detect whether this process has been paused. The
+ * first wake-up is after `WATCH_MS`, which is also the tolerated delay. Each later one is scheduled after an eighth of
+ * the time that has elapsed since the ping. A measured round-trip time is therefore off by at most an eighth.
  */
 const WATCH_MS = 5;
 const WATCH_PARTS = 8;
@@ -92,7 +92,7 @@ export class Prober {
     const isTimed = probe.phase === 'direct' && !probe.wasPaused;
     const roundTripMs = isTimed ? this.#context.now - probe.sentAt : undefined;
     if (roundTripMs !== undefined) this.#context.roundTrips.observe(roundTripMs);
-    // Other members do not forward payloads (serf-wire.md 9.3), so this one comes from the member itself.
+    // Indirect acks do not carry payloads (serf-wire.md 9.3), so this one comes from the member itself.
     if (ack.payload !== undefined && ack.payload.length > 0)
       this.#context.delegate.onAckPayload(probe.row.name, ack.payload, roundTripMs);
     this.#succeed();
@@ -169,7 +169,7 @@ export class Prober {
       this.#dependencies.outbox.sendWithUpdates(row.endpoint, encodePing(ping));
       return;
     }
-    // Send a suspect its suspicion along with the ping, so that it can refute immediately.
+    // Include the suspect message with the ping, so that the member can refute it immediately.
     const { incarnation, name: node } = row;
     const suspect = encodeSuspect({ kind: 'suspect', incarnation, node, from: config.name });
     this.#dependencies.outbox.send(row.endpoint, encodePing(ping), suspect);
@@ -211,8 +211,8 @@ export class Prober {
   }
 
   /**
-   * Detects pauses of this process. An ack may be queued in the socket during a pause, so its round-trip time is not
-   * measured.
+   * Detects whether this process has been paused. An ack may wait in the socket buffer during a pause, so the
+   * round-trip time is not recorded in that case.
    */
   #watch(probe: Probe): void {
     const { now } = this.#context;

@@ -28,7 +28,7 @@ const JOIN_PARALLEL_MAX = 8;
  * gossip.
  */
 const INTRODUCTIONS_MAX = 64;
-/** The cluster size up to which the configured interval applies. */
+/** The largest cluster size at which the configured interval is used without scaling. */
 const SCALING_FROM = 32;
 
 interface Join {
@@ -73,8 +73,8 @@ export class PushPulls {
   start(): void {
     const { config, now, random } = this.#context;
     if (config.pushPullIntervalMs === 0) return;
-    // memberlist waits one full interval longer. In a small cluster, an update is sent only a few times and may miss a
-    // node, which the first exchange repairs.
+    // memberlist waits one full interval longer before its first exchange. In a small cluster, an update is sent only a
+    // few times and may miss a node, so an early exchange helps to repair that.
     this.#nextAt = now + randomBetween(random, 0, config.pushPullIntervalMs);
   }
 
@@ -187,7 +187,7 @@ export class PushPulls {
   }
 
   /**
-   * Announces this node directly to the members that it has just learned of. They do not know it yet either, and gossip
+   * Announces this node directly to the members that it has just learned of. They do not know about it yet, and gossip
    * would take longer.
    */
   #introduceSelf(peer: Endpoint): void {

@@ -1,9 +1,10 @@
 /**
- * Detects that a member's process has exited, without the long suspicion that silence requires. If no process is
- * listening on a port, the host's kernel refuses both UDP (ICMP port unreachable) and TCP (reset).
+ * Detects that a member's process has exited, without waiting for the long suspicion timeout that applies when a member
+ * simply stops responding. If no process is listening on a port, the host's kernel refuses both UDP (ICMP port
+ * unreachable) and TCP (reset).
  *
- * A single refusal proves little, because the process may be restarting or a firewall may be rejecting only this node.
- * Two members must therefore observe it:
+ * A single refusal is not conclusive, because the process may be restarting or a firewall may be rejecting only this
+ * node. Two members must therefore observe it:
  *
  * ```
  * doubted --refused--> refused --still refused after `refusalMs`--> others check --one is also refused--> dead
@@ -12,9 +13,10 @@
  * - A check starts when a connection to the member breaks, or when the member misses a probe and refuses TCP.
  * - Other members are asked to check with an indirect ping that has an extra field. Serf agents, and members that can
  *   reach the target, simply forward its ack.
- * - Any response from the member ends the check. Silence proves nothing, and is left to the normal suspicion mechanism.
+ * - Any response from the member ends the check. A timeout is inconclusive, and is left to the normal suspicion
+ *   mechanism.
  *
- * While no member is in doubt, this needs no timers or packets.
+ * This does not use any timers or packets unless a check is in progress.
  */
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -32,8 +34,8 @@ import { sourceFields } from './prober.ts';
 /** The maximum number of concurrent checks, which limits the work that forged requests can cause. */
 const CHECKS_MAX = 64;
 /**
- * The number of consecutive attempts to probe a port, because a probe or its refusal may be lost. With 10% loss in each
- * direction, all three are lost once in 150 times.
+ * The number of consecutive attempts to probe a port, because a probe or its refusal may be lost. With 10% packet loss
+ * in each direction, the chance of losing all three is 1 in 150.
  */
 const TRIES = 3;
 /** The number of times that other members are asked to check, and the interval between those rounds. */
@@ -69,10 +71,10 @@ export class Refusals {
   readonly #checks: Map<string, RefusalCheck> = new Map();
   /** The checks, keyed by the sequence number of their pings. */
   readonly #bySequence: Map<number, RefusalCheck> = new Map();
-  /** The time at which each check that has no outstanding probe continues. */
+  /** For each check that does not have an outstanding probe, the time at which it resumes. */
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
 
-  /** Called when a doubted member has responded. */
+  /** Called when a member that was being checked has responded. */
   onAnswered: () => void = () => undefined;
 
   constructor(context: SwimContext, parts: RefusalsDependencies) {
@@ -89,7 +91,9 @@ export class Refusals {
     return this.#checks.has(name);
   }
 
-  /** Starts a check at the request of another member, which has seen the target refuse for some time. */
+  /**
+   * Starts a check at the request of another member, whose own probes of the target have been refused for some time.
+   */
   confirm(name: string): void {
     const known = this.#checks.get(name);
     if (known !== undefined && !known.isSecond) this.#end(known);
@@ -97,8 +101,8 @@ export class Refusals {
   }
 
   /**
-   * Returns true if the ack belongs to a ping from this class. The member is then alive, and reachable from this node
-   * or another one.
+   * Returns true if the ack responds to a ping sent by this class. The member is then alive, and reachable from this
+   * node or another one.
    */
   onAck(sequence: number): boolean {
     const found = this.#bySequence.get(sequence);
@@ -169,8 +173,8 @@ export class Refusals {
   }
 
   /**
-   * Returns true if the check is still relevant. Messages about the member that were in flight when it exited do not
-   * affect this.
+   * Returns true if the check is still relevant. Gossip about the member that was already in flight when it exited does
+   * not cancel the check.
    */
   #isOpen({ row, endpoint }: RefusalCheck): boolean {
     const { isLeaving, table } = this.#context;

@@ -32,9 +32,9 @@ export interface StreamServer {
   onRequest(message: StreamMessage, from: Endpoint, id: StreamId): StreamAnswer | HeldStream | undefined;
 }
 
-/** A stream that stays open and idle until one side closes it. */
+/** A stream that is held open, without any traffic, until one side closes it. */
 export interface HeldStream {
-  /** This is not called after {@link Streams.end}. */
+  /** Called when the stream is closed or fails, unless it was closed with {@link Streams.end}. */
   onClosed(): void;
 }
 
@@ -45,18 +45,18 @@ export interface StreamAnswer {
 
 interface OpenOptions {
   readonly client: StreamClient;
-  /** By default, the TCP timeout applies to each step. */
+  /** The deadline for the exchange. By default, the TCP timeout applies to each step. */
   readonly deadline?: MonotonicMs;
   /** If true, the deadline applies only to connecting. */
   readonly isPatient?: boolean;
-  /** The maximum size of the response on the wire. By default, only the limit for all streams applies. */
+  /** The maximum size of the response on the wire. By default, only the combined limit for all streams applies. */
   readonly bytesMax?: number;
 }
 
 /** After these errors, the stream is closed without sending an error message (serf-wire.md 7.2). */
 const UNANSWERED: ReadonlySet<DecodeReason> = new Set(['unknownType', 'labelled', 'unlabelled', 'badLabel']);
 
-/** The messages for errors that operators can fix. All other errors use the detail that is sent to the peer. */
+/** The messages for errors that operators can fix. All other errors use the same message that is sent to the peer. */
 const REASONS: Readonly<Partial<Record<DecodeReason, string>>> = {
   noKeyFits: 'the gossip keys differ',
   encrypted: 'it encrypts gossip, but this node has no key: use --token to join a secured cluster',
@@ -69,12 +69,12 @@ interface Stream {
   readonly id: StreamId;
   readonly peer: Endpoint;
   readonly decoder: GuardedStream;
-  /** Undefined if the peer opened the stream. */
+  /** The request that this node sent, or undefined if the peer opened the stream. */
   readonly request: { readonly bytes: Uint8Array; readonly client: StreamClient; readonly renews: boolean } | undefined;
   readonly bytesMax: number;
   received: number;
   isOpen: boolean;
-  /** Set for a held stream, which has no deadline and expects no message. */
+  /** Set for a stream that is held open. Such a stream does not have a deadline or expect any messages. */
   held: HeldStream | undefined;
 }
 

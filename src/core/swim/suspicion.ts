@@ -23,7 +23,7 @@ export interface SuspicionSpan {
 export function suspicionSpan(timing: SuspicionTiming, memberCount: number): SuspicionSpan {
   const wanted = timing.suspicionMult - 2;
   const minMs = suspicionMinMs(timing, memberCount);
-  // A small cluster has too few members to confirm, so the minimum applies from the start.
+  // A small cluster has too few members to confirm a suspicion, so the minimum timeout applies from the start.
   const confirmationsWanted = memberCount - 2 < wanted ? 0 : wanted;
   return { confirmationsWanted, minMs, maxMs: minMs * timing.suspicionMaxTimeoutMult };
 }
@@ -43,7 +43,7 @@ export function suspicionTimeoutMs(span: SuspicionSpan, confirmations: number): 
   return Math.max(minMs, totalMs);
 }
 
-/** The suspicion of one member. The caller is responsible for scheduling its deadline. */
+/** The suspicion timer for one member. The caller is responsible for scheduling its deadline. */
 export class Suspicion {
   readonly #span: SuspicionSpan;
   readonly #accusers: Set<string>;
@@ -68,7 +68,7 @@ export class Suspicion {
     return true;
   }
 
-  /** Extends the suspicion by the time for which this process was paused. */
+  /** Extends the suspicion by the length of time that this process was paused. */
   postpone(byMs: number): void {
     assert(byMs >= 0, 'a suspicion must not be postponed by a negative time');
     this.#startedAt += byMs;

@@ -124,7 +124,9 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     return stats;
   }
 
-  /** The number of rows in any state, including this node. This is the n in the protocol's formulas. */
+  /**
+   * The number of members in the table, in any state and including this node. This is `n` in the protocol's formulas.
+   */
   get memberCount(): number {
     return this.#context.table.size;
   }
@@ -138,12 +140,12 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     return this.#context.isLeaving;
   }
 
-  /** The keyring. The layer above may change it, which takes effect with the next packet. */
+  /** The keyring. The layer above may modify it, and changes take effect with the next packet. */
   get keyring(): Keyring {
     return this.#context.keyring;
   }
 
-  /** This node's own row, which exists after `start`. */
+  /** This node's own entry in the member table. It is available after `start`. */
   get self(): SwimMember {
     return toSwimMember(this.#memberUpdates.self);
   }
@@ -277,8 +279,8 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   }
 
   /**
-   * If there are no updates to send, the node does not wake up for gossip ticks. Later ticks keep their original
-   * schedule.
+   * Returns the time of the next tick. The node skips gossip ticks while it has no updates to send, without shifting
+   * the schedule of later ticks.
    */
   nextDeadline(): MonotonicMs {
     return this.#outbox.hasUpdates ? Math.min(this.#gossipAt, this.#earliestDeadline()) : this.#earliestDeadline();
@@ -300,8 +302,8 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   }
 
   /**
-   * Returns the deadline that is used to detect a late turn. Gossip ticks are excluded, because it is harmless if they
-   * are late.
+   * Returns the deadline that is used to detect a late turn. Gossip ticks are excluded, because a late gossip tick is
+   * harmless.
    */
   #earliestDeadline(): MonotonicMs {
     return Math.min(
@@ -318,7 +320,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   }
 
   #enter(now: MonotonicMs, effects: SwimEffect[]): void {
-    // Also compare with the last turn, so that several inputs after one pause count that pause only once.
+    // Also compare with the time of the last turn, so that a pause is counted only once when several inputs follow it.
     const lateMs = now - Math.max(this.#earliestDeadline(), this.#context.now);
     const { gossipIntervalMs } = this.#context.config;
     if (this.#gossipAt < now && !this.#outbox.hasUpdates)
@@ -438,7 +440,7 @@ function toAccusation(message: Suspect | Dead): Accusation {
   return { node: message.node, incarnation: message.incarnation, from: message.from };
 }
 
-/** Copies a claim out of the packet, because rows outlive it. */
+/** Copies an alive claim out of the packet buffer, because member table entries outlive the packet. */
 function aliveClaim(message: Alive): SwimClaim {
   return {
     name: message.node,

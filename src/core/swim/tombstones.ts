@@ -1,16 +1,16 @@
 /**
- * Remembers dead members after their rows have been removed (serf-wire.md 8.7). A node that was suspended during that
- * time still lists the dead member as alive, and its next push/pull would bring that member back everywhere. A
- * tombstone holds the name and incarnation of one dead member.
+ * Remembers dead members after they have been removed from the member table (serf-wire.md 8.7). A node that was paused
+ * in the meantime still lists the dead member as alive, and its next push/pull would resurrect that member on every
+ * node. A tombstone holds the name and incarnation of one dead member.
  *
- * An alive claim with a higher incarnation is the member's own refutation, and is accepted. Any other claim is either
- * stale or comes from a new process with that name, which starts at incarnation 1. To tell which, this node pings the
- * claimed address and includes a suspicion with the tombstone's incarnation.
+ * An alive claim with a higher incarnation is the member's own refutation, and is accepted. Any other claim either is
+ * stale or comes from a new process with that name, which starts at incarnation 1. To distinguish the two cases, this
+ * node pings the claimed address and includes a suspicion with the tombstone's incarnation.
  *
- * - A live process refutes the suspicion, and is accepted with its next gossip. If the member had failed, its ack alone
+ * - A live process refutes the suspicion, and is accepted when it next gossips. If the member had failed, its ack alone
  *   is enough, which takes one round trip. If it had left, an ack is not enough, because the leaving process may still
- *   respond to pings. Only a new process refutes.
- * - If no ping gets a response, including a final one over TCP, the claim is rejected and a suspicion is broadcast, so
+ *   respond to pings. Only a new process refutes the suspicion.
+ * - If all pings go unanswered, including a final one over TCP, the claim is rejected and a suspicion is broadcast, so
  *   that nodes that still list the member as alive also check it. memberlist does the same for a dead record in a
  *   push/pull (8.5).
  */
@@ -28,17 +28,17 @@ import { sourceFields } from './prober.ts';
 import type { Streams } from './streams.ts';
 
 /**
- * The number of UDP pings, one probe timeout apart, before a TCP ping. With 10% loss in each direction, one live
- * process in 150 misses all three.
+ * The number of UDP pings that are sent, one probe timeout apart, before falling back to TCP. With 10% packet loss in
+ * each direction, the chance that all three pings to a live process fail is 1 in 150.
  */
 const PINGS = 3;
-/** The minimum interval between checks of one name, because gossip may repeat a stale claim in every packet. */
+/** The minimum interval between checks for the same name. Gossip may repeat a stale claim in every packet. */
 const SILENT_MS = 1_000;
 
 interface Tombstone {
   readonly name: string;
   readonly incarnation: number;
-  /** Whether the member left, as opposed to failed. */
+  /** True if the member left gracefully, and false if it failed. */
   readonly hasLeft: boolean;
   readonly since: MonotonicMs;
   silentAt: MonotonicMs;
@@ -121,7 +121,7 @@ export class Tombstones {
     return true;
   }
 
-  /** Returns true if the ack belongs to a ping from this class. */
+  /** Handles an ack, and returns true if it matches a ping sent by this class. */
   onAck(sequence: number): boolean {
     const check = this.#bySequence.get(sequence);
     if (check === undefined) return false;
@@ -161,7 +161,8 @@ export class Tombstones {
     assert(this.#tombstones.size <= config.membersMax, 'the number of tombstones must not exceed its limit');
     assert(this.#checks.size === this.#bySequence.size, 'every address check must wait for exactly one response');
     assert(this.#checks.size === this.#deadlines.size, 'every address check must have a deadline');
-    for (const name of this.#checks.keys()) assert(this.#tombstones.has(name), 'an address check must refer to a tombstone');
+    for (const name of this.#checks.keys())
+      assert(this.#tombstones.has(name), 'an address check must refer to a tombstone');
     for (const name of this.#tombstones.keys())
       assert(table.get(name) === undefined, 'a current member must not have a tombstone');
   }

@@ -16,7 +16,7 @@ const POLL_INTERVAL_MS = 5_000;
 const DEBOUNCE_MS = 300;
 
 export interface EtcdCertificateFiles {
-  /** The PEM file with the CA certificates that verify the servers. Default: the system's CAs. */
+  /** The PEM file with the CA certificates used to verify the servers. Default: the system's CAs. */
   readonly caFile?: string | undefined;
   /** The PEM file with the client certificate. Default: none. */
   readonly certFile?: string | undefined;
@@ -44,7 +44,7 @@ export class EtcdCertificates {
     this.#debounceTimer = setTimeout(() => void this.#readAgain(), DEBOUNCE_MS).unref();
   };
 
-  /** Rejects if a file is unreadable or does not match the others. */
+  /** Loads the certificates. Rejects if a file is unreadable or does not match the other files. */
   static async open(files: EtcdCertificateFiles, logger: Logger): Promise<EtcdCertificates> {
     return new EtcdCertificates(files, await load(files, { isReload: false }), logger);
   }
@@ -89,7 +89,7 @@ export class EtcdCertificates {
       this.#onChange(loaded.credentials);
       this.#logger.log('info', 'etcd', { text: 'reloaded the certificates for new connections' });
     } catch (error) {
-      // The key may have been updated before its certificate. Keep the old pair until the certificate follows.
+      // The key may have been updated before its certificate. Keep the old pair until the certificate is updated too.
       this.#logger.log('warn', 'etcd', { text: `failed to reload the certificates: ${String(error)}` });
       this.#files.onReloadFailed?.();
     }

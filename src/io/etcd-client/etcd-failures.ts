@@ -1,8 +1,8 @@
-/** Classifies the errors of calls to etcd. Whether a call is retried is left to the caller. */
+/** Classifies errors from etcd calls. The caller decides whether to retry. */
 import { type ServiceError, status } from '@grpc/grpc-js';
 
 /**
- * The status codes which indicate that a member is unable to respond. etcd uses other codes when it rejects a request.
+ * The status codes that indicate that a member is unable to respond. etcd uses other codes when it rejects a request.
  */
 const NO_RESPONSE: readonly status[] = [
   status.UNAVAILABLE,
@@ -25,15 +25,15 @@ export const OLD_TOKEN: RegExp = /invalid auth token|revision of auth store is o
 export interface EtcdFailure {
   readonly kind: 'failed';
   readonly reason: string;
-  /** etcd rejected the request, and any other member would do the same. */
+  /** Whether etcd rejected the request, in which case any other member would reject it too. */
   readonly isRefused: boolean;
-  /** Whether the request may have taken effect anyway. */
+  /** Whether the request may have taken effect despite the failure. */
   readonly isDoubtful?: boolean;
-  /** The endpoint does not implement the method, for example because it is not an etcd. */
+  /** Whether the endpoint does not implement the method, for example because it is not an etcd server. */
   readonly isUnsupported?: boolean;
 }
 
-/** `error` is null if the call ended with neither an error nor a response. */
+/** Converts a gRPC error to an `EtcdFailure`. `error` is null if the call ended without an error or a response. */
 export function classifyError(error: Pick<ServiceError, 'code' | 'details'> | null): EtcdFailure {
   if (error === null)
     return { kind: 'failed', reason: 'the connection was closed', isRefused: false, isDoubtful: true };
@@ -45,7 +45,9 @@ export function classifyError(error: Pick<ServiceError, 'code' | 'details'> | nu
   return { kind: 'failed', reason, isRefused: !MEMBER_REFUSES.test(reason) };
 }
 
-/** For a failed connection, extract the system error. The rest of the message describes gRPC internals. */
+/**
+ * Extracts the system error from the message for a failed connection. The rest of the message describes gRPC internals.
+ */
 function plainReason(details: string): string {
   return (/Last error: (?:Error: )?(.+?)(?:\. Resolution note:.*)?$/s.exec(details)?.[1] ?? details).trim();
 }

@@ -1,7 +1,7 @@
 /**
- * Chooses among the members of a standalone etcd. Requests and watches go to one member. Another member replaces it if
- * it fails, or if that member responds first despite being tried later. Each node orders the members differently, which
- * spreads the load.
+ * Selects which member of a standalone etcd cluster to use. Requests and watches go to one member at a time. The client
+ * switches to another member if the current one fails, or if the other member responds first despite being tried later.
+ * Each node orders the members differently, which spreads the load.
  */
 import { randomInt } from 'node:crypto';
 import * as grpc from '@grpc/grpc-js';
@@ -9,9 +9,11 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { withoutIpServerName } from '../tls/grpc-server-name.ts';
 import type { EtcdFailure } from './etcd-failures.ts';
 
-/** After this time, the preferred member is tried first again. It remains in use if it responds in time. */
+/**
+ * The delay before the preferred member is tried first again. The client switches back to it if it responds in time.
+ */
 const RETURN_MS = 15_000;
-/** The channel options limit the back-off, so that a member is used again soon after an outage. */
+/** The channel options. They cap the reconnect back-off, so that a member is used again soon after an outage. */
 const CHANNEL: grpc.ChannelOptions = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
@@ -62,15 +64,15 @@ export class EtcdMember {
 }
 
 /**
- * The timeouts of a request. If a member has not responded after `hedgeMs`, another one is tried. `limitMs` limits all
- * attempts together.
+ * The timeouts for a request. If a member has not responded after `hedgeMs`, another one is tried. `limitMs` is the
+ * total time allowed for all attempts.
  */
 export interface HedgeTimeouts {
   readonly hedgeMs: number;
   readonly limitMs: number;
 }
 
-/** Sends the request to one member. It must complete by the deadline. */
+/** Sends the request to one member. The attempt must complete by the deadline. */
 export type AskMember<Answer extends { readonly kind: string }> = (
   member: EtcdMember,
   deadline: number,

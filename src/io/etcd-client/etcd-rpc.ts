@@ -1,4 +1,4 @@
-/** Sends one call or watch to one member of etcd. Nothing is retried here. */
+/** Sends a single call or watch request to a single etcd member, without retries. */
 import { type Call, type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Event, METHODS, type Messages, type Methods, type WatchCreateRequest } from '../../gen/etcd-messages.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
@@ -23,13 +23,13 @@ export const RPC = {
 } as const;
 
 export interface CallOptions {
-  /** In milliseconds since 1970. */
+  /** The deadline, in milliseconds since the Unix epoch. */
   readonly deadline: number;
   /** The authentication token, if the user has logged in. */
   readonly token?: string | undefined;
 }
 
-/** Sends one request. `onEnd` is called exactly once, also if the returned call is cancelled. */
+/** Sends one request. `onEnd` is called exactly once, even if the returned call is canceled. */
 export function callEtcd<Path extends EtcdPath>(
   client: Client,
   path: Path,
@@ -59,24 +59,28 @@ export function callEtcd<Path extends EtcdPath>(
 }
 
 export type WatchEnd =
-  /** The history before `revision` has been deleted. */
+  /** The history before `revision` has been compacted. */
   | { readonly kind: 'compacted'; readonly revision: number }
-  /** etcd rejected or cancelled the watch. The reason can be empty. */
+  /** etcd rejected or canceled the watch. The reason may be empty. */
   | { readonly kind: 'refused'; readonly reason: string }
   /** The member or the connection failed. A new watch can continue after the last reported revision. */
   | { readonly kind: 'interrupted'; readonly failure: EtcdFailure };
 
 export interface WatchOptions {
   readonly token?: string | undefined;
-  /** Makes the member end the watch when it has no leader, for example because it is cut off from the others. */
+  /**
+   * If true, the member cancels the watch when it has no leader, for example because it is partitioned from the others.
+   */
   readonly requiresLeader?: boolean;
-  /** `revision` is the revision of the newest event. */
+  /** Called with each batch of events. `revision` is the revision of the newest event. */
   readonly onEvents: (events: readonly Event[], revision: number) => void;
-  /** Called at most once. No events follow. */
+  /** Called at most once, when the watch terminates. No events are delivered afterward. */
   readonly onEnd: (end: WatchEnd) => void;
 }
 
-/** Starts a watch on a stream of its own. Returns a function that cancels it; no callback is called after that. */
+/**
+ * Starts a watch on a dedicated stream. Returns a function that cancels the watch, after which no callbacks are called.
+ */
 export function watchEtcd(
   client: Client,
   createRequest: MessageInit<WatchCreateRequest>,
@@ -117,7 +121,10 @@ function classifyCancellation(compactRevision: number, reason: string): WatchEnd
   return { kind: 'refused', reason };
 }
 
-/** A failed stream emits `error` and then `end`, so the listener must ignore all calls but the first. */
+/**
+ * Calls the listener when the stream terminates. A failed stream emits `error` and then `end`, so the listener must
+ * ignore all calls but the first.
+ */
 function onStreamEnd<Request, Response>(
   stream: ClientDuplexStream<Request, Response>,
   listener: (failure: EtcdFailure) => void,

@@ -3,7 +3,7 @@ import * as tls from 'node:tls';
 import { readPem } from '../tls/pem-files.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../user-file.ts';
 
-/** The CA bundles of Debian and Alpine, Red Hat, SUSE, and BSD and macOS, in that order. */
+/** The CA bundle paths for Debian and Alpine, Red Hat, SUSE, and BSD and macOS, in that order. */
 const BUNDLES: readonly string[] = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',
@@ -11,14 +11,14 @@ const BUNDLES: readonly string[] = [
   '/etc/ssl/cert.pem',
 ];
 
-/** An API that is available from Node.js 22.15. It also reads the certificate stores of macOS and Windows. */
+/** An API that is available in Node.js 22.15 and later. It also reads the macOS and Windows certificate stores. */
 interface WithSystemStore {
   readonly getCACertificates?: (type: 'system') => readonly string[];
 }
 
 /**
- * Returns the CA certificates in PEM. They include the system's (or those in `SSL_CERT_FILE`), those bundled with
- * Node.js, and those in `NODE_EXTRA_CA_CERTS`.
+ * Returns the CA certificates in PEM format. They include the system's certificates (or those in `SSL_CERT_FILE`),
+ * those bundled with Node.js, and those in `NODE_EXTRA_CA_CERTS`.
  */
 export async function systemAuthorities(env: Readonly<NodeJS.ProcessEnv> = process.env): Promise<Buffer> {
   const named = env['SSL_CERT_FILE'];

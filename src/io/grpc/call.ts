@@ -1,4 +1,4 @@
-/** One call on a connection, which consists of a bidirectional HTTP/2 stream and the gRPC rules that apply to it. */
+/** A single gRPC call on a connection. It implements the gRPC rules on top of a bidirectional HTTP/2 stream. */
 import type { Peer } from '../../model/access.ts';
 import { ERROR } from './http2/protocol.ts';
 import type { GrpcCall, GrpcMethod } from './grpc-call.ts';
@@ -58,7 +58,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   readonly #head: RequestHead;
   readonly #method: GrpcMethod;
   #reader: MessageReader | undefined = undefined;
-  /** The request of a unary method, which is held until the client ends its stream. */
+  /** The request for a unary method, which is held until the client closes its side of the stream. */
   #request: Uint8Array | undefined = undefined;
   #isStarted = false;
   #isPaused = false;
@@ -168,7 +168,10 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     this.#run(() => this.cancel(INTERNAL_ERROR));
   }
 
-  /** Cancels the call from outside its method. If no status is given, the client is not notified. */
+  /**
+   * Cancels the call on behalf of the client or the connection, rather than the method. If no status is given, the
+   * client is not notified.
+   */
   cancel(status?: GrpcStatus): void {
     if (this.isOver) return;
     if (status === undefined) this.isOver = true;
@@ -179,7 +182,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   /** Enforces the deadline and the timeouts. */
   tick(now: number): void {
     const { limits, windows } = this.#host;
-    // Flow control prevents the client from sending, so it must not time out.
+    // A client that is blocked by flow control cannot send, so do not let it time out.
     if (windows.isWaiting(this)) this.#receivedAt = now;
     if (this.isOver) {
       if (this.unsent !== undefined && now - this.unsent.movedAt >= limits.unreadMs)
@@ -219,7 +222,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   }
 
   /**
-   * Returns whether the frame contains exactly the one message of a unary call, which is by far the most common case.
+   * Returns whether the frame contains a complete unary request and nothing else, which is by far the most common case.
    */
   #isWhole(bytes: Buffer, from: number, to: number): boolean {
     const length = to - from - PREFIX_BYTES;

@@ -60,8 +60,8 @@ const TICK_MS = 1_000;
 const FINAL_GOAWAY_MS = 1_000;
 const PING_BYTES = 8;
 /**
- * A call that is canceled within this time counts as a rapid reset. Calls that reach their client's timeout are not a
- * flood.
+ * A call that is canceled within this time counts as a rapid reset. Later cancellations, such as client-side timeouts,
+ * are not treated as a flood.
  */
 const RAPID_RESET_MS = 500;
 
@@ -75,7 +75,7 @@ export class Connection implements CallHost, FrameSink {
    * Whether the connection has stopped reading and processing. The socket is closed once the output has been written.
    */
   isClosed = false;
-  /** The latest time at which {@link tick} should be called next. */
+  /** The deadline for the next call to {@link tick}. */
   nextTick: number;
 
   readonly #methods: GrpcMethods;
@@ -92,7 +92,7 @@ export class Connection implements CallHost, FrameSink {
   /** The highest stream ID that the client has used. */
   #lastId = 0;
   #idleSince: number;
-  /** The time at which the first of the two GOAWAY frames was sent, or Infinity after the second. */
+  /** The time at which the first of the two GOAWAY frames was sent, or Infinity once the second has been sent. */
   #leavingSince: number | undefined = undefined;
 
   constructor({ methods, limits, peer, onOutput, onFault, reportFailure, now }: ConnectionOptions) {

@@ -19,8 +19,8 @@ export interface FirstBytes {
 export function readFirstBytes(socket: Duplex, limitMs: number, { onHttp2, onOther }: FirstBytes): () => void {
   let first: Buffer = Buffer.alloc(0);
   let late: NodeJS.Immediate | undefined;
-  // The immediate runs after sockets have been read, so that after a process stall, a client whose data has already
-  // arrived does not time out.
+  // The `setImmediate` callback runs after pending socket reads. If the process has stalled, a client whose data has
+  // already arrived therefore does not time out.
   const timer = setTimeout(() => {
     late = setImmediate(() => socket.destroy());
   }, limitMs);

@@ -1,4 +1,4 @@
-/** The gRPC interfaces that services use, which describe a call and the methods by path. */
+/** The gRPC interfaces that services use. They describe a call and the map from paths to methods. */
 import type { Peer } from '../../model/access.ts';
 import type { Metadata } from './metadata.ts';
 import type { GrpcStatus } from './status.ts';
@@ -37,13 +37,13 @@ export interface GrpcCall {
   resume(): void;
 
   /**
-   * Sends a message. Returns false if the client is not keeping up, in which case wait for `onWritable` or messages
+   * Sends a message. Returns false if the client is not keeping up. In that case, wait for `onWritable`, or messages
    * will accumulate in memory. `front` holds the first few bytes of the message when the rest is shared by many calls.
    */
   send(message: Uint8Array, front?: Uint8Array): boolean;
-  /** Sends the only message and ends the call successfully. */
+  /** Sends a single response message and ends the call successfully. */
   reply(message: Uint8Array): void;
-  /** Ends the call after all queued messages. The default status is OK. */
+  /** Ends the call once all queued messages have been sent. The default status is OK. */
   end(status?: GrpcStatus): void;
   /** Reports an unexpected error, ends the call with INTERNAL, and calls `onCancel`. Never throws. */
   fail(error: unknown): void;

@@ -1,7 +1,7 @@
 /**
  * A gRPC server for connections that the caller accepts. It has its own HTTP/2 implementation, because `node:http2`
- * resets requests from stock `etcdctl` and uses several times as much CPU time per call. Connections that start with
- * HTTP/1.1 are handed to a `node:http` server.
+ * resets requests from an unmodified `etcdctl` and uses several times as much CPU time per call. Connections that start
+ * with HTTP/1.1 are handed to a `node:http` server.
  *
  * ```ts
  * const methods = new Map([['/pkg.Echo/Say', { kind: 'unary', handle: (call, text) => call.reply(text) }]]);
@@ -31,12 +31,12 @@ export interface GrpcServerOptions {
   readonly limits?: Partial<GrpcLimits>;
   /** Called when a connection is closed because its client violated the protocol or exceeded a limit. */
   readonly onFault?: () => void;
-  /** Receives unexpected errors, each of which has terminated one call or connection. */
+  /** Called when an unexpected error has terminated a call or a connection. */
   readonly reportFailure: ReportFailure;
 }
 
 const UNKNOWN_PEER: Peer = { address: '', identity: undefined };
-/** The time that clients get after the grace period to read the status of their calls and disconnect. */
+/** The additional time after the grace period for clients to read the status of their calls and disconnect. */
 const LAST_REPLIES_MS = 1_000;
 
 export class GrpcServer implements TransportHost {
@@ -137,8 +137,8 @@ export class GrpcServer implements TransportHost {
     if (at >= this.#wakeAt) return;
     this.#wakeAt = at;
     clearTimeout(this.#timer);
-    // The immediate runs after sockets have been read, so that after a process stall, a client whose data has already
-    // arrived does not time out.
+    // The `setImmediate` callback runs after pending socket reads. If the process has stalled, a client whose data has
+    // already arrived therefore does not time out.
     const tick = (): void => void setImmediate(() => this.#tick());
     this.#timer = setTimeout(tick, Math.max(1, Math.ceil(at - performance.now()))).unref();
   }

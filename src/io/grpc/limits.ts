@@ -1,7 +1,7 @@
 /** The limits that apply to clients. Every queue is bounded and every wait has a timeout. */
 
 export interface Rate {
-  /** The number allowed in a burst after an idle period. */
+  /** The maximum burst size after an idle period. */
   readonly burst: number;
   readonly perSecond: number;
 }
@@ -17,7 +17,10 @@ export interface GrpcLimits {
   readonly largeRequestBytes: number;
   /** The maximum size of a header block, and of its field list as measured by RFC 9113 6.5.2. */
   readonly headerBytes: number;
-  /** The maximum size of a connection's unread replies. Above it, a call that sends fails with RESOURCE_EXHAUSTED. */
+  /**
+   * The maximum total size of the replies that a client has not read on one connection. Above this limit, any call that
+   * tries to send fails with RESOURCE_EXHAUSTED.
+   */
   readonly unreadBytes: number;
   /** The allowed rate of calls that are refused, or that the client cancels right after opening them. */
   readonly resets: Rate;
@@ -25,11 +28,11 @@ export interface GrpcLimits {
   readonly emptyFrames: Rate;
   /** The timeout for a connection's preface and first SETTINGS frame, and for completing each header block. */
   readonly headersMs: number;
-  /** The timeout between two parts of a message. */
+  /** The maximum time to wait for the next part of a partially received message. */
   readonly bodyMs: number;
-  /** The timeout for a complete reply that makes no progress because the client is not reading. */
+  /** The maximum time that a finished reply may remain stalled because the client is not reading. */
   readonly unreadMs: number;
-  /** The timeout for a connection that has no calls. */
+  /** The idle timeout for a connection without calls. */
   readonly idleMs: number;
 }
 

@@ -13,7 +13,7 @@ const OVERHEAD_BYTES: number = 512 * 1_024;
 const NOTHING: Buffer = Buffer.alloc(0);
 
 export class MessageReader {
-  /** The reason why the call must fail. Once it is set, nothing more is read. */
+  /** The error status that the call must fail with. Once it is set, nothing more is read. */
   problem: GrpcStatus | undefined;
   readonly #bytesMax: number;
   /** The unread bytes are between `#at` and `#end`. */
@@ -53,8 +53,8 @@ export class MessageReader {
   }
 
   /**
-   * Returns the next complete message, in memory that is never modified afterward. Returns undefined if there is none
-   * or {@link problem} is set.
+   * Returns the next complete message. Its memory is never modified afterward. Returns undefined if no complete message
+   * is available, or if {@link problem} is set.
    */
   next(): Uint8Array | undefined {
     if (this.unread < PREFIX_BYTES || this.problem !== undefined) return undefined;
@@ -66,7 +66,10 @@ export class MessageReader {
     return this.#bytes.subarray(from, this.#at);
   }
 
-  /** Copies the unread part of a frame, because a few bytes would otherwise retain its whole buffer. */
+  /**
+   * Copies the unread part of a frame, because a few leftover bytes would otherwise keep the frame's whole buffer in
+   * memory.
+   */
   keep(): void {
     if (this.unread === 0) this.#bytes = NOTHING;
     if (this.unread === 0) this.#at = this.#end = 0;

@@ -30,7 +30,7 @@ export class ReceiveWindows {
     this.#open = open;
   }
 
-  /** Counts a DATA frame, padding included. */
+  /** Charges a DATA frame, including its padding, against the connection window. */
   receive(bytes: number): void {
     this.#window -= bytes;
     if (this.#window < 0) throw new Http2Fault(ERROR.flowControl, 'connection flow-control window exceeded');

@@ -1,6 +1,6 @@
 /**
- * Writes the header blocks of replies. Two fields that occur in every reply are added to the peer's dynamic table once,
- * after which a block takes only one or two bytes.
+ * Writes the header blocks for replies. The two fields that occur in every reply are added to the peer's dynamic table
+ * once. After that, a block needs only one or two bytes.
  */
 import { assert } from '../../base/assert.ts';
 import { FLAG, FRAME, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, writeFrameHeader } from './http2/protocol.ts';
@@ -15,7 +15,9 @@ const STATUS_200 = 0x88;
 const CONTENT_TYPE: readonly [string, string] = ['content-type', 'application/grpc'];
 const GRPC_STATUS_OK: readonly [string, string] = ['grpc-status', '0'];
 const NEWEST = 0x80 | 62;
-/** The table size of both fields, which is their names and values plus 32 bytes each. */
+/**
+ * The dynamic table space that the two fields need, which is the length of their names and values plus 32 bytes each.
+ */
 const TABLE_BYTES_NEEDED = 104;
 const TABLE_BYTES_DEFAULT = 4_096;
 

@@ -10,7 +10,7 @@ export interface RequestHead {
   readonly timeoutMs: number;
   /** The HTTP status, which differs from 200 if the request is not a gRPC call. */
   readonly httpStatus: number;
-  /** The status with which the call is rejected before it starts, if any. */
+  /** The error status if the call must be rejected before it starts, or undefined otherwise. */
   readonly refusal: GrpcStatus | undefined;
 }
 
@@ -19,8 +19,9 @@ const TIMEOUT = /^(\d{1,8})([HMSmun])$/;
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
 /**
- * Returns undefined for a malformed request. `:authority` may have any value, because `etcdctl` 3.4 sends a URL there
- * and the Go client 3.5.0 sends `#initially=[...]`. `node:http2` resets both of these requests.
+ * Parses the request headers, and returns undefined for a malformed request. `:authority` may have any value, because
+ * `etcdctl` 3.4 sends a URL there and version 3.5.0 of the Go client sends `#initially=[...]`. `node:http2` resets both
+ * kinds of request.
  */
 export function readRequestHead(fields: readonly HeaderField[]): RequestHead | undefined {
   const pseudo = { method: '', scheme: '', path: '' };

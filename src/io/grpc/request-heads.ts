@@ -1,12 +1,10 @@
-/**
- * Decodes the header blocks of a connection. Clients send the same block for many calls, so decoded blocks are cached.
- */
+/** Decodes a connection's header blocks. Clients send the same block for many calls, so decoded blocks are cached. */
 import { HpackDecoder } from './http2/hpack-decoder.ts';
 import { readRequestHead, type RequestHead } from './request-head.ts';
 
 interface KnownBlock {
   readonly block: Buffer;
-  /** The version of the decoder's table, on which the block's meaning depends. */
+  /** The version of the decoder's table when the block was decoded. The block's meaning depends on the table. */
   readonly version: number;
   readonly head: RequestHead | undefined;
 }
@@ -43,7 +41,7 @@ export class RequestHeads {
   }
 }
 
-/** Compares in JavaScript, because blocks are only about ten bytes long and a native call would cost more. */
+/** Compares the bytes in JavaScript, because blocks are only about ten bytes long and a native call would be slower. */
 function isSame(block: Buffer, bytes: Buffer, from: number, to: number): boolean {
   if (block.length !== to - from) return false;
   for (let i = 0; i < block.length; i++) if (block[i] !== bytes[from + i]) return false;

@@ -1,4 +1,4 @@
-/** Sends the replies of one connection, as far as the client's flow-control windows and the socket's buffer allow. */
+/** Sends a connection's replies, subject to the client's flow-control windows and the space in the socket's buffer. */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { ERROR, FRAME, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Http2Fault } from './http2/protocol.ts';
 import { DEFAULT_WINDOW, WINDOW_MAX, writeFrameHeader } from './http2/protocol.ts';
@@ -12,8 +12,8 @@ import { COPIED_BYTES_MAX, Unsent, writePrefix } from './unsent.ts';
 export interface Outgoing {
   readonly id: number;
   /**
-   * The number of bytes that the client still accepts on this call. It can be negative after the client has lowered its
-   * setting.
+   * The number of bytes that may still be sent on this call. It can be negative if the client has reduced its initial
+   * window size.
    */
   sendWindow: number;
   hasHead: boolean;
@@ -25,13 +25,13 @@ export interface Outgoing {
 }
 
 /**
- * Messages are written to the socket only while it buffers less than this, so that small replies do not queue behind
- * the whole of a large one.
+ * Messages are written to the socket only while its buffer holds fewer bytes than this, so that small replies do not
+ * have to wait for an entire large reply.
  */
 const SOCKET_BYTES_MAX = 262_144;
 /**
- * A frame smaller than this, sent while more data is pending, indicates a client that opens its window only a few bytes
- * at a time.
+ * The size below which a frame counts as tiny. Tiny frames that are sent while more data is pending indicate that the
+ * client is opening its window only a few bytes at a time.
  */
 const TINY_BYTES = 256;
 
@@ -45,8 +45,8 @@ export class Sender {
   /** The number of tiny frames since the connection last checked. */
   tinyFrames = 0;
   /**
-   * Whether any call data has been sent since the client's last ping. Clients measure the network by sending a ping for
-   * each reply.
+   * Whether any call data has been sent since the client's last ping. Clients may send a ping after each reply to
+   * measure the network.
    */
   hasSent = false;
   /** The time of the last event, on the server's clock. */
@@ -66,7 +66,7 @@ export class Sender {
     return this.#callWindow;
   }
 
-  /** Sends the only message and the OK status, in a single piece if there is enough space. */
+  /** Sends a single response message and the OK status, in one contiguous write if there is enough space. */
   reply(to: Outgoing, message: Uint8Array): void {
     const size = PREFIX_BYTES + message.length;
     if (to.hasHead || !this.headers.isShort || size > COPIED_BYTES_MAX || !this.#hasSpace(to, size)) {

@@ -1,13 +1,16 @@
 /**
- * Fast paths for socket reads and writes that do not have to wait. For a small message, Node.js streams cost more than
- * the system call, because they queue a tick for each read and write. Anything that has to wait, or that these fast
- * paths do not support, goes through the stream.
+ * Fast paths for socket reads and writes that can complete immediately. For a small message, Node.js streams cost more
+ * than the system call, because they queue a tick for each read and write. Operations that would block, or that these
+ * fast paths do not support, go through the stream.
  */
 import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 
-/** Larger writes often have to wait, so they do not benefit from the fast path. */
+/**
+ * The maximum size of a direct write. Larger writes often cannot complete immediately, so they do not benefit from the
+ * fast path.
+ */
 const DIRECT_WRITE_BYTES_MAX = 16_384;
 
 /** Works like `socket.on('data', receive)`, provided that this is the socket's only reader. */
@@ -32,7 +35,7 @@ export function writeDirectly(socket: Duplex, pieces: readonly Uint8Array[]): re
     const count = writeSync(fd, bytes);
     return count === bytes.length ? [] : [bytes.subarray(count)];
   } catch {
-    // The socket is full or broken, so let the stream wait or report the error.
+    // The socket's buffer is full or the connection is broken, so let the stream queue the data or report the error.
     return pieces;
   }
 }

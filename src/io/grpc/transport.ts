@@ -8,7 +8,7 @@ import { readDirectly, writeDirectly } from './socket-shortcuts.ts';
 
 /** If the socket buffers more than this, the client is not reading, so the server stops reading from it too. */
 const READ_STOP_BYTES = 1_048_576;
-/** The time that the client gets to read GOAWAY and close its side. */
+/** The time allowed for the client to read GOAWAY and close its side of the connection. */
 const CLOSING_MS = 1_000;
 
 export interface TransportHost extends Omit<ConnectionOptions, 'onOutput' | 'now' | 'peer'> {
@@ -26,7 +26,7 @@ export class Transport {
   readonly connection: Connection;
   readonly #host: TransportHost;
   readonly #socket: Duplex;
-  /** The last time at which a write made progress or the socket's buffer was empty. */
+  /** The last time that a write made progress or the socket's buffer was empty. */
   #writtenAt: number;
   #isReadStopped = false;
   #endedAt: number | undefined = undefined;
@@ -46,7 +46,7 @@ export class Transport {
       reportFailure,
       onOutput: () => host.onOutput(this),
     });
-    // 'close' follows every error.
+    // Errors can be ignored, because every error is followed by a 'close' event.
     socket.on('error', () => undefined);
     readDirectly(socket, (bytes) => this.receive(bytes));
     socket.on('close', () => {
@@ -73,7 +73,8 @@ export class Transport {
     const socket = this.#socket;
     const { sender } = this.connection;
     let pieces: readonly Uint8Array[] = sender.output.take();
-    // Unsent data must go through the stream, because sending resumes only when the stream reports a completed write.
+    // If more data is queued, write through the stream, because sending resumes only when the stream reports a
+    // completed write.
     if (sender.unsentBytes === 0 && socket.writable) pieces = writeDirectly(socket, pieces);
     if (pieces.length > 0 && socket.writable) {
       if (socket.writableLength === 0) this.#writtenAt = this.connection.sender.now;
@@ -100,7 +101,10 @@ export class Transport {
     this.#socket.destroy();
   }
 
-  /** Closes the connection after an unexpected error outside a call, because its state is then unknown. */
+  /**
+   * Runs `act`, and closes the connection if an unexpected error occurs outside a call, because the connection's state
+   * is then unknown.
+   */
   #guard(act: () => void): void {
     try {
       act();

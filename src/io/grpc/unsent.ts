@@ -14,7 +14,7 @@ export class Unsent {
   movedAt: number;
   #pieces: Uint8Array[] = [];
   #first = 0;
-  /** The number of bytes of the first piece that have been sent. */
+  /** The number of bytes already sent from the first piece. */
   #offset = 0;
 
   constructor(now: number) {

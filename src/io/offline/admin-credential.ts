@@ -1,6 +1,6 @@
 /**
- * Restores access to a secured cluster after the last credential of the `root` user has been lost. Anyone who can read
- * a voter's files can issue a new one, even while the node is running.
+ * Restores access to a secured cluster after all credentials for the `root` user have been lost. Anyone who can read a
+ * voter's files can issue a new credential, even while the node is running.
  */
 import { checkCall, text } from '../../base/arguments.ts';
 import { issueCertificate, newKeyPair } from '../tls/authority.ts';
@@ -14,11 +14,11 @@ import { inspectDirectory, NothingToRecoverError } from './offline-recovery.ts';
 const ROOT = 'root';
 
 /**
- * Issues a credential for the user `root` with the CA key in a voter's data directory. Pass the result to a client as
- * `credentials`, or save it as JSON in a file that only you can read, which `readCredential` loads. The command
- * `funknode recover admin` also saves it where `funkctl` finds it.
+ * Issues a credential for the `root` user, signed with the CA key in a voter's data directory. Pass the result to a
+ * client as `credentials`, or save it as JSON in a file that only you can read and load it with `readCredential`. The
+ * `funknode recover admin` command also saves the credential where `funkctl` can find it.
  *
- * Throws {@link NothingToRecoverError}, or the error of a file that cannot be read.
+ * Throws {@link NothingToRecoverError}, or the underlying error if a file cannot be read.
  */
 export function adminCredential(folder: string): Credential {
   checkCall({ folder: text }, folder);

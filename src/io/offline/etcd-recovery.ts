@@ -34,12 +34,18 @@ import { checkFloor, chooseFloor, VALID_DATE } from './floor-time.ts';
 /** Pages are small because an entry can be up to 1 MiB. */
 const KEYS_PER_PAGE = 16;
 const POLL_MS = 250;
-/** Running nodes acquire a vacant leadership key well within this time. */
+/** If any nodes are running, one of them acquires a vacant leadership key well within this time. */
 const VACANT_MS = 2_000;
-/** A restored etcd keeps the old leader's leadership key for the lease TTL plus the duration of etcd's own election. */
+/**
+ * The time to wait in addition to the lease TTL. A restored etcd keeps the old leader's leadership key for the TTL plus
+ * the duration of etcd's own election.
+ */
 const LEASE_MARGIN_MS = 10_000;
 
-/** Discards the link's messages about which member it uses. Failed requests are reported through their errors. */
+/**
+ * A logger that discards the link's messages about which member it is using. Failed requests are still reported as
+ * errors.
+ */
 const QUIET: Logger = { log: () => undefined, child: () => QUIET };
 
 /**
@@ -57,7 +63,7 @@ export interface EtcdRecoveryOptions extends EtcdLinkOptions {
   /** The TTL of the leader's lease in etcd, in seconds. */
   readonly ttlSeconds: number;
   /**
-   * The time from which the first fencing tokens are computed. Set it if the clock is wrong. Default: the current time.
+   * The time used to compute the first fencing tokens. Set it if the system clock is wrong. Default: the current time.
    */
   readonly tokenFloor?: Date | undefined;
 }

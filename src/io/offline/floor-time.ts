@@ -1,6 +1,6 @@
 /**
- * Chooses the time from which a restored or forced cluster derives its first fencing tokens, and rejects a clock that
- * is clearly wrong.
+ * Chooses the timestamp that determines the first fencing tokens after a restore or a forced new cluster, and rejects a
+ * clock that is clearly wrong.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,11 +10,11 @@ import { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove, type ForcedState 
 import { type LogIndex, NO_INDEX } from '../../model/ids.ts';
 import { parseSnapshotFileName } from '../../wire/raft/snapshot-file.ts';
 
-/** The amount by which a clock may be behind before it is considered wrong. */
+/** How far a clock may be behind before it is considered wrong. */
 const SKEW_MS = 2_000;
 /**
- * A clock that is further ahead of the backup than this is probably wrong, and fencing tokens can never be lowered
- * again.
+ * The maximum plausible age of a backup. If the backup appears older, the clock is probably wrong. Such a clock is
+ * rejected because fencing tokens can never be lowered afterward.
  */
 const BACKUP_AGE_MAX_MS = 10 * 365 * 86_400_000;
 const CLOCK_ADVICE = 'Correct the clock, or specify the time with --token-floor. Nothing was changed';
@@ -71,8 +71,8 @@ function clockProblem(nowMs: number, takenAtMs: number): string | undefined {
 }
 
 /**
- * Checks the floor against the tokens that the cluster is known to have issued, according to its state and to
- * `earlierIndex`, which comes from other data of the same cluster.
+ * Checks the floor against the fencing tokens that the cluster is known to have issued. They are derived from the
+ * cluster's state and from `earlierIndex`, which comes from other data left by the same cluster.
  * @throws {TokenFloorError}
  */
 export function checkFloor({ timeMs, isStated }: ChosenFloor, forced: ForcedState, earlierIndex: LogIndex): void {

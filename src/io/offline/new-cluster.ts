@@ -1,11 +1,13 @@
 /**
- * Computes a new cluster from a backup of an old one: its ID, its members, and each member's initial data. Members that
- * are created together derive the same IDs from the same input, without communicating. See raft.md 14, R-4 and R-5.
+ * Derives a new cluster from a backup of an old one, including its ID, its members and each member's initial data.
+ * Members that are created together derive the same IDs from the same input, without communicating. See raft.md 14, R-4
+ * and R-5.
  *
- * The members cannot agree on the time from which the counters start. Therefore only the first member starts from its
- * clock, and the others start from a lower placeholder. The configuration is joint, and its other half consists of the
- * first member alone. No leader can be elected without that member's vote, and it never votes for a shorter log. It
- * therefore becomes the leader, and its snapshot replaces the placeholders.
+ * The members cannot agree on a timestamp for initializing the counters. Therefore only the first member uses its
+ * clock, and the others start from a lower placeholder value. The cluster starts in a joint configuration whose
+ * outgoing voter set contains only the first member. No leader can be elected without that member's vote, and it never
+ * votes for a candidate with a shorter log. It therefore becomes the leader, and its snapshot replaces the
+ * placeholders.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { present } from '../../base/assert.ts';
@@ -70,9 +72,9 @@ export interface RecoveredCluster {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
   readonly voters: readonly NodeId[];
-  /** The first index of the new log. It is higher than any fencing token that the old cluster may have issued. */
+  /** The first index in the new log. It is higher than any fencing token that the old cluster may have issued. */
   readonly firstIndex: LogIndex;
-  /** The revision at which the new cluster's store starts. Lower revisions are compacted. */
+  /** The initial revision of the new cluster's store. Lower revisions are compacted. */
   readonly firstRevision: Revision;
   /**
    * The voter that becomes the first leader. The cluster starts once this voter is running. On the other voters,
@@ -82,7 +84,8 @@ export interface RecoveredCluster {
   /** The ID of the cluster that the new one replaces, or undefined after a restore. */
   readonly replaces: ClusterId | undefined;
   /**
-   * The number of entries that the old cluster may not have committed, and that the new cluster treats as committed.
+   * The number of entries that the new cluster treats as committed, although the old cluster may not have committed
+   * them.
    */
   readonly uncertain: number;
 }
@@ -94,7 +97,10 @@ export interface NewClusterOptions {
   readonly nodeId: NodeId;
   readonly copy: AgreedCopy;
   readonly names: NewClusterIds;
-  /** Whether the new cluster replaces the backup's cluster, whose nodes then stop serving when they see the new one. */
+  /**
+   * Whether the new cluster replaces the cluster that the backup came from. If so, the old cluster's nodes stop serving
+   * when they discover the new one.
+   */
   readonly replacesOld: boolean;
   /** The current time, in Unix milliseconds. */
   readonly now: number;

@@ -17,7 +17,7 @@ export interface FreshContents {
   readonly identity: Identity;
   readonly meta: SnapshotMeta;
   readonly image: Uint8Array;
-  /** The size of the first segments. Default: 1 MiB, as for a new node. */
+  /** The size of the first segments. Default: 1 MiB, the same as for a new node. */
   readonly segmentBytes?: number | undefined;
 }
 

@@ -27,8 +27,8 @@ import { initializeNewCluster, type RecoveredCluster, generateClusterIds, derive
 import { SystemDisk } from '../storage/system-disk.ts';
 
 /**
- * A directory that contains only these entries counts as empty. They hold either no node data or only data that was set
- * aside.
+ * A directory that contains only these entries is considered empty. They either hold no node data or hold only data
+ * that was set aside.
  */
 const NO_DATA: readonly string[] = [
   'LOCK',
@@ -122,13 +122,13 @@ export async function copyDirectory(folder: string): Promise<Backup> {
 }
 
 /**
- * The input for several nodes that create a new cluster together. Each node must use the same list of peers and the
+ * Options for creating a new cluster from several nodes together. Each node must use the same list of peers and the
  * same backup.
  */
 export interface JointRecoveryOptions {
   /** The IDs of all nodes that create the cluster, including this one. */
   readonly peers: readonly NodeId[];
-  /** The backup from which all of these nodes start. */
+  /** The backup that all of these nodes start from. */
   readonly backup: BackupFile;
 }
 
@@ -137,7 +137,7 @@ export interface SharedBeginning extends JointRecoveryOptions {}
 
 export interface TokenFloorOptions {
   /**
-   * The time from which the first fencing tokens are computed. Set it if the clock is wrong. Default: the current time.
+   * The time used to compute the first fencing tokens. Set it if the system clock is wrong. Default: the current time.
    */
   readonly tokenFloor?: Date | undefined;
 }
@@ -151,8 +151,9 @@ export type Outcome =
   | { readonly kind: 'finished'; readonly now: Inspection };
 
 /**
- * Makes the node the only voter of a new cluster that has the old state or, if `shared` is given, one of its voters.
- * The old data is kept in `quarantine/`. The new cluster treats entries that may not have been committed as committed.
+ * Creates a new cluster that has the old cluster's state. The node becomes its only voter, or one of its voters if
+ * `shared` is given. The old data is kept in `quarantine/`. The new cluster treats all log entries as committed, even
+ * those that the old cluster may not have committed.
  *
  * If the process is killed, the directory contains either the old or the new data, and you can run the command again.
  * Rejects with `TokenFloorError` if the clock is clearly wrong.
@@ -264,7 +265,7 @@ function belongsToCluster(folder: string, clusterId: ClusterId): boolean {
 function requireNoData(folder: string): void {
   const isData = (name: string): boolean => !NO_DATA.includes(name) && !name.startsWith('LOCK.');
   const found = existsSync(folder) ? readdirSync(folder).filter(isData) : [];
-  // An identity without a log means that the data was set aside.
+  // An identity file without a log means that the data was set aside.
   if (found.every((name) => name === 'IDENTITY')) return;
   const advice = 'use an empty directory, or set the data aside first (funknode recover rejoin)';
   throw new DirectoryUnusableError(

@@ -18,7 +18,7 @@ import { SystemDisk } from '../storage/system-disk.ts';
 
 export interface WalDump {
   readonly segments: readonly SegmentDump[];
-  /** The recovered log, or the error that recovery fails with. */
+  /** The recovered log, or the error if recovery fails. */
   readonly verdict: RecoveredLog | StorageError;
 }
 

@@ -1,7 +1,7 @@
-/** Finds the default routes on macOS and Windows, which have no /proc to list them. */
+/** Finds the default routes on macOS and Windows, where they cannot be read from /proc. */
 import { createSocket } from 'node:dgram';
 
-/** Documentation addresses (RFC 5737, RFC 3849), which only a default route matches. */
+/** Addresses reserved for documentation (RFC 5737, RFC 3849). Only a default route matches them. */
 const DESTINATIONS = { udp4: '203.0.113.1', udp6: '2001:db8::1' } as const;
 const DISCARD_PORT = 9;
 
@@ -16,7 +16,8 @@ export function defaultRouteAddresses(): readonly string[] {
 function sourceAddress(type: keyof typeof DESTINATIONS): string | undefined {
   // With a synchronous `lookup`, `bind` and `connect` complete before they return.
   const socket = createSocket({ type, lookup: (host, _options, done) => done(null, host, type === 'udp4' ? 4 : 6) });
-  // ENETUNREACH or EAFNOSUPPORT: there is no default route for this IP version, and `remoteAddress` throws.
+  // ENETUNREACH or EAFNOSUPPORT means that there is no default route for this IP version. In that case, `remoteAddress`
+  // throws.
   socket.on('error', () => undefined);
   try {
     socket.bind({ port: 0, exclusive: true });

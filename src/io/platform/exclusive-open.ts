@@ -21,7 +21,10 @@ export function canOpenExclusively(): boolean {
   return FLAGS[process.platform] !== undefined;
 }
 
-/** Returns `ignored` if the runtime or the file system accepts the flag but takes no lock. */
+/**
+ * Opens and locks the file. Returns `ignored` if the runtime or the file system accepts the flag but does not take a
+ * lock.
+ */
 export function openExclusively(path: string): FileLock | 'held' | 'ignored' {
   const fd = tryOpen(path, fs.constants.O_RDWR | fs.constants.O_CREAT);
   if (fd === undefined) return 'held';

@@ -17,12 +17,15 @@ import { type FileLock, LockingUnavailableError, recordedPid } from './lock-file
 import { isOpenForWriting } from './open-writers.ts';
 import { clearSocketLock, lockWithSocket, socketHolder, socketPid } from './socket-lock.ts';
 
-/** Each retry is caused by another process changing the lock. After this many attempts, the lock is considered held. */
+/**
+ * The maximum number of attempts, after which the lock is considered held. A retry is needed only when another process
+ * changes the lock concurrently.
+ */
 const ATTEMPTS_MAX = 100;
 
 /**
- * Returns undefined if the lock is held, even by this process. Rejects with `LockingUnavailableError` or the system
- * error.
+ * Tries to acquire the lock. Returns undefined if it is already held, even by this process. Rejects with
+ * `LockingUnavailableError` or the underlying system error.
  */
 export async function tryFileLock(path: string): Promise<FileLock | undefined> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {

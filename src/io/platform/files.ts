@@ -14,8 +14,8 @@ export function directorySyncFlags(): 'r' | 'r+' {
 }
 
 /**
- * Returns true if the error means that Windows cannot flush this directory at all, as on a network share or in a
- * directory that is read-only for the user.
+ * Returns true if the error means that Windows cannot flush this directory at all, for example because it is on a
+ * network share or is read-only for the user.
  */
 export function isDirectorySyncUnsupported(error: unknown): boolean {
   return process.platform === 'win32' && hasCode(error, ['EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP']);
@@ -51,14 +51,17 @@ function renameBackoffMs(error: unknown, attempt: number): number {
 }
 
 /**
- * Creates a link to a directory. `target` must be absolute. On Windows the link is a junction, because symbolic links
- * require a privilege there.
+ * Creates a link to a directory. `target` must be absolute. On Windows, the link is a junction, because creating
+ * symbolic links requires special privileges.
  */
 export function linkDirectory(target: string, link: string): void {
   fs.symlinkSync(target, link, process.platform === 'win32' ? 'junction' : 'dir');
 }
 
-/** Always returns false on Windows, where ACLs control access and every writable file has mode 0666. */
+/**
+ * Returns whether other users can access the file. Always returns false on Windows, where ACLs control access and every
+ * writable file has mode 0666.
+ */
 export function isAccessibleToOthers(path: string): boolean {
   return process.platform !== 'win32' && (fs.statSync(path).mode & 0o077) !== 0;
 }

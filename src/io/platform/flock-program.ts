@@ -41,7 +41,9 @@ export async function lockWithFlock(program: string, path: string): Promise<File
   return isLocked ? holdLockFile(path, fd) : 'retry';
 }
 
-/** Tests the lock itself, because the file still contains a PID after a crash. */
+/**
+ * Returns the PID of the lock's holder. It tests the lock itself, because the file still contains a PID after a crash.
+ */
 export async function flockHolder(program: string, path: string): Promise<number | undefined> {
   const fd = fs.openSync(path, 'r');
   try {
@@ -51,7 +53,7 @@ export async function flockHolder(program: string, path: string): Promise<number
   }
 }
 
-/** Resolves with false if the lock is held. */
+/** Runs `flock` on the descriptor. Resolves with false if the lock is already held. */
 function flock(program: string, fd: number): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, ['-n', '-x', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });

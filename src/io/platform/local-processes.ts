@@ -14,8 +14,9 @@ export interface LocalProcesses {
 }
 
 /**
- * `address` returns the gossip address of this process's node. Host names need not be unique, and a cloned machine may
- * duplicate everything else, but two machines in the same cluster cannot share that address.
+ * Creates a `LocalProcesses`. `address` returns the local node's gossip address, which helps to identify the machine.
+ * Host names need not be unique, and a cloned machine may duplicate every other identifier, but two machines in the
+ * same cluster cannot share a gossip address.
  */
 export function localProcesses(address: () => string | undefined): LocalProcesses {
   const pidSpace = readPidSpace();
@@ -34,8 +35,8 @@ export function localProcesses(address: () => string | undefined): LocalProcesse
 }
 
 /**
- * Identifies the set of processes that share a PID space with this one. Returns undefined where that is unknown, as in
- * BSD jails and on Linux without /proc.
+ * Returns an identifier for this process's PID namespace. Returns undefined if it cannot be determined, as in BSD jails
+ * and on Linux without /proc.
  */
 function readPidSpace(): string | undefined {
   if (process.platform === 'darwin' || process.platform === 'win32') return process.platform;

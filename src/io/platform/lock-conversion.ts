@@ -1,8 +1,8 @@
 /**
- * Removes the lock file of a process that used `flock`, so that a socket lock can take over its path. The file must
- * stay if a process holds it, and a process may open it at any moment. The file is therefore first replaced atomically
- * with a link that cannot be opened. It is then tested, and put back if it is in use. A second socket lock ensures that
- * only one process does this at a time.
+ * Removes a lock file left by a process that used `flock`, so that a socket lock can take over its path. The file must
+ * not be removed while a process holds it, and a process may open it at any moment. The file is therefore first
+ * replaced atomically with a link that cannot be opened. It is then tested, and restored if it is in use. A second
+ * socket lock ensures that only one process does this at a time.
  */
 import * as fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,7 +18,10 @@ export function isBeingConverted(path: string): boolean {
   return ignoring(['ENOENT', 'EINVAL'], () => fs.readlinkSync(path)) === PLACEHOLDER;
 }
 
-/** Returns `held` if a process holds the file. Otherwise, the caller must check the path again. */
+/**
+ * Removes the lock file if it is unused. Returns `held` if a process holds the file. Otherwise, the caller must check
+ * the path again.
+ */
 export function removeLockFile(path: string): Promise<'held' | 'retry'> {
   return exclusively(path, (saved) => {
     if (fs.lstatSync(path, { throwIfNoEntry: false })?.isDirectory() !== false) return 'retry';

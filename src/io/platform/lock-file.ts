@@ -9,7 +9,9 @@ export interface FileLock {
   release(): void;
 }
 
-/** No locking method works in this environment. The message gives the cause and the remedy. */
+/**
+ * Thrown when none of the locking methods works in this environment. The message explains the cause and how to fix it.
+ */
 export class LockingUnavailableError extends Error {}
 
 /**
@@ -34,7 +36,10 @@ export function recordedPid(path: string): number | undefined {
   return Number.isSafeInteger(pid) ? pid : undefined;
 }
 
-/** On Windows, other processes cannot read a locked file. */
+/**
+ * Returns the path of the file that stores the PID. Windows needs a separate file, because other processes cannot read
+ * a locked file.
+ */
 function pidFile(path: string): string {
   return process.platform === 'win32' ? `${path}.pid` : path;
 }

@@ -13,15 +13,15 @@ import { hasCode, ignoring } from './system-error.ts';
 const EXECUTABLE_MODE = 0o700;
 
 /**
- * If `path` is another link to the lock file, `name` is the path to show in messages. Throws `LockingUnavailableError`
- * if the test does not work in this environment.
+ * Returns whether any process has the file open for writing. If `path` is another link to the lock file, `name` is the
+ * path to show in messages. Throws `LockingUnavailableError` if the test does not work in this environment.
  */
 export function isOpenForWriting(path: string, name: string = path): boolean {
   const stats = fs.statSync(path, { throwIfNoEntry: false });
   const content = ignoring(['ENOENT', 'EISDIR'], () => fs.readFileSync(path, 'latin1'));
   if (stats === undefined || content === undefined) return false;
-  // The C library passes a file that is not a program to the shell, so the file must belong to this user and contain
-  // only a PID.
+  // If the file is not a binary, the C library runs it as a shell script. The file must therefore belong to this user
+  // and contain only a PID.
   if (stats.uid !== process.geteuid?.() || !/^\d*\n?$/.test(content) || !detectsWriters(path))
     throw new LockingUnavailableError(
       `without the program \`flock\`, this node cannot tell whether another node still holds ${name}: delete that file if no other node is using the directory, or install util-linux`,

@@ -1,9 +1,9 @@
-/** Runs the commands of event handlers and checks with `/bin/sh -c`, or with `cmd.exe` on Windows. */
+/** Runs event handler and check commands with `/bin/sh -c`, or with `cmd.exe` on Windows. */
 import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { win32 } from 'node:path';
 import { ignoring } from './system-error.ts';
 
-/** Throws or emits `error` if the shell cannot be started, like `spawn`. */
+/** Starts a command in a shell. Like `spawn`, it throws or emits `error` if the shell cannot be started. */
 export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 'stdio'>): ChildProcess {
   if (process.platform === 'win32') return spawn(command, { ...options, shell: true, windowsHide: true });
   // The shell leads a new process group, so that its children can be killed with it.
@@ -19,10 +19,10 @@ export function killShell(shell: ChildProcess): Error | undefined {
   const { pid } = shell;
   if (pid === undefined) return undefined;
   if (process.platform !== 'win32') return killGroup(pid);
-  // Windows has no process groups to kill, and may have reused the pid of a shell that has exited.
+  // Windows has no process groups to kill, and may have reused the PID of a shell that has exited.
   if (shell.exitCode !== null || shell.signalCode !== null) return undefined;
   const taskkill = win32.join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', 'taskkill.exe');
-  // If taskkill fails, kill at least the shell.
+  // If taskkill fails, at least kill the shell itself.
   execFile(taskkill, ['/pid', String(pid), '/t', '/f'], { windowsHide: true }, () => shell.kill());
   return undefined;
 }

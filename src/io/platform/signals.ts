@@ -5,7 +5,10 @@
 
 export type StopSignal = 'SIGTERM' | 'SIGINT' | 'SIGHUP' | 'SIGBREAK';
 
-/** SIGBREAK is Ctrl-Break. SIGHUP stops a process only if its terminal was closed. */
+/**
+ * Returns the signals that can stop a process. SIGBREAK is Ctrl-Break. SIGHUP stops a process only if its terminal was
+ * closed.
+ */
 export function stopSignals(): readonly StopSignal[] {
   return process.platform === 'win32' ? ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGBREAK'] : ['SIGTERM', 'SIGINT', 'SIGHUP'];
 }

@@ -3,9 +3,9 @@
  * socket accepts connections from every container that shares the volume, and refuses them as soon as its process
  * exits.
  *
- * A process listens in a directory of its own, and then renames that directory to the lock's path. rename(2) fails if
- * the target is a file or is not empty, so only one process succeeds. Socket names are never reused, so removing a dead
- * socket cannot remove a live one.
+ * A process creates its socket in a private directory, and then renames that directory to the lock's path. rename(2)
+ * fails if the target is a file or is not empty, so only one process succeeds. Socket names are never reused, so
+ * cleaning up a stale socket can never remove a live one.
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -34,7 +34,7 @@ const SHARED_FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
   [0x0bd00bd0, 'Lustre'],
 ]);
 
-/** Returns `retry` if the path is taken. */
+/** Acquires the lock. Returns `retry` if the path is already in use. */
 export async function lockWithSocket(path: string): Promise<FileLock | 'retry'> {
   const shared = SHARED_FILE_SYSTEMS.get(fs.statfsSync(dirname(path)).type >>> 0);
   if (shared !== undefined)
@@ -52,7 +52,7 @@ export async function lockWithSocket(path: string): Promise<FileLock | 'retry'> 
   return { release: () => stopListening(path) };
 }
 
-/** Removes the lock of a process that has exited. Returns false if the lock is held. */
+/** Removes a stale lock left by a process that has exited. Returns false if the lock is still held. */
 export async function clearSocketLock(path: string): Promise<boolean> {
   for (const name of socketsIn(path)) {
     if (await isListening(path, name)) return false;
@@ -86,7 +86,7 @@ async function listenIn(directory: string, name: string): Promise<(currentPath: 
     removeIfEmpty(currentPath);
   };
   try {
-    // Without `exclusive`, the primary of a `node:cluster` worker would own the socket.
+    // Without `exclusive`, a `node:cluster` worker's socket would be owned by the primary process.
     await once(server.listen({ path: socketAddress(directory, fd, name), exclusive: true }), 'listening');
   } catch (cause) {
     stop(directory);

@@ -1,4 +1,4 @@
-/** Helpers for the error codes of system calls, such as `ENOENT`. */
+/** Helpers for system error codes, such as `ENOENT`. */
 import { errorMessage } from '../../model/text/error-text.ts';
 
 export function hasCode(error: unknown, codes: readonly string[]): boolean {
@@ -6,7 +6,7 @@ export function hasCode(error: unknown, codes: readonly string[]): boolean {
   return typeof error === 'object' && error !== null && 'code' in error && codes.includes(String(error.code));
 }
 
-/** Returns undefined if the call fails with one of the codes. */
+/** Runs `call`, and returns undefined if it fails with one of the given error codes. */
 export function ignoring<T>(codes: readonly string[], call: () => T): T | undefined {
   try {
     return call();
@@ -16,7 +16,7 @@ export function ignoring<T>(codes: readonly string[], call: () => T): T | undefi
   }
 }
 
-/** Returns the message of a failed file operation without its trailing system call and path. */
+/** Returns the error message for a failed file operation, without the trailing system call and path. */
 export function messageWithoutPath(error: unknown): string {
   return errorMessage(error).replace(/, \w+ '.*'$/, '');
 }

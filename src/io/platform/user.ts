@@ -1,8 +1,8 @@
-/** The name and the default directories of the user who runs this process. */
+/** Looks up the current user's name and default directories. */
 import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
 
-/** Debian's home directory for accounts without one. */
+/** The placeholder path that Debian uses for accounts without a home directory. */
 const NO_HOME = '/nonexistent';
 
 /**
@@ -21,7 +21,7 @@ export function configDirectory(environment: NodeJS.ProcessEnv = process.env): s
   return environment['XDG_CONFIG_HOME'] || join(homeDirectory(), '.config');
 }
 
-/** Returns true if the path is a default directory of a user who has no home directory. */
+/** Returns true if the path is under the placeholder for a user who has no home directory. */
 export function isInMissingHome(path: string): boolean {
   return path.startsWith(`${NO_HOME}/`);
 }

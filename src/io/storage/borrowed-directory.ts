@@ -8,7 +8,7 @@ import { join } from 'node:path';
 
 const MARKER = 'BORROWED';
 
-/** The caller must hold the directory's lock. */
+/** Marks the directory as borrowed. The caller must hold the directory's lock. */
 export function markBorrowed(folder: string): void {
   writeFileSync(join(folder, MARKER), '', { mode: 0o600 });
 }

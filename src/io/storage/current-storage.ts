@@ -1,6 +1,6 @@
 /**
- * The storage of a running node, either in a data directory or in memory. It is replaced when the node starts over as a
- * new member.
+ * The storage for a running node, either in a data directory or in memory. It is replaced when the node starts over as
+ * a new member.
  */
 import { assert } from '../../base/assert.ts';
 import { creationIn } from '../../core/cluster/cluster.ts';
@@ -17,14 +17,14 @@ import type { NodeStorage } from './node-storage.ts';
 
 export interface StorageSettings {
   readonly inMemory: boolean;
-  /** The data directory. If it is undefined, a slot under `dataRoot` is used. */
+  /** The data directory. If it is undefined, one of the numbered directories under `dataRoot` is used. */
   readonly dataDir: string | undefined;
   readonly dataRoot: string;
-  /** The directory in which a new member stores its log. */
+  /** The directory where a new member stores its log. */
   readonly walDir?: string | undefined;
   readonly clusterName: string;
   readonly nodeId: NodeId | undefined;
-  /** The prefix of the random node IDs that in-memory storage generates. */
+  /** The prefix for the random node IDs that in-memory storage generates. */
   readonly idPrefix: string;
   /** The lock on `dataDir`, if the caller already holds it. */
   readonly lock?: DirectoryLock | undefined;
@@ -46,7 +46,7 @@ export class CurrentStorage {
     this.#directory = directory;
   }
 
-  /** Rejects with the same errors as `openDataDirectory`, leaving nothing open or locked. */
+  /** Opens the storage. Rejects with the same errors as `openDataDirectory`, leaving nothing open or locked. */
   static async open(settings: StorageSettings): Promise<CurrentStorage> {
     const { inMemory, dataDir, dataRoot, clusterName, nodeId, idPrefix, walDir, lock } = settings;
     if (inMemory) return new CurrentStorage(openMemoryStorage({ nodeId, idPrefix }), undefined);

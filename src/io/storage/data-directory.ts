@@ -61,14 +61,17 @@ const SEGMENT_BYTES: number = 16 * 1024 * 1024;
 const SEGMENT_BYTES_MIN: number = 64 * 1024;
 const FIRST_SEGMENT_BYTES: number = 1024 * 1024;
 const DISSOLVED = 'DISSOLVED';
-/** A stand-in releases its directory within a fraction of a second, unless its process is suspended. */
+/**
+ * The time to wait for a stand-in to release a directory. This normally takes a fraction of a second, unless the
+ * stand-in's process is suspended.
+ */
 const RECLAIM_MS = 5_000;
 const RECLAIM_RETRY_MS = 50;
 
 export interface DataDirectoryOptions {
   /** The value of `--node-id`, which must match the ID stored in the directory. Default: 16 random hex digits. */
   readonly nodeId?: NodeId | undefined;
-  /** The directory in which a new member stores its log. Default: the data directory itself. */
+  /** The directory where a new member stores its log. Default: the data directory itself. */
   readonly walDir?: string | undefined;
   /** The size of a log segment. Default: 16 MiB. Minimum: 64 KiB. */
   readonly segmentBytes?: number | undefined;
@@ -79,8 +82,8 @@ export interface DataDirectoryOptions {
    */
   readonly now?: () => number;
   /**
-   * The directory's lock, if the caller already holds it (see `data-slots.ts`). It is released with the directory, or
-   * when opening fails.
+   * The directory's lock, if the caller already holds it (see `data-slots.ts`). It is released when the directory is
+   * closed, or if opening fails.
    */
   readonly lock?: DirectoryLock | undefined;
 }
@@ -92,16 +95,16 @@ export interface DataDirectory extends NodeStorage {
   readonly log: DiskLog;
   /**
    * Closes this directory, moves all data to `quarantine/`, records the `abandoned` cluster, and reopens the directory
-   * for a new member with the same ID or with `nodeId`. The lock is held throughout. Use the returned object from then
-   * on.
+   * for a new member with the same ID or with `nodeId`. The lock is held throughout. After this call, use the returned
+   * object instead of this one.
    */
   startOver(nodeId?: NodeId, abandoned?: AbandonedCluster): Promise<DataDirectory>;
 }
 
 /**
- * Rejects with `DirectoryLockedError`, `IdentityMismatchError`, `DirectoryUnusableError` or `FlockUnusableError` (exit
- * code 78), with `DamagedLogError` or `DataLostError` (65), or with `DiskFailedError` (74). On failure, nothing is left
- * open or locked.
+ * Locks and opens a data directory. Rejects with `DirectoryLockedError`, `IdentityMismatchError`,
+ * `DirectoryUnusableError` or `FlockUnusableError` (exit code 78), with `DamagedLogError` or `DataLostError` (65), or
+ * with `DiskFailedError` (74). On failure, nothing is left open or locked.
  */
 export async function openDataDirectory(path: string, options: DataDirectoryOptions = {}): Promise<DataDirectory> {
   const folder = resolve(path);
@@ -123,7 +126,7 @@ export async function lockFolder(folder: string): Promise<DirectoryLock> {
   return lock;
 }
 
-/** Returns undefined if the directory is locked, even by a stand-in. */
+/** Tries to lock a directory. Returns undefined if it is already locked, even by a stand-in. */
 export async function tryLockFolder(folder: string): Promise<DirectoryLock | undefined> {
   const lock = await DirectoryLock.take(`${folder}/LOCK`);
   try {
@@ -152,8 +155,8 @@ export async function reclaimFolder(folder: string): Promise<DirectoryLock | und
 }
 
 /**
- * Reads the member that a directory belongs to, without taking the lock. Returns undefined if the member has not joined
- * a cluster or the files cannot be read.
+ * Reads the IDs of the member and cluster that a directory belongs to, without taking the lock. Returns undefined if
+ * the member has not joined a cluster or the files cannot be read.
  */
 export function readMembership(
   folder: string,
@@ -257,7 +260,7 @@ export async function setDirectoryAside(folder: string): Promise<SetAside> {
 export function setDataAside(disk: DiskPort, folder: string, name: string, options?: DataDirectoryOptions): SetAside {
   const nodeId = tryReadNodeId(disk, folder);
   const path = moveDataAside(disk, folder, name);
-  // An identity without a log has never voted, so it keeps its node ID. It gets a new data ID.
+  // Without a log, the member has never voted, so it can keep its node ID. It gets a new data ID.
   if (nodeId !== undefined) writeIdentity(disk, folder, { ...options, nodeId }, undefined);
   return { path, nodeId };
 }
@@ -326,8 +329,8 @@ export function prepareDirectory(disk: DiskPort, folder: string, options: DataDi
 }
 
 /**
- * Syncs the parent, because the operator may have only just created the directory. A parent that this user can traverse
- * but not read (mode 0711) cannot be synced.
+ * Syncs the parent directory, because the operator may have only just created the data directory. A parent that this
+ * user can traverse but not read (mode 0711) cannot be synced.
  */
 function syncParent(disk: DiskPort, folder: string): void {
   try {
@@ -437,8 +440,8 @@ function readCluster(disk: DiskPort, folder: string): ClusterId | undefined {
 }
 
 /**
- * Discards records for this member itself, because such a record means that a crash interrupted the step that it
- * announced.
+ * Reads the abandoned clusters. Records that refer to the current member are discarded, because they mean that a crash
+ * occurred after the record was written but before the data was set aside.
  */
 export function readAbandonedClusters(disk: DiskPort, folder: string, self: MemberId): readonly AbandonedCluster[] {
   const found = readSmallFile(disk, `${folder}/${DISSOLVED}`, decodeAbandonedClusters) ?? [];
@@ -464,8 +467,8 @@ function readSmallFile<T>(
 }
 
 /**
- * Checks for log segments only. Snapshots are useless without a log, because the log identifies the valid snapshot and
- * holds the latest term and vote.
+ * Returns whether the directory contains log segments. Snapshots are ignored because they are useless without a log,
+ * which identifies the valid snapshot and holds the latest term and vote.
  */
 function hasLog(disk: DiskPort, folder: string): boolean {
   return (

@@ -30,12 +30,18 @@ const CHOOSING_SECONDS_MAX = 10;
 const RETRY_MS_MIN = 25;
 const RETRY_MS_MAX = 400;
 const SLOTS_MAX = 1000;
-/** The name of the lock that a process holds while it chooses a directory. It is located next to the directories. */
+/**
+ * The name of the lock that a process holds while it chooses a directory. The lock is stored next to the data
+ * directories.
+ */
 export const CHOOSING_LOCK = '.slots';
 
 export interface SlotChoice {
   readonly path: string;
-  /** The directory's lock, already held. Pass it to `openDataDirectory`, which releases it with the directory. */
+  /**
+   * The directory's lock, which is already held. Pass it to `openDataDirectory`, which releases it when the directory
+   * is closed.
+   */
   readonly lock: DirectoryLock;
 }
 

@@ -1,4 +1,4 @@
-/** Describes log entries in readable form for the offline commands (raft.md 11.7). */
+/** Converts log entries to a human-readable form for the offline commands (raft.md 11.7). */
 import { bytes, checkCall, fields, text } from '../../base/arguments.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { FEATURES } from '../../model/features.ts';
@@ -9,9 +9,9 @@ import { decodeKvBatch, type KvItem } from '../../wire/kv/batch.ts';
 import { decodeConfiguration } from '../../wire/raft/entry.ts';
 import { decodeShardCommand, type ShardCommand } from '../../wire/sharding/map-entry.ts';
 
-/** The maximum number of bytes of a value that are shown. */
+/** The maximum number of bytes to show for each value. */
 const VALUE_SHOWN = 48;
-/** The largest valid Date. */
+/** The largest timestamp that a `Date` can represent. */
 const DATE_MS_MAX = 8.64e15;
 
 /**

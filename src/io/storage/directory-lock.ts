@@ -16,8 +16,8 @@ export class DirectoryLock {
   #lock: FileLock | undefined;
 
   /**
-   * Acquires the lock. Returns undefined if another process holds it for longer than `waitSeconds`. With 0, it does not
-   * wait.
+   * Acquires the lock. Returns undefined if another process holds it for longer than `waitSeconds`. If `waitSeconds` is
+   * 0, it does not wait.
    */
   static async take(path: string, waitSeconds = 0): Promise<DirectoryLock | undefined> {
     const until = performance.now() + waitSeconds * 1_000;

@@ -101,7 +101,10 @@ export class StorageFullError extends StorageError {
   }
 }
 
-/** Runs `work`, converting a disk-full error into `StorageFullError`. Such a failure must have no other effect. */
+/**
+ * Runs `work`, converting a disk-full error into `StorageFullError`. `work` must not leave any side effects when it
+ * fails this way.
+ */
 export function refusingFullDisk<T>(work: () => T): T {
   try {
     return work();
@@ -132,7 +135,7 @@ export class StoreBrokenError extends StorageError {
   readonly exitCode = 70;
 }
 
-/** Another running node holds the directory. */
+/** The directory is locked by another running node. */
 export class DirectoryLockedError extends StorageError {
   readonly code = 'FUNK_DIRECTORY_LOCKED';
   readonly exitCode = 78;
@@ -144,7 +147,7 @@ export class DirectoryLockedError extends StorageError {
   }
 }
 
-/** No locking method works for this directory. A node never runs on an unlocked directory. */
+/** None of the locking methods works for this directory. A node never runs in a directory that it has not locked. */
 export class FlockUnusableError extends StorageError {
   readonly code = 'FUNK_FLOCK_UNUSABLE';
   readonly exitCode = 78;

@@ -19,7 +19,7 @@ import { DiskSpaceBackoff } from './disk-space-backoff.ts';
 
 /** The maximum size of a merged write. It is large enough to be efficient and small enough to complete quickly. */
 const MERGED_BYTES_MAX: number = 4 * 1024 * 1024;
-/** The maximum number of queued snapshots. A node writes one at a time. */
+/** The maximum number of queued snapshots. A node writes one snapshot at a time. */
 const SNAPSHOTS_WAITING_MAX = 4;
 
 export interface LogHost {
@@ -48,7 +48,7 @@ export class LogActor {
   #clusterId: ClusterId | undefined;
   #failure: LogFailure | undefined;
   #closed = false;
-  /** Whether the last check found no space for the first queued batch. */
+  /** Whether the first queued batch is blocked because the last check found no space for it. */
   #isHeld = false;
   #reportedDiskSpace: DiskSpace = 'enough';
   /** The size of a local snapshot that was rejected for lack of space. */

@@ -14,11 +14,11 @@ interface TermRun {
 export class DiskLogIndex {
   #first: number;
   #next: number;
-  /** The entry that precedes the first one: the snapshot's last entry, or zero. */
+  /** The entry that precedes the first one. It is the snapshot's last entry, or entry zero if there is no snapshot. */
   #base: LogId;
   readonly #runs: TermRun[] = [];
 
-  /** Creates the index of an empty log whose next entry has the index `first`. */
+  /** Creates an index for an empty log that starts at `first`. */
   constructor(first: number, base: LogId = { term: 0 as Term, index: (first - 1) as LogIndex }) {
     this.#first = first;
     this.#next = first;
@@ -69,7 +69,7 @@ export class DiskLogIndex {
     this.#next = from;
   }
 
-  /** Drops the runs of the removed entries before `keepFrom`, but keeps the term of `keepFrom - 1`. */
+  /** Drops the term runs for the removed entries before `keepFrom`, but keeps the term of entry `keepFrom - 1`. */
   forgetBefore(keepFrom: number): void {
     while ((this.#runs[1]?.first ?? Number.POSITIVE_INFINITY) < keepFrom) this.#runs.shift();
   }

@@ -1,4 +1,4 @@
-/** Messages between the node and the thread that writes its log, as plain values that can be cloned. */
+/** Defines the messages between the node and its log writer thread. They are plain values, so they can be cloned. */
 import type { ClusterId } from '../../model/ids.ts';
 import type { RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
@@ -48,8 +48,8 @@ export type LogReply =
       readonly syncMs: number | undefined;
     }
   /**
-   * The free disk space has changed. Batches that do not fit wait. The message is sent again when there is space for a
-   * snapshot that was rejected.
+   * The amount of free disk space has changed. Batches that do not fit stay queued. This message is also sent when
+   * space becomes available for a previously rejected snapshot.
    */
   | { readonly kind: 'room'; readonly room: DiskSpace }
   /** The request was rejected without changing anything, and the store keeps running. */

@@ -144,7 +144,8 @@ function checkNoGaps(
       throw new DamagedLogError(path, 0, `the preceding segment ${expected} is missing or duplicated`);
     expected += 1;
   }
-  // The next segment is made durable before the current one is ended, so either it or its draft always exists.
+  // The next segment is made durable before the current one is closed, so either the next segment or its temporary file
+  // always exists.
   const draft = `${place.walFolder}/${segmentDraftName(expected)}`;
   if (last.scan.ended && !disk.exists(draft)) {
     throw new DamagedLogError(last.path, last.scan.end, `the log continues in segment ${expected}, which is missing`);
@@ -290,8 +291,9 @@ function buildLogIndex(entries: readonly Entry[], next: number, snapshot: LogId 
 }
 
 /**
- * Returns the last entry that the discarded write would have contained, if that entry is beyond the remaining log. If
- * the write's header is unreadable, it assumes one more entry in the current term.
+ * Returns the last entry that the discarded write would have contained, if that entry is beyond the end of the
+ * remaining log. If the write's header is unreadable, the write is assumed to have contained one more entry in the
+ * current term.
  */
 function findTornTail({ scan, header }: ReadSegment, tail: LogId, hardState: HardState): LogId | undefined {
   const claims: LogId[] = header.tornTail === undefined ? [] : [header.tornTail];
@@ -305,7 +307,7 @@ function findTornTail({ scan, header }: ReadSegment, tail: LogId, hardState: Har
     );
 }
 
-/** Compares by term, and then by index (Raft §5.4.1). */
+/** Returns whether `a` is more up to date than `b`, comparing by term and then by index (Raft §5.4.1). */
 function isBeyond(a: LogId, b: LogId): boolean {
   return a.term > b.term || (a.term === b.term && a.index > b.index);
 }

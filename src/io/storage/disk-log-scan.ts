@@ -34,8 +34,8 @@ export interface SegmentScan {
 }
 
 /**
- * Throws {@link DamagedLogError}. The caller must have checked the segment header. A torn tail is allowed only in the
- * last segment.
+ * Scans a segment, and throws {@link DamagedLogError} if it is damaged. The caller must have checked the segment
+ * header. A torn tail is allowed only in the last segment.
  */
 export function scanSegment(
   path: string,
@@ -72,7 +72,10 @@ interface Expected {
   readonly chain: number;
 }
 
-/** Returns the batch at offset `at`, `none` at the end of the log, or the claim of a torn batch. */
+/**
+ * Returns the batch at offset `at`, or `none` at the end of the log. For a torn batch, it returns the last entry that
+ * the batch claims to contain.
+ */
 function readBatch(
   path: string,
   bytes: Uint8Array,

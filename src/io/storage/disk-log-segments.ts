@@ -18,8 +18,8 @@ import type { ReadSegment, SegmentName } from './disk-log-recovery.ts';
 import { DiskSpaceBackoff } from './disk-space-backoff.ts';
 
 /**
- * The size of a slice that is written and synced while batches may be waiting. It takes well under a millisecond on a
- * fast disk.
+ * The number of bytes that are written and synced in one slice while batches may be waiting. A slice takes well under a
+ * millisecond on a fast disk.
  */
 const SLICE_BYTES: number = 128 * 1024;
 const ZEROS: Uint8Array = new Uint8Array(SLICE_BYTES);
@@ -31,15 +31,18 @@ const RESERVE_FRACTION: number = 1 / 16;
 const RESERVE_BYTES_MIN: number = 128 * 1024;
 const RESERVE_FRACTION_MAX: number = 1 / 4;
 /**
- * When the remaining space drops to this multiple of the reserve, the core rejects new entries. Entries that are in
- * flight still fit without using the reserve.
+ * When the remaining space drops to this multiple of the reserve, the core rejects new entries. Entries that are
+ * already in flight still fit without using the reserve.
  */
 const FULL_RESERVES = 2;
 /** The segment size that is used when there is no space for a full-size segment. */
 const SMALL_SEGMENT_BYTES: number = 1024 * 1024;
-/** The free space that is left for other programs, as a fraction of the amount to be written. */
+/** The free space to leave for other programs, as a fraction of the amount to be written. */
 const LEFT_FREE_FRACTION: number = 1 / 16;
-/** A short log consists of the active segment and one that ends with a snapshot's last entry. */
+/**
+ * The number of segments up to which a log counts as short. A short log consists of the active segment and the segment
+ * that ends with a snapshot's last entry.
+ */
 const SHORT_LOG_SEGMENTS = 2;
 /** The minimum free space in a segment after startup on a small device. */
 const START_BYTES_MIN: number = 128 * 1024;
@@ -51,7 +54,7 @@ interface SegmentDraft {
   readonly file: DiskFile;
 }
 
-/** Runs all slices of a job. */
+/** Runs a job to completion. */
 function finishJob<T>(job: Generator<void, T>): T {
   let step = job.next();
   while (step.done !== true) step = job.next();
@@ -75,7 +78,7 @@ export class SegmentFiles {
   #spareJob: Generator<void, SegmentDraft | undefined> | undefined;
   /** Whether creating a spare segment failed for lack of space. */
   #isLowOnSpace = false;
-  /** Whether space appears to be available again. */
+  /** Whether space appears to be available again, so that creating a spare segment can be retried. */
   #mayTry = false;
   readonly #tries: DiskSpaceBackoff = new DiskSpaceBackoff();
 
@@ -100,7 +103,7 @@ export class SegmentFiles {
     return this.#spare === undefined && (this.#isLowOnSpace ? this.#mayTry : this.#isFilledTo(1 / 4));
   }
 
-  /** Whether space is so low that the spare segment must be created even while batches are waiting. */
+  /** Whether the need for a spare segment is so urgent that it must be created even while batches are waiting. */
   get needsSpare(): boolean {
     return this.#spare === undefined && (this.#isLowOnSpace ? this.#mayTry : this.#isFilledTo(1 / 2));
   }
@@ -128,8 +131,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Returns false if the device has no space, or had none at the last check. If `isFreeing` is true, all remaining
-   * space may be used.
+   * Tries to create a spare segment. Returns false if the device is full, or was full at the last check. If `isFreeing`
+   * is true, all remaining space may be used.
    */
   tryPrepareSpare(size: number, isFreeing: boolean): boolean {
     if (this.#isLowOnSpace && !this.#mayTry && !isFreeing) return false;
@@ -145,14 +148,14 @@ export class SegmentFiles {
 
   /**
    * Checks whether there is space for a spare segment. It is called about once per second while space is low, and with
-   * `freed` when the log has freed some.
+   * the cause `freed` when the log has released space.
    */
   recheckFreeSpace(cause: 'time' | 'freed'): void {
     if (cause === 'freed') this.#tries.reset();
     if (this.#isLowOnSpace && this.#mayGrowBy(this.#smallBytes) && this.#tries.isDue()) this.#mayTry = true;
   }
 
-  /** Whether there is space for optional data that only makes the log safer. */
+  /** Whether there is space for optional data that only adds redundancy, such as a second snapshot. */
   get mayKeepMore(): boolean {
     return !this.#isLowOnSpace && this.#fitsWithHeadroom(this.#smallBytes);
   }
@@ -296,8 +299,8 @@ export class SegmentFiles {
   }
 
   /**
-   * A log that a snapshot would barely shorten may use all remaining space, because it keeps running in the space that
-   * it frees itself.
+   * Returns whether the log may grow by `size` bytes. A log that is too short to benefit from a snapshot may use all
+   * remaining space, because it can keep running by reusing the space that it frees.
    */
   #mayGrowBy(size: number): boolean {
     return this.count <= SHORT_LOG_SEGMENTS ? this.hasFree(size) : this.#fitsWithHeadroom(size);
@@ -313,8 +316,8 @@ export class SegmentFiles {
   }
 
   /**
-   * On a small device, a reopened segment takes no more space than it did before, because the next start and the next
-   * snapshot need that space.
+   * Returns the size for a reopened segment. On a small device, the segment does not grow beyond its previous size,
+   * because the next start and the next snapshot need that space.
    */
   #reopenedBytes({ scan, bytes }: ReadSegment): number {
     const wanted = roundUp(scan.end + this.#startBytes);
@@ -353,8 +356,9 @@ function* draftSegment(
 }
 
 /**
- * Copies the content that was read to a new file with the same name. After a failed sync, the kernel may return data
- * that is not on disk, but the recovered data must be durable (raft.md 11.5 step 6). Copying also removes a torn tail.
+ * Rewrites a segment by copying the data that was read into a new file with the same name. After a failed sync, the
+ * kernel may return data that is not on disk, but the recovered data must be durable (raft.md 11.5 step 6). Copying
+ * also removes a torn tail.
  */
 function rewriteSegment(
   disk: DiskPort,
@@ -378,7 +382,7 @@ function rewriteSegment(
     disk.syncFolder(folder);
   } catch (error) {
     file.close();
-    // Otherwise every start on a full disk would use up more space.
+    // Remove the temporary file, or every start on a full disk would use up more space.
     if (isDiskFull(error) && disk.exists(draft)) disk.remove(draft);
     throw error;
   }

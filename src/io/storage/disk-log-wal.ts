@@ -79,7 +79,9 @@ export class Wal {
   readonly #files: SegmentFiles;
   /** Whether snapshots are on the same device as the log, which `--wal-dir` may have moved elsewhere. */
   readonly #hasSnapshotsOnSameDevice: boolean;
-  /** The estimated size of a snapshot taken now: the size of the newest snapshot plus everything written since. */
+  /**
+   * The estimated size of a snapshot taken now, which is the size of the newest snapshot plus everything written since.
+   */
   #stateBytes = 0;
   #sequence: number;
   #chain: number;
@@ -87,7 +89,7 @@ export class Wal {
   #commitHint: LogIndex;
   #retention: Retention;
   #shape: DiskLogIndex;
-  /** Whether a later batch proves that the last one is durable. */
+  /** Whether the last data batch is followed by another batch, which proves that it is durable. */
   #sealed: boolean;
   #scratch: Uint8Array = new Uint8Array(64 * 1024);
 
@@ -195,7 +197,9 @@ export class Wal {
     return this.#writeRecord({ kind: 'seal' });
   }
 
-  /** Writes a snapshot, then a durable reference to it, and then removes what it replaces (raft.md 10.2). */
+  /**
+   * Writes a snapshot, durably records a reference to it, and then removes the files that it replaces (raft.md 10.2).
+   */
   *saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Generator<void> {
     const { index } = meta.lastLog;
     const newest = this.#retention.snapshots[0];
@@ -282,7 +286,10 @@ export class Wal {
     if (this.#hasSnapshotsOnSameDevice) this.#files.nextSnapshotBytes = bytes;
   }
 
-  /** Removes a snapshot that the log does not reference yet, because its space is needed. */
+  /**
+   * Removes a new snapshot that the log does not reference yet, because its space is needed. Returns the error to
+   * throw.
+   */
   #giveUpSnapshot({ lastLog }: SnapshotMeta): StorageFullError {
     this.#removeUnreferenced();
     return new StorageFullError(`${this.#settings.snapFolder}/${snapshotFileName(lastLog)}`);
@@ -387,7 +394,7 @@ export class Wal {
 
   /**
    * Removes temporary files before anything is written, because a small device may need their space at startup. If the
-   * last segment has ended, the draft in which the log continues must be kept.
+   * last segment is closed, the temporary file for the next segment must be kept.
    */
   #removeDrafts(last: ReadSegment | undefined): void {
     const { walFolder, snapFolder } = this.#settings;

@@ -49,8 +49,8 @@ export class DiskLog implements LogStore {
   /** The pending requests by ID, oldest first. Their number is bounded by the core's limit on uncommitted entries. */
   readonly #waiting: InFlightMap<number, PendingRequest> = new InFlightMap();
   /**
-   * A buffer that is reused for every batch, because V8 counts short-lived buffers toward its next full garbage
-   * collection.
+   * A buffer that is reused for every batch, because allocating short-lived buffers makes V8 run full garbage
+   * collections more often.
    */
   readonly #payload: Uint8Array = new Uint8Array(PAYLOAD_BYTES_MAX);
   #clusterId: ClusterId | undefined;
@@ -132,14 +132,17 @@ export class DiskLog implements LogStore {
     );
   }
 
-  /** Rejects with {@link StorageFullError} if only the snapshot failed. */
+  /**
+   * Saves a snapshot. Rejects with {@link StorageFullError} if there is no space for it, in which case the store keeps
+   * running.
+   */
   async saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Promise<void> {
     const owned = ownedBytes(bytes);
     await this.#ask((id) => ({ kind: 'saveSnapshot', id, meta, bytes: owned, keepFrom }), [owned]);
     this.#stats.snapshots += 1;
   }
 
-  /** Batches that are persisted after this call wait until the snapshot is installed. */
+  /** Installs a received snapshot. Batches that are submitted after this call wait until the snapshot is installed. */
   async installSnapshot(meta: SnapshotMeta, bytes: Uint8Array): Promise<void> {
     const owned = ownedBytes(bytes);
     await this.#ask((id) => ({ kind: 'installSnapshot', id, meta, bytes: owned }), [owned]);
@@ -210,15 +213,15 @@ export class DiskLog implements LogStore {
   }
 
   /**
-   * The thread exits on its own after it is closed. A busy process may see the exit in the same event loop turn as the
-   * last reply, before `#close` resumes.
+   * Handles the thread's exit, which is expected after the log is closed. A busy process may see the exit in the same
+   * event loop turn as the last reply, before `#close` resumes.
    */
   #onGone(error: Error): void {
     if (this.#closing !== undefined && this.#waiting.size === 0) this.#failure ??= error;
     else this.#fail(error);
   }
 
-  /** After the first failure, all requests fail with the same error. */
+  /** Fails all pending requests. After the first failure, all later requests fail with the same error. */
   #fail(error: Error): void {
     const isFirst = this.#failure === undefined;
     this.#failure ??= error;
@@ -231,7 +234,7 @@ export class DiskLog implements LogStore {
 
 function workerLink(opening: LogOpening): LogLink {
   const mailbox = new LogMailbox();
-  // Deno cannot read the thread's own port synchronously.
+  // Use a separate channel, because Deno cannot read the thread's own port synchronously.
   const { port1: requests, port2 } = new MessageChannel();
   const worker = startWorker(workerSource('wal'), {
     workerData: { opening, memory: mailbox.memory, requests: port2 },

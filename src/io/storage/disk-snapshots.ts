@@ -71,8 +71,9 @@ export interface ChosenSnapshot {
 }
 
 /**
- * Returns the newest valid snapshot that fits a log starting at `first`. An older snapshot is used if the log reaches
- * back to it. Otherwise, the error for the newest snapshot is returned. Returns undefined if there are no references.
+ * Returns the newest valid snapshot that is compatible with a log starting at `first`. An older snapshot is used if the
+ * log still contains all entries after it. If none is usable, the error for the newest snapshot is returned. Returns
+ * undefined if there are no references.
  */
 export function chooseSnapshot(
   disk: DiskPort,

@@ -1,7 +1,7 @@
-/** The maximum interval between two attempts, measured in checks. */
+/** The maximum back-off between two attempts, as a number of free-space checks. */
 const PAUSE_MAX = 64;
 
-/** Backs off exponentially when attempts fail even though there appears to be space, as happens with a quota. */
+/** Backs off exponentially when attempts fail even though there appears to be space, as happens with a disk quota. */
 export class DiskSpaceBackoff {
   #checks = 0;
   #pause = 1;
@@ -15,7 +15,7 @@ export class DiskSpaceBackoff {
     return true;
   }
 
-  /** Resets the back-off after an attempt has succeeded, or when the next one is likely to. */
+  /** Resets the back-off after an attempt has succeeded, or when the next one is likely to succeed. */
   reset(): void {
     this.#checks = 0;
     this.#pause = 1;

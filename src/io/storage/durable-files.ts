@@ -86,7 +86,7 @@ export async function removeDurably(path: string): Promise<void> {
   await syncDirectory(dirname(path));
 }
 
-/** Creates the directory and its missing parents. */
+/** Creates the directory and any missing parent directories. */
 export function makeDirectoryDurablySync(path: string, mode: number = DIRECTORY_MODE): void {
   const directory = resolve(path);
   const parent = dirname(directory);
@@ -101,7 +101,7 @@ export function makeDirectoryDurablySync(path: string, mode: number = DIRECTORY_
   syncDirectorySync(parent);
 }
 
-/** Makes the creations, renames and removals in a directory durable. */
+/** Syncs a directory, so that file creations, renames and removals in it are durable. */
 export function syncDirectorySync(path: string): void {
   try {
     const fd = fs.openSync(path, directorySyncFlags());

@@ -1,17 +1,17 @@
 /**
- * Shared memory between a node and the thread that writes its log. The thread waits on this memory. Requests that
- * append entries, which are nearly all requests, are passed through it, because cloning a message and waking an event
- * loop costs as much as a sync on a fast disk. Other requests go through the thread's port.
+ * Shared memory between a node and its log writer thread, which waits on this memory. Nearly all requests append
+ * entries, and these are passed through the shared memory, because cloning a message and waking an event loop costs as
+ * much as a sync on a fast disk. Other requests go through the thread's port.
  *
  * Requests are numbered consecutively from 1, which keeps them in order across the two channels.
  */
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { LogReply, LogRequest } from './disk-log-messages.ts';
 
-/** There are more slots than Raft has batches in flight. */
+/** The number of slots, which exceeds the number of batches that Raft has in flight. */
 const SLOTS = 4;
 export const PAYLOAD_BYTES_MAX: number = 128 * 1024;
-/** The numeric fields of a slot: first the request's, then the reply's. */
+/** The numeric fields in a slot. The request fields come first, followed by the reply fields. */
 const FIELD = { id: 0, size: 1, records: 2, first: 3, count: 4, term: 5, commit: 6, bytes: 7, syncMs: 8 } as const;
 const FIELDS = 9;
 /**

@@ -1,6 +1,6 @@
 /**
- * The log store for `--in-memory`. It has the same interface as the disk store, but persists nothing. Each start gets a
- * new data ID.
+ * The log store for `--in-memory`. It has the same interface as the disk store, but does not persist anything. The node
+ * gets a new data ID each time it starts.
  */
 import { randomBytes } from 'node:crypto';
 import { memberId } from '../../model/ids.ts';
@@ -70,7 +70,7 @@ class MemoryLog implements LogStore {
 export interface MemoryStorageOptions {
   /** The node ID. Default: 16 random hex digits. */
   readonly nodeId?: NodeId | undefined;
-  /** The prefix of a randomly generated node ID. */
+  /** The prefix for a randomly generated node ID. */
   readonly idPrefix?: string | undefined;
   readonly randomBytes?: (count: number) => Uint8Array;
 }

@@ -9,7 +9,10 @@ export interface NodeStorage {
   readonly dataId: DataId;
   readonly memberId: MemberId;
   readonly log: LogStore;
-  /** The clusters that previous members on this storage abandoned as the sole voter. */
+  /**
+   * The clusters that were abandoned by earlier members that used this storage, each of which was its cluster's only
+   * voter.
+   */
   readonly abandonedClusters: readonly AbandonedCluster[];
   /** Whether the latest configuration in the log lists this member as a voter. */
   readonly hasVote: boolean;

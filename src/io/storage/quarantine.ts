@@ -2,15 +2,15 @@
  * Moves a directory's data to `quarantine/<time>/`. The node then starts as a new member, or continues with the data
  * prepared in `incoming/`. Data is never deleted.
  *
- * A note file describes the move, so that the next start can complete it after a crash. Writing the note is the commit
- * point. See raft.md 9.5 (dissolve), 11.1 and 14 (R-4, R-5).
+ * A marker file (the note) records the move, so that the next start can complete it after a crash. Writing the note is
+ * the commit point. See raft.md 9.5 (dissolve), 11.1 and 14 (R-4, R-5).
  */
 import { fromUtf8, utf8 } from '../../base/bytes.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
 import { DamagedLogError } from './disk-errors.ts';
 import { readWholeFile, writeFileDurably } from './disk-files.ts';
 
-/** The directory in which new data is prepared. It is ignored until it is activated. */
+/** The directory where new data is prepared. It is ignored until it is activated. */
 export const INCOMING = 'incoming';
 const NOTE = 'ASIDE';
 const MOVED: readonly string[] = ['IDENTITY', 'CLUSTER', 'wal', 'snap'];
@@ -22,8 +22,8 @@ const DRAFTS: readonly string[] = [`${NOTE}.tmp`, 'IDENTITY.tmp', 'CLUSTER.tmp',
  */
 const NOTE_FORMAT = /^(?:replace )?([0-9A-Za-z_-]{1,64})$/;
 /**
- * The note for only activating `incoming/`. It cannot collide with a subdirectory of `quarantine/`, because those are
- * named after timestamps.
+ * The note content that means that `incoming/` only needs to be activated. It cannot collide with a subdirectory of
+ * `quarantine/`, because those are named after timestamps.
  */
 const PLACE = 'place';
 
@@ -84,7 +84,8 @@ export function finishMovingAside(disk: DiskPort, folder: string): boolean {
 function moveToQuarantine(disk: DiskPort, folder: string, aside: string): void {
   disk.makeFolder(`${folder}/quarantine`);
   disk.makeFolder(aside);
-  // The target directory's name must be durable first. Otherwise, the data could be lost along with it.
+  // The target's directory entry must be durable first. Otherwise, a crash could lose the directory along with the data
+  // moved into it.
   disk.syncFolder(`${folder}/quarantine`);
   disk.syncFolder(folder);
   for (const moved of MOVED)

@@ -25,8 +25,8 @@ export function listSiblingSlots(own: string): SiblingSlot[] {
 }
 
 /**
- * Calls `decide` with the sibling directories of `own`, while holding the lock that keeps other processes from choosing
- * a directory or deciding.
+ * Calls `decide` with the sibling directories of `own`. It holds the directory selection lock during the call, so that
+ * other processes cannot choose a directory or make a decision concurrently.
  */
 export async function decideAmongSiblings<T>(
   own: string,
@@ -72,7 +72,10 @@ export async function borrowSlots(
   }
 }
 
-/** Removes the marker last, because a process that finds the lock held but no marker would not wait. */
+/**
+ * Releases a borrowed directory. The marker is removed last, because a process that finds the directory locked but
+ * unmarked would not wait for it.
+ */
 export function returnSlot({ path, lock }: SlotChoice): void {
   lock.release();
   unmarkBorrowed(path);

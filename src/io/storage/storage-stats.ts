@@ -1,7 +1,10 @@
 /** Statistics for the log store. See `model/node-stats.ts`. */
 import type { StorageStats } from '../../model/node-stats.ts';
 
-/** The histogram's bounds, from 0.1 ms (a fast disk) to 5 s, at which point a leader steps down (raft.md 12.4). */
+/**
+ * The histogram's bucket bounds. They range from 0.1 ms, which is typical of a fast disk, to 5 s, at which point a
+ * leader steps down (raft.md 12.4).
+ */
 const SYNC_BOUNDS_MS: readonly number[] = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 500, 1000, 5000];
 
 /** The mutable counters. */

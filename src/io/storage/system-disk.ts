@@ -133,7 +133,7 @@ function moveAcrossDevices(from: string, to: string): void {
   } finally {
     fs.closeSync(fd);
   }
-  // The copy must have a durable name before the original is removed.
+  // The copy's directory entry must be durable before the original is removed.
   syncDirectorySync(dirname(to));
   fs.unlinkSync(from);
 }

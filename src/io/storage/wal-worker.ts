@@ -14,7 +14,7 @@ import { SystemDisk } from './system-disk.ts';
 
 /**
  * The idle time after which a seal is written to prove that the last batch is durable (raft.md 11.3). It is longer than
- * the time for which a leader collects entries. Otherwise, every sync would be followed by a second one.
+ * the time that a leader spends batching entries. Otherwise, every sync would be followed by a second one.
  */
 const SEAL_AFTER_MS = 20;
 /** The interval between checks for free space on a full device. */
@@ -92,7 +92,7 @@ function now(): number {
   return process.uptime() * 1_000;
 }
 
-/** The recovered log is transferred, not copied. */
+/** Returns the buffers to transfer with a reply, so that the recovered log is not copied. */
 function transfersOf(reply: LogReply): ArrayBuffer[] | undefined {
   if (reply.kind !== 'opened') return undefined;
   const buffers = new Set<ArrayBufferLike>(reply.recovered.entries.map(({ data }) => data.buffer));

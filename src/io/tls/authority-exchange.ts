@@ -13,7 +13,7 @@ interface Member {
   readonly tags: ReadonlyMap<string, string>;
 }
 
-/** Returns the tag value of a node that has completed this phase. */
+/** Returns the tag value that a node advertises once it has completed this phase. */
 export function doneMark({ phase, next }: AuthorityExchange): string {
   return `${phase}-${fingerprintOf(next).slice(0, MARK_FINGERPRINT_LENGTH)}`;
 }

@@ -1,4 +1,7 @@
-/** The CA keys with which a voter issues certificates. There is normally one, and a second during a CA rotation. */
+/**
+ * The CA keys that a voter uses to issue certificates. There is normally one key, and a second one during a CA
+ * rotation.
+ */
 import type { Authority } from './authority.ts';
 import type { IdentityFolder } from './identity-folder.ts';
 
@@ -37,8 +40,8 @@ export class AuthorityKeys {
   }
 
   /**
-   * Drops the bridge once no node trusts the old CA, because certificates no longer need to chain to it. Throws
-   * `IdentityFolderError`.
+   * Drops the bridge certificates, which chain this CA to the old one. They are unnecessary once no node trusts the old
+   * CA. Throws `IdentityFolderError`.
    */
   endBridge(): void {
     if (this.#signing?.bridge === undefined) return;

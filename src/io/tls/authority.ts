@@ -38,9 +38,9 @@ const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
 /** Certificates are backdated by this amount, so that machines whose clocks are behind accept them immediately. */
 export const BACKDATE_MS: number = DAY_MS;
 /**
- * The CA certificate is backdated further. If the clock is ahead when a CA is created, voters can replace their own
- * certificates once it is corrected, but they cannot replace the CA. The value is less than a certificate's lifetime,
- * so that a voter whose clock is behind by this much still issues valid certificates.
+ * The CA certificate is backdated further than other certificates. If the clock is ahead when a CA is created, voters
+ * can replace their own certificates once the clock is corrected, but they cannot replace the CA. The value is less
+ * than a certificate's lifetime, so that a voter whose clock is behind by this much still issues valid certificates.
  */
 const AUTHORITY_BACKDATE_MS = 60 * DAY_MS;
 const HOSTS_MAX = 64;
@@ -64,8 +64,8 @@ export interface Authority {
   readonly certificate: string;
   readonly key: string;
   /**
-   * During a CA rotation, the certificates that chain this CA to the old one. With them, a peer that trusts only the
-   * old CA also accepts certificates signed by this one.
+   * The bridge certificates, which chain this CA to the old one during a CA rotation. They let a peer that trusts only
+   * the old CA accept certificates signed by this one.
    */
   readonly bridge?: string;
 }
@@ -81,14 +81,14 @@ export interface CertificateRequest {
   readonly identity: Identity;
   /** The public key, as a DER-encoded SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
-  /** The host names and IP addresses at which clients reach the node. */
+  /** The host names and IP addresses that clients use to reach the node. */
   readonly hosts?: readonly string[];
   /** The current time, in Unix milliseconds. */
   readonly now: number;
   readonly lifeMs?: number;
 }
 
-/** The certificate request has an invalid key or host, so it cannot be granted to any caller. */
+/** The certificate request contains an invalid key or host, so it is rejected regardless of the caller. */
 export class BadCertificateRequestError extends FunkError {
   readonly code = 'FUNK_BAD_CERTIFICATE_REQUEST';
 }
@@ -207,8 +207,8 @@ function extension(id: string, content: Uint8Array, isCritical = false): Uint8Ar
 }
 
 /**
- * RFC 5280 §4.2.1.1 requires this extension in every certificate that is not self-signed, and strict verifiers enforce
- * that.
+ * Encodes the authority key identifier. RFC 5280 §4.2.1.1 requires this extension in every certificate that is not
+ * self-signed, and strict verifiers enforce the requirement.
  */
 function authorityKeyId(issuer: X509Certificate): Uint8Array {
   return extension(EXTENSION.authorityKeyId, sequence(taggedBytes(0, computeKeyId(publicKeyOf(issuer)))));

@@ -8,8 +8,8 @@ export interface CertificateIssuer {
   /** The CA that will replace `authority`. */
   readonly nextAuthority?: Authority | undefined;
   /**
-   * Stores a new CA that will replace the current one and, if requested, a new gossip key. Resolves with the rotation's
-   * `gossipKey`.
+   * Stores a new CA that will replace the current one and, if requested, a new gossip key. Resolves with the value for
+   * the rotation's `gossipKey` field.
    */
   prepareAuthority?(next: Authority, options: { readonly withGossipKey: boolean }): Promise<string>;
   /** The lifetime of issued certificates. Default: 90 days. */

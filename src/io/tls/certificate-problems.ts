@@ -1,6 +1,6 @@
 /**
- * Explains why nodes with the same CA file would reject a node's certificate, which would cut the node off from its
- * cluster.
+ * Checks whether other nodes that use the same CA file would reject a node's certificate, and explains why. A rejected
+ * certificate would cut the node off from its cluster.
  */
 import { X509Certificate } from 'node:crypto';
 import { Duplex } from 'node:stream';
@@ -25,7 +25,7 @@ export async function certificateProblem(
 ): Promise<string | undefined> {
   const own = new X509Certificate(material.certificate);
   const subject = `the certificate in ${certFile}`;
-  // Without the extension, every use is allowed.
+  // A certificate without the extended key usage extension is valid for all purposes.
   const uses: readonly string[] = own.keyUsage ?? [SERVER_AUTH, CLIENT_AUTH];
   if (!uses.includes(SERVER_AUTH) || !uses.includes(CLIENT_AUTH))
     return (

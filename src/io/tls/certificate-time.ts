@@ -14,7 +14,7 @@ export interface CertificateTime {
   readonly isOverdue: boolean;
 }
 
-/** `now` is in Unix milliseconds. */
+/** Computes a certificate's expiry time and remaining lifetime. `now` is in Unix milliseconds. */
 export function certificateTime({ certificate }: Pick<TlsMaterial, 'certificate'>, now: number): CertificateTime {
   const { validFrom, validTo } = new X509Certificate(certificate);
   const [startsAt, endsAt] = [Date.parse(validFrom), Date.parse(validTo)];

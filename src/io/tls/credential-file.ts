@@ -52,8 +52,8 @@ export function storeCredential(credential: Credential, folder: string = credent
 }
 
 /**
- * Returns the path at which a replaced credential is preserved. Files at this path are never loaded automatically. To
- * use one again, restore its original name.
+ * Returns the path where a replaced credential is preserved. Files at this path are never loaded automatically. To use
+ * one again, restore its original name.
  */
 export function keptPath({ path, user }: StoredCredential): string {
   return `${path}.${encodeURIComponent(user)}`;

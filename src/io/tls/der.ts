@@ -16,7 +16,7 @@ const TAG = {
 };
 const CONSTRUCTED_CONTEXT = 0xa0;
 const PRIMITIVE_CONTEXT = 0x80;
-/** X.509 encodes years from 2050 onward with four digits. */
+/** The first year that X.509 encodes with four digits. */
 const FOUR_DIGIT_YEAR = 2050;
 
 function value(tag: number, ...content: readonly Uint8Array[]): Uint8Array {
@@ -38,7 +38,7 @@ export function octets(bytes: Uint8Array): Uint8Array {
   return value(TAG.octets, bytes);
 }
 
-/** `unusedBits` is the number of padding bits at the end of the last byte. */
+/** Encodes a bit string. `unusedBits` is the number of padding bits at the end of the last byte. */
 export function bitString(bytes: Uint8Array, unusedBits = 0): Uint8Array {
   return value(TAG.bits, Uint8Array.of(unusedBits), bytes);
 }

@@ -65,13 +65,13 @@ export class IdentityFolder {
     return join(this.path, GOSSIP_KEYS);
   }
 
-  /** The path of the CA certificates, with which other programs can verify the cluster's certificates. */
+  /** The path of the CA bundle, which other programs can use to verify the cluster's certificates. */
   get authoritiesFile(): string {
     return join(this.path, AUTHORITIES);
   }
 
   /**
-   * Returns undefined if the node has no identity yet.
+   * Reads the stored identity. Returns undefined if the node does not have one yet.
    * @throws {IdentityFolderError}
    */
   read(): StoredIdentity | undefined {
@@ -116,7 +116,7 @@ export class IdentityFolder {
       if (authority !== undefined) write(AUTHORITY, serializeAuthority(authority));
       if (gossipKeys.length > 0) write(GOSSIP_KEYS, keyringText(gossipKeys));
       if (isUnfinished) write(UNFINISHED, '');
-      // Write this file last, so that a draft that contains it is known to be complete.
+      // Write this file last, so that its presence proves that the temporary directory is complete.
       write(NODE, material.certificate + material.key);
       // If `tls` is missing, `tls.old` may be the operator's own copy, which must be kept.
       const former = existsSync(this.path) ? `${this.path}.old` : undefined;
@@ -157,7 +157,7 @@ export class IdentityFolder {
   }
 
   /**
-   * Saves the CA with which this voter signs certificates.
+   * Saves the CA that this voter uses to sign certificates.
    * @throws {IdentityFolderError}
    */
   saveAuthority(authority: Authority): void {
@@ -196,8 +196,8 @@ export class IdentityFolder {
   }
 
   /**
-   * Completes an interrupted {@link create}. After a crash between its two renames, only the draft exists, and without
-   * it the node would start unsecured.
+   * Completes an interrupted {@link create}. After a crash between its two renames, only the temporary directory
+   * exists, and the node would otherwise start unsecured.
    */
   #completeCreation(): void {
     if (existsSync(this.path) || !existsSync(join(this.#draft, NODE))) return;
@@ -260,7 +260,7 @@ export function parseAuthority(text: string): Authority | undefined {
   return { certificate, key, ...(bridge !== '' && { bridge }) };
 }
 
-/** Extracts the individual PEM certificates from a text. */
+/** Extracts the individual PEM certificates from a string. */
 export function certificatesIn(text: string): readonly string[] {
   return text.match(CERTIFICATE) ?? [];
 }

@@ -1,5 +1,5 @@
 /**
- * Loads certificates from the user's own CA, stored in files that another program such as cert-manager renews. Changes
+ * Loads certificates issued by the user's own CA from files that another program, such as cert-manager, renews. Changes
  * apply to new connections.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
@@ -56,8 +56,8 @@ export class OwnCertificates implements Disposable {
   }
 
   /**
-   * Rejects with {@link OwnCertificateError}. If other nodes would reject the certificate, that is only logged, because
-   * a single node can still serve with it.
+   * Loads the certificates and starts watching the files. Rejects with {@link OwnCertificateError}. If other nodes
+   * would reject the certificate, the problem is only logged, because a single node can still serve clients with it.
    */
   static async open(files: OwnCertificateFiles, options: OwnCertificatesOptions): Promise<OwnCertificates> {
     const material = load(files, options.now(), { isReload: false });
@@ -94,8 +94,8 @@ export class OwnCertificates implements Disposable {
       const isSame = material.certificate === certificate && material.key === key;
       if (isSame && material.authorities.join() === authorities.join()) return undefined;
       const { validFrom, validTo } = new X509Certificate(material.certificate);
-      // Retry on a timer, because the files will not change again when a certificate from a CA whose clock is ahead
-      // becomes valid.
+      // If the CA's clock is ahead, the certificate is not valid yet. Retry on a timer, because the files will not
+      // change when it becomes valid.
       if (now() < Date.parse(validFrom)) this.#retryLater();
       // If the current certificate also fails the check, the other nodes may trust CAs that this node does not know
       // about.
@@ -113,7 +113,7 @@ export class OwnCertificates implements Disposable {
         logger.log('error', 'security', { text: `other nodes will reject this node, because ${problem}` });
       return undefined;
     } catch (error) {
-      // The key may have been updated before its certificate, which will follow.
+      // The key may have been updated before its certificate, in which case the next reload will succeed.
       const reason = errorMessage(error);
       logger.log('warn', 'security', {
         text: `failed to reload the certificates, so the previous ones remain in use: ${reason}`,

@@ -1,6 +1,6 @@
 /**
- * Reads certificates and keys from the PEM files that a user supplies. OpenSSL would skip a damaged certificate without
- * an error.
+ * Reads certificates and keys from user-supplied PEM files. Damaged certificates are detected here, because OpenSSL
+ * would silently skip them.
  */
 import { X509Certificate } from 'node:crypto';
 import { FunkError } from '../../base/errors.ts';
@@ -23,7 +23,7 @@ export interface PemReadOptions {
 export function readPem(path: string, { isReload }: PemReadOptions): string {
   const text = readUserFile(path, { bytesMax: PEM_BYTES_MAX, isReload });
   if (typeof text !== 'string') throw new OwnCertificateError(`${path} ${text.problem}`);
-  // Concatenated files have byte-order marks in the middle.
+  // Files that were concatenated may have byte-order marks in the middle.
   return text.replaceAll('\ufeff', '');
 }
 

@@ -106,8 +106,8 @@ export async function fetchPresentedAuthority(
 }
 
 /**
- * Returns an error message if `own`, the certificate of the node at `where`, is not valid according to this machine's
- * clock. Otherwise returns undefined.
+ * Checks `own`, the certificate presented by the node at `where`, against this machine's clock. Returns an error
+ * message if the certificate is not currently valid, and undefined otherwise.
  */
 export function clockProblem(own: X509Certificate, where: string, now: number): string | undefined {
   const [from, to] = [Date.parse(own.validFrom), Date.parse(own.validTo)];
@@ -120,7 +120,10 @@ export function clockProblem(own: X509Certificate, where: string, now: number): 
 }
 
 export interface PresentedNode {
-  /** The trust domain of the cluster that the node claims to belong to, or undefined if its certificate names none. */
+  /**
+   * The trust domain of the cluster that the node claims to belong to, or undefined if its certificate does not include
+   * one.
+   */
   readonly domain: string | undefined;
   /** The certificate chain in PEM, starting with the node's own certificate. */
   readonly chain: readonly string[];
@@ -173,7 +176,7 @@ function fetchPresentedChain(at: Endpoint, signal: AbortSignal | undefined): Pro
     });
     socket.once('secureConnect', () => {
       resolve(chainFrom(socket.getPeerX509Certificate()));
-      // Close gracefully, because a reset would reach the peer in the middle of its handshake and be logged there.
+      // Close gracefully, because a reset would reach the peer in the middle of its handshake and show up in its log.
       socket.end();
       socket.unref();
       timer.unref();
@@ -200,7 +203,7 @@ function issuersIn(chain: readonly X509Certificate[]): readonly X509Certificate[
   return found;
 }
 
-/** Returns the certificates in the order in which the peer sent them, starting with its own. */
+/** Returns the certificates in the order that the peer sent them, starting with its own. */
 function chainFrom(first: X509Certificate | undefined): readonly X509Certificate[] {
   const chain: X509Certificate[] = [];
   for (let next = first; next !== undefined && chain.length < CHAIN_MAX; next = next.issuerCertificate)

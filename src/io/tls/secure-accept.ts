@@ -1,7 +1,7 @@
 /**
- * Accepts connections on every port of a secured node. A TLS 1.3 connection is recognized by its first byte, and the
- * client may present a certificate. Plaintext connections are passed through as long as the identity allows them, and
- * are rejected after that.
+ * Accepts connections for all ports on a secured node. A TLS 1.3 connection is recognized by its first byte, and the
+ * client may present a certificate. Plaintext connections are passed through while the node's TLS identity still allows
+ * them, and are rejected afterward.
  */
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -25,7 +25,7 @@ export const SPEAKS_TLS = 'this port speaks TLS';
  * the response.
  */
 const LAST_ANSWER_MS = 500;
-/** Limiting the timer's duration also detects changes to the system clock. */
+/** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
 const TIMER_MS_MAX = 3_600_000;
 /** The response to browsers and `curl` when they use `http://`. */
 const PLAINTEXT_HTTP_RESPONSE: string = [
@@ -45,8 +45,8 @@ export interface SecureAcceptOptions {
   /** Handles plaintext connections, if they need different treatment. */
   readonly acceptPlain?: (socket: Socket) => void;
   /**
-   * Keeps connections open after the certificate that they were established with expires. By default they are closed at
-   * that time, and clients reconnect with their next certificate.
+   * Keeps a connection open after the client's certificate expires. By default, the connection is closed at that time,
+   * and the client reconnects with its renewed certificate.
    */
   readonly outlastsCertificates?: true;
   /** Called when a connection is closed before it was accepted. `from` has the form `host:port`. */
@@ -108,7 +108,7 @@ export class SecureAccept implements Disposable {
   }
 
   /**
-   * Closes the connections of nodes that have been removed, and of peers that authenticated through a CA that is no
+   * Closes connections from nodes that have been removed, and from peers that authenticated through a CA that is no
    * longer trusted.
    */
   #closeUntrusted(identity: TlsIdentity): void {
@@ -176,8 +176,8 @@ export class SecureAccept implements Disposable {
 }
 
 /**
- * Calls `seen` with the first bytes, in the event loop turn in which they arrive. The bytes remain on the socket for
- * the next reader.
+ * Calls `seen` with the first bytes as soon as they arrive, in the same event loop turn. The bytes remain on the socket
+ * for the next reader.
  */
 export function atFirstBytes(socket: Socket, seen: (bytes: Buffer) => void): void {
   socket.once('data', (bytes: Buffer) => {

@@ -16,15 +16,15 @@ import { SERVER_AUTH } from './trust-anchors.ts';
  * comma or a quote as a JSON string.
  */
 const ALT_NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/y;
-/** The domain of identities that are issued by the user's own CA. */
+/** The domain for identities that are issued by the user's own CA. */
 const NO_DOMAIN = '';
 
 type CertificateNames = Pick<PeerCertificate, 'subject' | 'subjectaltname' | 'ext_key_usage'>;
 
 /**
  * Returns the cluster identity in a certificate, or undefined if there is none or more than one. `domain` is the
- * cluster's trust domain. With the user's own CA there is no domain. In that case, a server certificate identifies a
- * node, and a client-only certificate identifies the user in its common name.
+ * cluster's trust domain. It is undefined when the user supplies their own CA. In that case, a server certificate
+ * identifies a node, and a client-only certificate identifies the user named in its common name.
  */
 export function identityIn(certificate: CertificateNames, domain: string | undefined): Identity | undefined {
   if (domain === undefined) return ownIdentity(certificate);
@@ -35,7 +35,7 @@ export function identityIn(certificate: CertificateNames, domain: string | undef
   return named.length === 1 && identity?.domain === domain ? identity : undefined;
 }
 
-/** Returns the peer of a connection. `identity` belongs to the node that accepted the connection. */
+/** Identifies the remote peer on a connection. `identity` belongs to the node that accepted the connection. */
 export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer {
   const { remoteAddress = '?', remotePort = 0 } = socket;
   const address = formatEndpoint({ host: remoteAddress.replace(/^::ffff:(?=\d+\.)/i, ''), port: remotePort });
@@ -49,8 +49,7 @@ export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer 
 }
 
 /**
- * Returns the peer identity that a valid certificate establishes, from the perspective of the node with this
- * `identity`.
+ * Returns the identity of a peer that has presented a valid certificate. `identity` is the local node's TLS identity.
  */
 export function identifyPeer(certificate: CertificateNames, identity: TlsIdentity): Omit<Peer, 'address'> {
   const named = identityIn(certificate, identity.material.domain);
@@ -59,8 +58,8 @@ export function identifyPeer(certificate: CertificateNames, identity: TlsIdentit
 }
 
 /**
- * Returns what a node's certificate proves about the node. Returns undefined if the peer has another kind of
- * certificate or none.
+ * Returns the role and node ID that a node's certificate proves. Returns undefined if the peer did not present a node
+ * certificate.
  */
 export function nodeProof({ identity }: Peer): NodeProof | undefined {
   if (identity?.kind !== 'node') return undefined;

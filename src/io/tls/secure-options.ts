@@ -1,5 +1,5 @@
 /**
- * Options for `node:tls`, `node:https` and `node:http2` with which a cluster's nodes and client programs authenticate
+ * Builds the `node:tls`, `node:https` and `node:http2` options that a cluster's nodes and clients use to authenticate
  * each other.
  */
 import type { ConnectionOptions, PeerCertificate } from 'node:tls';
@@ -17,12 +17,12 @@ export const SERVER_NAME = 'funknode';
 export type ClientMaterial = Pick<TlsMaterial, 'authorities'> & Partial<TlsMaterial>;
 
 /**
- * TLS options that work for both servers and clients, each of which uses the fields that it needs. Clients accept any
- * node of the cluster, regardless of its address.
+ * TLS options that work for both servers and clients. Each side uses only the fields that it needs. Clients accept any
+ * node in the cluster, regardless of its address.
  */
 export interface ClusterTls
   extends Required<Pick<ConnectionOptions, 'minVersion' | 'servername' | 'checkServerIdentity'>> {
-  /** The trusted CA certificates. Like `cert` and `key`, they are in PEM. */
+  /** The trusted CA certificates. Like `cert` and `key`, they are in PEM format. */
   readonly ca: string[];
   readonly cert?: string;
   readonly key?: string;

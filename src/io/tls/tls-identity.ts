@@ -5,19 +5,25 @@ import type { Identity } from '../../model/identity.ts';
 import type { Removal } from '../../model/removal.ts';
 
 export interface TlsMaterial {
-  /** The certificate in PEM, followed by its chain up to and including the CA. A client has none by default. */
+  /**
+   * The certificate in PEM format, followed by its chain up to and including the CA. By default, a client does not
+   * present a certificate.
+   */
   readonly certificate: string;
-  /** The private key of the certificate, in PEM. A client has none by default. */
+  /** The certificate's private key, in PEM format. By default, a client does not have one. */
   readonly key: string;
   /** The trusted CA certificates, each in PEM. There are two during a CA rotation. */
   readonly authorities: readonly string[];
-  /** The trust domain in the identities of this cluster. Default: none, as for certificates from your own CA. */
+  /**
+   * The trust domain that appears in this cluster's certificates. Default: none, which is correct for certificates from
+   * your own CA.
+   */
   readonly domain: string | undefined;
 }
 
 /**
- * The treatment of plaintext connections. While a running cluster is being secured, nodes go through these modes in
- * turn:
+ * How a node handles plaintext connections. While a running cluster is being secured, nodes go through these modes in
+ * order:
  *
  * - `sent`: The node opens plaintext connections, and accepts both kinds.
  * - `accepted`: The node opens TLS connections, and accepts both kinds.
@@ -30,8 +36,8 @@ export interface TlsIdentity {
   readonly material: TlsMaterial;
   readonly plain: PlainConnections;
   /**
-   * Returns the removal if the identity's node was removed and has not rejoined. Its certificate is then not accepted,
-   * even though it is valid.
+   * Returns the removal record if the identity belongs to a node that was removed and has not rejoined. Such a node's
+   * certificate is rejected even though it is valid.
    */
   removalOf?(identity: Identity): Removal | undefined;
   /**

@@ -10,8 +10,8 @@ const ALPHABET = 'abcdefghijklmnopqrstuvwxyz234567';
 const ID_BYTES = 5;
 const SECRET_BYTES = 16;
 /**
- * The size of the checksum that follows the secret in the last part. It distinguishes a mistyped token from one that
- * the cluster does not know.
+ * The size of the checksum that follows the secret in the token's last part. It distinguishes a mistyped token from one
+ * that the cluster does not recognize.
  */
 const CHECK_BYTES = 2;
 const FINGERPRINT_BYTES = 16;

@@ -1,7 +1,7 @@
 /**
- * Allows an intermediate CA to be trusted without its root, as in etcd and other Go programs. OpenSSL ends a chain only
- * at a self-signed certificate or at one with explicit trust settings. Such settings work wherever Node.js accepts
- * `ca`, whereas `allowPartialTrustChain` requires Node.js 20.18.
+ * Allows an intermediate CA to be trusted without its root, as in etcd and other Go programs. OpenSSL accepts a
+ * certificate as a trust anchor only if it is self-signed or has explicit trust settings. Such settings work wherever
+ * Node.js accepts `ca`, whereas `allowPartialTrustChain` requires Node.js 20.18.
  */
 import { X509Certificate } from 'node:crypto';
 import { concatBytes } from '../../base/bytes.ts';
@@ -26,7 +26,7 @@ export function trustAnchors(authorities: readonly string[]): string[] {
 }
 
 /**
- * Encodes a certificate in the format of `openssl x509 -addtrust`, which appends the purposes for which it is trusted.
+ * Encodes a certificate in the format produced by `openssl x509 -addtrust`, which appends a list of trusted purposes.
  */
 function explicitlyTrusted({ raw }: X509Certificate): string {
   return pem('TRUSTED CERTIFICATE', concatBytes([raw, sequence(sequence(oid(SERVER_AUTH), oid(CLIENT_AUTH)))]));

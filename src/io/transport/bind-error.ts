@@ -1,10 +1,10 @@
-/** The error for an address on which a server cannot listen. */
+/** The error that is thrown when a server cannot listen on an address. */
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { isPortUnavailable } from '../platform/ports.ts';
 
-/** Some servers have a code of their own, which is part of the released API. */
+/** The error codes for bind failures. Some servers have their own code, which is part of the released API. */
 export type BindErrorCode = 'FUNK_ENDPOINT_UNUSABLE' | 'FUNK_BIND_FAILED' | 'FUNK_HTTP_BIND' | 'FUNK_SERF_RPC_BIND';
 
 const EXPLANATIONS: Readonly<Record<string, string>> = {
@@ -13,7 +13,7 @@ const EXPLANATIONS: Readonly<Record<string, string>> = {
   ENOTFOUND: 'host not found',
 };
 
-/** An endpoint cannot listen at its address. Nothing was opened. */
+/** A server cannot listen on its configured address. No sockets were opened. */
 export class EndpointUnusableError extends FunkError {
   readonly code: BindErrorCode;
   readonly exitCode = 78;
@@ -26,7 +26,7 @@ export class EndpointUnusableError extends FunkError {
     const original = cause instanceof EndpointUnusableError ? cause.cause : cause;
     const message = errorMessage(original);
     const reason = (original as NodeJS.ErrnoException).code ?? message;
-    // The Serf RPC port has no default: without its option, the server is disabled.
+    // The Serf RPC port has no default, so omitting its option would disable the server.
     const advice = code === 'FUNK_SERF_RPC_BIND' ? 'choose another' : 'choose another, or omit it to use any free port';
     const why = isPortUnavailable(cause) ? `the port is already in use: ${advice}` : (EXPLANATIONS[reason] ?? message);
     super(`${name} ${formatEndpoint(endpoint)}: ${why}`, { cause });

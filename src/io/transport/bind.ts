@@ -56,7 +56,7 @@ export async function bindGossip(
 }
 
 /**
- * Moves both sockets to another address, again with a shared port. Rejects with {@link EndpointUnusableError}. A retry
+ * Rebinds both sockets to another address, again on the same port. Rejects with {@link EndpointUnusableError}. A retry
  * continues where the failed attempt stopped.
  */
 export async function moveGossip({ tcp, udp }: GossipSockets, wanted: WantedEndpoint): Promise<void> {

@@ -18,7 +18,7 @@ const BRIEF: HedgeTimeouts = { hedgeMs: 250, limitMs: 1_800 };
 const WRITE: HedgeTimeouts = { hedgeMs: 400, limitMs: 1_500 };
 /** The timeouts for paged reads. */
 const PAGE: HedgeTimeouts = { hedgeMs: 2_000, limitMs: 10_000 };
-/** The time that members have to report their cluster ID at startup. */
+/** The timeout for members to report their cluster ID at startup. */
 const CLUSTER_CHECK_TIMEOUT_MS = 2_000;
 const ADMIT_EVERY_MS = 2_000;
 /** A watch that fails after running for at least this long is restarted immediately. */
@@ -33,7 +33,7 @@ type Failure = Extract<EtcdAnswer, { kind: 'failed' }>;
 
 interface Watch {
   readonly range: KeyRange;
-  /** The revision below which all changes have been delivered. */
+  /** The next revision to deliver. All earlier changes have been delivered. */
   nextRevision: number;
   readonly member: EtcdMember;
   readonly cancel: () => void;
@@ -51,7 +51,10 @@ export class EtcdLink {
   #hasCheckedClusterIds = false;
   readonly #foreignMembers: Set<string> = new Set();
   readonly #logger: Logger;
-  /** The error message if the endpoints belong to different etcd clusters, in which case no requests are sent. */
+  /**
+   * An error message that is set if the endpoints belong to different etcd clusters, in which case no requests are
+   * sent.
+   */
   #clusterMismatch: string | undefined;
   #isClosed = false;
 
@@ -188,7 +191,7 @@ export class EtcdLink {
       timeoutsFor(etcdRequest),
       (member, deadline, onEnd) => this.#askMember(member, etcdRequest, deadline, onEnd),
       (answer) => {
-        // An earlier attempt has already granted the lease, but its response was not received.
+        // An earlier attempt has already granted the lease, but its response was lost.
         if (etcdRequest.kind === 'grant' && answer.kind === 'failed' && LEASE_EXISTS.test(answer.reason))
           this.#ask({ kind: 'keepAlive', lease: etcdRequest.lease }, onAnswer);
         else
@@ -286,8 +289,8 @@ export class EtcdLink {
   }
 
   /**
-   * Restarts the watch on a member that has just responded. If there is none, or if the watch failed immediately, the
-   * core retries after a back-off.
+   * Restarts the watch on a member that has just responded. If no member responds, or if the watch failed soon after it
+   * started, the core retries after a back-off.
    */
   #onWatchBroken(watch: number, one: Watch): void {
     const wasStable = performance.now() - one.openedAt >= STABLE_WATCH_MS;

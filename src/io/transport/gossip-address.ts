@@ -10,7 +10,7 @@ import { PORT_NAMES, portKindAt } from './port-kind.ts';
 /** The method accepts an empty message and responds with `host:port`. */
 export const GOSSIP_ADDRESS_PATH = '/funk.v1.Peer/GossipAddress';
 const REQUEST_TIMEOUT_MS = 3_000;
-/** The size of the prefix of each gRPC message, which holds the compression flag and the length. */
+/** The size of the gRPC message prefix, which holds the compression flag and the length. */
 const PREFIX_BYTES = 5;
 const ANSWER_BYTES_MAX = 512;
 const CAUSES: Readonly<Record<string, string>> = { ECONNREFUSED: 'connection refused', ETIMEDOUT: 'no response' };

@@ -1,7 +1,7 @@
 /**
  * Manages the connections between nodes. There is one long-lived gRPC stream in each direction, because opening a call
- * costs more than sending a thousand messages on it. The streams carry frames, whose content is defined in wire/peer.
- * Frames may be lost, because a full or broken link drops them.
+ * costs more than sending a thousand messages on it. The streams carry frames, whose format is defined in wire/peer.
+ * Frames may be lost, because a link drops them when it is broken or its queue is full.
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import { plainBytes } from '../../base/bytes.ts';
@@ -24,8 +24,8 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /**
- * A link is considered dead, regardless of its TCP state, if no echo arrives for this long after a frame. The value is
- * two election timeouts (2 E in raft.md).
+ * A link is considered dead, regardless of its TCP state, if the peer does not send an echo within this time after a
+ * frame. The value is two election timeouts (2 E in raft.md).
  */
 const SILENT_MS = 500;
 /** The minimum interval between reconnection attempts. */
@@ -33,14 +33,14 @@ const REDIAL_MS = 1_000;
 /** Unused links are closed after this time. */
 const UNUSED_MS = 30_000;
 const SWEEP_MS = 250;
-/** The minimum interval between the receiver's echoes. It is well below `SILENT_MS`. */
+/** The minimum interval between echoes from the receiver. It is well below `SILENT_MS`. */
 const ECHO_MS = 250;
 /** The maximum number of bytes queued per link. Further frames are dropped. */
 const QUEUED_BYTES_MAX = 8 * 1024 * 1024;
 const LINKS_MAX = 4_096;
-/** A deferrable frame is sent with the next frame to the same peer, or after this delay. */
+/** The maximum time that a deferred frame waits for another frame to the same peer before it is sent. */
 const WAIT_MS = 2;
-/** Larger frames are sent on their own, because batching copies them. */
+/** The maximum size of a batched frame. Larger frames are sent separately, because batching would copy them. */
 const GATHERED_FRAME_BYTES_MAX = 4_096;
 /**
  * The maximum number of streams per connection. A peer opens one, and opens another if it reconnects before the first
@@ -55,12 +55,14 @@ interface Link {
   readonly endpoint: Endpoint;
   readonly stream: PeerStream;
   isBroken: boolean;
-  /** The time at which the oldest frame without an echo was sent, or undefined if all frames have been echoed. */
+  /**
+   * The time at which the oldest unacknowledged frame was sent, or undefined if an echo has acknowledged all frames.
+   */
   unansweredSince: number | undefined;
   usedAt: number;
   /** The frames that are sent together at the end of this turn, including deferred frames from earlier turns. */
   gathered: Uint8Array[];
-  /** Whether the gathered frames will be sent at the end of this turn. */
+  /** Whether the batched frames will be sent at the end of this turn. */
   isFlushDue: boolean;
 }
 
@@ -71,10 +73,13 @@ interface Incoming {
 }
 
 export interface PeerLinkEvents {
-  /** Receives a frame. `sender` is what the sender's certificate proves, or undefined without TLS. */
+  /**
+   * Called with each received frame. `sender` holds the role and node ID from the sender's certificate, and is
+   * undefined without TLS.
+   */
   frame(bytes: Uint8Array, sender?: NodeProof): void;
   unreachable(peer: MemberId): void;
-  /** Receives unexpected errors, each of which has terminated one incoming stream or connection. */
+  /** Called when an unexpected error has terminated an incoming stream or connection. */
   readonly reportFailure?: ReportFailure;
   /** Returns this node's gossip address, for callers that know only its Raft endpoint. */
   readonly gossipAddress?: () => Endpoint;
@@ -184,8 +189,8 @@ export class PeerLinks implements AsyncDisposable {
   }
 
   /**
-   * Listens at another address, and reconnects to all peers. If it rejects with a system error, the server is no longer
-   * listening at all.
+   * Starts listening on another address, and reconnects to all peers. If it rejects with a system error, the server is
+   * no longer listening on any address.
    */
   async moveTo(at: Endpoint): Promise<void> {
     this.#dropAll();
@@ -225,7 +230,7 @@ export class PeerLinks implements AsyncDisposable {
     this.flush();
   }
 
-  /** Sends the gathered frames, in one message per peer. */
+  /** Sends the queued frames, in one message per peer. */
   flush(): void {
     if (this.#due.length === 0) return;
     const due = this.#due;
@@ -252,10 +257,10 @@ export class PeerLinks implements AsyncDisposable {
     await closed;
   }
 
-  /** Records a protocol violation on a connection, whether at its start or later. */
+  /** Records a protocol violation on a connection, either during setup or later. */
   #onMalformed(): void {
     this.#malformed += 1;
-    // Pass on an invalid frame, which the core drops and reports.
+    // Deliver an invalid frame, so that the core drops it and reports the problem.
     this.#events.frame(NO_FRAME);
   }
 
@@ -283,8 +288,8 @@ export class PeerLinks implements AsyncDisposable {
   }
 
   /**
-   * Replaces every link, switching over once the new one is established. The old CA is about to lose trust, at which
-   * point connections that were opened with its certificates are closed.
+   * Replaces every link, switching over once the new one is established. The old CA will soon be distrusted, and
+   * connections that were opened with its certificates will then be closed.
    */
   #renewAll(): void {
     for (const [peer, link] of this.#links) {

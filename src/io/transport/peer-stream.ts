@@ -1,6 +1,6 @@
 /**
- * The sending side of a connection between nodes. It is a single client-streaming gRPC call on our own HTTP/2
- * implementation. A message costs less CPU time than with `@grpc/grpc-js`, especially on a node that sends few
+ * The sending side of a connection between nodes. It is a single client-streaming gRPC call that uses funknode's own
+ * HTTP/2 implementation. This needs less CPU time per message than `@grpc/grpc-js`, especially on a node that sends few
  * messages.
  */
 import type { Duplex } from 'node:stream';
@@ -57,7 +57,7 @@ export class PeerStream implements FrameSink, Outgoing {
   constructor(socket: Duplex, options: PeerStreamOptions, events: PeerStreamEvents) {
     this.#socket = socket;
     this.#events = events;
-    // 'close' follows every error.
+    // Errors can be ignored, because every error is followed by a 'close' event.
     socket.on('error', () => undefined);
     socket.on('close', () => this.#end());
     readDirectly(socket, (bytes) => this.#receive(bytes));

@@ -16,8 +16,8 @@ export type PortKind = 'gossip' | 'raft' | 'management' | 'http' | 'etcd' | 'gRP
 const PROBE_TIMEOUT_MS = 1_000;
 const UNIMPLEMENTED = 12;
 /**
- * Certificates are not verified, because the requests contain no secrets and the responses only affect the wording of
- * messages.
+ * Certificates are not verified, because the requests do not contain secrets and the responses affect only the wording
+ * of error messages.
  */
 const UNCHECKED = { rejectUnauthorized: false };
 /** An empty gRPC message. */
@@ -29,7 +29,7 @@ const EMPTY_MESSAGE: Buffer = Buffer.alloc(5);
 const PING: Buffer = Buffer.concat([Buffer.from([0, 0x82]), Buffer.from('\xa5SeqNo\x01\xa4Node\xa0', 'latin1')]);
 const ACK = 2;
 
-/** Descriptions for use in messages, following the word "is". */
+/** A description of each kind of port, worded to follow "is" in a message. */
 export const PORT_NAMES: Readonly<Record<PortKind, string>> = {
   gossip: 'a gossip port',
   raft: 'a funknode Raft port',

@@ -1,6 +1,6 @@
 /**
- * Probes whether a process holds a port on another machine, by checking whether that machine's kernel refuses both UDP
- * and TCP.
+ * Checks whether a process is listening on a port on another machine, by testing whether that machine's kernel refuses
+ * both UDP and TCP.
  */
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
@@ -8,24 +8,27 @@ import { isIPv6Address } from '../../base/ip-family.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 
 /**
- * The timeout for a refusal, which takes one round trip. It exceeds the round-trip time of nearly all networks. A later
- * refusal counts as no response.
+ * The time to wait for a refusal, which takes one round trip. It exceeds the round-trip time of nearly all networks. A
+ * refusal that arrives later is treated as no response.
  */
 const REFUSAL_TIMEOUT_MS = 300;
 
 interface PortProbe {
   readonly to: Endpoint;
-  /** A ping. If a process is listening, it responds to this node's own port. */
+  /** A ping packet. If a process is listening, it sends its response to this node's own port. */
   readonly bytes: Uint8Array;
 }
 
 /** Resolves with true only if both UDP and TCP are refused. `from` is the local address. Never rejects. */
 export async function isPortRefused({ to, bytes }: PortProbe, from: string): Promise<boolean> {
-  // Probe UDP first, so that a live process never receives a TCP connection without a message.
+  // Probe UDP first, so that a live process never receives an empty TCP connection.
   return (await isDatagramRefused(to, bytes, from)) && (await isConnectionRefused(to, from));
 }
 
-/** Connects the socket, because only a connected socket is notified of a refusal (ICMP port unreachable). */
+/**
+ * Probes the UDP port. The socket must be connected, because only connected sockets are notified of a refusal (ICMP
+ * port unreachable).
+ */
 async function isDatagramRefused(to: Endpoint, bytes: Uint8Array, from: string): Promise<boolean> {
   const socket = createSocket({ type: isIPv6Address(to.host) ? 'udp6' : 'udp4' });
   const isRefused = await new Promise<boolean>((resolve) => {

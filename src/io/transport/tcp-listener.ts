@@ -1,6 +1,6 @@
 /**
- * The listening socket of a server. It limits and counts connections, performs the TLS handshake on a secured node, and
- * then passes each connection to the server. It takes no part in reading or writing requests.
+ * A server's listening socket. It limits and counts connections, performs the TLS handshake on a secured node, and then
+ * passes each connection to the server. It is not involved in reading or writing requests.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from 'node:net';
@@ -15,19 +15,20 @@ export interface TcpListenerOptions {
   readonly accept: (socket: Socket) => void;
   /** Limits the number of connections. By default, all are accepted. */
   readonly admit?: AdmitConnection | undefined;
-  /** Without it, or without an identity, the port does not use TLS. */
+  /** The TLS options. If they are omitted or do not include an identity, the port does not use TLS. */
   readonly tls?: Pick<SecureAcceptOptions, 'identity' | 'protocols' | 'outlastsCertificates'>;
   readonly keepAlive?: Pick<ServerOpts, 'keepAlive' | 'keepAliveInitialDelay'>;
   /**
-   * Passes a connection on only after it has started with the HTTP/2 preface; the socket is then paused. This lets the
-   * listener count malformed connections, which gRPC does not report if the client has already closed them.
+   * If true, a connection is handed over only after the HTTP/2 preface has been received, and the socket is paused at
+   * that point. This lets the listener count malformed connections, which gRPC does not report if the client has
+   * already closed them.
    */
   readonly requiresHttp2?: boolean;
-  /** With it, a failure to bind is an {@link EndpointUnusableError} instead of the system's error. */
+  /** If set, a bind failure is reported as an {@link EndpointUnusableError} instead of the underlying system error. */
   readonly bindError?: { readonly name: string; readonly code: BindErrorCode };
   /** Called when `admit` has closed a connection. */
   readonly onRefused?: () => void;
-  /** Called when a connection has violated TLS or HTTP/2. `from` is the client's `host:port`. */
+  /** Called when a client has violated the TLS or HTTP/2 protocol. `from` is the client's `host:port`. */
   readonly onMalformed?: (from: string, reason: string) => void;
   /** Called when the system fails to accept a connection, for example with EMFILE. The listener keeps running. */
   readonly onAcceptError?: (error: Error) => void;
@@ -53,7 +54,7 @@ export class TcpListener {
     });
     this.#server = createServer({ noDelay: true, ...options.keepAlive }, (socket) => this.take(socket));
     this.#server.on('error', (error) => {
-      // Otherwise the error is a failure to bind, which `moveTo` reports.
+      // If the server is not listening, the error is a bind failure, which `moveTo` reports.
       if (this.#server.listening) options.onAcceptError?.(error);
     });
   }
@@ -89,7 +90,8 @@ export class TcpListener {
   }
 
   /**
-   * Listens on another address and keeps open connections. After a failure it does not listen, but can be moved again.
+   * Starts listening on another address without closing existing connections. After a failure, the listener is not
+   * bound to any address, but can be moved again.
    */
   async moveTo({ host, port }: Endpoint): Promise<void> {
     const server = this.#server;
@@ -105,7 +107,10 @@ export class TcpListener {
     this.#local = { host, port: (server.address() as AddressInfo | null)?.port ?? port };
   }
 
-  /** Accepts a connection to this port, or a connection to another port that is intended for this server. */
+  /**
+   * Accepts a connection that arrived on this port, or one that arrived on another port but is intended for this
+   * server.
+   */
   take(socket: Socket): void {
     if (this.#options.admit?.(socket) === false) {
       this.#refused += 1;
@@ -145,7 +150,7 @@ export class TcpListener {
   #awaitPreface(socket: Socket): void {
     const { accept, onMalformed } = this.#options;
     const from = formatEndpoint({ host: socket.remoteAddress ?? '?', port: socket.remotePort ?? 0 });
-    // Resets by the peer are ignored. HTTP/2 reports protocol errors as errors of the socket.
+    // Connection resets are ignored. HTTP/2 reports protocol errors as socket errors.
     socket.on('error', (error: NodeJS.ErrnoException) => {
       if (error.code?.startsWith('ERR_HTTP2') === true) onMalformed?.(from, error.message);
     });

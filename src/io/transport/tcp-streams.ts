@@ -36,7 +36,10 @@ export interface StreamOptions {
   readonly admit?: AdmitConnection | undefined;
   /** Returns the advertised host. Default: the listen address. */
   readonly toldHost?: (() => string) | undefined;
-  /** Handles connections that start with a TLS handshake. A secured node also serves joining nodes on this port. */
+  /**
+   * Handles connections that start with a TLS handshake. A secured node also accepts requests from joining nodes on
+   * this port.
+   */
   readonly onSecured?: ((socket: Socket) => void) | undefined;
 }
 
@@ -60,7 +63,7 @@ export class TcpStreams implements AsyncDisposable {
     this.#listener = new TcpListener({ admit: options.admit, accept: (socket) => this.#onConnection(socket) });
   }
 
-  /** Rejects with a system error such as `EADDRINUSE`. */
+  /** Starts listening. Rejects with a system error such as `EADDRINUSE`. */
   static async listen(at: Endpoint, events: StreamEvents, options: StreamOptions = {}): Promise<TcpStreams> {
     const streams = new TcpStreams(events, options);
     await streams.#listener.listen(at);
@@ -72,8 +75,8 @@ export class TcpStreams implements AsyncDisposable {
   }
 
   /**
-   * Listens at another address. Open streams continue if they can. If it rejects with a system error, the server is no
-   * longer listening at all.
+   * Starts listening on another address. Open streams continue if possible. If it rejects with a system error, the
+   * server is no longer listening on any address.
    */
   async moveTo(at: Endpoint): Promise<void> {
     await this.#listener.moveTo(at);
@@ -161,7 +164,10 @@ export class TcpStreams implements AsyncDisposable {
     this.#events.accepted(stream, { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 });
   }
 
-  /** `to` is the remote address of an outgoing connection, and undefined for an incoming one. */
+  /**
+   * Registers a socket as a stream. `to` is the remote address for an outgoing connection, and undefined for an
+   * incoming one.
+   */
   #adopt(stream: StreamId, socket: Socket, to?: Endpoint): void {
     this.#sockets.set(stream, socket);
     let failure: string | undefined;

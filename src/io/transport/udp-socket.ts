@@ -5,7 +5,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { DatagramPort } from '../../model/ports/datagram-port.ts';
 import type { SecureDatagrams } from '../tls/secure-datagrams.ts';
 
-/** Serf uses the same value. The kernel may allow less. */
+/** The requested receive buffer size, which is the same as in Serf. The kernel may grant less. */
 const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024;
 
 type OnDatagram = (bytes: Uint8Array, from: Endpoint) => void;
@@ -27,8 +27,8 @@ export class UdpSocket implements DatagramPort {
   }
 
   /**
-   * Rejects with a system error such as `EADDRINUSE`. With `secure`, a datagram that does not come from a member is
-   * delivered empty.
+   * Binds a socket. Rejects with a system error such as `EADDRINUSE`. If `secure` is given, a datagram that does not
+   * come from a member is delivered with an empty payload.
    */
   static async bind(at: Endpoint, onDatagram: OnDatagram, secure?: SecureDatagrams): Promise<UdpSocket> {
     const socket = await boundSocket(at);

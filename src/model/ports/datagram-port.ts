@@ -1,6 +1,9 @@
 import type { Endpoint } from '../endpoint.ts';
 
-/** Datagrams may be lost, duplicated or reordered. `send` never throws, not even for an unreachable peer. */
+/**
+ * A datagram socket. Datagrams may be lost, duplicated or reordered. `send` never throws, even if the peer is
+ * unreachable.
+ */
 export interface DatagramPort extends AsyncDisposable {
   readonly local: Endpoint;
   send(to: Endpoint, bytes: Uint8Array): void;

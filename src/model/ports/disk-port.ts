@@ -24,7 +24,7 @@ export interface DiskPort {
   freeBytes(folder: string): number | undefined;
   /** Returns true if both directories are on the same device. Never throws. */
   isOneDevice(folder: string, other: string): boolean;
-  /** Makes the creations, renames and removals in the directory durable. */
+  /** Syncs the directory, so that file creations, renames and removals in it are durable. */
   syncFolder(path: string): void;
 }
 

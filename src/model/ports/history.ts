@@ -2,7 +2,7 @@
 import type { HistoryRecord } from '../history.ts';
 
 export interface History {
-  /** `ageMs` backdates the record of something that could not be explained when it happened. */
+  /** Records an event. `ageMs` backdates the record, for an event whose cause was not known when it happened. */
   note(record: Omit<HistoryRecord, 'at'>, ageMs?: number): void;
   /** Returns all retained records, oldest first. */
   read(): Promise<readonly HistoryRecord[]>;

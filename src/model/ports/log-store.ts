@@ -12,14 +12,14 @@ export interface LogStore extends AsyncDisposable {
   /** The cluster that this directory belongs to, or undefined if it does not belong to one yet. */
   readonly clusterId: ClusterId | undefined;
   /**
-   * Sets the single listener that is notified when disk space becomes low and when it is sufficient again. The listener
-   * is called immediately if space is already low, and also when there is space for a snapshot that was rejected.
-   * Batches that do not fit wait until there is enough space.
+   * Sets the listener that is notified when disk space becomes low and when it is sufficient again. There can be only
+   * one listener. It is called immediately if space is already low, and also when space becomes available for a
+   * previously rejected snapshot. Batches that do not fit wait until there is enough space.
    */
   onDiskSpace(listener: (diskSpace: DiskSpace) => void): void;
   /**
-   * Sets the single listener that is notified of the first failure, even if no call is pending. Nothing is written
-   * after a failure.
+   * Sets the listener that is notified of the first failure, even if no call is pending. There can be only one
+   * listener. Nothing is written after a failure.
    */
   onFailure(listener: (error: Error) => void): void;
   /** Makes the cluster ID durable. The ID can be set only once per data directory. */

@@ -6,9 +6,9 @@ import type { FormerOwner, OwnerPair, ReleaseEnd } from '../shard-map.ts';
 /** A shard that must be released. */
 export interface ReleasedShard {
   readonly shard: ShardId;
-  /** The fencing token under which this node served the shard. */
+  /** The fencing token that this node held for the shard. */
   readonly epoch: LogIndex;
-  /** The shard's next owner, identified by its node ID and boot number, or undefined if that is unknown. */
+  /** The shard's next owner, identified by its node ID and boot ID, or undefined if the next owner is unknown. */
   readonly to: OwnerPair | undefined;
 }
 
@@ -18,8 +18,8 @@ export interface ShardRelease {
   readonly version: LogIndex;
   readonly shards: readonly ReleasedShard[];
   /**
-   * The deadline, on the clock of the node's `now()`. After it has passed, the release cannot be acknowledged, and this
-   * node loses its lease.
+   * The deadline, on the same clock as the node's `now()`. After it has passed, the release can no longer be
+   * acknowledged, and this node loses its lease.
    */
   readonly deadlineMs: number;
   /**
@@ -42,25 +42,25 @@ export interface ShardRelease {
   handOver(shard: ShardId, state: Uint8Array): void;
 }
 
-/** A shard that this node has gained. */
+/** A shard that this node has acquired. */
 export interface AcquiredShard {
   readonly shard: ShardId;
   /** The shard's previous owner and fencing token, or undefined if there was none or this node does not know them. */
   readonly from: FormerOwner | undefined;
   /**
-   * The state that the previous owner handed over when it released the shard. It is undefined if that owner died or
-   * handed over nothing, or if the state was lost. It never comes from an earlier ownership. For a resumed shard, it is
+   * The state that the previous owner handed over when it released the shard. It is undefined if that owner died or did
+   * not hand over any state, or if the state was lost. It never comes from an earlier owner. For a resumed shard, it is
    * the state that this node handed over.
    */
   readonly state: Uint8Array | undefined;
 }
 
-/** A set of shards that this node gains at the same time. */
+/** A set of shards that this node acquires at the same time. */
 export interface ShardAcquisition {
   /** The fencing token for all of these shards. */
   readonly epoch: LogIndex;
   readonly shards: readonly AcquiredShard[];
-  /** Whether the shards were about to be released, but remain on this node under the same epoch. */
+  /** Whether the shards were about to be released, but remain on this node with the same epoch. */
   readonly isResumed: boolean;
   /** Aborted with a {@link HookOverError} when this node has lost all of these shards, or has stopped. */
   readonly signal: AbortSignal;
@@ -68,26 +68,27 @@ export interface ShardAcquisition {
 
 export interface ShardHooks {
   /**
-   * Called when shards must be released; `owns` already returns undefined for them. Resolve when the work in progress
-   * is done. If the hook rejects, or resolves after `deadlineMs` (on the clock of `now()`), this node logs an error and
-   * loses its lease, and the shards move when the lease has expired. Resolving after the signal was aborted is
-   * harmless. Default: shards are released immediately.
+   * Called when shards must be released. By then, `owns` already returns undefined for them. Resolve the promise once
+   * the work in progress has finished. If the hook rejects, or resolves after `deadlineMs` (on the same clock as
+   * `now()`), this node logs an error and loses its lease, and the shards move once the lease has expired. It is safe
+   * to resolve after the signal has been aborted. Default: shards are released immediately.
    */
   readonly onRelease?: (shards: readonly ShardId[], deadlineMs: number, release: ShardRelease) => Promise<void>;
   /**
-   * Called when this node has gained shards, with the state that their last owner handed over. `owns` confirms them
-   * once the hook has resolved and the lease is valid, so load what they need here. A hook that rejects is retried for
-   * the shards that this node still owns, after 1 s and then with a back-off of up to 30 s. It is never called for a
-   * shard before the `onRelease` for that shard has settled. Default: shards are served immediately.
+   * Called when this node has acquired shards, with any state that their previous owner handed over. `owns` reports the
+   * shards as owned only once the hook has resolved and the lease is valid, so use this hook to load their data. If the
+   * hook rejects, it is retried for the shards that this node still owns, first after 1 s and then with a back-off of
+   * up to 30 s. It is never called for a shard until any `onRelease` call for that shard has settled. Default: shards
+   * are served immediately.
    */
   readonly onAcquire?: (acquisition: ShardAcquisition) => Promise<void>;
-  /** Makes `owns` confirm new shards immediately, while `onAcquire` is still running. Default: false. */
+  /** If true, `owns` reports new shards as owned immediately, while `onAcquire` is still running. Default: false. */
   readonly servesBeforeAcquired?: boolean;
 }
 
 export type HookEnd = ReleaseEnd | 'stopped';
 
-/** The reason with which a hook's signal is aborted. */
+/** The abort reason of a hook's signal. */
 export class HookOverError extends FunkError {
   readonly code = 'FUNK_HOOK_OVER';
   readonly reason: HookEnd;
@@ -103,7 +104,7 @@ export class HandOverRefusedError extends FunkError {
   readonly code = 'FUNK_HAND_OVER_REFUSED';
 }
 
-/** The hook calls, in the form in which they are sent between threads. */
+/** The arguments of the hook calls, in a form that can be sent between threads. */
 export interface ReleaseCall {
   readonly version: LogIndex;
   readonly shards: readonly ReleasedShard[];

@@ -5,7 +5,7 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 
-/** The units from largest to smallest, which is the order in which they must be combined. */
+/** The units from largest to smallest, which is the order that they must appear in. */
 const UNITS: ReadonlyMap<string, number> = new Map([
   ['d', DAY_MS],
   ['h', HOUR_MS],
@@ -35,7 +35,10 @@ export function parseDuration(text: string, bareUnitMs?: number): number | undef
   return withoutFloatError(totalMs);
 }
 
-/** Removes floating-point error, such as in 16.1 * 1000, which is not an integer. Returns undefined on overflow. */
+/**
+ * Removes floating-point error. For example, 16.1 * 1000 does not evaluate to an integer. Returns undefined on
+ * overflow.
+ */
 function withoutFloatError(ms: number): number | undefined {
   return Number.isFinite(ms) ? Number(ms.toPrecision(15)) : undefined;
 }
@@ -65,7 +68,7 @@ export function formatShortDuration(ms: number): string {
   return significantTerms(ms)[0];
 }
 
-/** Omits leading units that are zero, but never the seconds. */
+/** Splits a duration into terms, omitting leading units that are zero. The seconds are always included. */
 function significantTerms(ms: number): readonly [string, ...string[]] {
   const [days, hours, minutes, seconds] = splitIntoUnits(ms);
   if (days > 0) return [`${days}d`, `${hours}h`, `${minutes}m`, `${seconds}s`];

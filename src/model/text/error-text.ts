@@ -12,7 +12,7 @@ export function errorStack(error: unknown): string {
 
 function textOf(error: unknown, field: 'message' | 'stack'): string {
   try {
-    // This avoids `instanceof Error`, because under Jest the errors of Node.js come from another realm.
+    // Avoid `instanceof Error`, because under Jest, Node.js's own errors come from another realm.
     const fields = error as Partial<Error> | null | undefined;
     return String(fields?.[field] ?? fields?.message ?? error);
   } catch {

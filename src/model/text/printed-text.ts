@@ -4,10 +4,11 @@
  */
 
 /**
- * C0 and C1 controls, line and paragraph separators, and the bidirectional overrides that reorder what a reader sees.
+ * Matches C0 and C1 control characters, line and paragraph separators, and the bidirectional overrides that reorder
+ * displayed text.
  */
 const CONTROL = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
-/** The characters of {@link CONTROL} that `JSON.stringify` does not escape. */
+/** Matches the characters in {@link CONTROL} that `JSON.stringify` does not escape. */
 const CONTROL_IN_JSON = /[\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
 /**
  * Matches words that no shell treats specially. zsh expands a leading `=`, and PowerShell interprets commas and a
@@ -36,7 +37,7 @@ export function printable(text: string): string {
   );
 }
 
-/** Ordinary paths, addresses and names are shorter than this. */
+/** Matches words that are longer than any ordinary path, address or name. */
 const LONG_WORD = /\S{301,}/g;
 const MESSAGE_CHARS_MAX = 1_500;
 
@@ -60,8 +61,9 @@ export function printableJson(json: string): string {
 /**
  * Quotes text as a single shell word. The reader's shell is unknown, because a message may come from a node on another
  * operating system. This function therefore prefers double quotes, which POSIX shells, fish, cmd.exe and PowerShell all
- * interpret the same way. Other text gets single quotes or, as a last resort, `$'…'` (bash, zsh, POSIX.1-2024). A shell
- * without that syntax sees different text, but no operators. The result is printable.
+ * interpret the same way. If they are unsafe, it uses single quotes or, as a last resort, `$'…'` (bash, zsh,
+ * POSIX.1-2024). A shell that lacks that syntax misreads the text, but does not treat any of it as an operator. The
+ * result is printable.
  */
 export function shellWord(text: string): string {
   if (PLAIN_WORD.test(text)) return text;

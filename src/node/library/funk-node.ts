@@ -48,8 +48,8 @@ import { ThreadNode } from '../thread/thread-node.ts';
 /** The timeout for closing the key-value store's sessions. Sessions that stay open expire after an hour. */
 const SESSIONS_CLOSE_MS = 500;
 /**
- * The shorter wait that applies if there are other members, because the sessions continue to close while the node
- * leaves the cluster.
+ * The time to wait for sessions to close if there are other members. It is shorter because the sessions continue to
+ * close while the node leaves the cluster.
  */
 const SESSIONS_HEAD_START_MS = 100;
 
@@ -108,7 +108,8 @@ export class FunkNode implements AsyncDisposable {
    * node can be started only once.
    *
    * If the machine has no network address, this logs a message and waits until it gets one or `stop` is called. On
-   * failure, it closes everything and rejects with an error that has a `code` and names what could not be opened.
+   * failure, it closes everything and rejects with an error that has a `code` and identifies the resource that could
+   * not be opened.
    */
   start(): Promise<void> {
     this.#starting ??= this.#start();
@@ -117,8 +118,9 @@ export class FunkNode implements AsyncDisposable {
 
   /**
    * Resolves when the node is Operational, which means that its cluster has a leader, and the `onAcquire` hook, if any,
-   * has completed for the node's shards. Call it after calling `start`, which it also waits for. After 5 to 10 s, it
-   * reports what it is waiting for to the logger or, if there is none, as a process warning.
+   * has completed for the node's shards. You must call `start` first, but do not need to await it. If the node is still
+   * not ready after 5 to 10 s, the reason is written to the logger, or emitted as a process warning if there is no
+   * logger.
    *
    * After `timeoutMs`, it rejects with {@link NotReadyError}, which describes what the node is waiting for. It rejects
    * with the abort reason if the signal is aborted, and with `StoppedError` if the node stops first.
@@ -131,12 +133,12 @@ export class FunkNode implements AsyncDisposable {
 
   /**
    * Leaves the cluster gracefully. The node hands over its shards, transfers leadership, leaves gossip, and then closes
-   * everything. A voter keeps its vote unless a spare takes it over, or the cluster must shrink to keep its quorum (see
+   * everything. A voter keeps its vote unless a spare replaces it or the cluster must shrink to keep its quorum (see
    * `minVoters`).
    *
-   * Stopping normally takes less than a second, and less than 1.6 s among workers on one machine or when all nodes stop
-   * together. Leaving takes at most 13 s, and closing each component takes at most 8 s. It is safe to call this method
-   * at any time, and more than once.
+   * Stopping normally takes less than a second. It takes less than 1.6 s when the nodes are workers on one machine, or
+   * when all nodes stop together. In the worst case, leaving takes 13 s, and closing each component takes 8 s. It is
+   * safe to call this method at any time, and more than once.
    */
   stop(): Promise<void> {
     this.#stopRequested.abort(new NotRunningError('the node was stopped before it had an address'));
@@ -146,8 +148,8 @@ export class FunkNode implements AsyncDisposable {
 
   /**
    * Reloads the settings through the `onReload` hook, and reloads keys and certificates from their files. If the node
-   * is still starting, it waits for `start` to complete. Resolves with a report of what changed, what requires a
-   * restart, and what was rejected and keeps its old value.
+   * is still starting, it waits for `start` to complete. Resolves with a report that lists the changes that were
+   * applied, those that require a restart, and those that were rejected. Rejected settings keep their old values.
    *
    * Rejects with {@link NotRunningError} if the node has not been started, or with the error that the hook throws,
    * unless that is a `ConfigError`.
@@ -173,7 +175,10 @@ export class FunkNode implements AsyncDisposable {
     this.#runner?.heartbeat();
   }
 
-  /** Reads the settings. If they have problems, the current settings are returned unchanged. */
+  /**
+   * Reads the new settings. If they are invalid, the current settings are returned unchanged, together with the
+   * problems.
+   */
   async #readSettings(): Promise<{ readonly config: NodeConfig; readonly problems: readonly string[] }> {
     try {
       const settings = (await this.#hooks.onReload?.()) ?? this.#config;
@@ -200,11 +205,11 @@ export class FunkNode implements AsyncDisposable {
 
   /**
    * TLS options for your application's own servers and clients in a secured cluster. They contain this node's
-   * certificate and the means to verify other nodes' certificates. For example, use `https.createServer(node.tls, …)`,
-   * or `tls: () => node.tls ?? {}` in a router's options.
+   * certificate and everything needed to verify other nodes' certificates. For example, use
+   * `https.createServer(node.tls, …)`, or `tls: () => node.tls ?? {}` in a router's options.
    *
-   * Certificates are renewed, so read this property again for new connections. It is undefined if the cluster is not
-   * secured, and before `start`.
+   * Certificates are renewed periodically, so read this property again for each new connection. It is undefined before
+   * `start`, and if the cluster is not secured.
    */
   get tls(): ClusterTls | undefined {
     const material = this.#runner?.material;
@@ -230,7 +235,7 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Returns the time in monotonic milliseconds. The points in time in views and events use this clock.
+   * Returns the time in monotonic milliseconds. Timestamps in views and events use this clock.
    * @throws {NotRunningError} before `start`.
    */
   now(): number {
@@ -296,11 +301,11 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Checks whether this node is serving `shard` at this moment. If so, it returns the fencing token to pass to the
-   * storage that you write to. Otherwise, it returns undefined. The process may be paused right after the call, and
-   * only the token protects against that.
+   * Checks whether this node is serving `shard` at this moment. If so, it returns the fencing token, which you should
+   * include in your writes to external storage. Otherwise, it returns undefined. The process may be paused right after
+   * the call, and only the token protects against that.
    *
-   * Use `shardOfString` to compute a key's shard. A shard number beyond the map has no owner.
+   * Use `shardOfString` to compute a key's shard. A shard number that is out of range for the map has no owner.
    * @throws {InvalidArgumentError} if `shard` is not a non-negative integer.
    */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined {
@@ -344,8 +349,8 @@ export class FunkNode implements AsyncDisposable {
 
   /**
    * Opens a reader for the cluster's members, endpoints, leader and shard map, as seen by this node.
-   * `openClusterReader` in `funknode/client` does the same without a node. A `non-member` has no shard map, so its
-   * reader watches a member to get it.
+   * `openClusterReader` in `funknode/client` does the same without a node. A `non-member` does not have the shard map,
+   * so its reader gets the map by watching a member.
    *
    * Close the reader when you are done with it. It also closes automatically when the node stops. Rejects with
    * {@link NotRunningError} before `start`.

@@ -16,8 +16,8 @@ export interface LivenessCheckerOptions {
   /** The interval between probes of a peer, in milliseconds, from 10 to 60,000. Default: 150. */
   readonly intervalMs?: number;
   /**
-   * A peer is considered dead when its missed replies outnumber the received ones by this many, from 1 to 100. Default:
-   * 3.
+   * The failure threshold, from 1 to 100. A peer is considered dead when its missed replies exceed its received replies
+   * by this number. Default: 3.
    */
   readonly retries?: number;
 }
@@ -51,7 +51,7 @@ export class LivenessChecker implements AsyncDisposable {
   readonly #retries: Map<string, NodeJS.Timeout> = new Map();
   #closed = false;
 
-  /** Throws a {@link LivenessSettingsError} that lists every setting that is out of range. */
+  /** Creates a checker. Throws a {@link LivenessSettingsError} that lists every setting that is out of range. */
   constructor(options: LivenessCheckerOptions = {}) {
     const intervalMs = options.intervalMs ?? DEFAULT_LIVENESS_CONFIG.intervalMs;
     const config: LivenessConfig = {

@@ -9,11 +9,11 @@ import { LivenessRuntime } from './liveness-runtime.ts';
 
 /**
  * Echoes every short UDP packet back to its sender while this process runs. An echo shows that the machine and the
- * event loop are running, but says nothing about the application. It works with both funknode's and clusterfunk's
+ * event loop are running, but not that the application is healthy. It works with both funknode's and clusterfunk's
  * checkers.
  */
 export class LivenessEndpoint implements AsyncDisposable {
-  /** The address that the endpoint listens at, including the port that was actually bound. */
+  /** The address that the endpoint is listening on, including the port that was actually bound. */
   readonly local: Endpoint;
   readonly #runtime: LivenessRuntime;
 
@@ -23,7 +23,7 @@ export class LivenessEndpoint implements AsyncDisposable {
   }
 
   /**
-   * Starts listening at `endpoint`, which must be an IP address and a port. Port 0 selects any free port. Rejects with
+   * Starts listening on `endpoint`, which must be an IP address and a port. Port 0 selects any free port. Rejects with
    * {@link LivenessSettingsError}, leaving nothing open, if the endpoint is invalid or cannot be bound.
    */
   static async start(endpoint: Endpoint | string): Promise<LivenessEndpoint> {

@@ -72,8 +72,8 @@ export class NodeGossip {
 
   /**
    * Sends a query to the members that match the filters, including this one. Yields acks and responses as they arrive,
-   * and returns their counts when the query times out. Exiting the loop ends the query. Throws `RefusedError` if the
-   * query could not be sent.
+   * and returns their counts when the query times out. Breaking out of the loop cancels the query. Throws
+   * `RefusedError` if the query could not be sent.
    *
    * ```ts
    * for await (const answer of node.gossip.query('load', '', { tags: new Map([['role', 'web']]) }))
@@ -142,8 +142,8 @@ export class NodeGossip {
   }
 
   /**
-   * Marks a failed member as left throughout the cluster. With `prune`, it is also removed from the member list. A
-   * member that is still alive refutes this.
+   * Marks a failed member as left throughout the cluster. With `prune`, it is also removed from the member list. If the
+   * member is still alive, it refutes the change.
    */
   async forceLeave(
     node: string,

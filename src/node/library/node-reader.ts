@@ -11,7 +11,7 @@ import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemRandom } from '../../io/system-random.ts';
 
-/** `credentials` returns the credentials that a secured node presents to other nodes. */
+/** Creates a reader for a node. `credentials` returns the credentials that a secured node presents to other nodes. */
 export function createNodeReader(
   handle: NodeHandle,
   credentials: () => ClusterCredentials | undefined = () => undefined,
@@ -26,14 +26,14 @@ export function createNodeReader(
     },
     watched: () => (source instanceof NonMemberSource ? source.watched : undefined),
   });
-  // A stopped node never changes again, so end the streams.
+  // A stopped node's state never changes again, so close the streams.
   own.subscribe(() => {
     if (own.hasStopped) void reader.close();
   });
   return reader;
 }
 
-/** Takes the members from this node's gossip, and the leader and the shard map from a member that has them. */
+/** Combines the members from this node's gossip with the leader and the shard map from a member that has them. */
 class NonMemberSource implements ClusterSource {
   readonly #own: NodeSource;
   readonly #watch: ClusterWatch;

@@ -21,11 +21,14 @@ export interface ReadyOptions {
 /** The interval for polling whether the application has loaded its shards, because no event reports that. */
 const LOADING_POLL_MS = 20;
 
-/** A wait that lasts longer than this is reported, and is reported again at doubling intervals. */
+/** The delay before a long wait is first reported. The warning is then repeated at doubling intervals. */
 const WARN_AFTER_MS = 5_000;
 const WARN_EVERY_MS_MAX = 60_000;
 
-/** `starting` rejects if the node fails to start. `warn` receives the reason for a long wait. */
+/**
+ * Resolves when the node is ready. `starting` rejects if the node fails to start. `warn` receives the reason for a long
+ * wait.
+ */
 export async function whenReady(
   starting: Promise<NodeHandle>,
   { timeoutMs, signal }: ReadyOptions,
@@ -44,7 +47,7 @@ export async function whenReady(
     if (waitedMs + delayMs >= (timeoutMs ?? Number.POSITIVE_INFINITY)) return;
     warning = setTimeout(() => {
       warnLater(waitedMs + delayMs);
-      // A node that reports no obstacle may just be slow, so skip the first warning.
+      // If the node does not report that it is blocked, it may just be slow, so skip the first warning.
       if (waitedMs === 0 && handle?.view().waiting === undefined) return;
       warn(`ready() has been waiting for ${formatExactDuration(waitedMs + delayMs)}: ${describeWait(handle)}`);
     }, delayMs);

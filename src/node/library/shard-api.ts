@@ -7,8 +7,8 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 
 export interface ShardNumbering {
   /**
-   * Selects a numbering by its number of shards. During a resize there are two numberings, and the shards of both have
-   * owners. Default: the old numbering, until the resize is complete.
+   * Selects a shard numbering by its shard count. During a resize, there are two numberings, and the shards in both
+   * have owners. Default: the old numbering, until the resize is complete.
    */
   readonly shardCount?: number;
 }
@@ -34,7 +34,7 @@ export interface ShardReadings {
 /** A key that a hash function maps to a shard. It can be a string, bytes or an integer. */
 export type ShardKey = string | Uint8Array | number | bigint;
 
-/** `getHandle` returns undefined until the node has started. */
+/** Creates the shard API for a node. `getHandle` returns undefined until the node has started. */
 export function shardReadings(getHandle: () => NodeHandle | undefined): ShardReadings {
   const getMap = (): ShardMap | undefined => getHandle()?.view().shardMap;
   return {

@@ -24,12 +24,9 @@ import type { NodeSecurity } from './open-security.ts';
 
 const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 10_000;
-/** At startup, a leader is found within this time. */
+/** The time that a node normally needs to find a leader at startup. */
 const LEADER_GRACE_MS = 2_000;
-/**
- * The interval at which a node that receives no log entries polls for changes. This applies to non-members and to nodes
- * without a leader.
- */
+/** The polling interval for nodes that do not receive log entries, which are non-members and nodes without a leader. */
 const POLL_INTERVAL_MS = 5_000;
 
 export interface FollowerDependencies {
@@ -37,7 +34,7 @@ export interface FollowerDependencies {
   readonly renewal: Pick<CertificateRenewal, 'renew'>;
   readonly handle: Pick<NodeHandle, 'view' | 'setTags'>;
   readonly store: StoreAccess;
-  /** The gossip addresses that the node remembers. */
+  /** The gossip addresses that the node saved in a previous run. */
   readonly peers: readonly Endpoint[];
   /** The gossip keys, or undefined if the user manages them. */
   readonly gossipKeys: GossipKeys | undefined;
@@ -115,7 +112,7 @@ export class AuthorityFollower implements Disposable {
       },
       async (error: unknown) => {
         this.#report(error);
-        // Ignore a quick first failure, because there is also briefly no leader at startup.
+        // Ignore the first failure if it occurs quickly, because a node normally has no leader for a moment at startup.
         if (now() - startedAt >= LEADER_GRACE_MS || this.#retries > 0)
           await this.#diagnoseRejection().catch(() => undefined);
         done(backoffMs(this.#retries++, RETRY_MIN_MS, RETRY_MAX_MS));
@@ -124,8 +121,8 @@ export class AuthorityFollower implements Disposable {
   }
 
   /**
-   * Reads the state from the leader, because at startup this node's own store may describe a rotation that ended long
-   * ago.
+   * Reads the authentication state from the leader and applies it. At startup, this node's own store may describe a
+   * rotation that finished long ago.
    */
   async #follow(): Promise<void> {
     const { security, store } = this.#deps;
@@ -152,7 +149,7 @@ export class AuthorityFollower implements Disposable {
       const [own = ''] = certificatesIn(identity.material.certificate);
       identity.replace({ ...identity.material, certificate: own + signer });
       folder?.renew(identity.material);
-      // `#gossipKey` is undefined if this node was down when the rotation ended.
+      // `#gossipKey` is undefined if this node was down when the rotation finished.
       if (this.#gossipKey !== '') await gossipKeys?.dropOthers();
       this.#trust([signer]);
       logger.log('info', 'security', {
@@ -186,7 +183,7 @@ export class AuthorityFollower implements Disposable {
     return gossipKeys === undefined || gossipKey === '' || gossipKeys.has(gossipKey);
   }
 
-  /** Fetches the new keys from a voter that has them. Voters provide them to any node of the cluster. */
+  /** Fetches the new keys from a voter that has them. Voters provide them to any node in the cluster. */
   async #fetchKeys(exchange: AuthorityExchange, hasAuthorityKey: boolean): Promise<void> {
     const { security, gossipKeys } = this.#deps;
     const lacksGossipKey = !this.#hasGossipKey(exchange);

@@ -14,7 +14,7 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { certificateByVoter } from './certificate-by-voter.ts';
 import { type NodeSecurity, ownCertificate } from './open-security.ts';
 
-/** Limiting the timer's duration also detects changes to the system clock. */
+/** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
 const CHECK_INTERVAL_MS_MAX = 300_000;
 const RETRY_MS_MIN = 100;
 
@@ -27,8 +27,8 @@ export interface RenewalDependencies {
   /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
   /**
-   * The lifetime of the certificates that a voter signs for itself. A certificate with a longer lifetime is renewed as
-   * early as these are.
+   * The lifetime for certificates that a voter signs for itself. A certificate with a longer lifetime is renewed as if
+   * it had this lifetime.
    */
   readonly lifeMs?: number | undefined;
 }
@@ -38,7 +38,7 @@ export class CertificateRenewal implements Disposable {
   readonly #stop: AbortController = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #logged = '';
-  /** The CA that must sign the certificate, because lagging voters would sign with the previous one. */
+  /** The CA that must sign the certificate. It is specified because a lagging voter would sign with the previous CA. */
   #signer: string | undefined;
   #underWay: Promise<boolean> = Promise.resolve(true);
 
@@ -58,7 +58,7 @@ export class CertificateRenewal implements Disposable {
    */
   renew(signer?: string): Promise<boolean> {
     this.#signer = signer ?? this.#signer;
-    // Serialize renewals, because with two concurrent ones the older certificate could be installed last.
+    // Serialize renewals, because if two ran concurrently, the older certificate could be installed last.
     this.#underWay = this.#underWay.then(() => this.#renew());
     return this.#underWay;
   }
@@ -94,8 +94,8 @@ export class CertificateRenewal implements Disposable {
     const { certificate } = security.identity.material;
     const { validFrom, validTo } = new X509Certificate(certificate);
     const [issuedAt, endsAt] = [Date.parse(validFrom) + BACKDATE_MS, Date.parse(validTo)];
-    // A certificate that is not valid yet was issued while the clock was ahead, and other nodes reject it. If the CA is
-    // not valid yet either, it is the current clock that is wrong.
+    // A certificate that is not valid yet was issued while the clock was ahead, and other nodes reject it. However, if
+    // the CA is not valid yet either, then the current clock is behind.
     const { signing } = security.keys;
     const isEarly =
       signing !== undefined &&

@@ -1,7 +1,7 @@
 /**
- * Investigates nodes that mDNS advertises under a secured cluster's name but that do not become members. This happens
- * when two machines are started with `--secure` at the same time, or when one is started without a token. Gossip alone
- * would silently drop the packets that it cannot decrypt.
+ * Investigates nodes that mDNS advertises under a secured cluster's name but that never become members. This happens
+ * when two machines are started with `--secure` at the same time, or when one is started without a token. Without this
+ * check, gossip would silently drop the packets that it cannot decrypt.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { NodeNotReachedError, fetchPresentedAuthority, WrongAuthorityError } from '../../io/tls/presented-authority.ts';

@@ -19,7 +19,7 @@ export class GossipKeys {
   }
 
   /**
-   * Generates a new key, and resolves with the hash by which other nodes will identify it. The result is empty if
+   * Generates a new key, and resolves with the hash that other nodes will use to identify it. The result is empty if
    * gossip is not encrypted.
    */
   async create(): Promise<string> {
@@ -38,7 +38,7 @@ export class GossipKeys {
     await this.#change([...this.#currentKeys, key]);
   }
 
-  /** Makes the key with this hash the primary key, which this node encrypts with. */
+  /** Makes the key with this hash the primary key, which this node uses for encryption. */
   async use(hash: string): Promise<void> {
     const key = findKeyByHash(hash, this.#currentKeys);
     if (key === undefined || key === this.#currentKeys[0]) return;
@@ -69,7 +69,7 @@ export function findKeyByHash(hash: string, keys: readonly Uint8Array[]): Uint8A
   return keys.find((key) => hashOfKey(key) === hash);
 }
 
-/** The key is long and random, so its hash need not be kept secret. */
+/** Hashes a gossip key. The key is long and random, so its hash need not be kept secret. */
 function hashOfKey(key: Uint8Array): string {
   return createHash('sha256').update(key).digest('hex');
 }

@@ -1,6 +1,6 @@
 /**
- * Finds a node of a token's cluster through `--join` or mDNS and requests a certificate from it, retrying until a node
- * responds.
+ * Joins a secured cluster with a token. It finds one of the cluster's nodes through `--join` or mDNS and requests a
+ * certificate from it, retrying until a node responds.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoffMs } from '../../base/backoff.ts';
@@ -32,11 +32,14 @@ export interface TokenJoin {
   readonly logger: Logger;
   readonly now: () => number;
   readonly signal: AbortSignal;
-  /** The gossip addresses that the node remembers. */
+  /** The gossip addresses that the node saved in a previous run. */
   readonly peers: readonly Endpoint[];
 }
 
-/** Rejects with a {@link ConfigError} that contains the cluster's reason, or with the signal's abort reason. */
+/**
+ * Obtains a certificate with the token. Rejects with a {@link ConfigError} that explains why the cluster refused, or
+ * with the signal's abort reason.
+ */
 export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate> {
   const { config, logger, signal } = wanted;
   let logged = '';
@@ -52,7 +55,8 @@ export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate>
     const text =
       'no node in the cluster has issued a certificate to this node yet: ' +
       `${reasons.join('; ') || 'mDNS found no nodes: start another node with --zeroconf as well, or specify one with --join'}`;
-    // One of the reasons includes the current time, which must not make the message count as new.
+    // Strip timestamps before comparing, because one of the reasons includes the current time and would otherwise be
+    // logged on every attempt.
     const reason = text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, '');
     if (reason !== logged) logger.log('warn', 'security', { text });
     logged = reason;
@@ -87,8 +91,8 @@ async function askAll(
 }
 
 /**
- * Returns the addresses to try. `isThorough` waits for all mDNS results, and is set once the first node that mDNS found
- * did not help.
+ * Returns the addresses to try. If `isThorough` is true, it waits for all mDNS results instead of only the first. The
+ * flag is set after the first attempt has failed.
  */
 export async function findJoinAddresses(
   config: NodeConfig,

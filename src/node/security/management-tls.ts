@@ -1,6 +1,6 @@
 /**
- * Implements `--tls`, which secures the management port with the user's own certificate while the cluster's other ports
- * remain unencrypted.
+ * Implements `--tls`, which secures the management port with a user-supplied certificate while the cluster's other
+ * ports remain unencrypted.
  */
 import { ConfigError } from '../../config/config-error.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
@@ -10,8 +10,8 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 
 /**
- * Rejects with {@link ConfigError} if the files cannot be used. Adds a function to `closers` that stops watching the
- * files.
+ * Loads the certificate for the management port. Rejects with {@link ConfigError} if the files cannot be used. Adds a
+ * function to `closers` that stops watching the files.
  */
 export async function managementTls(
   { tls, caFile, certFile, keyFile }: NodeConfig,

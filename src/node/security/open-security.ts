@@ -28,15 +28,15 @@ import { clockText } from '../clock-check.ts';
 import { saveRound, readSavedRound, laterRound } from './secure-rounds.ts';
 
 const GOSSIP_KEY_BYTES = 32;
-/** A clock that is off by more than this causes a warning. */
+/** The largest clock difference that does not cause a warning. */
 const CLOCK_TOLERANCE_MS = 60_000;
-/** The interval at which a clock that has not been set yet is polled. */
+/** The polling interval while waiting for the system clock to be set. */
 const CLOCK_POLL_MS = 500;
-/** A clock that shows an earlier time is certainly wrong, so the certificate is not to blame. */
+/** A clock that shows a time before this date is certainly wrong, so the problem is not with the certificate. */
 const CLOCK_UNSET_BEFORE = Date.UTC(2025, 0);
 /**
- * The maximum number of other nodes that are asked for the progress of securing a running cluster, and the timeout for
- * those requests.
+ * The maximum number of other nodes to query for the current round while a running cluster is being secured, and the
+ * timeout for those queries.
  */
 const QUERIED_NODES_MAX = 16;
 const QUERY_TIMEOUT_MS = 3_000;
@@ -44,16 +44,16 @@ const QUERY_TIMEOUT_MS = 3_000;
 export interface SecurityStart {
   readonly config: NodeConfig;
   readonly nodeId: NodeId;
-  /** The directory in which the identity is stored, or undefined to keep it only in memory. */
+  /** The directory where the identity is stored, or undefined to keep it only in memory. */
   readonly dataDir: string | undefined;
   /** The cluster that the node's data belongs to. */
   readonly clusterId: ClusterId | undefined;
   /** Whether this node is the only voter according to its data. */
   readonly isOnlyVoter: boolean;
-  /** The gossip addresses that the node remembers. */
+  /** The gossip addresses that the node saved in a previous run. */
   readonly peers: readonly Endpoint[];
   readonly logger: Logger;
-  /** Whether the application provided no logger, in which case the output of `logger` is discarded. */
+  /** True if the application did not provide a logger, in which case the output of `logger` is discarded. */
   readonly isSilent?: boolean;
   /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
@@ -61,38 +61,38 @@ export interface SecurityStart {
   readonly certificateLifeMs?: number | undefined;
   /** Called when changed certificate files are rejected. */
   readonly onReloadFailed?: () => void;
-  /** Aborts the wait for a cluster to join. */
+  /** Aborts the wait to join a cluster. */
   readonly signal: AbortSignal;
 }
 
 export interface NodeSecurity {
   readonly identity: CurrentIdentity;
-  /** The CA keys with which a voter signs certificates. */
+  /** The CA keys that a voter uses to sign certificates. */
   readonly keys: AuthorityKeys;
   /** The identity's directory, or undefined if the identity is kept only in memory. */
   readonly folder: IdentityFolder | undefined;
   /**
-   * The configuration, including the settings that the identity implies: the gossip keyring file, and whether this node
-   * creates the cluster.
+   * The configuration, including the settings that are derived from the identity. These are the gossip keyring file,
+   * and whether this node creates the cluster.
    */
   readonly config: NodeConfig;
-  /** The gossip keys of a node that has no keyring file. */
+  /** The gossip keys, if the node does not have a keyring file. */
   readonly gossipKeys: readonly Uint8Array[] | undefined;
   /** Whether this node has secured its cluster, but authentication is not enforced yet. */
   readonly isUnfinished: boolean;
   /**
-   * Returns the gossip encryption checks for each round of securing a running cluster. Returns undefined if the user
-   * manages the gossip keys, in which case the checks do not change.
+   * Returns the gossip encryption settings for a given round of the procedure that secures a running cluster. Returns
+   * undefined if the user manages the gossip keys, in which case the settings do not change.
    */
   readonly checksOf: (plain: PlainConnections) => GossipChecks | undefined;
-  /** The user's own certificates, if they are in use. */
+  /** The user-supplied certificates, if they are in use. */
   readonly own?: OwnCertificates;
 }
 
 /**
- * Resolves with undefined for a node that is not secured. Rejects with {@link ConfigError} if the identity does not
- * match the settings or the cluster rejects the token, and with `IdentityFolderError` if the identity's files cannot be
- * used.
+ * Loads or obtains the node's identity. Resolves with undefined for a node that is not secured. Rejects with
+ * {@link ConfigError} if the identity does not match the settings or the cluster rejects the token, and with
+ * `IdentityFolderError` if the identity's files cannot be used.
  */
 export async function openSecurity(start: SecurityStart): Promise<NodeSecurity | undefined> {
   const { config, dataDir, clusterId, isOnlyVoter, logger } = start;
@@ -168,8 +168,8 @@ async function checkNoSecuredSibling({ clusterName, nodeId }: NodeConfig, siblin
 }
 
 /**
- * Determines the current round of securing a running cluster. A node that was down during the process learns it from
- * the other nodes.
+ * Determines the current round while a running cluster is being secured. A node that was down during the procedure gets
+ * the round from the other nodes.
  */
 async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): Promise<PlainConnections> {
   const { config, dataDir } = start;
@@ -197,27 +197,30 @@ async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): 
 }
 
 /**
- * Returns the directory in which a node without a log stores its identity, which is `--data-dir`. Without that option,
- * the identity is kept only in memory.
+ * Returns the directory where a node without a log stores its identity, which is `--data-dir`. Without that option, the
+ * identity is kept only in memory.
  */
 export function identityHome({ kind, inMemory, dataDir }: NodeConfig): string | undefined {
   return kind === 'voter' || inMemory ? undefined : dataDir;
 }
 
-/** Returns the ID in the stored certificate of a node without a log, because such a node must use that name. */
+/**
+ * Returns the node ID from the stored certificate for a node without a log. Such a node must use the ID in its
+ * certificate.
+ */
 export function storedNodeId(config: NodeConfig): NodeId | undefined {
   const home = identityHome(config);
   const kept = home === undefined ? undefined : new IdentityFolder(home).read();
   return kept?.identity.kind === 'node' ? kept.identity.nodeId : undefined;
 }
 
-/** Returns the addresses and host names at which programs may reach the node. */
+/** Returns the addresses and host names that clients may use to reach the node. */
 export function hostsOf({ endpoints, interface: on }: NodeConfig): readonly string[] {
   const hosts = [on.address, hostname(), ...Object.values(endpoints).map(({ advertise }) => advertise.host)];
   return [...new Set(hosts)].filter((host) => /^[\w.:-]+$/.test(host) && host !== '0.0.0.0' && host !== '::');
 }
 
-/** Issues a certificate that the node signs for itself, which only voters can do. */
+/** Issues a certificate for this node using its local CA key. Only voters can do this. */
 export function ownCertificate(
   authority: Authority,
   identity: Identity,
@@ -335,7 +338,7 @@ async function checkNoExistingCluster({ config, signal }: SecurityStart): Promis
   ]);
 }
 
-/** The startup options, together with the treatment of plaintext connections. */
+/** The startup options, together with the mode for plaintext connections. */
 type DecidedStart = SecurityStart & { readonly plain: PlainConnections };
 
 function createSecuredCluster(start: DecidedStart, folder: IdentityFolder | undefined): NodeSecurity {
@@ -381,7 +384,7 @@ async function rejoin(
   ]);
 }
 
-/** `kept` is the stored identity of a node that was in the cluster before. */
+/** Joins a cluster with a token. `kept` is the stored identity if the node was in the cluster before. */
 async function join(
   start: SecurityStart,
   folder: IdentityFolder | undefined,

@@ -1,7 +1,7 @@
 /**
- * Logs the members whose certificates this node rejects, in a cluster that uses the user's own certificates. Gossip
- * does not use TLS, so such a member appears alive even though all connections to it fail. Only the leader and nodes
- * without a leader perform the check, and they check each member only once.
+ * Logs the members whose certificates this node rejects, in a cluster that uses user-supplied certificates. Gossip does
+ * not use TLS, so such a member appears alive even though all connections to it fail. Only the leader and nodes without
+ * a leader perform the check, and they check each member only once.
  */
 import { connect } from 'node:tls';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -63,7 +63,7 @@ function verify({ host, port }: Endpoint, { authorities }: TlsMaterial, signal: 
     const socket = connect(options, () => {
       const issuer = socket.getPeerX509Certificate()?.issuer?.replaceAll('\n', ', ') ?? 'an unnamed CA';
       resolve(socket.authorized ? 'trusted' : { issuer, code: String(socket.authorizationError) });
-      // A reset would make the peer log a failed handshake.
+      // Close gracefully, because a reset would make the peer log a failed handshake.
       socket.resume().end();
     });
     const close = (): void => void socket.destroy();

@@ -10,7 +10,7 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
 /** The maximum number of nodes to contact. */
 const CONTACTED_NODES_MAX = 5;
-/** The error code with which a node rejects an unauthenticated caller. */
+/** The error code that a node returns when it rejects an unauthenticated caller. */
 const UNKNOWN_CALLER = 'FUNK_UNKNOWN_CALLER';
 
 /**

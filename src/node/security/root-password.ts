@@ -1,4 +1,4 @@
-/** Sets the `root` user's password to the one that `funknode recover root-password` left in the data directory. */
+/** Sets the `root` user's password to the one that `funknode recover root-password` wrote to the data directory. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Logins } from '../../api/access/access-control.ts';
@@ -45,7 +45,7 @@ async function applyPasswordFile(path: string, { store, logins, logger }: Depend
   if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash });
   else await changeAuth(store, { kind: 'setPassword', user: ROOT, passwordHash });
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
-  // If the file reappeared after a power failure, it would undo later password changes.
+  // Remove the file durably. If it reappeared after a power failure, it would undo later password changes.
   await removeDurably(path);
   logger.log('warn', 'security', {
     text: 'the root user now has the password set by "funknode recover root-password"',

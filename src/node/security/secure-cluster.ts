@@ -30,19 +30,21 @@ export interface SecuredCluster {
   readonly now: () => number;
 }
 
-/** Secures the cluster as soon as it has a leader. Returns a function that cancels this. */
+/** Secures the cluster as soon as it has a leader. Returns a function that cancels the operation. */
 export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
   const { handle, logger } = cluster;
   const { identity } = cluster.security;
   let isUnderWay = false;
-  /** Whether the `root` user exists. It is not required until plaintext connections are rejected. */
+  /**
+   * Whether the `root` user has been created. Authentication is not enforced until plaintext connections are rejected.
+   */
   let isPrepared = false;
   let credential: string | undefined;
   let isStopped = false;
   let timer: NodeJS.Timeout | undefined;
   const check = (): void => {
     const { leader, id } = handle.view();
-    // With the user's own certificates, every voter would attempt this, so only the leader does.
+    // With user-supplied certificates, every voter runs this code, so restrict the work to the leader.
     const isWanted = cluster.security.isUnfinished ? leader !== undefined : leader === id;
     if (isUnderWay || isStopped || !isWanted || (isPrepared && identity.plain !== 'refused')) return;
     isUnderWay = true;

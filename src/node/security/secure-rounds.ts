@@ -1,9 +1,9 @@
 /**
  * Secures a running cluster without downtime. Each node is restarted once to get a certificate. When all nodes have one
- * and an operator gives the command, they advance together. First, all nodes connect with TLS while still accepting
- * plaintext connections. Once they all do, plaintext connections are rejected.
+ * and an operator gives the command, they advance through the rounds together. First, all nodes connect with TLS while
+ * still accepting plaintext connections. Once every node has switched, plaintext connections are rejected.
  *
- * Each node advertises its round in a gossip tag, and follows when another node advances.
+ * Each node advertises its round in a gossip tag, and advances when it sees that another node has advanced.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ const ROUNDS: readonly PlainConnections[] = ['sent', 'accepted', 'refused'];
  * running.
  */
 const FILE = 'SECURING';
-/** Gossip settles within this time after a node has joined or left. */
+/** The time that gossip needs to converge after a node has joined or left. */
 const SETTLED_MS = 3_000;
 
 export interface RoundsOptions {
@@ -49,7 +49,7 @@ export class SecureRounds implements Securing, Disposable {
   #isMoving = false;
   #text = '';
   #reportTimer: NodeJS.Timeout | undefined;
-  /** The callbacks to call when all nodes have finished. */
+  /** The callbacks to invoke when all nodes have finished. */
   readonly #waiting: Set<() => void> = new Set();
 
   constructor(options: RoundsOptions) {
@@ -62,7 +62,7 @@ export class SecureRounds implements Securing, Disposable {
     return lagging(this.#node.handle.view(), plain);
   }
 
-  /** Starts following the rounds, once the node takes part in gossip. */
+  /** Starts tracking the rounds. It is called once the node has joined gossip. */
   run(node: RunningNode): void {
     this.#node = node;
     if (this.#options.identity.plain === 'refused') return;
@@ -174,8 +174,8 @@ function isUp({ status }: MemberView): boolean {
 }
 
 /**
- * Lists the nodes that would be locked out if this node advanced, grouped by what they need. A node that is down but
- * has a certificate is not listed, because it learns the current round when it starts.
+ * Lists the nodes that would be locked out if this node advanced, grouped by the action that they require. A node that
+ * is down but has a certificate is not listed, because it fetches the current round when it starts.
  */
 function lagging({ id, members, configuration }: NodeView, round: PlainConnections): readonly string[] {
   const known = new Set<string>(members.map(({ name }) => name));
@@ -198,7 +198,7 @@ function needOf(member: MemberView, round: PlainConnections): readonly [string, 
   return isUp(member) ? NEEDS.certificate : NEEDS.down;
 }
 
-/** What a node is missing, and how to fix it. */
+/** The reasons why a node is not ready, each with its remedy. */
 const NEEDS = {
   certificate: ['without a certificate', 'restart with a --token from "funkctl token create"'],
   down: ['down, and without a certificate', 'start with --token, or remove with "funkctl node rm"'],

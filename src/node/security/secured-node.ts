@@ -1,6 +1,6 @@
 /**
- * Manages a secured node's identity while the node runs. It renews the certificate, issues certificates to others, and
- * secures a cluster that the node has created.
+ * Manages a secured node's identity while the node runs. It renews the certificate, issues certificates to other nodes
+ * and users, and secures the cluster if this node created it.
  */
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
@@ -60,7 +60,10 @@ export class SecuredNode implements Disposable {
     this.#now = now;
   }
 
-  /** Resolves with undefined for a node that is not secured. Rejects with the same errors as {@link openSecurity}. */
+  /**
+   * Opens the node's identity. Resolves with undefined for a node that is not secured. Rejects with the same errors as
+   * {@link openSecurity}.
+   */
   static async open(start: SecurityStart): Promise<SecuredNode | undefined> {
     const security = await openSecurity(start);
     return security && new SecuredNode(security, start);
@@ -70,12 +73,12 @@ export class SecuredNode implements Disposable {
     return this.#security.identity;
   }
 
-  /** The configuration, including the settings that the identity implies. */
+  /** The configuration, including the settings that are derived from the identity. */
   get config(): NodeConfig {
     return this.#security.config;
   }
 
-  /** The gossip keys of a node that has no keyring file. */
+  /** The gossip keys, if the node does not have a keyring file. */
   get gossipKeys(): readonly Uint8Array[] | undefined {
     return this.#security.gossipKeys;
   }
@@ -107,13 +110,13 @@ export class SecuredNode implements Disposable {
     };
   }
 
-  /** Returns undefined if the user manages the gossip keys. */
+  /** Returns the gossip key manager, or undefined if the user manages the gossip keys. */
   #gossipKeysOf(loop: NodeLoop): GossipKeys | undefined {
     const { checksOf, folder } = this.#security;
     return checksOf('refused') === undefined ? undefined : new GossipKeys(loop, folder);
   }
 
-  /** Starts the background tasks, once the node takes part in gossip. */
+  /** Starts the background tasks. It is called once the node has joined gossip. */
   run({ handle, loop, access, config }: RunningDependencies): void {
     const parts = { security: this.#security, handle, logger: this.#logger, now: this.#now };
     const { identity, isUnfinished, own, checksOf } = this.#security;
@@ -126,7 +129,7 @@ export class SecuredNode implements Disposable {
     };
     const follow = (): void => {
       // Other nodes drop a non-member's requests (`sender-permissions.ts`) once they see its certificate. A certificate
-      // from the user's own CA is treated as a voter's.
+      // from a user-supplied CA is treated as a voter's certificate.
       const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined;
       loop.keysRefusal = isLimited && identity.plain !== 'sent' ? NO_KEY_ACCESS : refusal;
     };
@@ -146,7 +149,7 @@ export class SecuredNode implements Disposable {
     });
     this.#endClockCheck = checkClock(parts);
     this.#foreign = new ForeignClusters({ ...parts, identity, isSilent: this.#isSilent });
-    // The user's own certificates are renewed by another program.
+    // User-supplied certificates are renewed by another program.
     const store = new LocalStoreAccess(loop);
     if (own === undefined) {
       const renewal = new CertificateRenewal({ ...parts, config, lifeMs: this.#lifeMs });
@@ -168,8 +171,8 @@ export class SecuredNode implements Disposable {
   }
 
   /**
-   * Reloads the user's own certificates. Resolves with the reason why the files were rejected, or with undefined if
-   * they are in use or there are none.
+   * Reloads the user-supplied certificates. Resolves with the reason why the files were rejected, or with undefined if
+   * they were accepted or none are configured.
    */
   async readAgain(): Promise<string | undefined> {
     return await this.#security.own?.readAgain();

@@ -1,10 +1,10 @@
 /**
- * Keeps the shards that this node may serve in memory that is shared by the node's thread (the writer) and the
- * application's thread (the reader). On each call, the reader compares the lease's expiry with both clocks
- * (docs/ownership.md 1), so data that was written before either thread stalled still expires on time.
+ * Publishes the shards that this node may serve in memory that is shared between the node's thread (the writer) and the
+ * application's thread (the reader). On each call, the reader compares the lease's expiry with both the monotonic and
+ * the wall clock (docs/ownership.md 1), so the lease expires on time even if either thread has stalled.
  *
- * A sequence lock guards the memory. The sequence number is odd during a write, and values that are read between two
- * equal, even numbers are consistent.
+ * A sequence lock guards the memory. The sequence number is odd during a write. A read is consistent if the number is
+ * even and does not change during the read.
  */
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { Ownership, ServingEdition } from '../../model/shard-map.ts';
@@ -14,7 +14,7 @@ import { jumpBeyond, type ReadableClock } from '../../io/system-clock.ts';
 const SHARDS_MAX = 65_535;
 /** The offsets are in 32-bit words. A floating-point number takes two words. */
 const SEQUENCE = 0;
-/** This word is 1 from a call to `owns` until the end of that turn of the application's event loop. */
+/** A flag that is set to 1 when the application calls `owns`, and is cleared at the end of that event loop turn. */
 const ASKING = 1;
 const UNTIL = 2;
 const AHEAD = 4;
@@ -72,7 +72,7 @@ export class OwnershipWriter {
   }
 
   /**
-   * Whether the application may still act on a result of `owns` that `publish` has just revoked. Read it after
+   * Whether the application may still be acting on an `owns` result that `publish` has just revoked. Read it after
    * `publish`, because any later call to `owns` sees the published state.
    */
   get isAsking(): boolean {
@@ -126,7 +126,10 @@ export class OwnershipReader {
     return undefined;
   }
 
-  /** Sets the `ASKING` flag until the next immediate, which runs after all synchronous work that follows the call. */
+  /**
+   * Sets the `ASKING` flag until the next `setImmediate` callback, which runs after all synchronous work that follows
+   * the call.
+   */
   #beginAsking(): void {
     this.#isAsking = true;
     Atomics.store(this.#words, ASKING, 1);

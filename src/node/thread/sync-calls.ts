@@ -7,7 +7,8 @@ import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { type SyncResponse, type SyncRequest, WORD_ANSWERS } from './thread-messages.ts';
 
 /**
- * No turn of a node takes this long. After a timeout, further calls do not block until the late response has arrived.
+ * The timeout for a call, which is longer than any normal turn of the node's loop. After a timeout, further calls do
+ * not block until the late response has arrived.
  */
 const TIMEOUT_MS = 1_000;
 
@@ -27,7 +28,10 @@ export class SyncCalls {
     this.#words = new Int32Array(words);
   }
 
-  /** Returns undefined if the node does not respond in time, because it has exited or its thread is blocked. */
+  /**
+   * Sends a request and blocks until the response arrives. Returns undefined if the node does not respond in time,
+   * because it has exited or its thread is blocked.
+   */
   ask(question: SyncRequest): SyncResponse | undefined {
     this.#receive();
     const timeoutMs = this.#lastAnswered === this.#lastNumber ? TIMEOUT_MS : 0;

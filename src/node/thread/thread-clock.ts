@@ -1,13 +1,13 @@
 /**
- * The monotonic clock of the node's thread, as read from the application's thread. In Node.js, all threads share one
- * clock. In Bun and Deno, each thread's clock starts at zero, so the offset is measured. The estimate is never behind
- * the node's clock, so a lease can appear to expire early, but never late.
+ * Estimates the node thread's monotonic clock from the application's thread. In Node.js, all threads share one clock.
+ * In Bun and Deno, each thread's clock starts at zero, so the offset is measured. The estimate is never behind the
+ * node's clock, so a lease can appear to expire early, but never late.
  */
 import type { RuntimeName } from '../../io/runtime.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
 
 /**
- * A reading `nodeMs` of the node's clock, taken at some point between `beforeMs` and `afterMs` on the application's
+ * A sample of the node's clock. `nodeMs` was read at some point between `beforeMs` and `afterMs` on the application's
  * clock.
  */
 export interface ClockSample {
@@ -44,7 +44,7 @@ export class ThreadClock implements ReadableClock {
 
   monotonic(): number {
     if (!this.#isPrecise() && this.#own.monotonic() >= this.#nextRoundAt) this.#measure();
-    // A more precise estimate is lower, and the clock must not run backward.
+    // Refining the estimate can only lower it, so make sure that the clock does not run backward.
     this.#latest = Math.max(this.#latest, this.#own.monotonic() + this.#offsetMax);
     return this.#latest;
   }

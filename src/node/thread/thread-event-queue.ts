@@ -8,11 +8,14 @@ import { type FromThread, WORD_TAKEN, WORD_WAITS } from './thread-messages.ts';
 
 /** The maximum total weight (see `weightOf`) of messages that have been sent but not received yet. */
 const IN_FLIGHT_MAX = 1_000;
-/** The maximum total weight of queued messages. It matches the number that streams buffer for a slow subscriber. */
+/**
+ * The maximum total weight of queued messages. It matches the number of events that streams buffer for a slow
+ * subscriber.
+ */
 const WAITING_MAX = 10_000;
 /** The weight that remains in the queue after messages have been dropped. */
 const WAITING_AFTER_DROP = 9_000;
-/** The number of listed shards that adds one unit to an event's weight. */
+/** An event's weight increases by one for each group of this many shards that it lists. */
 const SHARDS_PER_UNIT = 64;
 
 export class ThreadEventQueue {
@@ -84,7 +87,7 @@ export class ThreadEventQueue {
     this.#post(notice);
   }
 
-  /** Drops many messages at a time, because each pass scans the whole queue. */
+  /** Drops the oldest messages in bulk, because each pass scans the whole queue. */
   #dropOldest(): void {
     this.#waiting = this.#waiting.filter((notice) => {
       if (this.#waitingWeight <= WAITING_AFTER_DROP || !isDroppable(notice)) return true;
@@ -112,8 +115,8 @@ export class ThreadEventQueue {
 }
 
 /**
- * The application's end of the queue. It counts the received messages, and requests more when the queue is waiting for
- * that.
+ * The application's end of the queue. It counts the received messages, and requests more if the sender is waiting for
+ * capacity.
  */
 export class ThreadEventReader {
   readonly #words: Int32Array;

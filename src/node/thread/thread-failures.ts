@@ -18,7 +18,7 @@ export interface ErrorClass {
   readonly prototype: FunkError;
 }
 
-/** The maximum depth to which the chain of causes is preserved. */
+/** The maximum number of nested causes that are preserved. */
 const CAUSES_MAX = 4;
 
 export function toThreadFailure(error: unknown, depth = 0): ThreadFailure {

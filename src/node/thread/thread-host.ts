@@ -86,7 +86,10 @@ export class ThreadHost {
     return present(report, 'a reload must return a report');
   }
 
-  /** A call that is canceled while its message is still queued is never sent. */
+  /**
+   * Requests a hook call from the application's thread. If the call is canceled while its message is still queued, the
+   * message is never sent.
+   */
   #callHook(createNotice: (id: number) => FromThread, signal: AbortSignal): Promise<HookOutcome> {
     this.#lastHookCall += 1;
     const id = this.#lastHookCall;
@@ -215,7 +218,7 @@ export class ThreadHost {
   }
 }
 
-/** Values that cannot be cloned to another thread are logged as text. */
+/** Makes log fields safe to send to another thread. Values that cannot be cloned are converted to text. */
 function plainFields(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(fields).map(([name, value]) => [

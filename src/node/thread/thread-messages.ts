@@ -49,7 +49,7 @@ export type ToThread =
       readonly failure: string | undefined;
       /** For a release, the states to hand over to the next owners. */
       readonly states: readonly ShardState[];
-      /** The report of a reload that an operator requested. */
+      /** The report for a reload that an operator requested. */
       readonly report?: ReloadReport;
     }
   | { readonly kind: 'heartbeat' }
@@ -57,7 +57,7 @@ export type ToThread =
   | { readonly kind: 'more' }
   | { readonly kind: 'stop' };
 
-/** The messages from the node's thread, which arrive in the order in which they occurred in the node. */
+/** The messages from the node's thread, which arrive in the order that the node produced them. */
 export type FromThread =
   /** The core has been created. This message precedes all events. */
   | {
@@ -99,9 +99,9 @@ export interface LastReadings {
   readonly stats: NodeStats;
 }
 
-/** The requests for which the application's thread blocks until it gets a response. */
+/** The synchronous requests, which block the application's thread until the response arrives. */
 export type SyncRequest =
-  /** `basis` is the edition of the view that the application already has, or 0 if it has none. */
+  /** `basis` is the version number of the view that the application already has, or 0 if it has none. */
   | { readonly kind: 'view'; readonly basis: number }
   | { readonly kind: 'stats' }
   | { readonly kind: 'clock' }

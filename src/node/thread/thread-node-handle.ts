@@ -1,5 +1,5 @@
 /**
- * The handle of a node that runs in a worker thread. Requests are sent as messages, reads block until the node
+ * The handle for a node that runs in a worker thread. Requests are sent as messages, reads block until the node
  * responds, and `owns` reads shared memory.
  */
 import { isObject } from '../../base/arguments.ts';
@@ -26,7 +26,7 @@ import { ViewReceiver } from './thread-view.ts';
 
 export interface ThreadLink {
   readonly memory: ThreadMemory;
-  /** The clock of the node's thread. */
+  /** The node thread's clock. */
   readonly clock: ReadableClock;
   post(message: ToThread): void;
   /** Blocks until the thread responds. Returns undefined if it does not. */
@@ -172,7 +172,10 @@ export class ThreadNodeHandle extends NodeHandle {
     else waiting?.resolve(outcome.value);
   }
 
-  /** Handles the thread's exit. If it sent no final readings, the latest known ones are kept, but without a lease. */
+  /**
+   * Handles the thread's exit. If the thread did not send a final view and statistics, the latest known ones are kept,
+   * and the lease is marked as lost.
+   */
   end(last: LastReadings | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;

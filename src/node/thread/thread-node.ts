@@ -29,7 +29,7 @@ import { SyncCalls } from './sync-calls.ts';
 import type { NodeThreadData } from '../node-worker.ts';
 import { EXIT_FAILED } from '../../model/exit-codes.ts';
 
-/** The errors that keep their class when they cross threads, which are the ones that `index.ts` exports. */
+/** The error classes that are preserved across threads. They are the ones that `index.ts` exports. */
 const KNOWN_ERRORS: readonly ErrorClass[] = [
   ConfigError,
   NotRunningError,
@@ -237,9 +237,9 @@ export class ThreadNode implements NodeRunner {
   }
 
   /**
-   * Calls a hook. This runs in the application's thread even if there is no hook, because any work that the application
-   * started after calling `owns` in its current event loop turn has finished by then. Shards are therefore released
-   * only after the application's turn or its hook has completed, just as with a single thread.
+   * Calls a hook. The call goes through the application's thread even if no hook is defined, because by the time it
+   * runs, any work that the application started after calling `owns` in the same event loop turn has finished. Shards
+   * are therefore released only after the application's turn or its hook has completed, just as with a single thread.
    */
   #callHook(id: number, call: (signal: AbortSignal) => Promise<readonly ShardState[] | undefined>): void {
     const controller = new AbortController();
@@ -297,7 +297,7 @@ function threadError(source: WorkerSource, cause: unknown): NodeThreadError {
   return new NodeThreadError(`the node's thread (${place}) failed: ${message}`, { cause });
 }
 
-/** Returns an error that names the settings which cannot be cloned to another thread, if there are any. */
+/** Returns an error that lists the settings that cannot be cloned to another thread, if there are any. */
 function unclonable(config: NodeConfig): ConfigError | undefined {
   const names = Object.entries(config).flatMap(([name, value]) => {
     try {

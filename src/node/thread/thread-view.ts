@@ -1,6 +1,6 @@
 /**
- * Sends a node's view to another thread as a delta. A shard map takes 100 kB, and among a thousand members usually only
- * the `lastHeard` times change.
+ * Sends a node's view to another thread as a delta. A full copy would be wasteful, because a shard map takes 100 kB,
+ * and even with a thousand members, usually only the `lastHeard` times change.
  */
 import { present } from '../../base/assert.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
@@ -8,7 +8,7 @@ import type { ShardMap } from '../../model/shard-map.ts';
 
 export interface ViewAnswer {
   /**
-   * The edition of the view that the reader has after this response. The reader sends it back as `basis` in its next
+   * The version number of the view after this response is applied. The reader sends it back as `basis` in its next
    * request.
    */
   readonly edition: number;
@@ -33,7 +33,7 @@ export class ViewSender {
   #edition = 0;
   #sent: NodeView | undefined;
 
-  /** `basis` is the edition that the reader has, or 0 if it has none. */
+  /** Returns the delta for a view. `basis` is the version number of the reader's view, or 0 if it has none. */
   answer(view: NodeView, basis: number): ViewAnswer {
     const before = basis === this.#edition ? this.#sent : undefined;
     this.#edition += 1;

@@ -10,16 +10,19 @@ import type { Logger } from '../../model/ports/logger.ts';
 import type { AuditRecord } from '../../api/access/access-control.ts';
 
 const KEPT = 1_000;
-/** A rejected caller can retry immediately, so lines beyond this rate are only counted. */
+/**
+ * The maximum rate of log lines, because a rejected caller can retry immediately. Excess lines are counted but not
+ * written.
+ */
 const LINES_PER_SECOND = 100;
 
 export interface AuditLogOptions {
-  /** The file to which each record is appended as a line. If it is undefined, records go to the logger. */
+  /** The path of the audit file, which gets one line per record. If it is undefined, records go to the logger. */
   readonly file: string | undefined;
   readonly logger: Logger;
   /** Returns the current time in Unix milliseconds. */
   readonly wall: () => number;
-  /** Returns the index up to which this node has applied the log. */
+  /** Returns the index of the last log entry that this node has applied. */
   readonly appliedIndex: () => number;
   readonly onRefused?: (record: AuditRecord) => void;
 }

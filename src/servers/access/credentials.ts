@@ -1,4 +1,4 @@
-/** Determines whom a certificate, token or password belongs to. */
+/** Resolves a certificate, token or password to the user or node that it identifies. */
 import { accessTokenIn, basicLogin, isAccessToken } from '../../api/access/authorization-header.ts';
 import type { Caller } from '../../model/access.ts';
 import { type AccessToken, type AuthUser, type AuthView, belongsToUser } from '../../model/auth.ts';
@@ -18,8 +18,8 @@ export type Credential = {
 );
 
 /**
- * A caller that stays authenticated after its token has expired. Until then, the token itself is checked, because it
- * may be revoked.
+ * A caller that stays authenticated after its token has expired. Before it expires, the token is still checked as
+ * usual, because it may have been revoked.
  */
 class LastingCaller implements Caller {
   readonly address: string;
@@ -57,7 +57,10 @@ export class Credentials {
   readonly #wall: () => number;
   /** The credential for each verified token. The cache is cleared when users change. */
   readonly #known: Map<string, Credential> = new Map();
-  /** The verified logins, each with the user name and the password hash that the store had at the time. */
+  /**
+   * The verified logins. Each one records the user name and the password hash that was stored at the time of
+   * verification.
+   */
   readonly #logins: Map<string, Pick<AuthUser, 'name' | 'passwordHash'>> = new Map();
 
   constructor(passwords: Passwords, wall: () => number) {
@@ -77,7 +80,8 @@ export class Credentials {
     this.#resolveToken(token, view);
     const known = this.#known.get(token);
     if (known?.kind !== 'user' || known.endsAt === undefined) return caller;
-    // An expired access token is not extended, because its bearer could have requested a certificate in time.
+    // An expired access token gets no extension, because its holder could have exchanged it for a certificate before it
+    // expired.
     if (known.endsAt <= this.#wall() && isAccessToken(token)) return caller;
     return new LastingCaller(caller, known);
   }
@@ -92,15 +96,17 @@ export class Credentials {
     if (token !== undefined) return this.#resolveToken(token, view);
     if (identity?.kind === 'node') return { kind: 'node', identity, shown: 'certificate', endsAt: undefined };
     if (identity === undefined) return undefined;
-    // A node that has had no leader since it started knows no users, but an operator needs access to diagnose that.
-    // `root` is safe to admit, because it cannot be deleted.
+    // A node that has not had a leader since it started has not loaded any users, but an operator needs access to
+    // diagnose the problem. It is safe to admit `root`, because that user cannot be deleted.
     if (isBlank(view) && identity.user === ROOT)
       return { ...ROOT_BEFORE_OTHERS, shown: 'certificate', endsAt: undefined };
     const found = asUser(view, identity.user, 'certificate', undefined);
     return found?.kind === 'user' && belongsToUser(identity, found.user) ? found : undefined;
   }
 
-  /** Verifies a caller's user name and password, so that `of` recognizes the caller from then on. */
+  /**
+   * Verifies a caller's user name and password and caches the result, so that later calls to `of` recognize the caller.
+   */
   async checkPassword({ token }: Caller, view: AuthView): Promise<void> {
     const login = token === undefined ? undefined : basicLogin(token);
     if (token === undefined || login === undefined || this.#resolveToken(token, view) !== undefined) return;
@@ -115,7 +121,7 @@ export class Credentials {
     // Verifying a password is slow, so it is done separately in `checkPassword`.
     if (/^basic /i.test(token)) {
       const sent = accessTokenIn(token);
-      // A stored password can look like a token, so the password check still applies.
+      // A real password can look like a token, so fall back to the password check.
       return (sent === undefined ? undefined : this.#resolveToken(sent, view)) ?? this.#resolveLogin(token, view);
     }
     const known = this.#known.get(token) ?? this.#read(token, view);
@@ -128,7 +134,9 @@ export class Credentials {
     return found?.kind === 'user' && found.user.passwordHash === login?.passwordHash ? found : undefined;
   }
 
-  /** Invalid tokens are not cached, because anyone can send any number of them. */
+  /**
+   * Verifies a token and caches the result. Invalid tokens are not cached, because anyone can send any number of them.
+   */
   #read(token: string, view: AuthView): Credential | undefined {
     const credential = readToken(token, view);
     if (credential === undefined) return undefined;
@@ -138,7 +146,7 @@ export class Credentials {
   }
 }
 
-/** Returns the stored token that has the ID and the secret of `text`. It may have expired. */
+/** Returns the stored token whose ID and secret match `text`, even if it has expired. */
 function findStoredToken(text: string, view: AuthView): AccessToken | undefined {
   const parts = parseToken(text);
   if (typeof parts === 'string') return undefined;
@@ -146,7 +154,10 @@ function findStoredToken(text: string, view: AuthView): AccessToken | undefined 
   return stored !== undefined && verifySecret(parts.secret, stored.secretHash) ? stored : undefined;
 }
 
-/** Explains why a genuine token cannot authenticate requests. Returns undefined for any other credential. */
+/**
+ * Explains why an otherwise valid token cannot be used to authenticate requests. Returns undefined for any other
+ * credential.
+ */
 export function explainUnusableToken(authorization: string, view: AuthView): string | undefined {
   const stored = findStoredToken(accessTokenIn(authorization) ?? '', view);
   if (stored?.use.kind === 'join')

@@ -1,18 +1,18 @@
 /**
- * The tokens that users get when they log in with a password. The issuing node signs a token, and every node can verify
- * it with the public keys in the store. A login therefore needs no log entry, and a token is equally valid on every
- * node.
+ * Login tokens, which are issued to users who log in with a password. The issuing node signs the token, and every node
+ * can verify it with the public keys in the store. A login therefore does not need a log entry, and the token is valid
+ * on every node.
  */
 import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from 'node:crypto';
 import type { AuthUser, LoginKey } from '../../model/auth.ts';
 
-/** The lifetime of a token. After that, a client must request a new one, which etcd clients do automatically. */
+/** The lifetime of a token. When it expires, the client must request a new one, which etcd clients do automatically. */
 export const TOKEN_MS: number = 24 * 3_600_000;
 /** How long a key is used for signing before the node generates a new one. */
 const SIGNING_MS: number = 24 * 3_600_000;
 /**
- * How long after a token has expired a client may still use it to reopen its watches and renew its leases. The `etcd3`
- * npm package reconnects with its old token, and would otherwise wait for its events forever.
+ * The grace period in which a client may still use an expired token to reopen its watches and renew its leases. The
+ * `etcd3` npm package reconnects with its old token, and would otherwise wait for events forever.
  */
 const STREAMS_MS: number = 6 * 24 * 3_600_000;
 /** The number of leading characters of a public key that identify it in a token. */
@@ -69,11 +69,11 @@ export function readLoginToken(token: string, keys: readonly LoginKey[]): LoginC
     .some(({ publicKey }) =>
       verify(null, Buffer.from(text), publicKeyOf(publicKey), Buffer.from(signature, 'base64url')),
     );
-  // A cluster node signed the token, so its content has the format that `sign` writes.
+  // The token was signed by a node in this cluster, so its payload has the format that `sign` produces.
   return isSigned ? (JSON.parse(Buffer.from(text, 'base64url').toString()) as LoginClaims) : undefined;
 }
 
-/** Returns a marker that shows whether the password has changed, without revealing anything about it. */
+/** Returns a fingerprint that changes when the password changes, without revealing anything about the password. */
 export function passwordMark({ passwordHash }: AuthUser): string {
   return createHash('sha256').update(passwordHash).digest('base64url').slice(0, PASSWORD_MARK_LENGTH);
 }

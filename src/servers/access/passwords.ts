@@ -9,14 +9,19 @@ interface Cost {
   readonly parallelization: number;
 }
 
-/** A hash takes 32 MiB and a tenth of a second. `etcdctl` allows two seconds for a login, even on a busy machine. */
+/**
+ * Computing a hash takes 32 MiB of memory and about 100 ms. It must stay fast even on a busy machine, because `etcdctl`
+ * allows only two seconds for a login.
+ */
 const COST: Cost = { log2: 15, blockSize: 8, parallelization: 1 };
 const MEMORY_BYTES_MAX: number = 64 * 1024 * 1024;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
-/** The maximum number of pending hashes, which take ten seconds in total. Further requests are rejected. */
+/**
+ * The maximum number of queued hash operations, which amounts to ten seconds of work. Further requests are rejected.
+ */
 const WAITING_MAX = 100;
-/** The maximum number of verified passwords that are cached, so that they are accepted again immediately. */
+/** The maximum number of verified passwords to cache. A cached password is accepted without being hashed again. */
 const KNOWN_MAX = 1_000;
 const FORM = /^\$scrypt\$ln=(\d+),r=(\d+),p=(\d+)\$([\w+/]+)\$([\w+/]+)$/;
 
@@ -27,13 +32,13 @@ const derive: (password: string, salt: Uint8Array, bytes: number, options: objec
 export class Passwords {
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
-  /** The key for the cache's HMACs of passwords, which makes them useless outside this process. */
+  /** The HMAC key for cached passwords. It makes the cache entries useless outside this process. */
   readonly #secret: Uint8Array = randomBytes(HASH_BYTES);
   readonly #known: Set<string> = new Set();
 
   /**
-   * Returns a hash in the standard format of password libraries, `$scrypt$ln=15,r=8,p=1$SALT$HASH`. Each call uses a
-   * new salt. Rejects with {@link BusyError} if too many hashes are pending.
+   * Returns a hash in the standard format used by password libraries: `$scrypt$ln=15,r=8,p=1$SALT$HASH`. Each call uses
+   * a new salt. Rejects with {@link BusyError} if too many hashes are pending.
    */
   hash(password: string): Promise<string> {
     return this.#enqueue(async () => {
@@ -45,11 +50,12 @@ export class Passwords {
   }
 
   /**
-   * Verifies a password against `storedHash`, the hash in the store. An empty hash fails after the same delay as a
-   * wrong password. Rejects with {@link BusyError} if too many hashes are pending.
+   * Verifies a password against `storedHash`. If the hash is empty, verification fails but takes as long as it does for
+   * a wrong password. Rejects with {@link BusyError} if too many hashes are pending.
    */
   async verify(password: string, storedHash: string): Promise<boolean> {
-    // Version 0.2.0 stored the hash of an empty password when a request had none.
+    // Never accept an empty password. Version 0.2.0 stored the hash of the empty string when a request did not include
+    // a password.
     if (password === '') return false;
     const mark = createHmac('sha256', this.#secret).update(`${storedHash}\0${password}`).digest('base64');
     if (this.#known.has(mark)) return true;

@@ -7,7 +7,7 @@ import type { KeyRange } from '../../model/kv.ts';
 
 /** The role that grants all permissions. */
 export const ROOT = 'root';
-/** Each permission includes those before it. */
+/** The permissions in ascending order. Each one includes those before it. */
 const ORDER: readonly ManagementRight[] = ['read', 'operate', 'admin'];
 
 export class Rights {
@@ -50,7 +50,7 @@ interface Span {
   readonly end: Uint8Array | undefined;
 }
 
-/** A union of key ranges. As in etcd, a range that starts in one and ends in an adjoining one is also covered. */
+/** A union of key ranges. As in etcd, a range that spans adjacent ranges is also covered. */
 class Coverage {
   readonly #spans: readonly Span[];
 

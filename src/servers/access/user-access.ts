@@ -21,13 +21,13 @@ import { TokenSigner } from './login-tokens.ts';
 import { Passwords } from './passwords.ts';
 import { Rights } from './rights.ts';
 
-/** How long a node that does not follow the store relies on the state that it last fetched. */
+/** How long a node that does not replicate the store may use its cached users and roles. */
 const AUTH_CACHE_MS = 2_000;
 const ALL_RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
 
 /**
- * Persists across restarts whether authentication was enforced. Until it has heard from a leader, a node keeps
- * requiring authentication if it did so before.
+ * Records whether authentication was enforced, and survives restarts. A node that required authentication before a
+ * restart keeps requiring it until it hears from a leader.
  */
 export interface EnforcementMemory {
   readonly wasEnforced: boolean;
@@ -36,21 +36,21 @@ export interface EnforcementMemory {
 
 export interface UserAccessOptions {
   readonly store: StoreAccess;
-  /** Whether the node follows the store. If not, it fetches users and roles from other nodes. */
+  /** Whether the node replicates the store. If not, it fetches users and roles from other nodes. */
   readonly followsStore: boolean;
   /**
-   * Whether the node rejects plaintext connections, in which case callers need permissions regardless of the store's
-   * setting. `recheck` must be called after this changes.
+   * Whether the node rejects plaintext connections. If so, permissions are checked even when authentication is disabled
+   * in the store. `recheck` must be called after this changes.
    */
   readonly isSecured: boolean;
   /** Returns the current time in Unix milliseconds. */
   readonly wall: () => number;
   readonly tokenMs?: number;
-  /** Whether this node signs login tokens. If not, it leaves logins to the leader. Default: true. */
+  /** Whether this node signs login tokens. If not, the leader handles logins. Default: true. */
   readonly signsLogins?: boolean;
   /**
-   * This node's ID. On this node, its own certificate grants the same access to keys as `node.kv`, which the recipes of
-   * an embedded node rely on.
+   * This node's ID. A caller that presents this node's own certificate gets the same access to keys as `node.kv`.
+   * Recipes that run on an embedded node rely on this.
    */
   readonly ownId?: string;
   readonly memory?: EnforcementMemory | undefined;
@@ -99,8 +99,8 @@ export class UserAccess implements AccessControl, Logins {
       void this.#refresh();
       return isServedWithoutLeader(need) ? undefined : UNREADY;
     }
-    // Without certificates, gossip exposes this information to anyone, and nodes that read the shard map from other
-    // nodes have no credential to present.
+    // In an unsecured cluster, anyone can get this information through gossip. Nodes that fetch the shard map from
+    // other nodes also have no credential to present.
     if (!this.#options.isSecured && need.kind === 'manage' && need.right === 'read') return undefined;
     const credential = this.#credentials.of(caller, this.#view);
     if (credential === undefined) {
@@ -111,7 +111,7 @@ export class UserAccess implements AccessControl, Logins {
       const isOwnKeyAccess = credential.identity.nodeId === this.#options.ownId && need.kind !== 'manage';
       return isOwnKeyAccess && this.#options.followsStore ? undefined : refusalOfNode(credential.identity, need);
     }
-    // A node that does not follow the store is not notified when a token is revoked or a user is deleted.
+    // A node that does not replicate the store is not notified when a token is revoked or a user is deleted.
     if (!this.#options.followsStore && !this.#isConfirmed) void this.#refresh();
     const rights = this.#rightsOf(credential.user);
     if (rights.may(need)) return undefined;
@@ -130,7 +130,7 @@ export class UserAccess implements AccessControl, Logins {
 
   standingOf(caller: Caller): Principal {
     const principal = this.#resolvePrincipal(caller);
-    // If reading requires no credential, every caller has the read permission.
+    // In an unsecured cluster, reading does not require a credential, so every caller has the read permission.
     return this.#options.isSecured || principal.rights.length > 0 ? principal : { ...principal, rights: ['read'] };
   }
 
@@ -213,7 +213,7 @@ export class UserAccess implements AccessControl, Logins {
       store.ask({ kind: 'readAuth' }, (answer) => {
         this.#refreshing = undefined;
         const isOld = answer.kind === 'refused' && answer.code === 'OLD_MEMBER';
-        // If the leader's version does not support users, the cluster has none.
+        // If the leader's version does not support users, the cluster cannot have any.
         if (answer.kind === 'done' || isOld) this.#confirmedAt = performance.now();
         const fetched = answer.kind === 'done' && answer.result.kind === 'auth' ? answer.result.auth : this.#view;
         const isNewer = !followsStore || fetched.revision > store.auth.revision;
@@ -252,8 +252,8 @@ function isServedWithoutLeader(need: AccessRequirement): boolean {
 }
 
 /**
- * Authorizes a request from another node. Nodes forward the requests that they cannot serve, on behalf of callers that
- * they have already checked.
+ * Authorizes a request from another node. Nodes forward requests that they cannot serve themselves, after they have
+ * authorized the original caller.
  */
 function refusalOfNode(
   { nodeId, role }: Extract<Identity, { kind: 'node' }>,

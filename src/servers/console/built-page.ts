@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 
-/** `name` is a file name such as `page.js.gz`. */
+/** Reads one of the console's files. `name` is a file name such as `page.js.gz`. */
 export function readBuiltPage(name: string): Promise<Buffer> {
   return readFile(new URL(`./page/${name}`, import.meta.url));
 }

@@ -16,7 +16,7 @@ import { contained, type ReportFailure } from '../../model/contained-failures.ts
  */
 const UPDATE_MS_MIN = 100;
 /**
- * The interval of periodic updates, which catch changes to the view that do not emit an event. They also serve as a
+ * The interval between periodic updates. They pick up view changes that do not emit an event, and also serve as a
  * heartbeat for the page.
  */
 const PULSE_MS = 2_000;
@@ -48,7 +48,10 @@ export class ClusterStateFeed {
     this.#update = contained(options.reportFailure, 'updating the console', (why?: 'pulse') => this.#sendChanges(why));
   }
 
-  /** Sends the full state to `viewer` immediately, and the changes after that. Returns a function that unsubscribes. */
+  /**
+   * Sends the full state to `viewer` immediately, followed by incremental updates. Returns a function that
+   * unsubscribes.
+   */
   open(viewer: Viewer): () => void {
     if (this.#viewers.size === 0) this.#start();
     else this.#update();

@@ -32,25 +32,32 @@ export interface ConsoleOptions extends VitalsSources {
   readonly reportFailure: ReportFailure;
   readonly access?: AccessControl | undefined;
   /**
-   * Calls the management port. If the node has none, this is undefined and the page shows only data from the stream.
+   * Sends a request to the management port. It is undefined if the node has no management port, in which case the page
+   * shows only data from the stream.
    */
   readonly ask?: CallManagement | undefined;
   /** The event history, or undefined if the node does not keep one. */
   readonly history?: History | undefined;
-  /** Returns access to the store with the caller's permissions. */
+  /** Returns a store interface that enforces the caller's permissions. */
   readonly storeFor: (caller: Caller) => StoreAccess;
-  /** Host names that browsers may use without TLS, in addition to names that no third party can control. */
+  /**
+   * Additional host names that browsers may use without TLS. Names that a third party cannot control are always
+   * allowed.
+   */
   readonly ownNames?: readonly string[];
   /** Replaces the TCP probe in simulations. */
   readonly reach?: ReachabilityProbe;
 }
 
 const READ: AccessRequirement = { kind: 'manage', right: 'read' };
-/** The port accepts 128 connections. This limit keeps most of them free for scrapers and load balancers. */
+/**
+ * The maximum number of open streams. The port accepts 128 connections, and this limit keeps most of them free for
+ * scrapers and load balancers.
+ */
 const STREAMS_MAX = 48;
 /**
- * The maximum amount of data buffered for a browser. Above it, the stream is closed and the page reconnects to get the
- * current state.
+ * The maximum amount of data to buffer for a browser. If it is exceeded, the stream is closed and the page reconnects
+ * to get the current state.
  */
 const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
 /** The maximum number of keys in one response. */
@@ -122,8 +129,8 @@ export class Console {
   }
 
   /**
-   * Returns whether {@link answer} should handle the request. Programs that request `/` get the plain page instead, as
-   * do browsers at `/?plain`.
+   * Returns whether {@link answer} should handle the request. Non-browser clients that request `/` get the plain page
+   * instead, and so do browsers that request `/?plain`.
    */
   canHandle({ url = '/', headers }: IncomingMessage): boolean {
     const isPage = (url === '/' || url.startsWith('/?')) && !/^\/\?(?:.*&)?plain\b/.test(url);
@@ -170,7 +177,7 @@ export class Console {
     this.#others.close();
   }
 
-  /** Returns the vitals of the members in the query, for example `?name=n1&name=n2`. */
+  /** Returns the vitals of the members named in the query string, for example `?name=n1&name=n2`. */
   #readVitals(request: IncomingMessage): Promise<object> {
     const peer = peerOf(request.socket, this.#options.identity);
     return this.#vitals.collect(parseQuery(request).getAll('name'), (name) =>
@@ -178,7 +185,10 @@ export class Console {
     );
   }
 
-  /** Returns the routing statistics of the node in the query (`?name=n2`), or of this node if no name is given. */
+  /**
+   * Returns routing statistics for the node named in the query string (`?name=n2`), or for this node if no name is
+   * given.
+   */
   async #routing(request: IncomingMessage): Promise<object> {
     const { handle } = this.#options;
     const { id, members } = handle.view();
@@ -217,7 +227,8 @@ export class Console {
 
   #readLocks(request: IncomingMessage): Promise<object> {
     const { leader, kind } = this.#options.handle.view();
-    // Without a leader, reading the leases would delay the response until it times out. A non-member cannot tell.
+    // Without a leader, reading the leases would block the response until the read times out. A non-member does not
+    // know whether there is a leader, so it always tries.
     const canReadLeases = leader !== undefined || kind === 'non-member';
     return readHeldResources(this.#options.storeFor(this.#callerOf(request)), canReadLeases);
   }
@@ -229,7 +240,7 @@ export class Console {
     return await listKeysForPage(this.#options.storeFor(this.#callerOf(request)), query.get('under') ?? '', limit);
   }
 
-  /** Long-polls for a change to a key with the prefix, for example `?under=shop/&after=17`. */
+  /** Long-polls until a key with the given prefix changes, for example `?under=shop/&after=17`. */
   async #changed(request: IncomingMessage, response: ServerResponse): Promise<{ readonly changed: boolean }> {
     const query = parseQuery(request);
     const [prefix, after] = [query.get('under') ?? '', parseNumberParam(query, 'after')];
@@ -256,14 +267,15 @@ export class Console {
     if (refusal === undefined && path === '/' && this.#access.userOf(caller) !== undefined)
       this.#access.record(caller, 'GET /', undefined);
     if (refusal === undefined || refusal.kind === 'unready') return undefined;
-    // After a 401 the browser forgets the credential, although it may turn out to be valid.
+    // A 401 would make the browser discard a credential that may turn out to be valid.
     if (refusal.isUnverifiable === true && this.#options.handle.view().leader === undefined)
       return { status: 503, body: `${refusal.reason}\n` };
     // A browser sends its first request without credentials, and this response makes it prompt the user for them.
     const isFirst = path === '/' && caller.token === undefined && caller.identity === undefined;
     if (!isFirst) this.#access.record(caller, `GET ${path}`, refusal);
     if (path !== '/') return { status: refusal.kind === 'unknown' ? 401 : 403, body: `${refusal.reason}\n` };
-    // A browser asks for other credentials only after a 401, so a 403 would lock in a user who lacks the permission.
+    // A browser prompts for new credentials only after a 401. With a 403, a user who lacks the permission could not
+    // switch to another account.
     return { status: 401, body: `Access denied: ${refusal.reason}.\n\n${LOGIN_HELP}` };
   }
 
@@ -292,7 +304,7 @@ export class Console {
     };
     const forget = this.#access.onChange(endIfDenied);
     const leave = this.#feed.open((message) => {
-      // No event reports that a token has expired.
+      // Check on every update, because no event is emitted when a token expires.
       if (this.#access.isEnforced) endIfDenied();
       // A stream that has been ended stays open until the client has read the remaining data.
       if (response.writableEnded) return;
@@ -397,7 +409,7 @@ function unknownName(name: string): Answer {
 }
 
 function sendText(response: ServerResponse, { status, body }: Answer): number {
-  // The page polls in the background, and each of those requests would open a dialog.
+  // The page polls in the background, and a Basic challenge would open the login dialog for each of those requests.
   const challenge = response.req.headers['sec-fetch-dest'] === 'empty' ? SILENT_CHALLENGE : AUTHENTICATE;
   response.writeHead(status, {
     ...SAFE_HEADERS,

@@ -17,7 +17,9 @@ const KEYS_MAX = 5_000;
 const RESOURCES_MAX = 100;
 /** The maximum number of holders and waiters shown per resource. */
 const WAITERS_MAX = 8;
-/** The maximum length of a value. Processes normally store their names there, but can store anything. */
+/**
+ * The maximum length of a displayed value. Processes normally store their name as the value, but it can be anything.
+ */
 const TEXT_MAX = 200;
 
 /** Reads the resources and their holders. Rejects with an error whose message can be shown to users. */

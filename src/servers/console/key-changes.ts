@@ -3,7 +3,10 @@ import { utf8 } from '../../base/bytes.ts';
 import type { StoreAccess, StoreWatch } from '../../api/store-access.ts';
 import { prefixRange } from '../../model/prefix-range.ts';
 
-/** The long-poll timeout, after which the page sends a new request. Proxies abort requests that take a minute. */
+/**
+ * The long-poll timeout, after which the page sends a new request. It must stay below one minute, when proxies abort a
+ * request.
+ */
 const WAIT_MS = 25_000;
 
 export interface KeysWatched {

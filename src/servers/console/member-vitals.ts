@@ -1,17 +1,17 @@
 /**
- * Collects the vitals of the members that console pages display. All pages share one cache and one request budget, so
- * the cost does not grow with the size of the cluster or the number of viewers. There is no timer, and members are
- * queried only when a page requests their vitals.
+ * Collects the vitals (health metrics) of the members that are displayed in the console. All open pages share one cache
+ * and one request budget, so the cost does not grow with the cluster size or the number of viewers. There is no
+ * background polling: members are queried only when a page requests their vitals.
  */
 import { type VitalsMessage, type Vitals, VITALS_NAMES_MAX, parseVitals } from './view/vitals.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Member } from '../../model/member.ts';
 import { TAG_FEATURES, TAG_ROLE } from '../../model/tags.ts';
 
-/** The sustained rate and the burst size of requests to other members. */
+/** The sustained rate and burst size for requests to other members. */
 const REQUESTS_PER_SECOND = 2;
 const BUDGET_MAX = 4 * VITALS_NAMES_MAX;
-/** The cost of a call to the management port, in requests. */
+/** A call to the management port counts as this many requests against the budget. */
 const STATUS_COST = 4;
 /** The minimum interval between requests to one member. If a page shows many members, they are queried in turn. */
 const FRESH_MS = 4_000;
@@ -20,7 +20,7 @@ const TURN_MS = 900;
 const KEPT_MS = 120_000;
 /** The maximum number of concurrent requests, so that TLS handshakes do not stall the node. */
 const CONCURRENCY_MAX = 6;
-/** The time limit for one round. Members that have not been queried by then wait for the page's next request. */
+/** The time limit for one round of queries. Any remaining members are queried on the page's next request. */
 const ROUND_MS = 1_500;
 
 export interface VitalsDependencies {
@@ -30,8 +30,8 @@ export interface VitalsDependencies {
 }
 
 /**
- * Fetches the `funk.v1.Status` of a member whose HTTP port this node cannot reach. Resolves with undefined if there is
- * no response, and never rejects.
+ * Fetches a member's `funk.v1.Status`, as a fallback when its HTTP port is unreachable. Never rejects, and resolves
+ * with undefined if there is no response.
  */
 export type AskStatus = (name: string) => Promise<Readonly<Record<string, unknown>> | undefined>;
 
@@ -93,7 +93,10 @@ export class MemberVitals {
   }
 }
 
-/** Returns whether the member can report vitals. Serf agents and nodes of version 0.1.0 do not have the tag. */
+/**
+ * Returns whether the member can report vitals. Serf agents and nodes running version 0.1.0 cannot, and are recognized
+ * by their missing features tag.
+ */
 function canReportVitals({ status, tags }: Member): boolean {
   return status === 'alive' && tags.has(TAG_FEATURES);
 }

@@ -11,11 +11,11 @@ import type { Member } from '../../model/member.ts';
 import { TAG_EP_HTTP } from '../../model/tags.ts';
 
 const RESPONSE_TIMEOUT_MS = 1_500;
-/** An idle connection is closed after this time, before the server closes it. */
+/** The idle timeout for connections. It is shorter than the server's, so this side closes the connection first. */
 const IDLE_MS = 25_000;
 const ANSWER_LENGTH_MAX = 1024 * 1024;
 
-/** The kinds of data that a node reports only about itself. */
+/** The kinds of data that must be fetched from the node that they describe. */
 export type OwnPart = 'vitals' | 'routing';
 
 export class OtherConsoles {
@@ -26,7 +26,10 @@ export class OtherConsoles {
     Object.assign(this.#agent, { createConnection: (to: Endpoint) => secure.socket(to, 'http/1.1') });
   }
 
-  /** Resolves with undefined if the member does not respond or runs a version that has no console. */
+  /**
+   * Reads data from a member's console. Resolves with undefined if the member does not respond or runs a version
+   * without a console.
+   */
   async read({ name, tags }: Member, part: OwnPart): Promise<unknown> {
     const endpoint = parseEndpoint(tags.get(TAG_EP_HTTP) ?? '');
     if (endpoint === undefined) return undefined;

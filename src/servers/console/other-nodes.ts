@@ -3,7 +3,7 @@ import { liveEndpoints } from '../../model/cluster-source.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { TAG_EP_HTTP, TAG_FEATURES } from '../../model/tags.ts';
 
-/** The origins are listed in a response header of the page, so their number is limited. */
+/** The maximum number of origins. It is limited because they are listed in one of the page's response headers. */
 const OTHERS_MAX = 12;
 /** Matches hosts that are valid as a Content Security Policy source. IPv6 addresses are not. */
 const SOURCE = /^[A-Za-z0-9.-]+$/;
@@ -11,7 +11,7 @@ const SOURCE = /^[A-Za-z0-9.-]+$/;
 /** Returns origins such as `http://10.0.0.2:7950`, with voters first. */
 export function otherOrigins(view: NodeView, scheme: 'http' | 'https'): readonly string[] {
   const voters = new Set<string>(view.members.filter(({ raft }) => raft === 'Voter').map(({ name }) => name));
-  // Version 0.1.0 has neither this tag nor a console.
+  // Skip nodes running version 0.1.0, which do not serve a console and do not have this tag.
   const serving = view.members.filter(({ tags }) => tags.has(TAG_FEATURES));
   return [...liveEndpoints(serving, TAG_EP_HTTP)]
     .filter(([node, { host }]) => node !== view.id && SOURCE.test(host))

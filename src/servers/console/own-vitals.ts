@@ -15,7 +15,7 @@ export interface VitalsSources {
   readonly version: string;
   /** Returns the time in milliseconds since the Unix epoch. */
   readonly wall: () => number;
-  /** The data directory, or undefined if the node stores nothing on disk. */
+  /** The data directory, or undefined if the node does not store anything on disk. */
   readonly dataDir?: string | undefined;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
@@ -25,8 +25,8 @@ export class OwnVitals {
   readonly #sources: VitalsSources;
   #freeBytes: number | undefined;
   /**
-   * The disk check in progress. Only one runs at a time, because on a hung disk each would block one of the few file
-   * system threads.
+   * The disk check in progress. Only one runs at a time, because if the disk hangs, each check would tie up one of the
+   * few threads available for file I/O.
    */
   #reading: Promise<boolean> | undefined;
 

@@ -1,5 +1,5 @@
 /**
- * Handles the calls that the page makes in addition to reading the stream. Only the management methods that the page
+ * Handles the page's management calls, which it makes separately from the update stream. Only the methods that the page
  * uses are allowed.
  */
 import type { IncomingMessage } from 'node:http';
@@ -15,7 +15,7 @@ import type { AskStatus } from './member-vitals.ts';
 import { isObject } from '../../base/arguments.ts';
 
 const REQUEST_BYTES_MAX = 64 * 1024;
-/** No management message is nested this deeply. */
+/** The maximum nesting depth of a request. No valid management message is nested this deeply. */
 const REQUEST_DEPTH_MAX = 16;
 const ALL_RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
 const NO_ACTIONS =
@@ -35,7 +35,7 @@ export interface PageCaller {
   /** The user name, or an empty string for an anonymous caller. */
   readonly user: string;
   readonly rights: readonly ManagementRight[];
-  /** The reason why this caller lacks permissions that others have, or an empty string. */
+  /** Explains why this caller's permissions are restricted. It is empty if there is nothing to explain. */
   readonly why: string;
 }
 
@@ -86,7 +86,10 @@ export class PageCalls {
     return answer?.kind === 'done' ? (answer.response as { status?: Record<string, unknown> }).status : undefined;
   }
 
-  /** Sends a token that came as a password as a bearer token, which older nodes accept in forwarded calls. */
+  /**
+   * Identifies the caller. A token that was entered as a password is passed on as a bearer token, which is the form
+   * that older nodes accept in forwarded calls.
+   */
   #identify(request: IncomingMessage, peer: Peer): LocalCaller {
     const asker = toManagementCaller(request, peer);
     const token = accessTokenIn(request.headers.authorization ?? '');
@@ -94,7 +97,10 @@ export class PageCalls {
     return { ...asker, sent: (name) => (name === 'authorization' ? `Bearer ${token}` : asker.sent(name)) };
   }
 
-  /** A node that has just started first checks with the leader whether the cluster has users. */
+  /**
+   * Resolves the caller's identity and permissions. If this node has just started, it first checks with the leader
+   * whether the cluster has users.
+   */
   async #resolvePrincipal(request: IncomingMessage, peer: Peer): Promise<Principal> {
     const caller = callerOf(peer, headerReader(request));
     if (this.#access.isEnforced) await this.#access.settle(caller);
@@ -111,7 +117,7 @@ function problem(status: number, text: string): PageAnswer {
 
 function toManagementCaller(request: IncomingMessage, { address }: Peer): LocalCaller {
   const { socket } = request;
-  // A closed connection has no certificate.
+  // The peer certificate is unavailable once the connection has closed.
   const certificate =
     socket instanceof TLSSocket && socket.authorized && !socket.destroyed ? socket.getPeerCertificate() : undefined;
   return { address, certificate, sent: headerReader(request) };
@@ -153,7 +159,7 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
   return 'the body must be {"method": "…", "request": {…}}';
 }
 
-/** Returns why a request cannot be encoded safely, if it cannot. */
+/** Returns an error message if the request cannot be encoded safely, and undefined otherwise. */
 function findFault(value: unknown, depthLeft: number): string | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   if (depthLeft === 0) return `a request may be nested at most ${REQUEST_DEPTH_MAX} levels deep`;
@@ -166,7 +172,7 @@ function findFault(value: unknown, depthLeft: number): string | undefined {
   return undefined;
 }
 
-/** Converts a value for JSON by encoding bytes as base64. */
+/** Prepares a value for JSON serialization by encoding bytes as base64. */
 function toJsonValue(value: unknown): unknown {
   if (Buffer.isBuffer(value)) return value.toString('base64');
   if (Array.isArray(value)) return value.map(toJsonValue);

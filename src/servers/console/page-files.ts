@@ -1,4 +1,4 @@
-/** Reads the console's static files, which the build has compressed. */
+/** Reads the console's static files, which are compressed at build time. */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { readBuiltPage } from './built-page.ts';
@@ -23,12 +23,12 @@ export class PageFiles {
   readonly #folder: string | undefined;
   readonly #read: Map<string, Promise<PageFile | undefined>> = new Map();
 
-  /** In tests, `folder` replaces the directory of the built page. */
+  /** Tests can pass `folder` to read the files from a different directory. */
   constructor(folder?: string) {
     this.#folder = folder;
   }
 
-  /** Resolves with undefined if the page has no such file. */
+  /** Reads a static file. Resolves with undefined if it does not exist. */
   read(name: string): Promise<PageFile | undefined> {
     const type = TYPES[name];
     if (type === undefined) return Promise.resolve(undefined);
@@ -37,7 +37,10 @@ export class PageFiles {
     return known;
   }
 
-  /** Returns whether the page exists. It is missing from a checkout that was compiled without building it. */
+  /**
+   * Returns whether the page has been built. It is missing if a source checkout was compiled without the page's build
+   * step.
+   */
   async isBuilt(): Promise<boolean> {
     return (await this.read('/index.html')) !== undefined;
   }

@@ -1,22 +1,23 @@
 /**
- * Determines whether a request comes from this console's own page. Browsers send any request that a website makes, with
- * the user's privileges. A site can also point one of its own names at a node's address (DNS rebinding), which lets its
- * scripts read the node's responses. The console therefore responds only to host names that an outsider cannot own.
+ * Determines whether a request comes from the console's own page. A browser sends any website's requests with the
+ * user's privileges. A site can also point one of its own host names at a node's address (DNS rebinding), which lets
+ * its scripts read the node's responses. The console therefore responds only to host names that a third party cannot
+ * control.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { isLoopback } from '../../model/endpoint.ts';
 
 /**
- * The domain suffixes that no public registry assigns (RFC 6761, 6762, 8375, 9476, and ICANN's `internal`), and those
- * that Kubernetes uses.
+ * Domain suffixes that cannot be registered publicly (RFC 6761, 6762, 8375, 9476, and ICANN's `internal`), and those
+ * used by Kubernetes.
  */
 const PRIVATE_SUFFIXES =
   /\.(?:localhost|local|internal|intranet|lan|home|corp|private|home\.arpa|test|invalid|alt|svc|svc\.cluster\.local)$/;
 
 /**
- * Returns the host name if the console must not respond to it, and undefined if it is allowed. `own` lists the names
- * that the operator has declared, in lowercase.
+ * Returns the host name if it is not allowed, and undefined if it is. `own` lists the names that the operator has
+ * configured, in lowercase.
  */
 export function foreignHost(host: string | undefined, own: readonly string[] = []): string | undefined {
   // Browsers always send a Host header.
@@ -28,17 +29,17 @@ export function foreignHost(host: string | undefined, own: readonly string[] = [
 }
 
 /**
- * Returns true if the request comes from another site's script. Links and typed addresses do not count, because a site
- * cannot read the pages that they open.
+ * Returns true if the request comes from another site's script. Links and manually entered URLs are not included,
+ * because another site cannot read the pages that they open.
  */
 export function isForeignScript({ origin, host, 'sec-fetch-site': site }: IncomingHttpHeaders): boolean {
-  // The browser's own header is reliable even behind a proxy that rewrites the host. Browsers send it only over HTTPS
-  // and to the local machine.
+  // Prefer `Sec-Fetch-Site`, which is reliable even behind a proxy that rewrites the Host header. Browsers send it only
+  // over HTTPS or to localhost.
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';
   return origin !== undefined && hostOf(origin) !== host;
 }
 
-/** The headers that proxies add. A proxy's client may be anywhere. */
+/** Headers that indicate a proxied request. The original client of such a request could be anywhere. */
 const PROXY_HEADERS: readonly string[] = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
 
 /**
@@ -49,7 +50,7 @@ export function isLoopbackCaller({ socket, headers }: Pick<IncomingMessage, 'soc
   const address = (socket.remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/i, '');
   if (!isLoopback(address) || !isLoopback(hostName(host))) return false;
   if (PROXY_HEADERS.some((name) => headers[name] !== undefined)) return false;
-  // A proxy on this machine may rewrite the host to the node's name.
+  // Check the origin as well, because a proxy on this machine may have rewritten the Host header to the node's name.
   return origin === undefined || hostOf(origin) === host;
 }
 

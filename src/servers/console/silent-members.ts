@@ -1,7 +1,7 @@
 /**
- * Quickly detects whether a member that has lost leadership or all its shards is down, by connecting to its gossip
- * port, which every member must be able to reach. Gossip takes seconds to confirm a failure. The result is only
- * displayed on the page, and the cluster makes no decisions based on it.
+ * Quickly detects whether a member that has lost leadership or all its shards is down, since gossip takes seconds to
+ * confirm a failure. It connects to the member's gossip port, which every member must be able to reach. The result is
+ * only for display, and does not affect any cluster decisions.
  */
 import { connect } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
@@ -11,10 +11,10 @@ import type { NodeView } from '../../model/node-view.ts';
 const PROBE_TIMEOUT_MS = 400;
 /** The interval between probes. A member may come back before gossip has noticed that it was down. */
 const PROBE_INTERVAL_MS = 1_000;
-/** The maximum number of members being probed. Any others are left to gossip. */
+/** The maximum number of members to probe at a time. Failures of any others are detected by gossip as usual. */
 const PROBED_MAX = 16;
 
-/** Resolves with whether the address accepts a connection. */
+/** Resolves with true if the address accepts a connection. */
 export type ReachabilityProbe = (address: Endpoint) => Promise<boolean>;
 
 interface ProbeState {
@@ -77,7 +77,7 @@ function accepts({ host, port }: Endpoint): Promise<boolean> {
   return new Promise<boolean>((resolve) => {
     socket.once('connect', () => resolve(true));
     socket.on('error', () => resolve(false));
-    // If this process was stalled, this lets a successful connection be reported before the timeout.
+    // Defer the result, so that if this process was stalled, a successful connection is reported before the timeout.
     socket.once('timeout', () => setImmediate(() => resolve(false)));
   }).finally(() => socket.destroy());
 }

@@ -1,4 +1,4 @@
-/** Reads the store for the page. */
+/** Store queries for the console page. */
 import { utf8 } from '../../base/bytes.ts';
 import { prefixRange } from '../../model/prefix-range.ts';
 import type { KeysMessage } from './view/keys.ts';
@@ -15,7 +15,7 @@ const NO_ROLE =
   'None of your roles grants access to all the keys that this view reads. ' +
   'An admin can grant access with funkctl role grant and funkctl user grant.';
 
-/** Rejects with {@link PageProblem}. */
+/** Sends a request to the store. Rejects with {@link PageProblem} if it fails. */
 export function ask(store: StoreAccess, request: StoreRequest): Promise<Done> {
   return new Promise((resolve, reject) => {
     store.ask(request, (answer) => {

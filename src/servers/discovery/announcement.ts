@@ -59,15 +59,15 @@ export class Announcement {
     return { answers: this.#services.map(({ pointer }) => pointer), additionals: this.#detailsOf(this.#services) };
   }
 
-  /** Withdraws all records (TTL 0). */
+  /** Returns a goodbye response, which withdraws all records by setting their TTL to 0. */
   goodbye(): Reply {
     const all = [...this.everything().answers, ...this.everything().additionals];
     return { answers: all.map((record) => ({ ...record, ttl: 0 })), additionals: [] };
   }
 
   /**
-   * Withdraws the records that `next` does not have. Changed records are replaced by the cache-flush bit of the new
-   * ones.
+   * Returns a goodbye response for the records that are not in `next`. Records that have only changed need no goodbye,
+   * because the new versions have the cache-flush bit set.
    */
   goodbyeBefore(next: Announcement): Reply {
     const keyOf = ({ name, type, data }: DnsRecord): string => `${type} ${name} ${type === 'PTR' ? data : ''}`;

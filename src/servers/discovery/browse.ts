@@ -1,4 +1,4 @@
-/** Searches for mDNS services for a limited time. `funkctl` uses this. */
+/** Searches for mDNS services for a limited time. This is used by `funkctl`. */
 import type { Random } from '../../base/random.ts';
 import type { MdnsInterface, InterfaceScope } from './links.ts';
 import { MdnsLinks } from './mdns-links.ts';
@@ -8,7 +8,7 @@ import { type FoundService, ServiceTable } from './service-table.ts';
 
 export interface BrowseOptions {
   readonly interface: MdnsInterface;
-  /** The interfaces to search on. The default is the interface that has the address. */
+  /** The interfaces to search on. By default, only the interface that has the given address is used. */
   readonly reach?: InterfaceScope;
   readonly forMs: number;
   readonly random: Random;
@@ -74,7 +74,7 @@ async function askUntil(
       links.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...details.slice(0, 8)], []);
     }
     schedule.takeSearched(performance.now());
-    // New links are noticed within a second.
+    // Wake up at least once a second to pick up new links.
     await pause(Math.min(endsAt - performance.now(), schedule.next() - performance.now(), 1_000), signals);
   }
 }

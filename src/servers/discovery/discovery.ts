@@ -1,12 +1,12 @@
 /**
- * Finds the nodes of a cluster through mDNS and announces this node. Several nodes can run on one machine.
+ * Finds a cluster's nodes through mDNS and announces this node. Several nodes can run on one machine.
  *
  * A node has one address, and is announced only on links where peers can reach that address without a router. This is
  * usually one interface, with both IPv4 and IPv6. Without `--interface`, the node also listens on all other interfaces,
- * but does not join the nodes that it finds there, because gossip repeatedly suspects members and marks them as failed
- * if some of them cannot reach each other. Instead, a node that finds no cluster on its own link, and does not belong
- * to one yet, moves entirely to the other interface. After that point, it only reports the nodes that it finds and the
- * address from which they could be reached.
+ * but does not join the nodes that it finds there. If some members cannot reach each other, gossip repeatedly suspects
+ * them and marks them as failed. Instead, a node that does not belong to a cluster yet, and cannot find one on its own
+ * link, switches its address to the other interface. Once it belongs to a cluster, it only reports the nodes that it
+ * finds on other interfaces, along with the local address that could reach them.
  */
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
@@ -31,7 +31,7 @@ export interface FoundNode {
 
 export interface DiscoveryOptions {
   readonly interface: MdnsInterface;
-  /** The interfaces to listen on. The default is the interface that has the address. */
+  /** The interfaces to listen on. By default, only the interface that has the node's address is used. */
   readonly reach?: InterfaceScope;
   readonly clusterName: string;
   readonly nodeId: string;
@@ -44,13 +44,13 @@ export interface DiscoveryOptions {
   /** Called when a node withdraws its records or they expire. */
   readonly onGone?: (node: FoundNode) => void;
   /**
-   * Called with all nodes found, after every change and at the end of the first search. The argument is intended for
-   * `NodeHandle.discovered`.
+   * Called with all discovered nodes after every change, and at the end of the first search. The argument is meant to
+   * be passed to `NodeHandle.discovered`.
    */
   readonly onDiscovered?: (discovered: Discovered) => void;
   /**
-   * Moves the node to the local address from which its cluster is reachable, using `moveTo`. Resolves with false if the
-   * node does not move.
+   * Moves the node to the given local address, which can reach its cluster, by calling `moveTo`. Resolves with false if
+   * the node does not move.
    */
   readonly goTo?: (address: string) => Promise<boolean>;
   /** Called when a node of this cluster is found but cannot be joined, once per node and interface. */
@@ -74,17 +74,19 @@ const MDNS_PORT = 5353;
  */
 const KNOWN_IN_SEARCH_MAX = 10;
 /**
- * The maximum number of known answers in later queries, which fills forty packets. Responders resend the remaining
- * records, which is harmless.
+ * The maximum number of known answers in later queries, enough to fill forty packets. Responders resend any records
+ * beyond this limit, which is harmless.
  */
 const KNOWN_ANSWERS_MAX = 400;
-/** The maximum number of instances without an SRV record that one query asks for by name. */
+/** The maximum number of instances whose missing SRV record is requested in a single query. */
 const UNRESOLVED_MAX = 8;
 /** The maximum number of packets handled per second. A higher rate indicates an attack. */
 const PACKETS_PER_SECOND_MAX = 1000;
 const LEGACY_REPLIES_PER_SECOND_MAX = 20;
 const WARNINGS_MAX = 20;
-/** The maximum number of announcements per second in response to goodbye packets for this node's records. */
+/**
+ * The maximum number of re-announcements per second when another process sends goodbye packets for this node's records.
+ */
 const REPEATS_PER_SECOND_MAX = 2;
 
 export class Discovery implements AsyncDisposable {
@@ -93,7 +95,10 @@ export class Discovery implements AsyncDisposable {
   #on: MdnsInterface;
   #table: ServiceTable;
   readonly #nodes: Map<string, FoundNode> = new Map();
-  /** All endpoints that this process has ever announced. Caches on the link keep the old ones for a while. */
+  /**
+   * All endpoints that this process has ever announced. Other hosts on the link keep old endpoints in their caches for
+   * a while.
+   */
   readonly #ownEndpoints: Set<string> = new Set();
   readonly #warned: Set<string> = new Set();
   readonly #packets: RateLimit = new RateLimit(PACKETS_PER_SECOND_MAX);
@@ -127,9 +132,9 @@ export class Discovery implements AsyncDisposable {
   }
 
   /**
-   * Switches to another address of the node. This withdraws the records on the old link, forgets the nodes found there,
-   * and starts a new search. If mDNS is unavailable at the new address, it rejects with `DiscoveryError` and changes
-   * nothing.
+   * Switches to a different local address. This withdraws the records on the old link, forgets the nodes found there,
+   * and starts a new search. If mDNS is unavailable at the new address, it rejects with `DiscoveryError` without
+   * changing anything.
    */
   async moveTo(on: MdnsInterface, endpoints: AnnouncedEndpoints): Promise<void> {
     if (this.#stopping !== undefined) return;
@@ -146,7 +151,7 @@ export class Discovery implements AsyncDisposable {
     const gone = this.#table.found();
     this.#table = tableFor(on);
     this.#apply({ found: [], gone });
-    // Send the goodbye first, because on the same link it would withdraw the new announcement.
+    // Send the goodbye first. If the link is unchanged, a later goodbye would withdraw the new announcement.
     if (!before.isEmpty) await left?.respond(before.goodbye());
     if (links !== undefined && !this.#isStopping()) this.#startSearch();
     await left?.close();
@@ -263,7 +268,8 @@ export class Discovery implements AsyncDisposable {
   }
 
   #sendQuery(now: number): void {
-    // Omit this node's own names, so that another process with the same names responds.
+    // Leave this node's own names out of the known answers, so that any other process that uses the same names will
+    // respond.
     const known = this.#table
       .knownPointers(now)
       .filter(({ data }) => typeof data !== 'string' || !this.#isOwnName(labelOf(data) ?? ''))

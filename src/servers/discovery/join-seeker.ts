@@ -1,6 +1,6 @@
 /**
- * Resolves the names given with `--join` and reports the addresses to the node, at startup and whenever the node has
- * lost contact with its cluster.
+ * Resolves the names given with `--join` and reports their addresses to the node. This happens at startup and whenever
+ * the node loses contact with its cluster.
  */
 import { backoffMs } from '../../base/backoff.ts';
 import type { Logger } from '../../model/ports/logger.ts';
@@ -11,7 +11,7 @@ import { resolveJoin } from './resolve-join.ts';
 
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 15_000;
-/** The events after which the node may have lost contact with its cluster. */
+/** Events that may indicate that the node has lost contact with its cluster. */
 const LOSSES: ReadonlySet<NodeEvent['kind']> = new Set(['memberLeft', 'memberFailed', 'leaderLost']);
 
 export class JoinSeeker {
@@ -24,16 +24,15 @@ export class JoinSeeker {
    * they change.
    */
   #logged = '';
-  /** The timer for the next attempt. It is undefined during an attempt and while no attempt is needed. */
+  /** The timer for the next attempt. It is undefined while an attempt is in progress or none is needed. */
   #timer: NodeJS.Timeout | undefined;
   #isResolving = false;
-  /** The timer's current delay. */
-  /** How many retries have been scheduled since the start or the last loss. */
+  /** The number of retries scheduled since startup or since contact was last lost. */
   #retries = 0;
   #unsubscribe: (() => void) | undefined;
   #isStopped = false;
 
-  /** `resolve` replaces {@link resolveJoin}, which is the default. */
+  /** `resolve` overrides the default resolver, {@link resolveJoin}. */
   constructor(handle: NodeHandle, names: readonly string[], logger: Logger, resolve: typeof resolveJoin = resolveJoin) {
     this.#resolve = resolve;
     this.#handle = handle;
@@ -57,9 +56,7 @@ export class JoinSeeker {
     clearTimeout(this.#timer);
   }
 
-  /**
-   * Schedules an attempt. The delay gives a normal election time to finish, and coalesces events about many members.
-   */
+  /** Schedules an attempt. The delay gives a normal election time to finish, and coalesces bursts of member events. */
   #onLoss(): void {
     const isDueSoon = this.#timer !== undefined && this.#retries === 1;
     if (!isDueSoon && !this.#isResolving) this.#schedule(0);
@@ -87,8 +84,8 @@ export class JoinSeeker {
   }
 
   /**
-   * Returns whether the node has lost its cluster. Seeing other members is not enough, because non-voters that have
-   * lost their voters still see each other.
+   * Returns whether the node has lost contact with its cluster. Having other live members does not rule this out,
+   * because non-voters can still see each other after all voters are gone.
    */
   #isLost(): boolean {
     const { members, leader, kind } = this.#handle.view();

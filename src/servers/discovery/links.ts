@@ -5,7 +5,7 @@ import { isIPv6Address } from '../../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { isLoopback, isZoned } from '../../model/endpoint.ts';
 
-/** The address of a node and its interface. */
+/** A node's address, and the interface that it belongs to. */
 export interface MdnsInterface {
   readonly address: string;
   /** The kernel's name for the interface. */
@@ -13,12 +13,12 @@ export interface MdnsInterface {
 }
 
 /**
- * `own interface` uses only the interface that has the address, as with `--interface`. `every interface` is used for
- * searches and by nodes without `--interface`.
+ * The interfaces that mDNS uses. `own interface` means only the interface that has the node's address, as with
+ * `--interface`. `every interface` is used for searches and by nodes that run without `--interface`.
  */
 export type InterfaceScope = 'own interface' | 'every interface';
 
-/** An interface combined with one IP version. RFC 6762 §20 treats IPv4 and IPv6 as separate links. */
+/** A combination of an interface and an IP version. RFC 6762 §20 treats IPv4 and IPv6 as separate links. */
 export interface MdnsLink {
   /** The kernel's name for the interface. */
   readonly name: string;
@@ -38,14 +38,17 @@ export interface MdnsLink {
 
 export interface MachineInterfaces {
   readonly interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
-  /** Tentative IPv6 addresses, which cannot be used as a source for a second or two. */
+  /** Tentative IPv6 addresses. A new address cannot be used as a source address for the first second or two. */
   readonly unsettled: ReadonlySet<string>;
 }
 
 /** The name of the loopback link. */
 export const LOOPBACK = 'loopback';
 
-/** The maximum number of links that do not have the node's address. Container hosts can have hundreds of interfaces. */
+/**
+ * The maximum number of links to use in addition to those where the node's address is reachable. Container hosts can
+ * have hundreds of interfaces.
+ */
 const FOREIGN_LINKS_MAX = 16;
 
 export function machineInterfaces(): MachineInterfaces {
@@ -57,8 +60,8 @@ export function keyOfLink({ name, family }: MdnsLink): string {
 }
 
 /**
- * Returns the links to use, starting with those on which the node's address is reachable. There are no such links while
- * no interface has the address.
+ * Returns the links to use. Links where the node's address is reachable come first, and exist only while an interface
+ * has that address.
  */
 export function findMdnsLinks(on: MdnsInterface, machine: MachineInterfaces, reach: InterfaceScope): MdnsLink[] {
   // Linux does not support IPv6 multicast on loopback, so nodes on ::1 use IPv4 there.
@@ -80,7 +83,7 @@ export function findMdnsLinks(on: MdnsInterface, machine: MachineInterfaces, rea
   return [...links.filter(({ isOurs }) => isOurs), ...foreign.slice(0, FOREIGN_LINKS_MAX)];
 }
 
-/** Returns an address of this machine on the named interface that has the same IP version as `peer`. */
+/** Returns a local address on the named interface that has the same IP version as `peer`. */
 export function addressTowards(peer: string, name: string, { interfaces }: MachineInterfaces): string | undefined {
   const family = isIPv6Address(peer) ? 'IPv6' : 'IPv4';
   return interfaces[name]?.find((entry) => entry.family === family && !isZoned(entry.address))?.address;

@@ -1,5 +1,5 @@
 /**
- * Manages the sockets of all mDNS links. Multicast memberships are silently dropped when an interface disappears, so
+ * Manages the sockets for all mDNS links. Multicast memberships are silently dropped when an interface disappears, so
  * the interfaces are checked once a second, and new or recreated ones get a new socket.
  */
 import type { RemoteInfo } from 'node:dgram';
@@ -27,7 +27,10 @@ export interface LinksListener extends MdnsListener {
 
 export interface LinkChange {
   readonly link: MdnsLink;
-  /** After `came` or `renewed`, the link has not received any earlier announcements or queries. */
+  /**
+   * The kind of change. A link that was added (`came`) or recreated (`renewed`) has missed all earlier announcements
+   * and queries.
+   */
   readonly kind: 'came' | 'renewed' | 'left';
   /** Whether nodes on this link can be joined, which requires the link to have the same IP version as our address. */
   readonly isHome: boolean;
@@ -42,7 +45,8 @@ export interface LinksOptions {
 
 const CHECK_INTERVAL_MS = 1_000;
 /**
- * The maximum fraction of time spent on checks. With hundreds of interfaces a check takes 50 ms, so it runs less often.
+ * The maximum fraction of time spent checking interfaces. With hundreds of interfaces, a check takes 50 ms, so checks
+ * run less often.
  */
 const CHECK_SHARE_MAX = 0.01;
 const CHECK_INTERVAL_MS_MAX = 5_000;
@@ -52,7 +56,7 @@ export class MdnsLinks implements AsyncDisposable {
   readonly #options: LinksOptions;
   /** The sockets, keyed by link. */
   readonly #sockets: Map<string, MdnsSocket> = new Map();
-  /** The links on which even a replacement socket did not receive its own packets. */
+  /** The links whose socket still did not receive its own packets after it was replaced. */
   readonly #mute: Set<string> = new Set();
   readonly #warned: Set<string> = new Set();
   #timer: NodeJS.Timeout | undefined;
@@ -78,7 +82,7 @@ export class MdnsLinks implements AsyncDisposable {
     return links;
   }
 
-  /** Whether there is a link on which nodes can be joined. */
+  /** Whether at least one link can be used to join other nodes. */
   get isOpen(): boolean {
     return [...this.#sockets.values()].some(({ link }) => this.#isHome(link));
   }

@@ -15,7 +15,7 @@ import { type DnsRecord, labelOf, SERVICE_TYPE } from './records.ts';
 const MDNS_PORT = 5353;
 const GROUP_V4 = '224.0.0.251';
 const GROUP_V6 = 'ff02::fb';
-/** These limits exceed what fits in a valid packet of 9,000 bytes. */
+/** Size limits for incoming packets. They are higher than anything that fits in a valid 9,000-byte packet. */
 const RECORDS_MAX = 512;
 const QUESTIONS_MAX = 64;
 const NAME_BYTES_MAX = 255;
@@ -33,7 +33,10 @@ export class DiscoveryError extends FunkError {
   readonly code = 'FUNK_DISCOVERY';
 }
 
-/** `shared` uses port 5353. `own` uses a random port, as legacy unicast queries do (RFC 6762 §5.1). */
+/**
+ * The port that a socket uses. `shared` means port 5353, and `own` means a random port, as used for legacy unicast
+ * queries (RFC 6762 §5.1).
+ */
 export type MdnsSide = 'shared' | 'own';
 
 export interface MdnsListener {
@@ -70,10 +73,12 @@ export class MdnsSocket implements AsyncDisposable {
   readonly #listener: MdnsListener;
   readonly #side: MdnsSide;
   readonly #group: { readonly port: number; readonly address: string };
-  /** The instance labels that contain dots, for each outgoing packet in order. */
+  /** A queue with one entry per outgoing packet, listing the instance labels in that packet that contain dots. */
   readonly #dotted: (readonly string[])[] = [];
   #link: MdnsLink;
-  /** Whether we have sent packets to the group and have received nothing since, not even our own packets. */
+  /**
+   * Whether we have sent packets to the group without receiving anything since, not even our own looped-back packets.
+   */
   #isEchoDue = false;
   #checksWithoutEcho = 0;
   #hasHeard = false;
@@ -90,11 +95,12 @@ export class MdnsSocket implements AsyncDisposable {
     this.#socket.once('listening', () => this.#joinGroup());
     this.#mdns = makeMdns({
       socket: this.#socket,
-      // This class joins the group itself, because the package does so only once.
+      // This class manages the multicast group membership itself, because the package joins the group only once.
       multicast: false,
       ip: this.#group.address,
       interface: link.interface,
-      // On Linux, a socket that is bound to a specific address does not receive multicast packets (multicast-dns #53).
+      // Bind to the wildcard address. On Linux, a socket that is bound to a specific address does not receive multicast
+      // packets (multicast-dns #53).
       bind: isV6 ? '::' : '0.0.0.0',
       // With port 0, the system chooses the port when the first packet is sent.
       ...(isV6 ? { type: 'udp6' } : {}),
@@ -302,7 +308,10 @@ export function noDrops(): MdnsDrops {
   return { garbled: 0, offLink: 0, wrongPort: 0, tooLarge: 0 };
 }
 
-/** Checks link-local IPv6 senders by their zone, and other senders against the link's subnets. */
+/**
+ * Returns whether the sender is on this link. Link-local IPv6 addresses are checked by zone, and other addresses
+ * against the link's subnets.
+ */
 function isFrom(link: MdnsLink, address: string): boolean {
   const [bare = '', zone] = address.split('%');
   if (zone !== undefined && link.interface !== `::%${zone}`) return false;
@@ -314,8 +323,8 @@ function nameOf({ name, family, interface: on }: MdnsLink): string {
 }
 
 /**
- * Creates a socket that repairs the names in outgoing packets that the package cannot encode. It takes each packet's
- * labels from `dotted`.
+ * Creates a socket that patches outgoing packets, to fix names that the package cannot encode correctly. It reads the
+ * labels to fix in each packet from `dotted`.
  */
 function socketWithWholeLabels(isV6: boolean, dotted: (readonly string[])[]): Socket {
   const socket = createSocket({ type: isV6 ? 'udp6' : 'udp4', reuseAddr: true, ipv6Only: isV6 });
@@ -334,9 +343,9 @@ function socketWithWholeLabels(isV6: boolean, dotted: (readonly string[])[]): So
 }
 
 /**
- * Rejoins a label in `packet`, in place. The package splits names at every dot, but an instance name is a single label
- * that may contain dots. Joining labels replaces a length byte with a dot, so the size stays the same. Names are not
- * compressed.
+ * Rejoins a split label in `packet`, in place. The package splits names at every dot, but an instance name is a single
+ * label that may contain dots. Joining replaces a length byte with a dot, so the packet size stays the same. Names in
+ * the packet are not compressed.
  */
 export function joinLabels(packet: Uint8Array, label: string): void {
   const [service] = SERVICE_TYPE.split('.') as [string];

@@ -10,10 +10,10 @@ export const SERVICE_TYPE = '_clusterfunk._udp.local';
 /** The name for listing all service types (RFC 6763 §9). */
 export const ALL_SERVICE_TYPES = '_services._dns-sd._udp.local';
 
-/** TTLs of service and host records (RFC 6762 §10). */
+/** The TTLs for service and host records (RFC 6762 §10). */
 export const SERVICE_TTL_S = 4500;
 export const HOST_TTL_S = 120;
-/** TTL in responses to legacy unicast queries (RFC 6762 §6.7). */
+/** The TTL used in responses to legacy unicast queries (RFC 6762 §6.7). */
 export const LEGACY_TTL_S = 10;
 
 export type DnsRecord = PointerRecord | ServiceRecord | TextRecord | AddressRecord;
@@ -63,7 +63,7 @@ export interface Identity {
   readonly nodeId: string;
 }
 
-/** The records of one endpoint. */
+/** The DNS records for one endpoint. */
 export interface ServiceRecords {
   readonly pointer: DnsRecord;
   readonly service: DnsRecord;
@@ -77,7 +77,7 @@ export function instanceLabel(identity: Identity, kind: ServiceKind): string {
   return `${identity.clusterName}_${kind}_${identity.nodeId}`;
 }
 
-/** Returns the instance label of a name with our service type, or undefined for any other name. */
+/** Extracts the instance label from a name that ends in our service type. Returns undefined for any other name. */
 export function labelOf(name: string): string | undefined {
   const suffix = `.${SERVICE_TYPE}`;
   if (!name.toLowerCase().endsWith(suffix) || name.length === suffix.length) return undefined;
@@ -145,7 +145,7 @@ function hostName(identity: Identity, address: string): string {
   return `${readable}-${digest.slice(0, 8)}.local`;
 }
 
-/** Returns a key that is equal for records that differ only in their TTL. */
+/** Returns a key that identifies a record regardless of its TTL. */
 export function keyOfRecord({ type, name, data }: DnsRecord): string {
   return JSON.stringify([type, name.toLowerCase(), data]);
 }

@@ -5,11 +5,11 @@ import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoi
 import type { JoinName } from '../../model/join-name.ts';
 
 export interface ResolvedJoin {
-  /** The addresses of all names, without duplicates. */
+  /** All resolved addresses, without duplicates. */
   readonly endpoints: readonly Endpoint[];
   /** One message for each name that did not resolve. */
   readonly failures: readonly string[];
-  /** The given names with their addresses. */
+  /** Each of the given names, with the addresses that it resolved to. */
   readonly named: readonly JoinName[];
 }
 
@@ -22,7 +22,7 @@ export interface NameService {
 const GOSSIP_PORT = 7946;
 /** The maximum number of addresses. */
 const ENDPOINTS_MAX = 1024;
-/** The messages for name resolution error codes. */
+/** Human-readable messages for DNS error codes. */
 const PROBLEMS: Readonly<Record<string, string>> = {
   ENOTFOUND: 'host not found (ENOTFOUND)',
   ENODATA: 'the host name has no address (ENODATA)',

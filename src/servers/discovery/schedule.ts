@@ -2,7 +2,7 @@
 import { type Random, randomBetween } from '../../base/random.ts';
 
 /**
- * The times of the first queries, in milliseconds after the start. They are closely spaced so that nodes that start
+ * When to send the first queries, in milliseconds after startup. They are closely spaced so that nodes that start
  * together find each other.
  */
 export const FIRST_QUERIES_MS: readonly number[] = [0, 100, 300, 550, 1500];
@@ -14,7 +14,7 @@ const PAUSE_MAX_MS = 30_000;
 const ANNOUNCE_AGAIN_MS = 1000;
 /** The range of the random delay before an answer, which avoids collisions (RFC 6762 §6). */
 const ANSWER_DELAY_MS: readonly [number, number] = [20, 120];
-/** The range of the delay when more known answers will follow (RFC 6762 §7.2). */
+/** The range of the random delay when more known answers will follow (RFC 6762 §7.2). */
 const CONTINUED_DELAY_MS: readonly [number, number] = [400, 500];
 /**
  * The minimum interval between two answers. RFC 6762 §6 specifies one second, but a lost answer must be resent before
@@ -26,8 +26,8 @@ const ANSWER_PAUSE_MS = 250;
  */
 const SEARCH_MS = 800;
 /**
- * Even if timers fire late, the search does not finish until this many queries have been sent and the last one has had
- * time to be answered.
+ * Even if timers fire late, the search continues until this many queries have been sent and other nodes have had time
+ * to answer the last one.
  */
 const SEARCH_QUERIES = 4;
 const SEARCH_AFTER_LAST_MS = 250;

@@ -18,19 +18,22 @@ export interface SerfDiscoverOptions extends SerfIdentity {
   readonly interface: MdnsInterface;
   /** Joins the endpoints without replaying past events, and resolves with the number that responded. */
   readonly join: (endpoints: readonly Endpoint[]) => Promise<number>;
-  /** Returns whether a live member already has this address, in which case it need not be joined. */
+  /** Returns whether a live member already has this address, in which case there is no need to join it. */
   readonly isMember: (endpoint: Endpoint) => boolean;
   readonly onWarning: (text: string) => void;
   readonly reportFailure?: ReportFailure;
 }
 
 /**
- * The times of the first queries. Agents send one query at startup and then one per minute, but this node sends more at
- * first because packets can be lost.
+ * When to send the first queries. Serf agents send one query at startup and then one per minute, but this node sends
+ * more at first because packets can be lost.
  */
 const POLLS_MS: readonly number[] = [0, 1_000, 4_000, 15_000];
 const POLL_MS = 60_000;
-/** Nodes that are found in one burst are joined in a single call, as Serf agents do. */
+/**
+ * How long to wait for more responses, so that nodes found in one burst are joined in a single call. Serf agents do the
+ * same.
+ */
 const QUIET_MS = 100;
 /** The maximum number of nodes that have been found but not yet joined. */
 const FOUND_MAX = 256;
@@ -104,7 +107,7 @@ export class SerfDiscover implements AsyncDisposable {
   #restartQueries(): void {
     this.#polls = 0;
     clearTimeout(this.#poll);
-    // The socket for queries is reopened within a second.
+    // Wait for the query socket to be reopened, which takes up to a second.
     this.#poll = setTimeout(() => this.#sendQuery(), POLLS_MS[1]);
   }
 
@@ -129,7 +132,7 @@ export class SerfDiscover implements AsyncDisposable {
     const { name, endpoint, isMember } = this.#options;
     for (const peer of serfPeersIn(records, name)) {
       const at = formatEndpoint(peer);
-      // Records may contain addresses of both IP versions, but only those of our own version are reachable.
+      // Records may contain both IPv4 and IPv6 addresses, but only those that match our own IP version are reachable.
       const isReachable = isIP(peer.host) === (isIP(endpoint.host) || isIP(peer.host));
       const isNews = at !== formatEndpoint(endpoint) && isReachable && !isMember(peer);
       if (isNews && this.#found.size < FOUND_MAX) this.#found.set(at, peer);
@@ -139,7 +142,7 @@ export class SerfDiscover implements AsyncDisposable {
     this.#quiet = setTimeout(() => this.#join(), QUIET_MS);
   }
 
-  /** Joins the agents that were found. The next query finds any unreachable ones again. */
+  /** Joins the agents that were found. Any that are unreachable are rediscovered by the next query. */
   #join(): void {
     if (this.#stopping !== undefined || this.#isJoining) return;
     const peers = [...this.#found.values()];

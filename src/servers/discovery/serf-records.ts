@@ -1,6 +1,6 @@
 /**
- * The DNS records of Serf agents that run with `-discover=NAME`, in the format of HashiCorp's mDNS library. See
- * serf-wire.md 21.
+ * The DNS records published by Serf agents that run with `-discover=NAME`, in the format used by HashiCorp's mDNS
+ * library. See serf-wire.md 21.
  */
 import { isIP } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
@@ -54,7 +54,7 @@ export function serfAnswers(identity: SerfIdentity, { name: asked, type }: Quest
   return isName(address.name) && wants(address.type) ? [address] : [];
 }
 
-/** Returns the gossip endpoints of the instances in a response that have both a port and an address. */
+/** Returns the gossip endpoints in a response. Instances without both a port and an address are skipped. */
 export function serfPeersIn(records: readonly DnsRecord[], name: string): Endpoint[] {
   const suffix = `.${serfService(name)}`.toLowerCase();
   const hosts = new Map<string, string>();

@@ -14,7 +14,7 @@ import {
   type TextRecord,
 } from './records.ts';
 
-/** A resolved service of our type. */
+/** A fully resolved service with our service type. */
 export interface FoundService {
   /** The instance label, `<cluster>_<kind>_<id>`. */
   readonly instance: string;
@@ -67,7 +67,7 @@ export class ServiceTable {
   /** The number of records that were ignored because of the limits. */
   refused = 0;
 
-  /** `usable` returns whether an announced address is reachable from this node. */
+  /** `usable` is a predicate that checks whether an announced address is reachable from this node. */
   constructor(usable: (address: string) => boolean) {
     this.#usable = usable;
   }
@@ -77,7 +77,10 @@ export class ServiceTable {
     return [...this.#instances.values()].flatMap(({ shown }) => (shown === undefined ? [] : [shown]));
   }
 
-  /** Returns the instances whose SRV or address records are missing. An unusable address counts as present. */
+  /**
+   * Returns the instances whose SRV or address records are missing. An address record is not considered missing just
+   * because the address is unusable.
+   */
   unresolved(): string[] {
     return [...this.#instances]
       .filter(([, held]) => held.shown === undefined && !this.#hasAllRecords(held))
@@ -175,8 +178,8 @@ export class ServiceTable {
   }
 
   /**
-   * Applies the cache-flush bit (RFC 6762 §10.2). Only records of the same type that are more than a second old expire,
-   * because one host's records may arrive in several packets.
+   * Applies the cache-flush bit (RFC 6762 §10.2) by expiring other records of the same type. Records received within
+   * the last second are kept, because a host's records may arrive in several packets.
    */
   #flush(addresses: Map<string, HostAddress>, type: 'A' | 'AAAA', now: number): void {
     for (const [address, { until, heardAt }] of addresses) {

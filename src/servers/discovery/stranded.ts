@@ -1,6 +1,6 @@
 /**
- * Tracks nodes of this cluster that are found through mDNS but cannot be joined, because they are on another interface
- * or only have an address of the other IP version.
+ * Tracks this cluster's nodes that were found through mDNS but cannot be joined, either because they are on another
+ * interface or because they use a different IP version.
  */
 import { formatEndpoint, isRoutable } from '../../model/endpoint.ts';
 import { addressTowards, machineInterfaces, type MdnsLink } from './links.ts';
@@ -13,7 +13,7 @@ export interface StrandedNode {
   readonly endpoint: { readonly host: string; readonly port: number };
   /** The interface on which the node was found. */
   readonly on: string;
-  /** An address of this machine from which the node is reachable, if there is one. */
+  /** A local address that can reach the node, if there is one. */
   readonly reachedFrom: string | undefined;
 }
 
@@ -61,7 +61,7 @@ export class Stranded {
     this.#news.push({ ...owner, endpoint: service.endpoint, on, reachedFrom });
   }
 
-  /** Returns the new entries. Each combination of node and interface is returned once. */
+  /** Returns the nodes found since the last call. Each combination of node and interface is returned only once. */
   takeNews(): readonly StrandedNode[] {
     return this.#news.splice(0);
   }

@@ -2,12 +2,15 @@
 import type { KvStats } from '../../model/kv.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../wire/kv/limits.ts';
 
-/** The threshold as a fraction of the quota, for quotas that barely fit one request of the maximum size. */
+/**
+ * Caps the free-space threshold at this fraction of the quota. This matters for quotas that barely fit one maximum-size
+ * request.
+ */
 const SHORT_PART = 1 / 2;
 
 /**
- * Returns whether the store is too full for a request of the maximum size, so that some requests that add keys or
- * values are rejected. Deletions are still accepted.
+ * Returns whether the store is too full to accept a maximum-size request. In that state, some requests that add keys or
+ * values are rejected, but deletions are still accepted.
  */
 export function isShortOfSpace({ bytes, bytesMax = Number.POSITIVE_INFINITY }: KvStats): boolean {
   return bytesMax - bytes < Math.min(KV_REQUEST_BYTES_MAX, bytesMax * SHORT_PART);

@@ -22,7 +22,7 @@ const ALLOWED: readonly (readonly [KeyPermission['allows'], 'READ' | 'WRITE' | '
 
 export function authService(context: ServiceContext): Service {
   const { store, header, logins, identity } = context;
-  /** An empty password is stored as no password, with which nobody can log in. */
+  /** Hashes a password. An empty password is stored as an empty hash, which disables password login. */
   const hashPassword = async (password: string, hashedPassword: string): Promise<string> => {
     if (password === '' && hashedPassword !== '') throw new EtcdError('invalidArgument', NO_HASHES);
     if (password === '') return '';

@@ -1,6 +1,6 @@
 /**
  * Implements etcd's Cluster service. The funknode leader adds, promotes and replaces members automatically. This
- * service lets an operator make such a change earlier, or undo it.
+ * service lets an operator trigger such a change early, or undo it.
  */
 import type { Member, ResponseHeader } from '../../gen/etcd-messages.ts';
 import type { NodeId } from '../../model/ids.ts';

@@ -12,7 +12,7 @@ import { compareCreateRevision, LockQueue, type LockWaiter } from './lock-queue.
 import { type Service, type ServiceContext, unary } from './service.ts';
 
 export function electionService({ store, header }: ServiceContext): Service {
-  /** Updates the candidate's value and returns the revision, or undefined if its key no longer exists. */
+  /** Updates the candidate's value. Returns the new revision, or undefined if the candidate's key no longer exists. */
   const proclaim = async (queue: LockQueue, place: LockWaiter, value: Uint8Array): Promise<Revision | undefined> => {
     const { key, lease } = place;
     const success = [{ kind: 'put', key, value, prevKv: false, lease }] as const;

@@ -3,7 +3,7 @@ import { DecodeError, FunkError } from '../../base/errors.ts';
 import { type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 
-/** The error that a service throws or rejects with to fail a call with a given status. */
+/** An error that a service throws to fail a call with a specific gRPC status. */
 export class EtcdError extends Error {
   readonly status: GrpcStatus;
 

@@ -71,7 +71,7 @@ export class EtcdServer {
     this.#grpc = new GrpcServer({ methods, http: this.#http, reportFailure: failures.reporter('etcd_grpc') });
     this.#listener = new TcpListener({
       admit,
-      // gRPC clients offer only `h2`.
+      // HTTP/1.1 can be listed first, because gRPC clients offer only `h2`.
       tls: { identity, protocols: ['http/1.1', 'h2'] },
       keepAlive: { keepAlive: true },
       accept: (socket) => this.#grpc.accept(socket, peerOf(socket, identity)),
@@ -101,14 +101,14 @@ export class EtcdServer {
     return this.#listener.local;
   }
 
-  /** Starts listening at another address, and keeps existing connections open. */
+  /** Starts listening on a different address. Existing connections stay open. */
   async moveTo(endpoint: Endpoint): Promise<void> {
     await this.#listener.moveTo(endpoint);
   }
 
   async close(): Promise<void> {
     for (const end of this.#unsubscribe) end();
-    // The next steps end the open connections.
+    // Do not wait for the listener, because its open connections are closed by the steps below.
     void this.#listener.close();
     this.#http.close();
     await this.#grpc.close(CLOSE_GRACE_MS);

@@ -18,8 +18,8 @@ import type { ServiceContext } from './service.ts';
  * The access that a method requires, in addition to the key permissions that {@link GuardedStore} checks.
  *
  * - `anybody`: no authentication is required.
- * - `user`: any user of the cluster.
- * - `self`: the user that the request is about, or a user with the role that it is about.
+ * - `user`: any authenticated user.
+ * - `self`: the user named in the request, or a user who has the role named in the request.
  */
 type RequiredAccess = 'anybody' | 'user' | 'self' | ManagementRight;
 
@@ -76,8 +76,8 @@ const REQUIRED_ACCESS: Readonly<Record<keyof Methods, RequiredAccess>> = {
 
 const WATCH = '/etcdserverpb.Watch/Watch';
 /**
- * Long-running methods with a single request. They respond only after other holders have left, or they respond
- * repeatedly.
+ * Methods that take a single request but can run for a long time, because they wait for other holders to release or
+ * they stream responses.
  */
 const LONG_RUNNING: readonly string[] = [
   '/v3lockpb.Lock/Lock',
@@ -85,7 +85,7 @@ const LONG_RUNNING: readonly string[] = [
   '/v3electionpb.Election/Observe',
 ];
 const UNCHECKED_KEPT = 1_000;
-/** The maximum number of callers whose methods are cached for their next call. */
+/** The maximum number of callers whose guarded methods are cached for reuse. */
 const CALLERS_MAX = 1_000;
 
 /**
@@ -185,7 +185,7 @@ export function guardedMethods(
           if (own.kind === 'stream') own.open(call);
           call.resume();
         });
-        // Hold back messages until the method has installed its handlers.
+        // Pause incoming messages until the method has installed its handlers.
         if (!isOpen) call.pause();
       },
     };
@@ -193,12 +193,15 @@ export function guardedMethods(
 }
 
 /**
- * Tracks long-running calls that started before authentication was enforced. They are terminated when it is enabled, so
- * that their clients call again and are checked.
+ * Tracks long-running calls that started before authentication was enforced. They are terminated when it is enabled,
+ * which forces their clients to call again and be authenticated.
  */
 class UncheckedCalls {
   readonly #calls: Set<GrpcCall> = new Set();
-  /** The size at which finished calls are swept out of the set, because calls do not report when they finish. */
+  /**
+   * The set size that triggers a sweep of finished calls. A sweep is needed because calls do not report when they
+   * finish.
+   */
   #sizeMax: number = UNCHECKED_KEPT;
 
   constructor(access: AccessControl) {
@@ -246,7 +249,7 @@ function requiredPermission(
 
 function isAboutSelf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): boolean {
   const { user, roles } = access.standingOf(caller);
-  // The request of an unknown caller is not decoded.
+  // Do not decode requests from unauthenticated callers.
   if (user === undefined) return false;
   if (path === '/etcdserverpb.Auth/UserGet')
     return decodeMessage('etcdserverpb.AuthUserGetRequest', request).name === user;

@@ -68,7 +68,8 @@ export class GuardedStore implements StoreAccess {
     const need: AccessRequirement = { kind: 'readKeys', range: request };
     const refused = (): Refusal | undefined => {
       const refusal = this.#access.refusal(this.#caller, need);
-      // Without a leader, the node does not know the users, and the data that it has was readable by everyone.
+      // A node without a leader does not know yet whether the cluster has users. Allow the watch, because any data that
+      // the node already has was readable by everyone.
       return refusal?.kind === 'unready' ? undefined : refusal;
     };
     const refusal = refused();
@@ -81,7 +82,7 @@ export class GuardedStore implements StoreAccess {
       const since = refused();
       if (since === undefined) return;
       close();
-      // A caller whose credentials have become invalid can log in again, which clients do when their stream is closed.
+      // If the credentials have become invalid, end the whole stream, which prompts the client to log in again.
       if (since.kind === 'unknown') listener({ kind: 'ended', reason: since.reason });
       else listener({ kind: 'refused', reason: toEtcdMessage(since, this.#caller) });
     });
@@ -124,7 +125,8 @@ export class GuardedStore implements StoreAccess {
     }
     if (request.kind === 'readLease' && request.withKeys && answer.kind === 'done' && answer.result.kind === 'lease')
       return (await this.#refusalOfKeys(answer.result.keys, 'readKeys')) ?? answer;
-    // Check again, because this node may only just have learned that a permission was revoked before the read started.
+    // Check again, because a permission may have been revoked before the read started, and this node may have learned
+    // about it only now.
     const since = isRead(request) ? firstRefusal(this.#access, this.#caller, needs) : undefined;
     return since === undefined || since.kind === 'unready' ? answer : { refusal: since };
   }
@@ -137,7 +139,10 @@ export class GuardedStore implements StoreAccess {
     return decide(this.#access, this.#caller, needs);
   }
 
-  /** Revoking or renewing a lease, or attaching a key to it, requires write permission for all its keys, as in etcd. */
+  /**
+   * Checks access to a lease. As in etcd, revoking or renewing a lease, or attaching a key to it, requires write
+   * permission for all its keys.
+   */
   async #refusalOfLease(id: LeaseId): Promise<StoreAnswer | Refused | undefined> {
     if (firstRefusal(this.#access, this.#caller, ADMIN) === undefined) return undefined;
     const answer = await this.#forward({ kind: 'readLease', id, withKeys: true });
@@ -155,7 +160,7 @@ export class GuardedStore implements StoreAccess {
     };
   }
 
-  /** Returns the caller's name if the caller is a user who may not write any key. */
+  /** Returns the caller's user name if that user does not have write permission for any key. */
   #userWithoutWrites(): string | undefined {
     const { user, rights, permissions } = this.#access.standingOf(this.#caller);
     return rights.includes('admin') || permissions.some(({ allows }) => allows !== 'read') ? undefined : user;
@@ -196,7 +201,7 @@ function needsOfRequest(request: StoreRequest): readonly AccessRequirement[] {
     case 'renewLease':
     case 'readLease':
     case 'listLeases':
-    // The method has already ensured that the caller sees no information about other users.
+    // The calling method has already ensured that it does not reveal information about other users.
     case 'readAuth':
       return KNOWN;
     default:
@@ -208,8 +213,8 @@ const KNOWN: readonly AccessRequirement[] = [{ kind: 'known' }];
 const ADMIN: readonly AccessRequirement[] = [{ kind: 'manage', right: 'admin' }];
 
 /**
- * Returns the gRPC method that issues this request. If several methods issue the same request, one of them represents
- * all.
+ * Returns the name of the gRPC method that issues this request. If several methods issue the same request, one name is
+ * used for all of them.
  */
 function methodOf(request: StoreRequest): string {
   if (request.kind !== 'store') return METHODS[request.kind];

@@ -11,13 +11,13 @@ import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';
 import type { RelayContext } from './leader-relay.ts';
 
-/** The call timeout, which is longer than the leader waits for a membership change. */
+/** The call timeout. It is longer than the leader's own timeout for a membership change. */
 const CALL_TIMEOUT_MS = 12_000;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
 type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
 
-/** Open clients by target, each with the number of its calls in flight. */
+/** The open clients, keyed by target, each with its number of in-flight calls. */
 export type LeaderClients = Map<string, { readonly client: Client; calls: number }>;
 
 /** Sends a request to the leader. Rejects with {@link EtcdError}. */
@@ -63,7 +63,8 @@ function ask(
 ): Promise<Buffer> {
   const asIs = (bytes: Buffer): Buffer => bytes;
   const metadata = new Metadata();
-  // gRPC allows only printable ASCII in metadata, whereas HTTP allows more. No valid token contains other characters.
+  // gRPC metadata allows only printable ASCII, whereas HTTP headers allow more. Replacing other characters is safe,
+  // because valid tokens never contain them.
   for (const [name, value] of Object.entries(headers)) metadata.set(name, value.replaceAll(/[^ -~]/g, '?'));
   const deadline = deadlineIn(CALL_TIMEOUT_MS);
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-/** Forwards requests that only the leader can execute to the leader. */
+/** Forwards leader-only requests to the leader. */
 import type { Messages, Methods } from '../../gen/etcd-messages.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
 import { callerOf, forwardingMetadata } from '../../api/access/forwarded-caller.ts';
@@ -9,7 +9,7 @@ import { type Service, type ServiceContext, unary } from './service.ts';
 
 /** The metadata key that counts how many times the request has been forwarded. */
 const RELAYED_KEY = 'funknode-relayed';
-/** This allows one hop to the leader, and one more if it has just transferred leadership. */
+/** The maximum number of hops: one to the leader, and one more in case it has just transferred leadership. */
 const RELAYS_MAX = 2;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];

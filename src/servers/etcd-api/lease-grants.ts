@@ -1,11 +1,11 @@
 /**
- * Records the leases that were granted through this node to users who have no write permission. A lease has no owner,
- * and etcd protects it only through its keys. A user who cannot write any key has no need for other users' leases, so
- * such a user may renew and revoke only the leases recorded here.
+ * Records the leases that were granted through this node to users without write permission. A lease has no owner, and
+ * etcd protects it only through its keys. A user who cannot write keys has no reason to access other users' leases, and
+ * so may renew and revoke only their own leases that are recorded here.
  */
 import type { LeaseId } from '../../model/kv.ts';
 
-/** The maximum number of recorded leases. Above it, the least recently used one is evicted. */
+/** The maximum number of recorded leases. When it is exceeded, the least recently used one is evicted. */
 const GRANTS_MAX = 10_000;
 
 export class LeaseGrants {

@@ -65,7 +65,7 @@ function keepAlive(call: GrpcCall, context: ServiceContext): void {
   };
 }
 
-/** Renews a lease and encodes the reply. An unknown lease gets a TTL of 0 instead of an error. */
+/** Renews a lease and encodes the reply. For an unknown lease, the reply has a TTL of 0 instead of being an error. */
 async function renewAndEncode(message: Uint8Array, { store, header }: ServiceContext): Promise<Uint8Array> {
   const { ID } = decodeMessage('etcdserverpb.LeaseKeepAliveRequest', message);
   const { revision } = store;

@@ -21,7 +21,7 @@ import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { EtcdError } from './etcd-error.ts';
 import { askStore } from './store-answers.ts';
 
-/** The TTL of the lease that is granted to a caller without one. As in etcd, it is not renewed. */
+/** The TTL of the lease that is created for callers who do not supply one. As in etcd, it is not renewed. */
 const LEASE_SECONDS = 60;
 
 export interface LockWaiter {
@@ -64,8 +64,8 @@ export class LockQueue {
   }
 
   /**
-   * Resolves once no other waiter is ahead, with a revision at which that was true. If the call ends first, the key is
-   * deleted, provided that this call created it.
+   * Waits until this waiter is at the front of the queue, and resolves with a revision at which that was true. If the
+   * call ends first, the waiter's key is deleted, provided that this call created it.
    */
   async untilFirst(call: GrpcCall, { place, before }: Joined): Promise<Revision> {
     try {
@@ -99,8 +99,8 @@ export class LockQueue {
   }
 
   /**
-   * Resolves at the first event in these ranges, starting at `startRevision`, that satisfies `isEnough`. It also
-   * resolves if events may have been lost to compaction, so the caller must check the state again.
+   * Waits for an event in these ranges that satisfies `isEnough`, starting at `startRevision`. It also resolves if
+   * events may have been lost to compaction, so the caller must check the state again.
    */
   untilEvent(
     call: GrpcCall,
@@ -146,8 +146,8 @@ export class LockQueue {
   }
 
   /**
-   * Returns the waiter immediately ahead of this one. Each waiter watches only its predecessor, so a deletion wakes no
-   * other waiter.
+   * Returns the waiter immediately ahead of this one. Each waiter watches only its predecessor, so a deletion wakes
+   * just one waiter.
    */
   async #findPredecessor({
     key,

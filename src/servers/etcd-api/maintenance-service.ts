@@ -11,7 +11,7 @@ import { type Service, type ServiceContext, unary } from './service.ts';
 import { sendSnapshot } from './maintenance-snapshot.ts';
 import { askStore } from './store-answers.ts';
 
-/** The reported size of an empty store, which accounts for its revision and limits as if they were one key. */
+/** The size reported for an empty store. It counts the store's revision and limits as if they were one key. */
 const EMPTY_STORE_BYTES = 64;
 
 export function maintenanceService(context: ServiceContext): Service {

@@ -8,8 +8,8 @@ import { asEtcdError } from './node-errors.ts';
 import type { ServiceContext } from './service.ts';
 
 /**
- * The call fails if the client reads nothing for this long, because its copy of the state stays in memory in the
- * meantime.
+ * The call fails if the client stops reading for this long, because its copy of the state stays in memory until the
+ * call ends.
  */
 const STALLED_MS_MAX = 30_000;
 /**
@@ -40,7 +40,7 @@ export async function sendSnapshot({ handle, store, header }: ServiceContext, ca
   }
 }
 
-/** Resolves when the client has read what was sent or has disconnected. */
+/** Resolves when the client has read the pending data or has disconnected. */
 function writable(call: GrpcCall): Promise<void> {
   if (call.isOver) return Promise.resolve();
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-/** Lists the cluster's members as etcd clients see them, which are the members of the Raft group. */
+/** Lists the cluster's members for etcd clients. Only members of the Raft group are included. */
 import type { Member } from '../../gen/etcd-messages.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { MemberId, NodeId } from '../../model/ids.ts';
@@ -12,8 +12,8 @@ export interface GroupMember extends Member {
 }
 
 /**
- * Returns the voters and then the learners, each sorted by name. `identity` is set on a secured node, whose cluster is
- * reached over `https`.
+ * Returns the voters followed by the learners, each sorted by name. `identity` is set on a secured node, and determines
+ * whether the URLs use `https`.
  */
 export function membersOf(view: NodeView, identity?: TlsIdentity): GroupMember[] {
   const { voters, learners } = view.configuration;

@@ -6,7 +6,7 @@ import type { Revision } from '../../model/kv.ts';
 import { encodeMessage } from '../../wire/etcd/message-codec.ts';
 import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 
-/** The identity of the responding node, as far as the node knows it. */
+/** The responding node's ID, along with its current cluster ID and term. */
 export interface Responder {
   readonly id: NodeId;
   readonly clusterId: ClusterId | undefined;
@@ -14,8 +14,8 @@ export interface Responder {
 }
 
 /**
- * Returns the decimal ID by which etcd clients know a cluster or member. It is a 64-bit hash of the funknode ID, and is
- * never 0, which means none.
+ * Returns the decimal ID that identifies a cluster or member to etcd clients. It is a 64-bit hash of the funknode ID.
+ * It is never 0, because etcd uses 0 to mean "none".
  */
 export function etcdIdOf(id: ClusterId | NodeId): string {
   const number = createHash('sha256').update(id).digest().readBigUInt64BE();

@@ -21,7 +21,10 @@ export interface ServiceContext {
    */
   readonly storeFor?: (call: GrpcCall) => StoreAccess | undefined;
   readonly header: ReplyHeader;
-  /** The shared writer, which encodes one reply at a time. Call `finish` in the same turn. */
+  /**
+   * The shared writer, which encodes one reply at a time. Each reply must be completed with `finish` in the same event
+   * loop turn.
+   */
   readonly writer: MessageWriter;
   readonly logins: Logins;
   /**

@@ -1,4 +1,4 @@
-/** The list of all etcd services, each of which is in its own file. */
+/** The list of all etcd services. Each one is implemented in its own file. */
 import type { GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import { authService } from './auth-service.ts';
 import { clusterService } from './cluster-service.ts';

@@ -15,7 +15,7 @@ type Code = keyof typeof STATUS;
 
 const NO_LEADER = 'etcdserver: no leader';
 
-/** The error messages whose status code is not `invalidArgument`. */
+/** The status codes for error messages that do not use the default, `invalidArgument`. */
 const CODES: ReadonlyMap<string, Code> = new Map<string, Code>([
   [STORE_ERRORS.compacted, 'outOfRange'],
   [STORE_ERRORS.futureRevision, 'outOfRange'],
@@ -58,7 +58,10 @@ export const FRESH_READ: StoreRequest = {
   consistency: 'linearizable',
 };
 
-/** The status for each rejection code. Undefined means that the reason is already a message that clients recognize. */
+/**
+ * The status for each rejection code. An undefined entry means that the rejection reason is already a message that
+ * clients recognize.
+ */
 const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefined>> = {
   INVALID: undefined,
   NO_SPACE: ['resourceExhausted', STORE_ERRORS.noSpace],
@@ -77,7 +80,7 @@ const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefine
  */
 export function answerToEtcdError(answer: Exclude<StoreAnswer, { kind: 'done' }>): EtcdError {
   const { reason } = answer;
-  // Clients neither retry this code nor treat it as a rejection.
+  // Use `dataLoss`, because clients neither retry on this code nor interpret it as a rejected write.
   if (answer.kind === 'unknown' && answer.isCommitted === true)
     return new EtcdError(
       'dataLoss',

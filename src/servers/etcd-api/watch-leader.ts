@@ -1,10 +1,10 @@
 /**
- * Notifies calls that require a leader (`hasleader` in their metadata) when there has been no leader for too long.
- * Their clients then try another node.
+ * Notifies calls that require a leader (`hasleader` in their metadata) when the node has been without one for too long,
+ * so that their clients can try another node.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 
-/** This equals three of etcd's election timeouts. */
+/** The timeout is three times etcd's election timeout. */
 const NO_LEADER_TIMEOUT_MS = 3_000;
 
 export class LeaderPresence {

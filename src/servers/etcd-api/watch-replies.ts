@@ -1,13 +1,14 @@
 /**
- * Encodes watch results as messages for etcd clients. Watches that need the same events receive the same object in
- * succession. It is encoded only for the first of them, and each watch's ID is sent as a prefix.
+ * Encodes watch results as messages for etcd clients. The store passes the same outcome object to all watches that need
+ * the same events, one after another. The outcome is therefore encoded only once, and each watch's ID is sent as a
+ * prefix.
  */
 import type { Revision } from '../../model/kv.ts';
 import type { WatchOutcome } from '../../model/store-request.ts';
 import { encodeEvent, encodeWatchId, encodeWatchReply } from './codec/watch-replies.ts';
 import type { ServiceContext } from './service.ts';
 
-/** A reply is split after the revision that brings it to this size. */
+/** The target size of a reply. Once it is reached, the reply ends at the next revision boundary. */
 const REPLY_BYTES = 1024 * 1024;
 /** The fragment size. As in etcd, it is the maximum request size plus an allowance for overhead. */
 const FRAGMENT_BYTES: number = 2 * 1024 * 1024;
@@ -23,7 +24,7 @@ export interface Recipient {
 
 /** A batch of events that consists of complete revisions. */
 interface Part {
-  /** The watch has no further events up to this revision. */
+  /** The revision up to which all of the watch's events have been delivered once this batch is sent. */
   readonly revision: Revision;
   readonly size: number;
   readonly events: readonly Uint8Array[];
@@ -60,7 +61,10 @@ export class WatchReplies {
     return part.reply;
   }
 
-  /** Sends a batch in fragments. As in etcd, each fragment is as full as possible, and all but the last are marked. */
+  /**
+   * Sends a batch in fragments. As in etcd, each fragment is as full as possible, and all but the last have the
+   * `fragment` flag set.
+   */
   #sendFragments({ events, revision }: Part, { idField }: Recipient, send: Send): void {
     let from = 0;
     while (from < events.length) {
@@ -90,7 +94,8 @@ export class WatchReplies {
       size += bytes.length;
       const next = events[at + 1];
       if (next !== undefined && (size < REPLY_BYTES || next.kv.modRevision === event.kv.modRevision)) continue;
-      // A client that is disconnected at this point resumes after the reply's revision.
+      // If the client disconnects after this reply, it resumes from the reply's revision, so that revision must not
+      // skip any unsent events.
       const last = next === undefined ? revision : event.kv.modRevision;
       parts.push({ revision: last, size, events: encoded, reply: undefined });
       [encoded, size] = [[], 0];

@@ -1,7 +1,7 @@
 /**
- * One stream of etcd's Watch service, with any number of watches. Requests are executed in arrival order, because
- * clients match replies by their order. The replies of a watch are ordered by revision, and no reply reports a revision
- * until all events up to it have been sent.
+ * A single stream of etcd's Watch service, which can carry any number of watches. Requests are executed in arrival
+ * order, because clients match replies to requests by order. Each watch's replies are ordered by revision, and a
+ * revision is reported only after all events up to it have been sent.
  */
 import { compareBytes } from '../../base/bytes.ts';
 import type { WatchCreateRequest, WatchResponse } from '../../gen/etcd-messages.ts';
@@ -17,18 +17,18 @@ import type { ServiceContext } from './service.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
 import type { Recipient, WatchReplies } from './watch-replies.ts';
 
-/** The watch ID for replies that apply to no watch or to several. */
+/** The watch ID for replies that do not belong to a single watch. */
 const NO_WATCH = -1;
 /**
- * The watches are paused when a slow client has more unread data than this. A burst of events to a thousand watches
- * stays below it.
+ * The watches are paused when a slow client has more unread data than this. The limit is high enough for a burst of
+ * events to a thousand watches.
  */
 const UNREAD_BYTES_MAX: number = 512 * 1024;
 /** The maximum number of watches per stream. Each uses about a kilobyte. */
 const WATCHES_MAX = 100_000;
 /** The maximum number of queued client requests. At this limit, the stream is paused. */
 const WAITING_MAX = 1_000;
-/** The interval at which the watches are checked while a progress request is pending. */
+/** How often to check whether the watches have caught up while a progress request is pending. */
 const PROGRESS_CHECK_MS = 20;
 const ZERO: Uint8Array = Uint8Array.of(0);
 
@@ -191,8 +191,8 @@ export class WatchStream {
     const open: OpenWatch = { watchId, idField, watch, startRevision, wantsProgress, takesFragments, isQuiet: true };
     this.#watches.set(watchId, open);
     if (this.#isPaused) watch.pause();
-    // As in etcd, report the store's revision even if the watch starts earlier. For a watch without a start revision,
-    // report the revision that it starts after, even if this node has not reached it.
+    // As in etcd, report the store's revision even if the watch starts at an earlier one. If the request has no start
+    // revision, report the revision just before the watch starts, even if this node has not reached it yet.
     this.#reply({ watchId, created: true }, request.startRevision === 0 ? startRevision - 1 : this.#revision);
   }
 
@@ -239,8 +239,8 @@ export class WatchStream {
   }
 
   /**
-   * Responds to a progress request once all watches have caught up, because the client applies the revision to each of
-   * them.
+   * Responds to a progress request once all watches have caught up, because the client applies the reported revision to
+   * every watch.
    */
   #answerProgress(): void {
     const revision = this.#revision;
@@ -283,8 +283,9 @@ function asReason(text: string): string {
 }
 
 /**
- * Returns whether `revision` can be reported as the watch's progress. A disconnected client resumes after the last
- * reported revision, so that must not make it resume before the watch's start revision, which may be in the future.
+ * Returns whether `revision` can be reported as the watch's progress. After a disconnect, a client resumes just after
+ * the last reported revision. That point must not be earlier than the watch's start revision, which may be in the
+ * future.
  */
 function hasReached({ watch, startRevision }: OpenWatch, revision: Revision): boolean {
   return watch.progress >= revision && startRevision <= revision + 1;

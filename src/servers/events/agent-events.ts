@@ -15,8 +15,8 @@ import { Coalescer } from './coalescer.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 /**
- * The maximum number of names, and of events per name, in a batch of user events. A full batch is delivered
- * immediately.
+ * The maximum number of distinct names in a batch of user events, and the maximum number of events per name. A full
+ * batch is delivered immediately.
  */
 const NAMES_MAX = 1_024;
 const PER_NAME_MAX = 64;
@@ -36,7 +36,7 @@ export class AgentEvents {
   /** The coalescers, which are undefined if batching is disabled. */
   readonly #members: Coalescer | undefined;
   readonly #users: Coalescer | undefined;
-  /** The latest event of each member, by name. */
+  /** The latest event for each member, keyed by member name. */
   #memberBatch: Map<string, { readonly event: MemberEventName; readonly member: Member }> = new Map();
   /** The last event delivered for each member, which is used to suppress duplicates. */
   readonly #delivered: Map<string, MemberEventName> = new Map();

@@ -3,7 +3,7 @@ import type { NodeEvent } from '../../model/node-event.ts';
 import type { CallOptions, NodeHandle } from '../../api/node-handle.ts';
 import { pulled } from '../../api/watch-iterator.ts';
 
-/** The maximum number of events buffered for a slow reader. Above it, the oldest are dropped. */
+/** The maximum number of events buffered for a slow reader. When it is exceeded, the oldest are dropped. */
 const WAITING_MAX = 10_000;
 
 /**

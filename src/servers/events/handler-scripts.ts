@@ -13,13 +13,16 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 import { killShell, spawnShell } from '../../io/platform/shell.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** Only this many bytes at the end of the output are kept. This is `maxBufSize` in Serf. */
+/**
+ * The maximum amount of output to keep. Only the end of longer output is kept. This corresponds to `maxBufSize` in
+ * Serf.
+ */
 const OUTPUT_BYTES_MAX = 8 * 1024;
-/** A script that runs longer than this causes a warning. This is `warnSlow` in Serf. */
+/** A warning is logged if a script runs longer than this. This corresponds to `warnSlow` in Serf. */
 const SLOW_MS = 1_000;
 /** The script timeout. Serf has none, but a hung script would block all later events. */
 const RUN_MS_MAX = 60_000;
-/** The maximum number of queued runs. Above it, the oldest is dropped. */
+/** The maximum number of queued script runs. When it is exceeded, the oldest is dropped. */
 const WAITING_MAX = 1_024;
 
 export interface HandlerScriptsOptions {
@@ -76,7 +79,7 @@ export class HandlerScripts {
       const operation = `the handler for ${next.event.event}`;
       await this.#run(next).catch((error: unknown) => this.#options.reportFailure(error, operation));
     }
-    // This happens in the same tick as the last check of the queue, so that no event is left waiting.
+    // Clear this in the same tick as the last check of the queue, so that no event is left waiting.
     this.#running = undefined;
   }
 
@@ -198,7 +201,7 @@ function buildEnvironment(event: AgentEvent, handle: NodeHandle): Record<string,
     env['SERF_QUERY_NAME'] = event.name;
     env['SERF_QUERY_LTIME'] = String(event.lamportTime);
   }
-  // Any member can put a NUL into the name of an event, and an environment variable cannot hold one.
+  // Escape NUL characters. Any member can put one in an event name, but environment variables cannot contain them.
   return Object.fromEntries(Object.entries(env).map(([name, value]) => [name, value.replaceAll('\0', '\\0')]));
 }
 

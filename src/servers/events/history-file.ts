@@ -1,6 +1,7 @@
 /**
- * Stores a node's event history in two files. When the newer file is full, it replaces the older one, so between half
- * and all of the size limit is in use. Without a directory, the most recent records are kept in memory.
+ * Stores a node's event history in two files. When the newer file is full, it replaces the older one, so the history
+ * uses between 50% and 100% of the size limit. If no directory is configured, the most recent records are kept in
+ * memory.
  */
 import { appendFile, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,12 +10,12 @@ import type { HistoryKind, HistoryRecord } from '../../model/history.ts';
 import type { History } from '../../model/ports/history.ts';
 import { abbreviated } from '../../model/text/printed-text.ts';
 
-/** The maximum size of each of the two files, which holds about 8,000 records. */
+/** The maximum size of each of the two files. It is enough for about 8,000 records. */
 const FILE_BYTES_MAX: number = 1 << 20;
 const IN_MEMORY_MAX = 1_000;
 /**
- * The limit for each kind of record, above which only a count is kept. A flapping cluster, or a rejected caller that
- * keeps retrying, must not fill the files.
+ * The rate limit for each kind of record. Excess records are counted but not stored, so that a flapping cluster or a
+ * rejected caller that keeps retrying cannot fill the files.
  */
 const RECORDS_PER_MINUTE = 100;
 const MINUTE_MS = 60_000;
@@ -25,7 +26,7 @@ export interface HistoryFileOptions {
   readonly folder: string | undefined;
   /** Returns the time in milliseconds since the Unix epoch. */
   readonly wall: () => number;
-  /** Called once for each kind of failure. Records continue to be kept in memory. */
+  /** Called once for each distinct write failure. Records are still kept in memory. */
   readonly onFailure: (text: string) => void;
   /** The maximum size of each file. The default is 1 MiB. */
   readonly fileBytesMax?: number;
@@ -89,7 +90,7 @@ export class HistoryFile implements History {
   }
 
   async #write(folder: string): Promise<void> {
-    // Write all records from the same turn of the event loop together.
+    // Yield once, so that all records from the same event loop turn are written together.
     await Promise.resolve();
     while (this.#records.length > 0) {
       const batch = this.#records;
@@ -127,7 +128,10 @@ export class HistoryFile implements History {
   }
 }
 
-/** Moves backdated shard moves to their place. A full sort would mix up the records after the clock was set back. */
+/**
+ * Inserts backdated shard move records at their chronological position. A full sort is avoided because it would
+ * scramble the records if the clock had been set back.
+ */
 function inOrder(records: readonly HistoryRecord[]): HistoryRecord[] {
   const ordered: HistoryRecord[] = [];
   for (const record of records) {

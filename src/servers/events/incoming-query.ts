@@ -6,8 +6,8 @@ import { RefusedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
 /**
- * A Serf query that this node has received. Call `respond` at most once, before `deadline`, which is in monotonic
- * milliseconds like `node.now()`.
+ * A Serf query that this node has received. Call `respond` at most once, and before `deadline`. The deadline is in
+ * milliseconds on the same monotonic clock as `node.now()`.
  */
 export interface IncomingQuery {
   readonly name: string;

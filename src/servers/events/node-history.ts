@@ -1,6 +1,6 @@
 /**
- * Converts a node's events to history records, which describe in sentences what happened and why, for operators to
- * review later.
+ * Converts a node's events to history records. Each record describes in plain language what happened and why, for
+ * operators to review later.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { HistoryRecord } from '../../model/history.ts';
@@ -11,7 +11,9 @@ import { ShardMoves } from '../../model/shard-moves.ts';
 
 type Note = Omit<HistoryRecord, 'at'>;
 
-/** The period in which duplicate warnings are suppressed, because every rejected retry repeats its warning. */
+/**
+ * How long duplicate warnings are suppressed. Without this, every rejected retry would record the same warning again.
+ */
 const REPEATED_MS = 60_000;
 const WARNINGS_MAX = 256;
 
@@ -20,7 +22,10 @@ export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe
   const start = handle.view();
   const moves = new ShardMoves(() => handle.view(), start);
   let hasMap = start.shardMap !== undefined;
-  /** While the node catches up: the latest record of each kind that describes the replicated state. */
+  /**
+   * The latest record of each kind that describes the replicated state. These records are held back while the node
+   * catches up.
+   */
   const latest = new Map<NodeEvent['kind'], Note>();
   let timer: NodeJS.Timeout | undefined;
   const noteMoves = (until: number): void => {
@@ -65,7 +70,10 @@ export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe
   };
 }
 
-/** The members and the leader that a starting node finds may have joined or been elected long before. */
+/**
+ * Returns a "found" record for a member or leader that a starting node discovers, because the member may have joined,
+ * or the leader been elected, long before.
+ */
 function discoveryNote(event: NodeEvent, { id }: NodeView): Note | undefined {
   if (event.kind === 'memberJoined' && event.member.name !== id) {
     const node = event.member.name;

@@ -37,7 +37,7 @@ export interface NodeStreams {
    * list.
    */
   readonly members: Observable<readonly MemberView[]>;
-  /** Emits every current endpoint as `added`, and then every change. */
+  /** Emits an `added` change for every current endpoint, and then every later change. */
   readonly endpoints: Observable<EndpointChange>;
   /** Emits each Serf user event once, including the events that this node sends. */
   readonly userEvents: Observable<NodeEvent & { readonly kind: 'userEvent' }>;
@@ -48,14 +48,14 @@ export interface NodeStreams {
 }
 
 /**
- * The maximum number of undelivered events. Above it, the oldest are dropped. One turn of the node produces only a
- * handful.
+ * The maximum number of undelivered events. When it is exceeded, the oldest are dropped. A single turn of the node's
+ * loop produces only a handful.
  */
 const QUEUED_MAX = 10_000;
 
 /**
- * Loads RxJS when the first stream is needed, because it has two hundred files and would account for a tenth of the
- * startup time.
+ * Loads RxJS lazily, when the first stream is needed. It consists of two hundred files, and loading it eagerly would
+ * account for a tenth of the startup time.
  */
 function loadRxjs(): typeof import('rxjs') {
   return createRequire(import.meta.url)('rxjs') as typeof import('rxjs');
@@ -71,7 +71,7 @@ export function nodeStreams(handle: NodeHandle): NodeStreams {
     leaders: feed.leaders.asObservable(),
     shardMaps: feed.shardMaps.asObservable(),
     members: feed.members.asObservable(),
-    // The table is read and the subscription is made synchronously, so no change is missed.
+    // Reading the table and subscribing happen in the same tick, so no change is missed.
     endpoints: defer(() => concat(from(feed.endpointTable.present()), feed.endpoints)),
     userEvents: feed.events.pipe(mergeMap((event) => (event.kind === 'userEvent' ? [event] : []))),
     queries: feed.events.pipe(
@@ -217,7 +217,8 @@ class StreamFeed {
   }
 
   /**
-   * Publishes the members once per batch, so that a push/pull that adds a thousand members produces only one new list.
+   * Publishes the members once per batch, so that a push/pull sync that adds a thousand members produces only one new
+   * list.
    */
   #publishMembers(changed: boolean): void {
     if (changed && !this.#closed) this.members.next(this.#handle.view().members);

@@ -5,7 +5,7 @@ import { InvalidRequestError } from '../../api/management/errors.ts';
 
 /** The default gossip port, for addresses that do not specify one. */
 const GOSSIP_PORT = 7946;
-/** The number of addresses is limited because a join tries each of them. */
+/** The maximum number of addresses in a request. It is limited because a join tries each of them. */
 const ADDRESSES_MAX = 64;
 
 export function requireNodeId(text: string): NodeId {

@@ -8,7 +8,7 @@ export interface CallCount {
   readonly count: number;
 }
 
-/** Methods and codes come from fixed sets, so the number of rows is bounded. */
+/** Counts calls by method and status code. Both come from fixed sets, so the number of rows is bounded. */
 export class CallCounts {
   readonly #counts = new Map<string, { readonly method: string; readonly code: string; count: number }>();
 

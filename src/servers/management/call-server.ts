@@ -1,6 +1,6 @@
 /**
- * The gRPC server of the management port, which provides clusterfunk's services, `funk.v1`, health checks and
- * reflection. It accesses the node only through its handle. The methods are in `handlers/`.
+ * The gRPC server for the management port. It provides clusterfunk's services, `funk.v1`, health checks and reflection,
+ * and accesses the node only through its handle. The methods are implemented in `handlers/`.
  */
 import { type ConnectionInjector, Server, ServerCredentials, type ServiceDefinition } from '@grpc/grpc-js';
 import type { Socket } from 'node:net';

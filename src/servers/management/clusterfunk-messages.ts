@@ -1,4 +1,4 @@
-/** Pure functions that build the messages of clusterfunk's service from a view. */
+/** Pure functions that build clusterfunk's gRPC messages from a view. */
 import type { ShardInfo } from '../../gen/managepb/ShardInfo.ts';
 import type { NodeInfo } from '../../gen/managepb/NodeInfo.ts';
 import { nodeIdOf } from '../../model/ids.ts';
@@ -14,7 +14,7 @@ export type RaftState = 'Voter' | 'Nonvoter' | 'Staging' | '';
 export const NOT_OPERATIONAL = 'Cluster is not in operational state';
 
 export function requireOperational(view: NodeView): void {
-  // A drained node can stay in the state Draining for days, and it may even be the leader.
+  // A drained node can stay in the Draining state for days, and may even be the leader, so treat it as operational.
   const own = view.state === 'Draining' ? view.members.find(({ name }) => name === view.id) : undefined;
   const isDrained = own?.tags.has(TAG_DRAINED) === true && view.leader !== undefined;
   if (view.state !== 'Operational' && !isDrained) throw new NotOperationalError(NOT_OPERATIONAL);
@@ -57,7 +57,7 @@ export function shardCounts(map: ShardMap): readonly number[] {
   return counts;
 }
 
-/** Every shard has a weight of 1, because funknode balances by count. */
+/** Returns each owner's shard count and weight. Every shard has a weight of 1, because funknode balances by count. */
 export function shardInfos(map: ShardMap): readonly ShardInfo[] {
   const counts = shardCounts(map);
   return map.owners.map((owner, at) => ({

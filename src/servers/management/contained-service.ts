@@ -8,7 +8,10 @@ export type ServiceHost = Pick<Server, 'addService'>;
 
 type Method = (call: { emit(event: 'error', status: object): boolean }, callback?: (status: object) => void) => void;
 
-/** grpc-js catches these errors itself, but it neither logs nor counts them, and it sends their text to the caller. */
+/**
+ * Wraps the server so that unexpected errors in its methods are reported. grpc-js would catch them too, but it neither
+ * logs nor counts them, and it leaks their messages to the caller.
+ */
 export function containingHost(server: Server, report: ReportFailure): ServiceHost {
   return {
     addService: (service, implementation) => {

@@ -1,4 +1,4 @@
-/** Lists the endpoints that members publish in `ep.*` tags, and the aliases of some of these tags. */
+/** Lists the endpoints that members publish in `ep.*` tags, including any aliases for those tags. */
 import type { MemberStatus } from '../../model/member.ts';
 import type { MemberView } from '../../model/node-view.ts';
 import { ENDPOINT_ALIASES, TAG_SERVICE_NAME } from '../../model/tags.ts';

@@ -13,8 +13,8 @@ import type { HandlerContext } from './rpc.ts';
 type Context = Pick<HandlerContext, 'handle' | 'access'> & Partial<Pick<HandlerContext, 'issuer'>>;
 
 /**
- * For each node, the log index of the last session that was opened through it. This is the only index that a non-member
- * knows.
+ * For each node, the log index of the last session that was opened through it. A non-member has no other way to learn a
+ * log index.
  */
 const openedAt: WeakMap<NodeHandle, number> = new WeakMap();
 
@@ -44,15 +44,17 @@ async function askChecked(
   const needs = permissionsForKvRequest(asked);
   const isStale = asked.kind === 'read' && asked.consistency === 'stale';
   const refusal = isStale ? firstRefusal(access, caller, needs) : await decide(access, caller, needs);
-  // Without a leader, the node does not know the users, and the data that it has was readable by everyone.
+  // A node without a leader does not know yet whether the cluster has users. Allow stale reads, because any data that
+  // the node already has was readable by everyone.
   if (refusal !== undefined && !(isStale && refusal.kind === 'unready')) {
     access.record(caller, `${KV_SERVICE}/${methodOf(asked)}`, refusal);
     throw toAccessError(refusal);
   }
   // At this point the caller has been authenticated, even if it used a password.
   const done = await handle.kv(hasSession ? withOwnSession(asked, owner()) : asked, options);
-  // Check again, because this node may only just have learned that a permission was revoked before the read started.
-  // Also, a request that reuses another request's session and sequence number receives that request's stored reply.
+  // Check again, because a permission may have been revoked before the read started, and this node may have learned
+  // about it only now. Also, a request that reuses another request's session and sequence number receives that
+  // request's stored reply.
   const since = firstRefusal(access, caller, asked.kind === 'read' ? needs : permissionsForResult(done.result));
   if (since !== undefined && since.kind !== 'unready') {
     const hasLostPermission = asked.kind === 'mutate' && firstRefusal(access, caller, needs) !== undefined;
@@ -66,7 +68,7 @@ async function askChecked(
   return { ...done, result: { kind: 'session', session: markedSession(done.result.session, owner()) } };
 }
 
-/** Returns the method that corresponds to this request alone. A stream carries several requests together. */
+/** Returns the name of the unary method that corresponds to this request, even if the request arrived on a stream. */
 function methodOf(request: KvRequest): string {
   if (request.kind === 'read') return 'Range';
   if (request.kind !== 'mutate') return request.kind === 'openSession' ? 'OpenSession' : 'CloseSession';

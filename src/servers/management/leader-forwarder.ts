@@ -28,11 +28,14 @@ import { type HandlerContext, HOPS_KEY, type UnaryCall } from './rpc.ts';
 import { FUNK_CODE_KEY } from '../../api/management/status.ts';
 import { type CallableMethod, type UnaryCallOptions, callUnary } from '../../api/management/unary-call.ts';
 
-/** The timeout for establishing the connection. */
+/** The connection timeout. */
 const CONNECT_BOUND_MS = 2_000;
-/** This is shorter than the default timeout of a method (`methods.ts`), so that the caller gets the reason. */
+/**
+ * The timeout for a forwarded call. It is shorter than the default method timeout (`methods.ts`), so that the caller
+ * receives the actual reason for the failure.
+ */
 const FORWARD_BOUND_MS = 8_000;
-/** The tag that early versions of clusterfunk use. */
+/** The management endpoint tag used by early versions of clusterfunk. */
 const TAG_EP_MANAGEMENT_OLD = 'ep.management';
 
 interface LeaderChannel {
@@ -163,7 +166,7 @@ export class LeaderForwarder implements Disposable {
     return this.#channel;
   }
 
-  /** Closes the channel. Open calls keep the connection alive until they complete. */
+  /** Closes the channel. In-flight calls keep the connection open until they complete. */
   #drop(): void {
     this.#channel?.client.close();
     this.#channel = undefined;
@@ -176,8 +179,8 @@ function managementEndpoint(tags: ReadonlyMap<string, string>): Endpoint | undef
 }
 
 /**
- * Returns an explanation if another node's management endpoint is reachable only from its own machine and this node
- * runs elsewhere. Otherwise returns undefined.
+ * Returns an explanation if another node's management endpoint is a loopback address on a different machine, which this
+ * node cannot reach. Otherwise returns undefined.
  */
 function explainUnreachable(
   { endpoints }: NodeView,

@@ -13,7 +13,10 @@ type Definition = ServiceDefinition[string];
 
 /** The timeout for a response from another node. */
 const FORWARD_TIMEOUT_MS = 4_000;
-/** No other header is passed on. In particular, only a voter's gRPC call may name the user for whom it acts. */
+/**
+ * The only headers that are passed on. In particular, the header that names the user on whose behalf a call is made is
+ * accepted only in a gRPC call from a voter.
+ */
 const CREDENTIAL_HEADERS: readonly string[] = ['authorization', 'token'];
 
 export class LocalMethods {

@@ -1,4 +1,6 @@
-/** Counts connections to the management port that violate TLS or HTTP/2, and logs them at a limited rate. */
+/**
+ * Counts connections to the management port that violate the TLS or HTTP/2 protocol, and logs them at a limited rate.
+ */
 import type { Logger } from '../../model/ports/logger.ts';
 
 /** The minimum interval between two log lines about malformed connections. */

@@ -2,7 +2,10 @@
 import type { ShardMap } from '../../model/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
-/** This is enough for a rolling restart of a few nodes. With 10,000 shards, each map takes 100 kB. */
+/**
+ * The number of maps to keep, which is enough for a rolling restart of a few nodes. With 10,000 shards, each map takes
+ * 100 kB.
+ */
 export const MAPS_KEPT = 16;
 
 export class MapHistory implements Disposable {

@@ -10,8 +10,8 @@ import { InvalidRequestError } from '../../api/management/errors.ts';
 type Test = (text: string) => boolean;
 
 /**
- * The number of filters is limited because each expression is compiled and matched against every member, which blocks
- * the node.
+ * The maximum number of tag filters. It is limited because each expression is compiled and matched against every
+ * member, which blocks the event loop.
  */
 const TAG_FILTERS_MAX = 64;
 
@@ -32,7 +32,10 @@ export function memberFilter({ name, status, tags }: ListMembersRequest__Output)
     wanted.every(([tag, fits]) => fits(member.tags?.find((held) => held.name === tag)?.value ?? ''));
 }
 
-/** Expressions come from the network, so they are matched without backtracking. */
+/**
+ * Compiles an expression that must match the whole value. Expressions are untrusted input, so they are matched without
+ * backtracking.
+ */
 function compileFullMatch(what: string, expression: string): Test {
   if (expression === '') return () => true;
   const test = compilePattern(`^(?:${expression})$`);

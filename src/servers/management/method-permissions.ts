@@ -15,7 +15,7 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** The standard gRPC services have no generated types, so they are not in the method table. */
 const STANDARD_METHODS: ReadonlyMap<string, Permission> = indexByMethod<Permission>({
-  // Health checks reveal only the state, as `/readyz` does.
+  // Health checks are public because, like `/readyz`, they reveal only the node's state.
   'grpc.health.v1.Health': { Check: 'anybody', Watch: 'anybody', List: 'anybody' },
   'grpc.reflection.v1.ServerReflection': { ServerReflectionInfo: 'known' },
   'grpc.reflection.v1alpha.ServerReflection': { ServerReflectionInfo: 'known' },
@@ -62,8 +62,8 @@ export async function authorizeMethod(
   const need = access.isEnforced ? permissionForMethod(path) : undefined;
   if (need === undefined) return undefined;
   const decided = await decide(access, caller, [need]);
-  // Without a leader, the node cannot know whether the cluster has users, and a cluster without users must still be
-  // manageable.
+  // Without a leader, the node cannot know whether the cluster has users. Allow the call, because a cluster without
+  // users must remain manageable.
   const refusal = decided?.kind === 'unready' && need.kind === 'manage' ? undefined : decided;
   if (refusal !== undefined || isChange(need)) access.record(caller, path.slice(1), refusal);
   return refusal;
@@ -80,7 +80,7 @@ export function createAuthInterceptor(
 ): ServerInterceptor {
   return ({ path }, call) => {
     const need = access.isEnforced ? permissionForMethod(path) : undefined;
-    // An unchecked call needs no wrapper, although the return type requires one.
+    // Return the call unwrapped if no check is needed. The cast only satisfies the return type.
     if (need === undefined) return call as ServerInterceptingCall;
     const listener = new ServerListenerBuilder()
       .withOnReceiveMetadata((metadata, next) => {

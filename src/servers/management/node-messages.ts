@@ -19,7 +19,7 @@ import { endpointOf } from './endpoint-directory.ts';
 
 const NEVER = -1;
 
-/** `now` is in monotonic milliseconds, on the same clock as the view's timestamps. */
+/** Builds the node's status message. `now` is in monotonic milliseconds, on the same clock as the view's timestamps. */
 export function statusMessage(view: NodeView, now: number): Status {
   const map = view.shardMap;
   const own = map?.owners.findIndex((owner) => owner.node === view.id && owner.boot === view.boot) ?? -1;
@@ -171,7 +171,8 @@ function roleOf(member: MemberView, leader: string | undefined): NodeRole {
   if (member.raft !== '') return 'NonVoter';
   const kind = member.tags.get(TAG_ROLE);
   if (kind === 'non-member') return 'NonMember';
-  // A voter that is not in the configuration follows the log without voting. clusterfunk nodes have no role tag.
+  // A node with the voter role that is not in the Raft configuration follows the log without voting. clusterfunk nodes
+  // do not have a role tag, so they are recognized by their Raft endpoint.
   if (kind === 'voter' || kind === 'non-voter' || member.tags.has(TAG_EP_RAFT)) return 'NonVoter';
   return 'NonMember';
 }

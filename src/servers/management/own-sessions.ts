@@ -1,8 +1,8 @@
 /**
  * Binds `funk.v1.Kv` sessions to their owners when authentication is enforced. The caller that opens a session receives
- * its number combined with a mark, which is an HMAC over the caller's name with a key that only nodes have. Session
- * numbers are guessable, so without the mark another user could corrupt the state stored for a session, and a retried
- * request would receive the reply to that user's request.
+ * the session number combined with a *mark*: an HMAC over the caller's name, computed with a key that only nodes have.
+ * Session numbers are guessable, so without the mark another user could corrupt a session's stored state. The owner's
+ * retried request would then receive the reply to that user's request.
  */
 import { createHmac } from 'node:crypto';
 import { SessionExpiredError } from '../../api/kv/kv-errors.ts';
@@ -12,12 +12,12 @@ import { KV_BATCH_ITEMS_MAX } from '../../wire/kv/limits.ts';
 /** A mark and a session number together fit in the 53 bits of a JavaScript integer. */
 const MARKS = 2 ** 16;
 /**
- * Only the low bits of a session number are sent. The high bits are reconstructed from the log index, and the mark
- * covers them too.
+ * Only the low bits of a session number are sent. The high bits (the *era*) are reconstructed from the log index, and
+ * are also covered by the mark.
  */
 const SESSIONS = 2 ** 37;
 const ERAS = 2 ** 53 / SESSIONS;
-/** Separates these marks from other values that are derived from the same keys. */
+/** A domain separator that distinguishes these marks from other values derived from the same keys. */
 const PURPOSE = 'funk.v1.Kv session';
 
 export interface SessionOwner {
@@ -25,7 +25,10 @@ export interface SessionOwner {
   readonly name: string;
   /** The gossip keys, with the primary key first. If there are none, sessions are not marked. */
   readonly keys: readonly Uint8Array[];
-  /** A recent log index. A session that was opened more than 2^27 entries away from it may be treated as expired. */
+  /**
+   * A recent log index. A session that was opened more than 2^27 entries before or after this index may be treated as
+   * expired.
+   */
   readonly logIndex: number;
 }
 
@@ -34,7 +37,7 @@ export function indexOfSession(session: number): number {
   return Math.floor(session / KV_BATCH_ITEMS_MAX);
 }
 
-/** Returns the session number that is sent to the owner. */
+/** Returns the marked session number to send to the session's owner. */
 export function markedSession(session: number, { name, keys }: SessionOwner): number {
   const [key] = keys;
   if (key === undefined) return session;

@@ -1,6 +1,6 @@
 /**
- * Implements gRPC server reflection, v1 and v1alpha. The descriptors are built on the first call, because that takes
- * longer than the rest of the server's startup and most servers never need them.
+ * Implements gRPC server reflection, v1 and v1alpha. The descriptors are built on the first call, because building them
+ * takes longer than the rest of the server's startup and most servers never need them.
  */
 import { type ServerDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
 import type { PackageDefinition } from '@grpc/proto-loader';
@@ -16,8 +16,8 @@ interface Reflection {
 }
 
 /**
- * The private part of `ReflectionService` that we use. Its `addToServer` reads files, which an application's bundle
- * does not have.
+ * The private part of `ReflectionService` that we use. Its public `addToServer` method reads files from disk, which are
+ * not available in a bundled application.
  */
 interface ReflectionInternals {
   readonly v1: { handleServerReflectionRequest(request: unknown): unknown };
@@ -44,7 +44,9 @@ export function addReflection(server: ServiceHost, report: ReportFailure): void 
   }
 }
 
-/** Defines the service with raw byte messages, so that the definitions need not be loaded yet. */
+/**
+ * Defines the service in terms of raw bytes, so that it can be registered before the message definitions are loaded.
+ */
 function bytesService(path: string): ServiceDefinition {
   const same = (bytes: Buffer): Buffer => bytes;
   return {
@@ -89,7 +91,8 @@ function answer(
       call.emit('error', { code: status.INTERNAL, details: `Error deserializing request: ${String(error)}` });
       return;
     }
-    // A short request has a long response, so requests are read only as fast as the client reads.
+    // A small request can produce a large response, so pause reading requests until the client has consumed the
+    // responses.
     if (!call.write(method.responseSerialize(respond(request)))) call.pause();
   };
   const fail = (): unknown => call.emit('error', INTERNAL_ERROR);

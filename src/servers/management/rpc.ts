@@ -38,7 +38,9 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 /** The metadata key that counts how many times the call has been forwarded. */
 export const HOPS_KEY = 'funk-hops';
 
-/** Reloads the settings, and returns those that changed, those that require a restart, and those that were rejected. */
+/**
+ * Reloads the settings. Returns the settings that changed, those that require a restart, and those that were rejected.
+ */
 export type Reload = () => Promise<Readonly<Record<'changed' | 'needsRestart' | 'refused', readonly string[]>>>;
 
 export interface HandlerContext {
@@ -81,7 +83,7 @@ export interface UnaryRpc<Request, Response> {
   readonly handler: UnaryHandler<Request, Response>;
 }
 
-/** The response of a unary method, or the status with which it failed. */
+/** The result of a unary method, which is either a response or an error status. */
 export type UnaryResult<Response> =
   | { readonly failure?: undefined; readonly response: Response }
   | { readonly failure: StatusObject };
@@ -198,7 +200,7 @@ export function streamLimit(): StreamLimitError {
   return new StreamLimitError('this node has reached its stream limit; use another node');
 }
 
-/** Ends a stream with the status of an error, and counts it. */
+/** Ends a stream with the gRPC status that corresponds to an error, and counts the call. */
 export function failStream(
   context: HandlerContext,
   failed: {
@@ -213,7 +215,7 @@ export function failStream(
   call.emit('error', statusResponse(error));
 }
 
-/** Logs and counts errors that `status.ts` does not list. */
+/** Logs and counts an error, unless it is one of the expected errors listed in `status.ts`. */
 export function reportIfUnexpected(context: HandlerContext, method: string, error: unknown): void {
   if (!isExpectedError(error)) context.reportFailure(error, method);
 }

@@ -1,6 +1,6 @@
 /**
- * The management port. Its gRPC server (`call-server.ts`) is loaded on the first connection, because it would account
- * for a third of an idle node's startup time and a quarter of its memory.
+ * The management port. Its gRPC server (`call-server.ts`) is loaded on the first connection, because loading it eagerly
+ * would account for a third of an idle node's startup time and a quarter of its memory.
  */
 import type { Socket } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
@@ -25,8 +25,8 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /**
- * The grace period for in-flight calls when the server stops. They are canceled afterward, because grpc-js would wait
- * forever for an open stream.
+ * The grace period for in-flight calls when the server stops. Any remaining calls are then canceled, because grpc-js
+ * would wait forever for an open stream.
  */
 const STOP_GRACE_MS = 5_000;
 
@@ -38,12 +38,12 @@ export interface ManagementServerOptions {
   readonly admit?: AdmitConnection | undefined;
   readonly logger?: Logger;
   readonly reportFailure: ReportFailure;
-  /** The grace period for in-flight calls on stop. The default is 5 s. */
+  /** The grace period for in-flight calls when the server stops. The default is 5 s. */
   readonly stopGraceMs?: number;
   readonly watch?: WatchLimits;
   /** The node's store, which holds users, roles and tokens. */
   readonly store?: StoreAccess;
-  /** The access control. By default, every caller has full access. */
+  /** The access control policy. By default, every caller has full access. */
   readonly access?: AccessControl;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
@@ -74,7 +74,10 @@ export interface ManagementStats {
 export interface ManagementServer extends AsyncDisposable {
   /** The listen address, which consists of the given host and the bound port. */
   readonly endpoint: Endpoint;
-  /** Moves the listening socket; open calls go on. After a rejection with EndpointUnusableError it listens nowhere. */
+  /**
+   * Moves the listening socket to another address, without interrupting open calls. If it rejects with
+   * `EndpointUnusableError`, the server is left without a listening socket.
+   */
   moveTo(endpoint: Endpoint): Promise<void>;
   /** Serves a connection that was accepted on another of the node's ports. */
   take(socket: Socket): void;
@@ -85,7 +88,10 @@ export interface ManagementServer extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Binds and serves. Rejects with EndpointUnusableError, which names endpoint and reason; then nothing is left open. */
+/**
+ * Starts the management server. If the endpoint cannot be bound, it releases all resources and rejects with an
+ * `EndpointUnusableError` that includes the endpoint and the reason.
+ */
 export async function createManagementServer(options: ManagementServerOptions): Promise<ManagementServer> {
   const maps = new MapHistory(options.handle);
   const calls = new LazyCallServer(options, maps);
@@ -157,7 +163,10 @@ class LazyCallServer {
     return this.#loading;
   }
 
-  /** Lets the next connection retry, because the failure may be temporary, such as too many open files. */
+  /**
+   * Logs a load failure and lets the next connection try again, because the cause may be temporary, such as too many
+   * open files.
+   */
   #onFailure(error: unknown): void {
     this.#loading = undefined;
     this.#options.logger?.log('error', 'management', { text: `it cannot be loaded: ${String(error)}` });

@@ -54,7 +54,7 @@ import { whoAmI } from './handlers/security/who-am-i.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import { type HandlerContext, streaming, type UnaryHandler, unary } from './rpc.ts';
 
-/** A streaming method. `create` returns its grpc-js handler; `method` is `package.Service/Method`. */
+/** A streaming method. `create` returns its grpc-js handler, and `method` has the form `package.Service/Method`. */
 interface StreamMethod<Request, Response> {
   readonly create: (
     context: HandlerContext,
@@ -67,17 +67,23 @@ type Handler<Definition> =
     ? UnaryHandler<Request, Response> | StreamMethod<Request, Response>
     : never;
 
-/** A missing handler does not compile, and neither does one whose request or response type does not fit. */
+/**
+ * The handlers for all services. A missing handler, or one with the wrong request or response type, causes a compile
+ * error.
+ */
 export type HandlerTable<Of = Services> = {
   readonly [Service in keyof Of]: { readonly [Method in keyof Of[Service]]: Handler<Of[Service][Method]> };
 };
 
-/** Handlers by `package.Service/Method`. The table that they come from has already checked their message types. */
+/**
+ * The handlers, keyed by `package.Service/Method`. Their message types have already been checked through
+ * `HandlerTable`.
+ */
 export type Handlers = ReadonlyMap<string, UnaryHandler<unknown, unknown> | StreamMethod<unknown, unknown>>;
 
 export interface StreamOptions {
   readonly streams: StreamRegistry;
-  /** The streams of key-value clients have a separate limit. */
+  /** The registry for key-value client streams, which have their own limit. */
   readonly exchanges: StreamRegistry;
   readonly watchLimits: WatchLimits | undefined;
 }
@@ -154,7 +160,7 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
   return indexByMethod<unknown>(table) as Handlers;
 }
 
-/** Adapts the handlers of one service to grpc-js. */
+/** Adapts a service's handlers to grpc-js. */
 export function implementService(
   context: HandlerContext,
   service: ServiceDefinition,
@@ -165,7 +171,7 @@ export function implementService(
     const method = path.slice(1);
     const handler = handlers.get(method);
     const isUnary = typeof handler === 'function';
-    // The generated types do not say which methods are streams.
+    // Check this at run time, because the generated types do not indicate which methods are streaming.
     assert(handler !== undefined && isUnary !== responseStream, `${method} must have a handler of the matching kind`);
     implementation[name] = isUnary ? unary(context, { method, handler }) : handler.create(context, method);
   }

@@ -11,7 +11,7 @@ import { shardMapDelta } from '../../api/management/map-delta.ts';
 import { memberMessages, shardMapMessage, statusMessage } from './node-messages.ts';
 import { settingsMessage } from './shard-messages.ts';
 
-/** The maximum number of notices kept for a slow watcher. Above it, the oldest are dropped. */
+/** The maximum number of notices kept for a slow watcher. When it is exceeded, the oldest are dropped. */
 export const NOTICES_MAX = 64;
 /** If more members than this have changed, the full list is sent. */
 const MEMBER_CHANGES_MAX = 32;
@@ -115,7 +115,7 @@ function withoutProgress(status: Status): Status {
   return { ...status, stateForMs: 0, commitIndex: 0, appliedIndex: 0, waiting, pauses };
 }
 
-/** Returns the text for an event that no later view reflects, or undefined for other events. */
+/** Returns the notice text for an event that leaves no trace in the view, or undefined for other events. */
 function noticeText(event: NodeEvent): string | undefined {
   switch (event.kind) {
     case 'warning':

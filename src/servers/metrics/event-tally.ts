@@ -9,11 +9,11 @@ import { Histogram } from '../../base/histogram.ts';
 
 /** A member that fails and rejoins within this time counts as flapping. Serf uses the same value. */
 const FLAP_MS = 60_000;
-/** The maximum number of failed members to remember. Above it, the oldest are dropped. */
+/** The maximum number of failed members to remember. When it is exceeded, the oldest are dropped. */
 const FAILED_REMEMBERED_MAX = 1_024;
 /**
- * The histogram bucket bounds. A new shard map takes tens of milliseconds, or about one lease duration (0.9 s) if an
- * owner has died.
+ * The histogram bucket bounds. Activating a new shard map takes tens of milliseconds, or about one lease duration (0.9
+ * s) if an owner has died.
  */
 const RESHARD_SECONDS: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 0.75, 1, 1.5, 2.5, 5, 10];
 
@@ -94,7 +94,10 @@ function perState(): Record<NodeState, number> {
   return { Invalid: 0, Starting: 0, Joining: 0, Voting: 0, Resharding: 0, Operational: 0, Draining: 0, Stopping: 0 };
 }
 
-/** All kinds are listed, so that the compiler reports new ones. */
+/**
+ * Returns a zero count for each event kind. The kinds are listed explicitly, so that the compiler reports any that are
+ * missing.
+ */
 function perEvent(): Record<NodeEvent['kind'], number> {
   return {
     stateChanged: 0,

@@ -34,7 +34,7 @@ export interface Reading {
   readonly certificate: CertificateTime | undefined;
 }
 
-/** The statistics of the node's servers. */
+/** Statistics for the node's servers. */
 export interface ServerNumbers {
   readonly management: ManagementReading | undefined;
   readonly discovery: DiscoveryReading | undefined;
@@ -130,9 +130,9 @@ export class Families {
   }
 
   /**
-   * Defines counters whose name is a gauge's name plus `_total`. OpenMetrics omits that suffix from a counter's family
-   * name, and family names must be unique. In OpenMetrics these counters therefore have the type `unknown`, whose
-   * family keeps the full name. The series are the same in both formats.
+   * Defines counters that have the same name as a gauge, plus `_total`. OpenMetrics strips that suffix from a counter's
+   * family name, which would then clash with the gauge's. In OpenMetrics output, these counters therefore use the type
+   * `unknown`, which keeps the full name. The series are the same in both formats.
    */
   countersBesideGauge(...[name, help, labelNames, samples]: Parameters<Families['counters']>): void {
     const contentType: string = this.#registry.contentType;

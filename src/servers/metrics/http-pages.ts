@@ -108,7 +108,7 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const certificate = identity && certificateTime(identity.material, new SystemClock().wall());
   const { state, role, waiting } = view;
   const answer = {
-    // A stalled disk blocks everything that writes (raft.md 12.4).
+    // A node with a stalled disk is not ready, because every operation that writes to disk is blocked (raft.md 12.4).
     ready: state === 'Operational' && view.ailment !== 'disk',
     node: view.id,
     state,

@@ -43,11 +43,11 @@ export interface HttpServerOptions {
   readonly metrics: MetricsSource | undefined;
   readonly logger: Logger;
   readonly reportFailure: ReportFailure;
-  /** The file that preserves the nodes listed at `/sd` across restarts. By default, they are not saved. */
+  /** Where to persist the nodes listed at `/sd` across restarts. By default, they are not saved. */
   readonly scrapeMemory?: ScrapeMemory | undefined;
   /** Controls access to the pages, which are public by default. */
   readonly access?: AccessControl | undefined;
-  /** The time without a lease after which `/healthz` fails. 0 or undefined disables this check. */
+  /** How long the node may be without a lease before `/healthz` fails. 0 or undefined disables this check. */
   readonly leaselessMs?: number;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
@@ -58,8 +58,8 @@ export interface HttpServer extends AsyncDisposable {
   /** The listen address, with the actual port. */
   readonly local: Endpoint;
   /**
-   * Listens at another address; responses under way are completed. Rejects with EndpointUnusableError: then it listens
-   * nowhere.
+   * Moves the listening socket to another address. In-flight responses are completed. If it rejects with
+   * `EndpointUnusableError`, the server is left without a listening socket.
    */
   moveTo(endpoint: Endpoint): Promise<void>;
   /** Returns the statistics for `ServerStats.http`. */
@@ -71,16 +71,25 @@ export interface HttpServer extends AsyncDisposable {
 /** The timeout for receiving a request's headers. */
 const HEADERS_TIMEOUT_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
-/** This is more than 1.5 times the usual scrape interval of 15 s, so that scrapers can reuse their connection. */
+/**
+ * The keep-alive timeout. It is more than 1.5 times the usual scrape interval of 15 s, so that scrapers can reuse their
+ * connection.
+ */
 const KEEP_ALIVE_MS = 30_000;
 const HEADER_BYTES_MAX = 8_192;
-/** Node.js starts handling all pipelined requests immediately, and one packet can hold thousands of them. */
+/**
+ * The maximum number of pipelined requests per connection. Node.js starts handling all of them immediately, and one
+ * packet can hold thousands.
+ */
 const PIPELINED_MAX = 32;
 const CLOSE_GRACE_MS = 1_000;
-/** The minimum interval between log lines about malformed requests. The next line reports how many occurred. */
+/**
+ * The minimum interval between log lines about malformed requests. Each line reports how many occurred since the
+ * previous one.
+ */
 const GARBAGE_LOG_MS = 10_000;
 
-/** Rejects with EndpointUnusableError. */
+/** Starts the HTTP server. Rejects with `EndpointUnusableError` if the endpoint cannot be bound. */
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const scrapeList = await ScrapeList.open(options.handle, options.scrapeMemory);
   const running = new RunningServer(options, scrapeList);
@@ -119,7 +128,7 @@ class RunningServer implements HttpServer {
       onMalformed: () => this.#onGarbage('malformed'),
       onAcceptError: (error) => options.logger.log('error', 'httpServerFailed', { error: error.message }),
     });
-    // A server that is not listening enforces its timeouts only after this event.
+    // The server never calls `listen` itself, so emit this event to make it start enforcing its timeouts.
     this.#server.emit('listening');
     this.#server.on('request', (request, response) => this.#onRequest(request, response));
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket));

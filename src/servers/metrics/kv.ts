@@ -1,4 +1,4 @@
-/** Metrics for the key-value store and the requests to it on this node. */
+/** Metrics for the key-value store, and for the store requests that this node handles. */
 import type { Families } from './families.ts';
 
 export function registerKv(families: Families): void {

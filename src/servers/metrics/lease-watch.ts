@@ -5,7 +5,10 @@ export class LeaseWatch {
   readonly #handle: NodeHandle;
   readonly #longestMs: number;
   readonly #unsubscribe: () => void;
-  /** The time since which the node has had no lease, on the node's clock. Waiting for the first lease counts too. */
+  /**
+   * The time at which the node lost its lease, on the node's clock. Until the first lease is acquired, this is the
+   * start time.
+   */
   #since: number;
 
   /** A `longestMs` of 0 disables the check. */

@@ -1,6 +1,7 @@
 /**
- * Detects a hung node loop. Gossip wakes the loop several times a second, so its counter must change between checks.
- * The limit is a number of checks instead of a duration, so that a suspended process gets a chance to catch up.
+ * Detects a hung node loop. Gossip wakes the loop several times a second, so its turn counter must change between
+ * checks. The limit is a number of checks rather than a duration, so that a process that was suspended gets a chance to
+ * catch up.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 

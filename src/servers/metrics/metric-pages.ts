@@ -83,7 +83,10 @@ async function written(registry: Registry): Promise<RenderedMetrics> {
   return { contentType: registry.contentType, body: await registry.metrics() };
 }
 
-/** prom-client's types fix the format of a registry, but its implementation supports both. */
+/**
+ * Switches a registry to OpenMetrics. prom-client's typings tie a registry to one format, but its implementation
+ * supports both.
+ */
 function asOpenMetrics(registry: Registry<RegistryContentType>): void {
   registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE);
 }

@@ -17,13 +17,13 @@ const MISNAMED: readonly string[] = [
 ];
 
 /**
- * These metrics are omitted because they need a timer that wakes the process every 50 ms, which doubles an idle node's
- * CPU time. `funknode_loop_delay_p99_seconds` uses the node's own timers instead.
+ * These metrics are omitted because they need a timer that wakes the process every 50 ms, which would double an idle
+ * node's CPU time. `funknode_loop_delay_p99_seconds` provides similar data using the node's own timers.
  */
 const SAMPLED: readonly string[] = ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99'].map(
   (which) => `nodejs_eventloop_lag_${which}_seconds`,
 );
-/** prom-client cannot disable that timer, so its interval is set to 24 days. */
+/** prom-client has no way to disable its event loop sampling timer, so the interval is set to 24 days. */
 const NEVER_MS: number = TIMER_MS_MAX;
 
 const CPU: readonly (readonly [string, string, (usage: NodeJS.CpuUsage) => number])[] = [

@@ -1,8 +1,11 @@
-/** Metrics for Raft. They have no samples on a node without a log. */
+/** Metrics for Raft. They have no samples on a node that does not store the log. */
 import { boundedEntries } from './bounded-entries.ts';
 import type { Families } from './families.ts';
 
-/** There are at most seven voters and one learner at a time, so exceeding this limit would be a bug. */
+/**
+ * A safeguard on the number of label values. There are at most seven voters and one learner at a time, so it can only
+ * be exceeded because of a bug.
+ */
 const FOLLOWERS_MAX = 16;
 
 const HEALTH_PROBLEM_VALUES = { none: 0, loop: 1, disk: 2 } as const;

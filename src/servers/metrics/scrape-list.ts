@@ -1,6 +1,6 @@
 /**
- * Saves the other nodes' Prometheus targets in the data directory. After a restart, a node that has died in the
- * meantime is still listed, so that alerts about it keep firing.
+ * Saves the other nodes' Prometheus targets in the data directory. If another node dies while this one is restarting,
+ * it is still listed afterward, so that alerts about it keep firing.
  */
 import { readFile } from 'node:fs/promises';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -8,7 +8,7 @@ import { writeDurably } from '../../io/storage/durable-files.ts';
 import { isGone, type ScrapeTarget, scrapeTargets } from './service-discovery.ts';
 
 const SAVE_EVERY_MS = 5_000;
-/** The time after which gossip forgets failed members by default. */
+/** How long a target is remembered. This matches how long gossip remembers failed members by default. */
 const REMEMBERED_MS = 86_400_000;
 
 interface Remembered {
@@ -82,7 +82,7 @@ export class ScrapeList {
   #save({ path }: ScrapeMemory): void {
     this.targets();
     const text = JSON.stringify([...this.#others.values()]);
-    // Round the times, so that they cause a write only once an hour.
+    // Round the timestamps down to the hour, so that timestamp changes alone cause at most one write per hour.
     const facts = JSON.stringify(
       [...this.#others.values()].map(({ target, seenMs }) => [target, Math.floor(seenMs / 3_600_000)]),
     );

@@ -1,6 +1,6 @@
 /**
- * The statistics of a node's servers. Servers do not import each other, so `node/` passes in functions that read the
- * statistics. A server that is not running is undefined and has no samples.
+ * Statistics for a node's servers. Servers do not import each other, so `node/` passes in functions that read the
+ * statistics. A server that is not running yields undefined, and its metrics have no samples.
  */
 import type { ListenerUsage } from '../../model/connection-budget.ts';
 
@@ -8,7 +8,7 @@ export interface ServerStats {
   readonly management?: () => ManagementReading | undefined;
   readonly discovery?: () => DiscoveryReading | undefined;
   readonly http?: () => HttpReading | undefined;
-  /** Returns the statistics of the Serf agent RPC server. */
+  /** Returns statistics for the Serf agent RPC server. */
   readonly serfRpc?: () => SerfRpcReading | undefined;
   /** Returns the number of internal errors per entry point. */
   readonly failures?: () => LabelledCounts;

@@ -13,19 +13,23 @@ export interface ScrapeTarget {
 }
 
 const TAG_EP_METRICS = 'ep.metrics';
-/** The accepted label values. Tags come from other nodes, and label values must come from a fixed set. */
+/**
+ * The accepted label values. Tags come from other nodes, so their values are restricted to a fixed set before they are
+ * used as labels.
+ */
 const KINDS: readonly string[] = ['voter', 'non-voter', 'non-member'];
 
 /**
  * Returns all members that publish `ep.metrics` or `ep.http`, except those that have left. Failed members stay listed
- * because alerts use `up == 0`, unless another node has taken over their address.
+ * so that `up == 0` alerts can fire, unless another node has taken over their address.
  */
 export function scrapeTargets(view: NodeView): ScrapeTarget[] {
   const taken = new Set(view.members.flatMap((member) => (member.status === 'alive' ? addressOf(member) : [])));
   return view.members.flatMap((member) => {
     const target = isGone(member.status) ? undefined : addressOf(member);
     if (target === undefined || (member.status === 'failed' && taken.has(target))) return [];
-    // The label is not named `role` or `kind`, because Prometheus would then rename those labels on our own metrics.
+    // The label is not named `role` or `kind`, because those would clash with labels on our own metrics, which
+    // Prometheus would then rename.
     const kind = member.tags.get(TAG_ROLE) ?? '';
     return [
       {

@@ -1,4 +1,4 @@
-/** Metrics for the write-ahead log and the disk. They have no samples on a node that stores nothing. */
+/** Metrics for the write-ahead log and the disk. They have no samples on a node that does not store data on disk. */
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { Families } from './families.ts';
 

@@ -20,8 +20,8 @@ interface FetchCall {
 }
 
 /**
- * The places where servers put the caller's address: our own format, followed by those of Deno, Bun and
- * `@hono/node-server`.
+ * The fields in which servers pass the caller's address. The first is our own, and the others are used by Deno, Bun and
+ * `@hono/node-server`, in that order.
  */
 interface Connection {
   readonly remoteAddress?: unknown;
@@ -30,7 +30,7 @@ interface Connection {
   readonly incoming?: { readonly socket?: { readonly remoteAddress?: unknown } };
 }
 
-/** The status codes of responses that have no body. The `Response` constructor rejects a body for them. */
+/** Status codes whose responses must not have a body. The `Response` constructor throws if one is given. */
 const BODYLESS: readonly number[] = [204, 205, 304];
 /**
  * The status for a caller that has closed the connection (nginx's "client closed request"). This response is never
@@ -69,7 +69,8 @@ export async function serveFetch(
     router.failures.inHandler(error, request.method);
     throw error;
   } finally {
-    // The body may still be streaming, but the handler has already made its decisions under the fencing token.
+    // Release the shard now. The body may still be streaming, but the handler has finished the work that depends on the
+    // fencing token.
     here?.end();
   }
 }
@@ -82,7 +83,8 @@ function toRequestHead(call: FetchCall, shardOf: ShardOf<Request>): RequestHead 
   addForwardedFor(headers, callerAddress(call));
   const source = request.body;
   if (source !== null && headers['content-length'] === undefined) headers['transfer-encoding'] = 'chunked';
-  // Servers drop the body of a GET request, so remove the header or the owner would wait for that body.
+  // Servers drop the body of a GET request. Remove the header too, or the owner would wait for a body that never
+  // arrives.
   if (source === null && headers['content-length'] !== '0') delete headers['content-length'];
   const body = (): RequestBody => {
     if (request.bodyUsed || source?.locked === true) {

@@ -6,7 +6,7 @@
 const HEAD_BYTES = 5;
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
-/** The body is not a sequence of messages that can be forwarded. */
+/** Indicates that the body is not a valid sequence of messages, and so cannot be forwarded. */
 export class FrameError extends Error {}
 
 export function encodeGrpcFrame(message: Uint8Array): Buffer {

@@ -21,17 +21,17 @@ import { GRPC_ARGUMENTS } from './routing-arguments.ts';
 import type { ShardRouter } from './shard-router.ts';
 
 /**
- * Determines the shard of a call, either from its first (or only) message or from its metadata alone. The function must
- * return an integer from 0 to `shardCount` - 1. If it returns anything else or throws, the call is rejected with
- * INVALID_ARGUMENT. It must be synchronous, and may be called again if the number of shards changes.
+ * Determines which shard a call belongs to, either from its first (or only) message or from its metadata alone. The
+ * function must return an integer from 0 to `shardCount` - 1. If it returns anything else or throws, the call is
+ * rejected with INVALID_ARGUMENT. It must be synchronous, and may be called again if the number of shards changes.
  */
 export type MethodRoute<Request> =
   | {
-      /** Returns the shard of a call from its first (or only) message. */
+      /** Returns the call's shard based on its first (or only) message. */
       shardOf(request: Request, shardCount: number): number;
     }
   | {
-      /** Returns the shard of a call from its metadata, without decoding a message. */
+      /** Returns the call's shard based on its metadata, without decoding a message. */
       shardOfMetadata(metadata: Metadata, shardCount: number): number;
     };
 
@@ -55,7 +55,10 @@ export interface GrpcRoutingOptions {
 
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Removes any fencing token that the caller sent, which {@link servedOwnership} would mistake for this node's. */
+/**
+ * Removes any fencing token that the caller sent, so that {@link servedOwnership} does not mistake it for one set by
+ * this node.
+ */
 const UNROUTED: Responder = {
   start: (next) =>
     next({
@@ -67,7 +70,7 @@ const UNROUTED: Responder = {
 };
 
 /**
- * Routes the calls to a grpc-js server to the owners of their shards.
+ * Routes each incoming call on a grpc-js server to the node that owns the call's shard.
  *
  * ```ts
  * const routing = new GrpcRouting(new ShardRouter(node, { service: 'shop' }));
@@ -114,8 +117,8 @@ export class GrpcRouting implements Disposable {
   }
 
   /**
-   * Returns the definition to add to the server instead of `service`. With it, the messages of routed methods are
-   * decoded only on the node that serves them.
+   * Returns a service definition to add to the server in place of `service`. It ensures that messages for routed
+   * methods are decoded only on the node that serves them.
    */
   service<Service extends ServiceDefinition>(service: Service, routes: ServiceRoutes<Service>): Service {
     const unknown = Object.keys(routes).find((name) => !Object.hasOwn(service, name));

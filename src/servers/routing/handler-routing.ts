@@ -16,7 +16,10 @@ interface Exchange {
   readonly response: ServerResponse;
 }
 
-/** Lets each connection have a single `close` listener, regardless of how many requests are pipelined on it. */
+/**
+ * The callbacks for each connection, so that it needs only one `close` listener regardless of how many requests are
+ * pipelined on it.
+ */
 const closeListeners: WeakMap<Socket, Set<() => void>> = new WeakMap();
 
 /** Serves or forwards a request. Never rejects. */
@@ -49,7 +52,7 @@ export async function serveRequest(
     // Handle errors such as a write after end, which would otherwise be uncaught exceptions.
     response.on('error', fail);
     const { signal, whenOver } = watch(exchange);
-    // Pause the body, because middleware that listens to it would otherwise drain it while the owner is being looked
+    // Pause the body. If middleware is listening to it, it would otherwise be consumed while the owner is being looked
     // up.
     const wasFlowing = request.readableFlowing === true;
     if (wasFlowing) request.pause();
@@ -85,8 +88,8 @@ function watch({ request, response }: Exchange): { signal: AbortSignal; whenOver
   };
   if (request.socket.destroyed || response.destroyed) abort();
   else {
-    // A pipelined request's response emits no `close` while it is waiting for its turn, and an upload may outlast its
-    // response.
+    // Also watch the socket, because a queued pipelined response does not emit `close`, and an upload may continue
+    // after its response has ended.
     const unwatch = onClose(request.socket, abort);
     response.once('close', () => {
       if (response.writableFinished) end();
@@ -115,8 +118,8 @@ function onClose(socket: Socket, listener: () => void): () => void {
 }
 
 /**
- * Forwards an interim response. It is dropped for HTTP/1.0, which has no interim responses, and while the connection is
- * busy with an earlier response or is not being read. `writeEarlyHints` is not used, because it rejects valid links and
+ * Forwards an interim (1xx) response. It is dropped if the client uses HTTP/1.0, if the connection is busy with an
+ * earlier response, or if the client is not reading. `writeEarlyHints` is not used, because it rejects valid links and
  * repeated headers.
  */
 function inform({ request, response }: Exchange, { statusCode, statusMessage, rawHeaders }: InformationEvent): void {
@@ -137,8 +140,8 @@ function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (
   else if (/,\s*chunked$/i.test(coding)) headers['transfer-encoding'] = coding;
   try {
     response.writeHead(statusCode, reasonPhrase(statusCode, statusMessage), headers);
-    // Send the headers now, because a stream's first event may take a long time. `flushHeaders` would encode them as
-    // UTF-8.
+    // Send the headers now, because a streaming response's first event may take a long time. `flushHeaders` is avoided
+    // because it would encode them as UTF-8.
     if (hasBody && !answer.complete && answer.readableLength === 0) response.write('', 'latin1');
   } catch (error) {
     answer.destroy();
@@ -170,8 +173,8 @@ function refuse({ request, response }: Exchange, error: RouteError, earlierHeade
   }
   for (const name of response.getHeaderNames()) if (!earlierHeaders.includes(name)) response.removeHeader(name);
   const { status, headers, body } = httpRefusal(error);
-  // The connection cannot be reused if the rest of the body is not read, or if a failed attempt to respond has left its
-  // framing in doubt.
+  // The connection cannot be reused if part of the request body is unread, or if a failed response may have corrupted
+  // the message framing.
   if (!request.complete || error.reason === 'handler-failed' || error.reason === 'not-forwardable')
     response.setHeader('connection', 'close');
   response.writeHead(status, reasonPhrase(status), headers).end(request.method === 'HEAD' ? undefined : body);

@@ -35,7 +35,7 @@ export function endToEnd(raw: Iterable<readonly [string, string]>): HeaderValues
   const length = kept['content-length'];
   if (length !== undefined) {
     // Move this header to the end, because Node.js re-encodes a `Content-Disposition` header that follows it, and
-    // throws if that is not UTF-8.
+    // throws if its value is not valid UTF-8.
     delete kept['content-length'];
     kept['content-length'] = length;
   }
@@ -43,8 +43,8 @@ export function endToEnd(raw: Iterable<readonly [string, string]>): HeaderValues
 }
 
 /**
- * Appends the caller's address. An unknown one is written as `unknown`, so that the last entry is never one that the
- * caller chose.
+ * Appends the caller's address to `X-Forwarded-For`. If the address is not known, `unknown` is appended instead, so
+ * that the caller never controls the last entry.
  */
 export function addForwardedFor(headers: HeaderValues, address: string | undefined): void {
   headers['x-forwarded-for'] = [headers['x-forwarded-for'] ?? [], address ?? 'unknown'].flat().join(', ');
@@ -64,7 +64,10 @@ export function flatHeaders(headers: Readonly<HeaderValues>): [string, string][]
   );
 }
 
-/** Node.js parses reason phrases with control characters, but refuses to send them. */
+/**
+ * Returns the received reason phrase if it is safe to send, and the standard one otherwise. Node.js accepts control
+ * characters when parsing a reason phrase, but refuses to send them.
+ */
 export function reasonPhrase(status: number, received?: string): string {
   return received !== undefined && /^[\t\x20-\x7e\x80-\xff]*$/.test(received) ? received : (STATUS_CODES[status] ?? '');
 }

@@ -8,7 +8,7 @@ export interface HttpRefusal {
   readonly body: string;
 }
 
-/** All other reasons map to 503, because a retry may succeed. */
+/** The HTTP status for each rejection reason. All other reasons map to 503, because a retry may succeed. */
 const STATUS: Readonly<Partial<Record<RouteReason, number>>> = {
   moved: 421,
   'bad-key': 400,

@@ -38,9 +38,9 @@ import {
 import { serveUpgrade } from './upgrade-routing.ts';
 
 /**
- * Determines the shard of a request from its method, URL and headers. Return an integer from 0 to `shardCount` - 1, or
- * undefined if the request belongs to no shard and should be served locally. If the function returns anything else or
- * throws, the request is rejected with 400. It must be synchronous.
+ * Determines which shard a request belongs to, based on its method, URL and headers. Return an integer from 0 to
+ * `shardCount` - 1, or undefined if the request does not belong to a shard and should be served locally. If the
+ * function returns anything else or throws, the request is rejected with 400. It must be synchronous.
  */
 export type ShardOf<Request> = (request: Request, shardCount: number) => number | undefined;
 
@@ -55,12 +55,15 @@ export interface HttpRoutingOptions {
    * rejected with 503. Default: 10,000.
    */
   readonly forwardedMax?: number;
-  /** Returns a request's label in metrics, which must come from a small fixed set. Default: the HTTP method. */
+  /** Returns the metrics label for a request. The labels must come from a small fixed set. Default: the HTTP method. */
   readonly methodOf?: (request: { readonly method: string; readonly url: string }) => string;
 }
 
 const ANSWER_TIMEOUT_MS = 60_000;
-/** Each forwarded request needs a connection, and Linux has about 28,000 ephemeral ports per destination. */
+/**
+ * The default limit per owner. Each forwarded request needs a connection, and Linux has about 28,000 ephemeral ports
+ * per destination.
+ */
 const FORWARDED_MAX = 10_000;
 
 /** A request's method, URL and headers, in a form that is independent of the kind of server. */
@@ -89,8 +92,8 @@ export interface HttpHost {
  * The result of routing a request.
  *
  * - `here`: this node serves it.
- * - `unrouted`: it belongs to no shard.
- * - `answered`: its owner has started to respond.
+ * - `unrouted`: it does not belong to a shard.
+ * - `answered`: it was forwarded, and the owner has started to respond.
  */
 export type Brought =
   | Here
@@ -134,9 +137,9 @@ export class HttpRouting implements Disposable {
   }
 
   /**
-   * Returns a request listener for `createServer`. `handle` is called for each request that this node serves. It
-   * receives the ownership with the fencing token, or undefined if the request belongs to no shard. If it throws or
-   * rejects, that request fails with 500.
+   * Returns a request listener for `createServer`. `handle` is called for each request that this node serves. Its third
+   * argument is the shard's ownership, including the fencing token, or undefined if the request does not belong to a
+   * shard. If `handle` throws or rejects, that request fails with 500.
    */
   handler(
     shardOf: ShardOf<IncomingMessage>,
@@ -182,8 +185,8 @@ export class HttpRouting implements Disposable {
   }
 
   /**
-   * Routes a request. Resolves once it is known that this node serves the request, or when the owner starts to respond.
-   * Rejects with `RouteError` or `RouteAbandonedError`.
+   * Routes a request. Resolves as soon as this node is found to be responsible for it, or when the owner starts to
+   * respond. Rejects with `RouteError` or `RouteAbandonedError`.
    */
   async bring(head: RequestHead): Promise<Brought> {
     let ask: RouteAsk | undefined;
@@ -236,8 +239,8 @@ export class HttpRouting implements Disposable {
     const { hops, map, wantsRedirect } = readRouteRequest(head.header);
     const method = this.#label(head);
     return {
-      // NaN is rejected as a bad key. A request that had a shard must still have one after the number of shards
-      // changes.
+      // If the number of shards changes and the request no longer has a shard, return NaN so that it is rejected as a
+      // bad key.
       shardOf: (count) => synchronous(head.shardOf(count)) ?? Number.NaN,
       hops,
       map,
@@ -280,7 +283,8 @@ export class HttpRouting implements Disposable {
     if (headers['transfer-encoding'] === undefined) delete headers['trailer'];
     // Servers use the first `Host` header, and Node.js refuses to send more than one.
     if (Array.isArray(headers['host'])) headers['host'] = headers['host'][0] as string;
-    // A HEAD response is complete after its headers, but its handler may occupy the connection indefinitely.
+    // Do not reuse the connection. A HEAD response is complete after its headers, but its handler may keep the
+    // connection busy indefinitely.
     if (head.method === 'HEAD') headers['connection'] = 'close';
     if (head.upgrade !== undefined) Object.assign(headers, { connection: 'Upgrade', upgrade: head.upgrade });
     trace?.writeTo((name, value) => {

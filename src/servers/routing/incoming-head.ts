@@ -9,14 +9,15 @@ import type { RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
 import { encodeParsedBody } from './parsed-body.ts';
 
-/** `withBody` is false if the request's stream does not contain the body. */
+/** Builds the request head. `withBody` is false if the request stream does not contain the body. */
 export function incomingHead(
   request: IncomingMessage,
   shardOf: ShardOf<IncomingMessage>,
   { signal, withBody }: { readonly signal: AbortSignal; readonly withBody: boolean },
 ): RequestHead {
   const { method = 'GET', url = '/', rawHeaders, headers } = request;
-  // Express and Connect strip the mount path from `url`, and the owner's application will do so again.
+  // Forward the original URL. Express and Connect strip the mount path from `url`, and the owner's application will
+  // strip it again.
   const { originalUrl } = request as { readonly originalUrl?: unknown };
   const coding = headers['transfer-encoding'];
   const hasBody = withBody && (coding !== undefined || Number(headers['content-length'] ?? 0) > 0);

@@ -10,14 +10,14 @@ import { RouteError } from '../../api/routing/route-error.ts';
 import type { ShardRouter } from './shard-router.ts';
 
 /**
- * This is shorter than the 5 s after which Node.js servers close an idle connection, so that no request is sent on a
- * connection that is closing.
+ * The idle timeout. It is shorter than the 5 s after which Node.js servers close an idle connection, so that a request
+ * is never sent on a connection that is being closed.
  */
 const IDLE_MS = 2_000;
 
 /**
- * Ignores the server name when choosing a pool. The name comes from the caller's `Host` header, so callers could
- * otherwise create any number of pools.
+ * An agent that ignores the server name when choosing a pool. The name comes from the caller's `Host` header, so
+ * callers could otherwise create any number of pools.
  */
 class SharedTlsAgent extends TlsAgent {
   override getName(options: RequestOptions = {}): string {
@@ -49,7 +49,8 @@ export class OwnerAgents implements Disposable {
   }
 
   /**
-   * Counts a request to an owner until the returned function is called, which must happen exactly once.
+   * Reserves a slot for a request to an owner. Returns a function that releases the slot, which must be called exactly
+   * once.
    *
    * @throws {RouteError} if too many requests are being forwarded to the owner.
    */
@@ -93,7 +94,7 @@ export class OwnerAgents implements Disposable {
     const agent = this.#agents.get(address);
     if (agent === undefined) return;
     this.#agents.delete(address);
-    // Idle connections are closed now, and the others after their response.
+    // Close idle connections now. Active ones are closed when their response completes.
     agent.maxFreeSockets = 0;
     for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
     if (countOf(agent.sockets) === 0) return;

@@ -82,7 +82,7 @@ export class OwnerCall {
     // A `close` event follows, and the reason is handled there.
     this.#stream.on('error', () => undefined);
     this.#stream.on('close', () => {
-      // Node.js also resets a stream on its own if a response exceeds its limits.
+      // Also check the reset code, because Node.js resets a stream itself if a response exceeds its limits.
       events.closed?.(this.#isReset || this.#stream.rstCode !== constants.NGHTTP2_NO_ERROR ? 'reset' : 'closed');
       this.#onClose(session);
     });
@@ -177,8 +177,8 @@ export class OwnerCall {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#events.ended(end);
-    // A stream that both sides have ended closes automatically. Avoid a reset, because each one reduces the
-    // connection's capacity.
+    // A stream that both sides have ended closes automatically. Avoid resetting it, because resets count against the
+    // connection's reset budget.
     const isEnded = this.#hasBody && this.#stream.writableEnded;
     if (!isEnded && !this.#stream.destroyed) this.#reset();
   }
@@ -187,9 +187,10 @@ export class OwnerCall {
 function buildHeaders(request: OwnerCallRequest): Record<string, string | number | string[]> {
   const timeout = request.timeoutMs === undefined ? {} : { 'grpc-timeout': timeoutText(request.timeoutMs) };
   const metadata = trimmed(request.metadata).toHttp2Headers() as Record<string, string[]>;
-  // The length changes when a message is decompressed, and Node.js refuses to send `http2-settings`.
+  // Drop `content-length`, because it changes when a message is decompressed, and `http2-settings`, because Node.js
+  // refuses to send it.
   const { 'content-length': _length, 'http2-settings': _settings, ...forwarded } = metadata;
-  // `toHttp2Headers` drops this key.
+  // Copy this key separately, because `toHttp2Headers` drops it.
   const lost = request.metadata.get('__proto__').map((value) => String(value).trim());
   return {
     ...forwarded,

@@ -25,8 +25,9 @@ export interface OwnerRequest {
   readonly path: string;
   readonly headers: HeaderValues;
   /**
-   * Returns the body, and throws if it is no longer available. It is called only once a connection exists, because
-   * until then the request can still be sent to another node. This is undefined if the request has no body.
+   * Returns the body, or throws if it is no longer available. It is not called until a connection has been established,
+   * so that the request can still be sent to another node before then. This field is undefined if the request has no
+   * body.
    */
   readonly body: (() => RequestBody) | undefined;
   /** How long the owner may take to accept more of the body, and then to start its response, in milliseconds. */
@@ -42,9 +43,9 @@ export interface RequestBody {
   readonly stream: Readable;
   /** Returns the trailers. It is called after the stream has ended. */
   readonly trailers: () => readonly (readonly [string, string])[];
-  /** The headers to replace for a body that was re-encoded. A value of undefined removes the header. */
+  /** Header overrides for a body that was re-encoded. A value of undefined removes the header. */
   readonly headers?: Readonly<Record<string, string | undefined>>;
-  /** Called when the owner stops accepting the stream, which is left paused. */
+  /** Called when the owner stops reading the body. The stream is left paused. */
   readonly discard?: () => void;
 }
 
@@ -58,7 +59,10 @@ export type OwnerAnswer =
       readonly head: Buffer;
     };
 
-/** The Node.js default of 16 KiB would reject responses that browsers and curl accept from the owner. */
+/**
+ * The size limit for response headers. The Node.js default of 16 KiB would reject responses that browsers and curl
+ * accept when they contact the owner directly.
+ */
 const RESPONSE_HEADER_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -150,8 +154,8 @@ class OwnerExchange {
       request.removeHeader(name);
       if (value !== undefined) request.setHeader(name, value);
     }
-    // Enforce the length, because other callers share the connection. Extra bytes would be read as the next request,
-    // and missing bytes would be taken from it.
+    // Enforce the content length, because the connection is reused for other callers. Extra bytes would be parsed as
+    // the next request, and a short body would consume the start of the next request.
     let bytesLeft = request.hasHeader('content-length') ? Number(request.getHeader('content-length')) : undefined;
     const wrongLength = (): RouteError =>
       this.#refusal('not-forwardable', 'the body does not match its Content-Length');
@@ -185,8 +189,8 @@ class OwnerExchange {
       stream.off('data', onData).pause();
       discard?.();
     });
-    // Send the headers now, because the owner may respond before the body starts. `flushHeaders` would encode them as
-    // UTF-8.
+    // Send the headers now, because the owner may respond before the body starts. `flushHeaders` is avoided because it
+    // would encode them as UTF-8.
     if (stream.readableLength === 0) request.write('', 'latin1');
     stream.on('data', onData).resume();
   }
@@ -220,7 +224,7 @@ class OwnerExchange {
 
   #onUpgrade(message: IncomingMessage, socket: Socket, head: Buffer): void {
     this.#tunnel = socket;
-    // Node.js has removed its own error listener. A `close` event follows.
+    // Node.js has removed its own error listener, so add one. The `close` event that follows handles the failure.
     socket.on('error', () => undefined);
     if (this.#ownerRequest.headers['upgrade'] !== undefined) {
       this.#answer({ kind: 'upgrade', message, socket, head });
@@ -282,8 +286,9 @@ function createRequest(router: ShardRouter, away: Away, ownerRequest: OwnerReque
 }
 
 /**
- * Without `servername`, Node.js takes the name from the `Host` header and accepts only a certificate for that name. The
- * caller controls that header, so this also accepts a certificate for the owner's own address.
+ * Sets the TLS server name and identity check. Without `servername`, Node.js takes the name from the `Host` header and
+ * accepts only a certificate for that name. Because the caller controls that header, a certificate for the owner's own
+ * address is accepted as well.
  */
 function withServerName(settings: OwnerTlsSettings, address: string, hostHeader: string): OwnerTlsSettings {
   if (settings.servername !== undefined) return settings;

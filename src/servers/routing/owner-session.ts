@@ -5,22 +5,22 @@ import { OwnerUnreachableError } from './shard-router.ts';
 
 /** The interval between pings on a connection, which is also the timeout for each ping. */
 const PING_MS = 5_000;
-/** The flow-control window of a stream. */
+/** The flow-control window for each stream. */
 const WINDOW_BYTES = 1024 * 1024;
-/** The flow-control window of a connection. */
+/** The flow-control window for the whole connection. */
 const SESSION_WINDOW_BYTES = 16 * 1024 * 1024;
 /**
  * A Node.js server closes a connection, along with all its calls, after more than 1,000 stream resets. That budget
- * refills at 33 per second (`streamResetBurst`, `streamResetRate`). Any call may be canceled, so the sum of open calls
- * and recent resets is kept below the limit.
+ * refills at 33 per second (`streamResetBurst`, `streamResetRate`). Because any open call may be canceled and cause a
+ * reset, the sum of open calls and recent resets is kept below the limit.
  */
 const RESETS_MAX = 800;
 const RESETS_FORGIVEN_PER_MS = 25 / 1_000;
 
 const OPTIONS: SecureClientSessionOptions = {
   settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
-  // Disable these limits, as grpc-js does, because reaching them would make Node.js fail other callers' calls. The
-  // windows and the number of calls bound memory use.
+  // Disable these limits, as grpc-js does, because one call that reached them would make Node.js fail unrelated calls.
+  // Memory use is already bounded by the flow-control windows and the number of calls.
   maxSessionMemory: Number.MAX_SAFE_INTEGER,
   maxSendHeaderBlockLength: Number.MAX_SAFE_INTEGER,
 };
@@ -68,7 +68,7 @@ export class OwnerSession {
         reject(new OwnerUnreachableError(`${address} is not responding`, REDIAL_MS, { cause }));
       });
     });
-    // Callers handle the rejection of their own promise.
+    // Avoid an unhandled rejection. Callers that await the promise handle the error themselves.
     this.dialling.catch(() => undefined);
   }
 
@@ -81,8 +81,8 @@ export class OwnerSession {
   }
 
   /**
-   * Whether the connection can accept another call. Above the owner's `maxConcurrentStreams`, a call would be queued
-   * inside Node.js until another one ends.
+   * Whether the connection can accept another call. Beyond the owner's `maxConcurrentStreams`, Node.js would queue the
+   * call until another one ends.
    */
   get hasCapacity(): boolean {
     if (this.session.closed || this.session.destroyed) return false;

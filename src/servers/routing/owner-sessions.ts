@@ -47,7 +47,7 @@ export class OwnerSessions implements Disposable {
   }
 
   /**
-   * Returns a slot, or a promise without a value that settles when the caller should try again.
+   * Returns a call slot if one is available. Otherwise returns a promise that settles when the caller should try again.
    *
    * @throws {OwnerUnreachableError} if a recent connection attempt has failed.
    * @throws {RouteError} if all connections are full.
@@ -98,7 +98,7 @@ export class OwnerSessions implements Disposable {
     this.#all.set(link, address);
     this.#pools.set(address, [...(this.#pools.get(address) ?? []), link]);
     link.session.once('remoteSettings', () => this.#failures.delete(address));
-    // The owner accepts no new calls, but in-flight calls continue.
+    // After GOAWAY, the owner does not accept new calls, but in-flight calls continue.
     link.session.once('goaway', () => this.#retire(address, link));
     link.session.once('close', () => this.#onClose(address, link));
     return link;

@@ -36,7 +36,8 @@ export function encodeParsedBody(request: IncomingMessage): EncodedBody {
 function encodeText({ headers }: IncomingMessage, body: unknown, type: string): string | undefined {
   if (body === undefined) return undefined;
   if (typeof body === 'string') {
-    // A text parser preserves the length, whereas a JSON parser that accepts a bare string removes its quotes.
+    // Determine the parser from the length. A text parser preserves the length, whereas a JSON parser that accepts a
+    // bare string removes its quotes.
     const length = headers['content-encoding'] === undefined ? Number(headers['content-length']) : Number.NaN;
     return JSON_TYPE.test(type) && length >= Buffer.byteLength(body) + 2 ? JSON.stringify(body) : body;
   }

@@ -8,7 +8,7 @@ import type { RouteReason } from '../../api/routing/route-headers.ts';
 
 const REPORT_MS = 1_000;
 /**
- * The maximum number of rows in one report, with one row per destination and method. Above it, methods are counted as
+ * The maximum number of rows in one report, with one row per destination and method. Any further methods are counted as
  * {@link OTHER}.
  */
 const ROWS_MAX = 1_000;
@@ -53,7 +53,7 @@ export class RouteCounts implements Disposable {
     this.#reportSoon();
   }
 
-  /** In this method and the following ones, `destination` is empty if the owner is unknown. */
+  /** Counts a rejected request. Here and in the following methods, `destination` is empty if the owner is unknown. */
   onRefused(reason: RouteReason, destination: string = ''): void {
     // `moved` is not an error, because the caller asked for a redirect.
     if (reason !== 'moved') this.#troubles.add({ service: this.#service, destination, errors: 1, lastError: reason });

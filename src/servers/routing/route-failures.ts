@@ -8,7 +8,7 @@ import { printable } from '../../model/text/printed-text.ts';
 import type { RouteCounts } from './route-counts.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 
-/** No method of this class throws, even if `onError` does. */
+/** Reports and counts routing errors. Its methods never throw, even if `onError` does. */
 export class RouteFailures {
   readonly #counts: RouteCounts;
   readonly #warn: ReportFailure;
@@ -30,8 +30,8 @@ export class RouteFailures {
   }
 
   /**
-   * Reports and counts an error from the application's handler. The returned error does not reveal the original to the
-   * caller.
+   * Reports and counts an error from the application's handler. Returns a generic error that does not reveal the
+   * original one to the caller.
    */
   inHandler(error: unknown, method: string): RouteError {
     this.report(error, `the handler for ${method}`);
@@ -59,8 +59,8 @@ function warningReporter(service: string): ReportFailure {
     log: (_level, _event, { text, stack, suppressed }) => {
       const more = typeof suppressed === 'number' ? ` (${suppressed} earlier errors were not printed)` : '';
       const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
-      // Escapes control characters. An error message may quote the request, which must not be able to forge log lines
-      // or control the terminal.
+      // Escape control characters. An error message may quote the request, which must not be able to forge log lines or
+      // control the terminal.
       process.emitWarning(`router of ${service}: ${printable(String(text))}${more}`, {
         type: 'FunknodeWarning',
         ...(frames.length > 0 && { detail: frames.map(printable).join('\n') }),

@@ -1,10 +1,11 @@
 /**
- * One call of a routed method, which sits between the server's transport and the handler. It has these phase
- * transitions:
+ * A single call to a routed method. It sits between the server's transport and the handler, and moves through these
+ * phases:
  *
- * - `opening` to `placing`: the call's shard can be determined.
+ * - `opening` to `placing`: enough of the call has arrived to determine its shard.
  * - `placing` to `here`: this node owns the shard, and the handler sees an ordinary call.
- * - `placing` to `away`: messages, metadata, status and cancellation are relayed between the caller and the owner.
+ * - `placing` to `away`: another node owns the shard. Messages, metadata, status and cancellation are relayed between
+ *   the caller and the owner.
  * - `away` to `placing`: the owner's application has not seen the call, and it can be retried because at most its first
  *   message was sent.
  * - Any phase to `over`: the call was rejected or completed, or the caller disconnected.
@@ -79,7 +80,7 @@ export class RoutedCall extends ServerInterceptingCall {
   #metadata: Metadata = new Metadata();
   #request: RouteRequest = { shard: undefined, hops: 0, map: undefined, wantsRedirect: false };
   #phase: Phase = { kind: 'opening' };
-  /** The messages that have been read and may have to be resent, which are the first message and at most one more. */
+  /** Messages that have been read and may have to be resent. This holds the first message and at most one more. */
   #held: RawMessage[] = [];
   /** Whether the caller has sent its last message, and whether the handler has been notified of that. */
   #isHalfClosed = false;
@@ -120,8 +121,8 @@ export class RoutedCall extends ServerInterceptingCall {
   // The following methods are called by the handler, which runs only for shards that this node owns.
 
   override startRead(): void {
-    // A stream that receives a message during its own read emits it later, when `#notifyHandler` can no longer catch a
-    // listener's exception.
+    // Defer the read. If a stream receives a message synchronously during its own read, it emits the message later,
+    // when `#notifyHandler` can no longer catch a listener's exception.
     if (this.#route.requestStream) queueMicrotask(() => this.#guard(() => this.#read()));
     else this.#read();
   }
@@ -141,7 +142,7 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   override sendMessage(message: unknown, callback: () => void): void {
-    // The router has ended the call. A write after its status would prevent the status from being sent.
+    // The router has already ended the call. Writing now would prevent the final status from being sent.
     if (this.#phase.kind === 'over') return;
     this.sendMetadata(new Metadata());
     // A handler with a unary response is finished at this point, even if the caller has canceled.
@@ -181,7 +182,8 @@ export class RoutedCall extends ServerInterceptingCall {
         this.#held.push(message);
         return;
       case 'here':
-        // A read that was started for an earlier owner must not overtake the first message.
+        // This message may come from a read that was started for a previous owner, so it must not overtake the held
+        // first message.
         if (this.#held.length > 0) this.#held.push(message);
         else this.#deliver(message);
         return;
@@ -215,15 +217,15 @@ export class RoutedCall extends ServerInterceptingCall {
     }
   }
 
-  /** This is also called after the call has ended normally. */
+  /** Handles cancellation. This is also called after the call has ended normally. */
   #onCancel(): void {
     const phase = this.#phase;
     this.#gone.abort();
     if (phase.kind === 'away') phase.call.cancel();
     if (phase.kind !== 'here') this.#trace?.ends(grpcEnd(Status.CANCELLED));
     if (phase.kind !== 'here') this.#phase = { kind: 'over' };
-    // Only a unary handler that has been called is sure to respond. Any other might never finish, which would block a
-    // handover.
+    // Release the shard unless a unary handler has already been invoked, because only such a handler is guaranteed to
+    // respond. Any other might never finish, which would block a handover.
     else if (this.#route.requestStream || this.#route.responseStream || !this.#isHalfCloseReported) phase.served.end();
     if (this.#isServed) this.#notifyHandler(() => this.#listener?.onCancel());
   }
@@ -244,8 +246,8 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   /**
-   * Routes the call, and never rejects. `after` is an owner that has just rejected the call, which causes a back-off
-   * before the retry.
+   * Routes the call, and never rejects. If `after` is set, that owner has just rejected the call, so the retry is
+   * delayed by a back-off.
    */
   async #dispatch(ask: RouteAsk, after?: Away, cause?: RouteReason): Promise<void> {
     const { router, sessions } = this.#host;
@@ -369,7 +371,7 @@ export class RoutedCall extends ServerInterceptingCall {
     }
   }
 
-  /** Runs the handler for a connection event, and catches its errors because such a handler must not throw. */
+  /** Runs the handler for a connection event and catches its errors, because event handlers must not throw. */
   #guard(react: () => void): void {
     try {
       react();
@@ -443,7 +445,10 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 }
 
-/** All other reasons map to UNAVAILABLE, because a retry or another node may succeed. */
+/**
+ * The gRPC status for each rejection reason. All other reasons map to UNAVAILABLE, because a retry on this or another
+ * node may succeed.
+ */
 const CODES: Readonly<Partial<Record<RouteReason, Status>>> = {
   moved: Status.FAILED_PRECONDITION,
   'bad-key': Status.INVALID_ARGUMENT,
@@ -453,16 +458,16 @@ const CODES: Readonly<Partial<Record<RouteReason, Status>>> = {
 };
 
 /**
- * Replaces unpaired surrogates, which make grpc-js throw from a stream callback. Status details often quote the
- * request.
+ * Replaces unpaired surrogates, which would make grpc-js throw from a stream callback. They can occur because status
+ * details often quote the request.
  */
 function wellFormed(details: string): string {
   return String(details).replaceAll(/\p{Cs}/gu, '\ufffd');
 }
 
 /**
- * Returns the milliseconds until the deadline. The deadline is a wall-clock time, and other machines' clocks may
- * differ.
+ * Returns the time left until the deadline, in milliseconds. The deadline itself is not forwarded, because it is a
+ * wall-clock time and other machines' clocks may differ.
  */
 function leftUntil(deadline: Date | number): number | undefined {
   const leftMs = leftMsUntil(deadline);

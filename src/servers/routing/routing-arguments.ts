@@ -28,7 +28,7 @@ const request: Check = fields({ shardOf: callback, method: text, bytes: count, u
 const away: Check = fields({ owner: text, endpoint: fields({ host: text, port: count }) });
 const handlers: ArgumentChecks = { shardOf: callback, handle: callback };
 
-/** The checks for the arguments of `ShardRouter`. */
+/** Argument checks for the `ShardRouter` constructor. */
 export const ROUTER: ArgumentChecks = {
   node: fields({ handle: object }),
   options: fields({

@@ -25,7 +25,10 @@ export class ServedRequests {
     return this.#counts.get(shard) ?? 0;
   }
 
-  /** Resolves when no request for these shards is being served. Rejects with the signal's reason if it is aborted. */
+  /**
+   * Resolves once there are no requests in progress for these shards. Rejects with the signal's reason if it is
+   * aborted.
+   */
   whenIdle(shards: Iterable<ShardId>, signal?: AbortSignal): Promise<void> {
     const wanted = new Set(shards);
     if (this.#isIdle(wanted)) return Promise.resolve();
@@ -59,7 +62,10 @@ export class ServedRequests {
     for (const waiter of [...this.#waiters]) if (waiter.shards.has(shard) && this.#isIdle(waiter.shards)) waiter.tell();
   }
 
-  /** Iterates over the busy shards, because there are fewer of them than shards in a handover. */
+  /**
+   * Returns whether all of the shards are idle. It iterates over the busy shards, because there are usually fewer of
+   * those than there are shards in a handover.
+   */
   #isIdle(shards: ReadonlySet<ShardId>): boolean {
     for (const shard of this.#counts.keys()) if (shards.has(shard)) return false;
     return true;

@@ -1,6 +1,6 @@
 /**
- * Finds the owner for each request to a service (`route-decision.ts`), and queues requests that have no owner yet.
- * `grpc-routing.ts` and `http-routing.ts` do the forwarding.
+ * Finds the owner for each request to a service (`route-decision.ts`), and queues requests whose shard does not have an
+ * owner yet. `grpc-routing.ts` and `http-routing.ts` do the forwarding.
  */
 import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
@@ -31,8 +31,8 @@ export interface ShardRouterOptions {
   /** The name under which owners publish the service's endpoint, such as `shop` for the tag `ep.shop`. */
   readonly service: string;
   /**
-   * How long a request may wait for its shard to have a reachable owner, in milliseconds, unless its deadline is
-   * earlier. Default: 5,000.
+   * How long a request may wait for its shard to have a reachable owner, in milliseconds. A request's own deadline
+   * takes precedence if it is earlier. Default: 5,000.
    */
   readonly waitMsMax?: number;
   /** The maximum number of waiting requests. Additional requests are rejected. Default: 10,000. */
@@ -66,14 +66,14 @@ export interface RouteAsk extends RouteQuestion {
   /** The request's label in metrics. */
   readonly method: string;
   readonly bytes: number;
-  /** The time until which the request may wait, in monotonic milliseconds from {@link ShardRouter.now}. */
+  /** The deadline for waiting, in milliseconds on the same monotonic clock as {@link ShardRouter.now}. */
   readonly until: number;
   readonly signal: AbortSignal;
-  /** The trace that records the request's waits, and whether it is served locally. */
+  /** The trace that records how long the request waits, and whether it is served locally. */
   readonly trace?: RequestTrace | undefined;
 }
 
-/** The connection to an owner has failed. */
+/** Indicates that the connection to an owner has failed. */
 export class OwnerUnreachableError extends Error {
   readonly retryInMs: number;
   constructor(message: string, retryInMs: number, options?: ErrorOptions) {
@@ -170,14 +170,15 @@ export class ShardRouter implements Disposable {
     return this.#handle.now();
   }
 
-  /** Returns the time until which a request that arrives now may wait for an owner. */
+  /** Returns the deadline for finding an owner, for a request that arrives now. */
   waitUntil(): number {
     return this.now() + this.#waitMsMax;
   }
 
   /**
-   * Resolves when this node is not serving any request for these shards. Await it in `onRelease` hooks. Requests that
-   * arrive in the meantime are queued and sent to the new owner. Rejects with the reason of `signal` if it is aborted.
+   * Resolves once this node has finished serving all requests for these shards. Await it in `onRelease` hooks. Requests
+   * that arrive in the meantime are queued and sent to the new owner. If `signal` is aborted, it rejects with the abort
+   * reason.
    */
   whenIdle(
     shards: Iterable<ShardId>,
@@ -190,8 +191,8 @@ export class ShardRouter implements Disposable {
   }
 
   /**
-   * Resolves when this node may serve the request, or when another owner is known. Rejects with `RouteError` or
-   * `RouteAbandonedError`.
+   * Determines where to serve a request. Resolves once this node can serve it, or another node is known to be the
+   * owner. Rejects with `RouteError` or `RouteAbandonedError`.
    */
   async place(ask: RouteAsk): Promise<Here | Away> {
     for (;;) {
@@ -221,9 +222,9 @@ export class ShardRouter implements Disposable {
   }
 
   /**
-   * Works like `place`, but also connects if another node is the owner. `reach` returns a connection or a promise for
-   * one, or throws {@link OwnerUnreachableError}. Until there is a connection, every cluster change triggers a new
-   * attempt.
+   * Works like `place`, but also connects to the owner if it is another node. `reach` returns a connection or a promise
+   * for one, or throws {@link OwnerUnreachableError}. Until a connection is established, every cluster change triggers
+   * a new attempt.
    */
   async bring<Link extends object>(
     ask: RouteAsk,
@@ -245,14 +246,14 @@ export class ShardRouter implements Disposable {
   }
 
   /**
-   * Waits before a retry, after the owner has failed to respond or has rejected the request for `cause`. Resolves when
-   * the cluster changes or after `ms` milliseconds, and rejects like `place`.
+   * Waits before a retry, after the owner has failed to respond or has rejected the request. `cause` gives the reason.
+   * Resolves when the cluster changes or after `ms` milliseconds, and rejects with the same errors as `place`.
    */
   async pause(ask: RouteAsk, away: Away, ms: number, cause: WaitCause = 'unreachable'): Promise<void> {
     await this.#wait(ask, { ...unreachable(away), cause, atMostMs: ms });
   }
 
-  /** Counts a forwarded request. Callers of `place` must call this, whereas `bring` does so automatically. */
+  /** Counts a forwarded request. `bring` calls this automatically, but callers of `place` must call it themselves. */
   onAway(ask: RouteAsk, away: Away): void {
     this.counts.onRouted(away.owner, ask.method);
   }
@@ -361,8 +362,8 @@ function abandoned(): RouteAbandonedError {
 }
 
 /**
- * Returns the request to retry after an owner rejected it based on shard map version `map`. This node must have that
- * version before it forwards the request again.
+ * Prepares a request for a retry after an owner rejected it. `map` is the owner's shard map version, which this node
+ * must catch up to before it forwards the request again.
  */
 export function forRetry(ask: RouteAsk, map: LogIndex | undefined): RouteAsk {
   return { ...ask, map: Math.max(ask.map ?? 0, map ?? 0) as LogIndex };

@@ -27,9 +27,9 @@ export interface UpgradeRequest {
   readonly head: Buffer;
 }
 
-/** The time that a peer gets to read the last bytes and close its side, once there is nothing more to send. */
+/** How long a peer has to read the remaining data and close its side, once there is nothing more to send. */
 const LINGER_MS = 60_000;
-/** The idle time before TCP keepalive probes the owner's end of a tunnel. */
+/** The idle time before TCP keepalive probes are sent to the owner's end of a tunnel. */
 const KEEPALIVE_MS = 30_000;
 
 /** Serves or tunnels an upgrade request. Never rejects. */
@@ -136,7 +136,7 @@ function decline(answer: IncomingMessage, request: IncomingMessage, socket: Dupl
   // A chunked body stays chunked, so that the caller notices if it is truncated.
   const isChunked = hasBody && request.httpVersion === '1.1' && answer.headers['transfer-encoding'] !== undefined;
   const headers = endToEnd(toHeaderPairs(answer.rawHeaders));
-  // A 426 response lists the protocols that the owner would accept.
+  // Keep the `Upgrade` header, which a 426 response uses to list the protocols that the owner would accept.
   if (answer.headers.upgrade !== undefined) headers['upgrade'] = answer.headers.upgrade;
   if (isChunked) headers['transfer-encoding'] = 'chunked';
   socket.write(formatHead(statusCode, statusMessage, [...flatHeaders(headers), ['connection', 'close']]));
@@ -153,8 +153,8 @@ function decline(answer: IncomingMessage, request: IncomingMessage, socket: Dupl
 }
 
 /**
- * Closes a socket gracefully. `destroy` would drop any buffered data, and with unread input the kernel would reset the
- * connection and drop its own buffer too.
+ * Closes a socket gracefully. `destroy` would drop any buffered data. If there were unread input, the kernel would also
+ * reset the connection and drop the data in its own send buffer.
  */
 function closeAfterSending(socket: Duplex): void {
   if (socket.destroyed) return;

@@ -2,7 +2,7 @@
 import { availableParallelism, cpus } from 'node:os';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
-/** Go's names for the architectures and platforms that Node.js names differently. */
+/** Maps Node.js architecture and platform names to their Go equivalents, where they differ. */
 const GO_ARCH: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
 const GO_OS: Readonly<Record<string, string>> = { win32: 'windows' };
 

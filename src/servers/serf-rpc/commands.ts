@@ -15,14 +15,14 @@ import type { Answer } from './session.ts';
 const INTERNAL_PREFIX = '_serf_';
 const PING = '_serf_ping';
 const NS_PER_MS = 1e6;
-/** The tags that the node sets itself. Changing them would disconnect it from its cluster. */
+/** Tags that are managed by the node itself. Changing them would disconnect the node from its cluster. */
 const OWN_TAGS: readonly string[] = [TAG_SERVICE_NAME, TAG_CLUSTER_ID, TAG_ROLE, TAG_DATA_ID, TAG_SET];
 
 type RequestOf<C extends RpcRequest['command']> = Extract<RpcRequest, { readonly command: C }>;
 
 /**
- * Executes a request from an authenticated client. `unanswerable` means that the connection must be closed without a
- * response, as a Serf agent does.
+ * Executes a request from an authenticated client. A result of `unanswerable` means that the connection must be closed
+ * without a response, as a Serf agent does.
  */
 export async function answerTo(
   request: RpcRequest,

@@ -1,12 +1,10 @@
-/**
- * Parses the event filters of streams, such as `member-join,user:deploy`, or `*` for all events. See serf-wire.md 20.5.
- */
+/** Parses a stream's event filter, such as `member-join,user:deploy`, or `*` for all events. See serf-wire.md 20.5. */
 import { type AgentEvent, MEMBER_EVENT_NAMES } from '../../model/agent-event.ts';
 
 const PLAIN: readonly string[] = [...MEMBER_EVENT_NAMES, 'user', 'query', '*'];
 const TERMS_MAX = 64;
 
-/** Returns undefined if the filter is invalid. */
+/** Returns a predicate for the filter, or undefined if the filter is invalid. */
 export function parseEventFilter(text: string): ((event: AgentEvent) => boolean) | undefined {
   const terms = (text === '' ? '*' : text).split(',');
   const isKnown = (term: string): boolean => PLAIN.includes(term) || /^(?:user|query):/.test(term);

@@ -1,5 +1,5 @@
 /**
- * The log that `serf monitor` shows, which provides recent and new lines in the format of a Serf agent. See
+ * The log shown by `serf monitor`. It keeps recent lines and streams new ones, in the same format as a Serf agent. See
  * serf-wire.md 20.5.
  */
 import { unreachable } from '../../base/assert.ts';
@@ -8,7 +8,7 @@ import type { NodeEvent } from '../../model/node-event.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
 import { printable } from '../../model/text/printed-text.ts';
 
-/** A Serf agent keeps the same number of lines. */
+/** The number of recent lines to keep, which is the same as in a Serf agent. */
 const LINES_MAX = 512;
 /** Longer lines are truncated. */
 const LINE_LENGTH_MAX = 2_048;
@@ -68,7 +68,7 @@ export class LogLines {
     };
   }
 
-  /** Logs a node event in the format of a Serf agent. */
+  /** Logs a node event in the same format as a Serf agent. */
   logNodeEvent(event: NodeEvent): void {
     const entry = describeEvent(event);
     if (entry !== undefined) this.note(...entry);
@@ -94,7 +94,10 @@ export class LogLines {
   }
 }
 
-/** Lines about members, events and queries use the same text as Serf, because scripts search for them. */
+/**
+ * Returns the log entry for an event. Entries about members, events and queries use the same text as Serf, because
+ * scripts search for it.
+ */
 function describeEvent(event: NodeEvent): readonly [RpcLogLevel, string, string] | undefined {
   switch (event.kind) {
     case 'memberJoined':

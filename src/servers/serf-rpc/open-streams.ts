@@ -17,7 +17,10 @@ import type { RpcHost } from './rpc-host.ts';
 const OPEN_MAX = 64;
 /** The maximum number of unanswered incoming queries that are tracked per client. */
 const PENDING_MAX = 1_024;
-/** Query records must not be dropped, so this allows an ack and a response from every member of a large cluster. */
+/**
+ * The queue size for query records, which must not be dropped. It is enough for an ack and a response from every member
+ * of a large cluster.
+ */
 const QUERY_RECORDS_MAX = 4_096;
 
 interface Pending {
@@ -114,8 +117,8 @@ export class OpenStreams {
     this.#queries.set(query, open);
     this.#unsubscribe ??= handle.subscribe((event) => this.#onOwnQuery(event));
     const outcome = handle.gossip({ kind: 'query', query, parameters });
-    // A query's promise settles only when the query ends. Requests are handled in order, so a harmless second request
-    // confirms that the query was accepted.
+    // The query's promise settles only when the query ends. Requests are handled in order, so send a no-op request
+    // after it: once that completes, the query has been accepted.
     const barrier = handle.gossip({ kind: 'closeQuery', query: 0 }).then(() => undefined);
     const refused = await Promise.race([
       outcome.then(

@@ -1,16 +1,20 @@
 /**
- * Writes to one client. Responses are sent immediately, and stream records as fast as the client reads them. As with a
- * Serf agent, a slow client loses the records that exceed a limit, and never blocks the node. See serf-wire.md 20.5.
+ * Writes to one client. Responses are sent immediately, and stream records are sent as fast as the client reads them.
+ * As with a Serf agent, records are dropped if a slow client's queue is full, so the client never blocks the node. See
+ * serf-wire.md 20.5.
  */
 import type { Socket } from 'node:net';
 
-/** A Serf agent has the same limit. */
+/** The maximum number of queued records per stream, which is the same as in a Serf agent. */
 const RECORDS_MAX = 512;
 const RECORD_BYTES_MAX = 1024 * 1024;
-/** The limit for the socket's buffer, because records in it can no longer be dropped. */
+/**
+ * The maximum amount of data in the socket's buffer. It is kept small because records cannot be dropped once they have
+ * been written to it.
+ */
 const SOCKET_BYTES_MAX = 64 * 1024;
 
-/** The queue of one stream. */
+/** The send queue for one stream. */
 export interface RecordSink {
   /** Adds a record, or drops it if the queue is full. */
   push(record: Uint8Array): void;
@@ -21,7 +25,8 @@ export interface RecordSink {
 interface Queue {
   readonly records: Uint8Array[];
   /**
-   * Creates a record that reports how many records were dropped. This is undefined if the stream has no such record.
+   * Creates a record that reports how many records were dropped. It is undefined for streams that do not support such a
+   * notice.
    */
   readonly noticeOf: ((lost: number) => Uint8Array) | undefined;
   bytes: number;

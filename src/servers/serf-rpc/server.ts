@@ -1,5 +1,5 @@
 /**
- * Implements the RPC server of a Serf agent, so that the `serf` program and other agent clients work with a node. It is
+ * Implements the Serf agent RPC server, so that the `serf` CLI and other agent clients can be used with a node. It is
  * disabled by default. See serf-wire.md 20.
  */
 import type { Socket } from 'node:net';
@@ -44,10 +44,13 @@ export interface SerfRpcServer extends AsyncDisposable {
 
 const CLOSE_GRACE_MS = 500;
 const KEEP_ALIVE_MS = 30_000;
-/** The first query number, which avoids collisions with the node's other servers because they start at 1. */
+/**
+ * The first query number. It is large to avoid collisions with the node's other servers, whose query numbers start
+ * at 1.
+ */
 const QUERIES_FROM = 2 ** 40;
 
-/** Rejects with EndpointUnusableError. */
+/** Starts the RPC server. Rejects with `EndpointUnusableError` if the endpoint cannot be bound. */
 export function createSerfRpcServer(options: SerfRpcOptions): Promise<SerfRpcServer> {
   return new RunningServer(options).listen(options.endpoint);
 }

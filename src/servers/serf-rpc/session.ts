@@ -1,5 +1,5 @@
 /**
- * The session of one Serf agent RPC client. Its requests are handled in order, one at a time. A malformed or incomplete
+ * A session with one Serf agent RPC client. Its requests are handled in order, one at a time. A malformed or incomplete
  * request closes the connection. See serf-wire.md 20.2 to 20.5.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
@@ -19,8 +19,8 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** The maximum size of a request before authentication. */
 const UNAUTHENTICATED_BYTES_MAX = 4_096;
 /**
- * The maximum number of chunks per request. An incomplete request is parsed again for every chunk, and a normal client
- * needs only a few.
+ * The maximum number of chunks per request. It is limited because an incomplete request is reparsed for every chunk. A
+ * normal client needs only a few.
  */
 const PIECES_MAX = 1_024;
 const WRONG_KEYS_MAX = 8;
@@ -30,7 +30,7 @@ const CLOGGED_CHECK_MS = 50;
 
 export interface Answer {
   readonly error: string;
-  /** For commands that have a response body, it is sent even with an error, because Serf's client always reads it. */
+  /** The response body. If a command has one, it is sent even with an error, because Serf's client always reads it. */
   readonly body?: RpcBody;
   /** Called after the response has been written. */
   readonly after?: () => void;
@@ -54,7 +54,7 @@ export class Session {
   #wrongKeys = 0;
   /** Whether the last response has been sent. Further requests are ignored. */
   #isOver = false;
-  /** The sequence number of a `leave` request, which gets its response when the node has left. */
+  /** The sequence number of a pending `leave` request, which is answered once the node has left. */
   #leaveSeq: number | undefined;
 
   constructor(socket: Socket, host: RpcHost) {
@@ -98,7 +98,7 @@ export class Session {
     this.#unread = this.#unread.length === 0 ? chunk : Buffer.concat([this.#unread, chunk]);
     this.#pieces += 1;
     if (this.#isBusy) {
-      // Pipelined requests beyond the limit stay in the client's buffers.
+      // Apply backpressure, so that pipelined requests beyond the limit stay in the client's buffers.
       if (this.#unread.length > RPC_REQUEST_BYTES_MAX) this.#socket.pause();
       return;
     }

@@ -1,6 +1,6 @@
 /**
- * Encodes the commands of the Raft log, each of which is a type byte followed by a body. Type numbers are append-only,
- * because new versions must read old logs.
+ * Encodes Raft log commands, each of which is a type byte followed by a body. Type numbers are append-only, because new
+ * versions must read old logs.
  */
 import { present } from '../../base/assert.ts';
 import { ByteReader, ByteWriter, concatBytes } from '../../base/bytes.ts';
@@ -39,9 +39,9 @@ const PAUSE = 65;
 const RESUME = 66;
 const PAUSE_SINCE = '0.2.0';
 /**
- * Commands with this type number or higher are harmless. They do not change the replicated state, so a member that
- * cannot read one skips it. Members of version 0.1.0 stop at such a command, so it may be written only after a feature
- * has been enabled.
+ * Commands with this type number or higher are safe to skip. They do not change the replicated state, so a member that
+ * cannot read one ignores it. Members running version 0.1.0 halt at such a command instead, so it may be written only
+ * after a feature has been enabled.
  */
 const HARMLESS = 192;
 
@@ -66,12 +66,12 @@ export type Command =
     }
   | { readonly kind: 'shard'; readonly bytes: Uint8Array }
   | { readonly kind: 'kv'; readonly bytes: Uint8Array }
-  /** An operator has removed this member, so it is not added again automatically. */
+  /** Records that an operator has removed this member, so that it is not added again automatically. */
   | { readonly kind: 'exclude'; readonly member: MemberId }
-  /** An operator allows the removed member to be added again. */
+  /** Records that an operator has allowed a removed member to be added again. */
   | { readonly kind: 'include'; readonly member: MemberId }
   /**
-   * Takes the restart permit. `boot` identifies the process of `node` that is to be restarted, or is 0 if it is
+   * Acquires the restart permit. `boot` is the boot ID of the `node` process that will be restarted, or 0 if it is
    * unknown.
    */
   | {
@@ -81,9 +81,9 @@ export type Command =
       readonly boot: Boot;
       readonly leaseMs: number;
     }
-  /** Releases the permit that was taken at `index`. */
+  /** Releases the permit that was acquired at log index `index`. */
   | { readonly kind: 'givePermit'; readonly index: LogIndex }
-  /** Allows the log to contain entries of this feature from this point on. */
+  /** Enables a feature, which allows the log to contain its entry types from this point on. */
   | { readonly kind: 'feature'; readonly number: number }
   /**
    * Pauses voluntary moves until `endsAt`. `timeMs` is the time at which the leader wrote the command. Both are in
@@ -154,7 +154,7 @@ export function encodeKvCommand(timeMs: number, items: readonly Uint8Array[]): U
   return out.take();
 }
 
-/** Throws {@link DecodeError}. */
+/** Decodes a command. Throws {@link DecodeError} if it is malformed or unknown. */
 export function decodeCommand(bytes: Uint8Array): Command {
   const reader = new ByteReader(bytes);
   const type = reader.u8();
@@ -246,7 +246,7 @@ export function writeTiming(out: ByteWriter, { leaseMs, clockDrift, heartbeatMs,
     .varint(electionMs);
 }
 
-/** Throws {@link DecodeError} if a value is out of range. */
+/** Reads the timing settings. Throws {@link DecodeError} if a value is out of range. */
 export function readTiming(reader: ByteReader): Timing {
   const leaseMs = reader.varint();
   const millionths = reader.varint();

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes every message in `proto/etcd`, using tables generated from those files. This takes a few
- * microseconds per message, so high-volume requests and replies have dedicated code in `kv-requests.ts`,
+ * Encodes and decodes every message in `proto/etcd`, using tables generated from those files. This generic codec takes
+ * a few microseconds per message, so high-volume requests and replies have dedicated code in `kv-requests.ts`,
  * `kv-replies.ts` and `watch-replies.ts`.
  */
 import { DecodeError } from '../../base/errors.ts';
@@ -49,8 +49,9 @@ export function fieldsOf(name: MessageName): readonly Field[] {
 }
 
 /**
- * Decodes a message, copying any byte fields. Only transactions can nest without limit, and those from clients are
- * decoded by `kv-requests.ts`, which limits their depth. Throws {@link DecodeError}.
+ * Decodes a message, copying any byte fields. Throws {@link DecodeError} if it is malformed. There is no depth limit,
+ * because only transactions can nest arbitrarily, and those from clients are decoded by `kv-requests.ts`, which limits
+ * their depth.
  */
 export function decodeMessage<Name extends MessageName>(name: Name, bytes: Uint8Array): Messages[Name] {
   return read(fieldsOf(name), bytes) as unknown as Messages[Name];

@@ -5,7 +5,7 @@
 import { utf8 } from '../../base/bytes.ts';
 
 const INITIAL_BYTES = 4_096;
-/** A larger message is not copied, and takes over the writer's buffer instead. */
+/** The largest message that `finish` copies. A larger one takes ownership of the writer's buffer instead. */
 const COPIED_BYTES_MAX = 16_384;
 const TWO_32 = 0x1_0000_0000;
 
@@ -27,7 +27,7 @@ export class MessageWriter {
     this.#at = this.#bytes.length;
   }
 
-  /** Returns the message in memory that is never modified afterward, and resets the writer. */
+  /** Returns the encoded message and resets the writer. The writer never modifies the returned bytes. */
   finish(): Uint8Array {
     const bytes = this.#bytes;
     const from = this.#at;
@@ -42,7 +42,7 @@ export class MessageWriter {
     return copy;
   }
 
-  /** Completes a nested message whose fields have been written since the size was `sizeBefore`. */
+  /** Completes a nested message. `sizeBefore` is the value of `size` before the message's fields were written. */
   message(field: number, sizeBefore: number): void {
     this.#varint(this.size - sizeBefore);
     this.#varint(field * 8 + 2);

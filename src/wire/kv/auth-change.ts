@@ -97,7 +97,9 @@ export function writeAuthChange(out: ByteWriter, change: AuthChange): void {
   }
 }
 
-/** Throws {@link DecodeError}. Keys are views into the reader's buffer. */
+/**
+ * Reads an auth change. Keys are views into the reader's buffer. Throws {@link DecodeError} if the data is malformed.
+ */
 export function readAuthChange(reader: ByteReader): AuthChange {
   const number = reader.u8();
   const kind = KINDS[number];

@@ -46,7 +46,7 @@ export function writeAuthView(
   for (const node of shutOut) writeShutOut(out, node);
 }
 
-/** Throws {@link DecodeError}. */
+/** Reads the users, roles and tokens. Throws {@link DecodeError} if the data is malformed. */
 export function readAuthView(reader: ByteReader): AuthView {
   const revision = reader.varint();
   const isEnabled = reader.u8() === 1;

@@ -31,7 +31,7 @@ const OPEN_SESSION = 3;
 const CLOSE_SESSION = 4;
 const EXPIRE_SESSIONS = 5;
 /**
- * Older versions do not know the following types, and stop at an entry that contains one. They are therefore not
+ * Older versions do not recognize the following types, and halt at an entry that contains one. They are therefore not
  * proposed until all members can read them.
  */
 const STORE = 6;
@@ -48,27 +48,27 @@ export type KvItem =
   | { readonly kind: 'openSession' }
   | { readonly kind: 'closeSession'; readonly session: number }
   /**
-   * Expires the sessions that have been idle for longer than `idleMs`. Only the leader writes this item, and it has no
-   * effect in an entry from another term (raft.md 6.5).
+   * Expires sessions that have been idle for longer than `idleMs`. Only the leader writes this item, and it is ignored
+   * if the entry's term differs from `term` (raft.md 6.5).
    */
   | { readonly kind: 'expireSessions'; readonly term: number; readonly idleMs: number }
   /** A request from an etcd client. */
   | { readonly kind: 'store'; readonly operation: StoreOperation }
   | { readonly kind: 'compact'; readonly revision: Revision }
-  /** Sets how much history is kept from now on. A new store keeps none. */
+  /** Sets how much history is kept from now on. A new store does not keep any. */
   | { readonly kind: 'keepHistory'; readonly limits: HistoryLimits }
   | { readonly kind: 'grantLease'; readonly id: LeaseId; readonly ttlSeconds: number }
   /**
-   * If `term` is set, the leader wrote this item because the lease expired, and it has no effect in an entry from
-   * another term.
+   * Revokes a lease. If `term` is set, the leader wrote this item because the lease expired, and it is ignored if the
+   * entry's term differs.
    */
   | { readonly kind: 'revokeLease'; readonly id: LeaseId; readonly term: number | undefined }
   /**
-   * Records the remaining time of leases for the next leader. Only the leader writes this item, and it has no effect in
-   * an entry from another term.
+   * Records each lease's remaining time for the next leader. Only the leader writes this item, and it is ignored if the
+   * entry's term differs from `term`.
    */
   | { readonly kind: 'checkpointLeases'; readonly term: number; readonly leases: readonly LeaseCheckpoint[] }
-  /** A change to the users and roles of etcd clients. */
+  /** A change to users or roles. */
   | { readonly kind: 'auth'; readonly change: AuthChange };
 
 export type LeaseCheckpoint = Pick<Lease, 'id' | 'remainingMs'>;
@@ -150,7 +150,7 @@ export function isLeaseItem(item: Uint8Array): boolean {
 }
 
 /**
- * Returns whether an encoded item is a single put that carries its value. The cost of applying such an item is bounded
+ * Returns whether an encoded item is a single put that includes its value. The cost of applying such an item is bounded
  * by its size.
  */
 export function isPlainPut(item: Uint8Array): boolean {
@@ -161,7 +161,7 @@ export function isPlainPut(item: Uint8Array): boolean {
   return (kind === MUTATE || kind === MUTATE_IN_SESSION) && startsWithPut(reader);
 }
 
-/** Throws {@link DecodeError}. Keys and values are views into `bytes`. */
+/** Decodes an item. Keys and values are views into `bytes`. Throws {@link DecodeError} if the data is malformed. */
 export function decodeKvItem(bytes: Uint8Array): KvItem {
   const reader = new ByteReader(bytes);
   const item = readItem(reader);
@@ -169,15 +169,15 @@ export function decodeKvItem(bytes: Uint8Array): KvItem {
   return item;
 }
 
-/** Appends the body to the existing contents of `out`. */
+/** Encodes a batch and appends it to `out`. */
 export function writeKvBatch(out: ByteWriter, timeMs: number, items: readonly Uint8Array[]): void {
   out.u8(FORMAT).varint(timeMs).varint(items.length);
   for (const item of items) out.blob(item);
 }
 
 /**
- * Throws {@link DecodeError} for an invalid batch, because a replica must stop if it cannot read an entry that the
- * others apply.
+ * Decodes a batch. Throws {@link DecodeError} if it is invalid, because a replica must stop if it cannot read an entry
+ * that the others apply.
  */
 export function decodeKvBatch(bytes: Uint8Array): KvBatch {
   const reader = new ByteReader(bytes);

@@ -1,6 +1,6 @@
 /**
- * Encodes lease IDs, which are 64-bit integers that do not fit in a JavaScript number, as two 32-bit words with the
- * high word first.
+ * Encodes lease IDs as two 32-bit words, high word first. The IDs are 64-bit integers, which do not fit in a JavaScript
+ * number.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { LeaseId } from '../../model/kv.ts';

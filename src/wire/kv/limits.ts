@@ -6,8 +6,9 @@
 /** The maximum size of an encoded request. Together with its envelope, it fits in a command of 2 MiB. */
 export const KV_REQUEST_BYTES_MAX: number = 1_536 * 1024;
 /**
- * The limit for keys, values and their overhead once the store keeps history, at which point every member supports this
- * size. A member that installs a snapshot of this size needs three times as much memory for a few seconds.
+ * The maximum total size of keys, values and their overhead. It applies once the store keeps history, which implies
+ * that every member supports this size. A member that installs a snapshot of this size needs three times as much memory
+ * for a few seconds.
  */
 export const KV_BYTES_MAX: number = 512 * 1024 * 1024;
 export const KV_KEY_BYTES_MAX: number = 16 * 1024;
@@ -17,16 +18,16 @@ export const KV_TXN_PARTS_MAX = 128;
 export const KV_BATCH_ITEMS_MAX = 1_024;
 /** The maximum lease TTL, which is about 285 years, as in etcd. */
 export const LEASE_SECONDS_MAX = 9_000_000_000;
-/** The maximum number of leases in one checkpoint of their remaining time. */
+/** The maximum number of leases in one checkpoint. */
 export const LEASE_CHECKPOINTS_MAX = 1_000;
 /**
- * The maximum size of a transaction's results, measured in the same way as the quota. If the store is larger, its size
- * is the limit.
+ * The maximum size of a transaction's results, measured in the same way as the quota. If the store itself is larger
+ * than this, the store's size is used as the limit instead.
  */
 export const KV_RESULT_BYTES_MAX: number = 64 * 1024 * 1024;
 /**
- * The maximum total number of keys that the comparisons and operations of one request may examine. Even a full store
- * has fewer keys.
+ * The maximum total number of keys that one request's comparisons and operations may examine. This is more than the
+ * number of keys in a full store.
  */
 export const KV_SCANNED_KEYS_MAX = 10_000_000;
 /** The maximum length of a new user or role name. */

@@ -21,7 +21,10 @@ export function writeMutation(out: ByteWriter, mutation: KvMutation): void {
   else writeOperation(out, mutation);
 }
 
-/** Throws {@link DecodeError}. Keys and values are views into the reader's buffer. */
+/**
+ * Reads a mutation. Keys and values are views into the reader's buffer. Throws {@link DecodeError} if the data is
+ * malformed.
+ */
 export function readMutation(reader: ByteReader): KvMutation {
   const kind = reader.u8();
   if (kind === TXN) return readTransaction(reader);

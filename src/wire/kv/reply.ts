@@ -51,7 +51,7 @@ export function writeKeyValue(out: ByteWriter, kv: KeyValue): void {
   out.blob(kv.key).varint(kv.createRevision).varint(kv.modRevision).varint(kv.version).blob(kv.value);
 }
 
-/** The key and value are views into the reader's buffer. */
+/** Reads a key-value pair. The key and value are views into the reader's buffer. */
 export function readKeyValue(reader: ByteReader): KeyValue {
   const key = reader.blob();
   const createRevision = reader.varint();
@@ -69,7 +69,7 @@ export function writeReply(out: ByteWriter, reply: KvReply): void {
   writeResult(out, reply.result);
 }
 
-/** Throws {@link DecodeError}. */
+/** Reads a reply. Throws {@link DecodeError} if the data is malformed. */
 export function readReply(reader: ByteReader): KvReply {
   const kind = reader.u8();
   if (kind === 1) return { kind: 'done', revision: reader.varint(), result: readResult(reader, 0) };
@@ -99,7 +99,7 @@ export function writeAnswer(out: ByteWriter, answer: CarriedAnswer): void {
   }
 }
 
-/** Throws {@link DecodeError}. */
+/** Reads the response to a forwarded request. Throws {@link DecodeError} if the data is malformed. */
 export function readAnswer(reader: ByteReader): CarriedAnswer {
   const kind = reader.u8();
   switch (kind) {

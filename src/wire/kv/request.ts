@@ -12,7 +12,7 @@ import { readStoreOperation, writeStoreOperation } from './store-operation.ts';
 
 const ITEM = 1;
 const READ = 2;
-/** Older versions do not know the following types. */
+/** Older versions do not recognize the following types. */
 const STORE_READ = 3;
 const RENEW_LEASE = 4;
 const READ_LEASE = 5;
@@ -22,7 +22,7 @@ const READ_AUTH = 7;
 /** The requests that only the leader can serve, because it tracks the remaining time of leases. */
 export type LeaderLeaseRequest = Extract<StoreRequest, { kind: 'renewLease' | 'readLease' | 'listLeases' }>;
 
-/** A forwarded request. A write stays encoded in the form that its log entry will hold. */
+/** A forwarded request. A write is kept in its encoded form, exactly as it will appear in the log entry. */
 export type CarriedRequest =
   | { readonly kind: 'item'; readonly item: Uint8Array }
   | Extract<KvRequest, { kind: 'read' }>
@@ -32,8 +32,8 @@ export type CarriedRequest =
   | Extract<StoreRequest, { kind: 'readAuth' }>;
 
 /**
- * Returns whether the request belongs to the etcd API, which older versions cannot read either from another node or
- * from the log.
+ * Returns whether the request belongs to the etcd API. Older versions cannot decode such requests, whether they come
+ * from another node or from the log.
  */
 export function isEtcdApiRequest(request: CarriedRequest): boolean {
   return request.kind === 'item' ? isStoreItem(request.item) : request.kind !== 'read';
@@ -89,8 +89,8 @@ export function writeForwardedRequest(out: ByteWriter, request: CarriedRequest):
 }
 
 /**
- * Throws {@link DecodeError} for an invalid request, because an item that the replicas cannot read must not reach the
- * log.
+ * Reads a forwarded request. Throws {@link DecodeError} if it is invalid, because an item that the replicas cannot read
+ * must not reach the log.
  */
 export function readCarried(reader: ByteReader): CarriedRequest {
   const form = reader.u8();
@@ -136,7 +136,8 @@ function isForPeers(item: KvItem): boolean {
     case 'compact':
     case 'grantLease':
     case 'auth':
-    // This is needed for the cluster's first watch, which can start on any node.
+    // Peers may submit this item because the cluster's first watch enables history, and that watch can start on any
+    // node.
     case 'keepHistory':
       return true;
     case 'revokeLease':

@@ -1,6 +1,6 @@
 /**
- * Validates a request against those of etcd's rules that do not depend on the state. The server checks a request before
- * writing its entry, and the replicas check it again.
+ * Applies the etcd validation rules that do not depend on the store's state. The server checks a request before writing
+ * it to the log, and the replicas check it again.
  */
 import { binaryText } from '../../base/bytes.ts';
 import { type KeyRange, NO_LEASE, type StoreOperation, type StoreTransaction } from '../../model/kv.ts';
@@ -56,9 +56,9 @@ interface TextRange {
 }
 
 /**
- * Returns the writes of a branch, or undefined if it puts a key twice or both puts and deletes it. This follows etcd's
- * algorithm, including its gaps. A deletion without an upper bound overlaps nothing, and the deletions of a nested
- * transaction do not overlap the puts of an earlier one.
+ * Returns the writes in a branch, or undefined if it puts a key twice or both puts and deletes it. This follows etcd's
+ * algorithm, including the cases that it misses: a deletion without an upper bound never conflicts with anything, and a
+ * nested transaction's deletions do not conflict with puts in an earlier nested transaction.
  */
 function collectWrites(branch: readonly StoreOperation[]): Writes | undefined {
   let deletes = merge(branch.flatMap((operation) => (operation.kind === 'delete' ? textRange(operation) : [])));
@@ -103,7 +103,7 @@ function merge(ranges: TextRange[]): TextRange[] {
   return merged;
 }
 
-/** `ranges` must come from {@link merge}. */
+/** Returns whether the key is in one of the ranges, which must come from {@link merge}. */
 function isIn(ranges: readonly TextRange[], key: string): boolean {
   let [low, high] = [0, ranges.length];
   while (low < high) {

@@ -1,6 +1,6 @@
 /**
- * Encodes the operations of etcd clients. Operations that `node.kv` also supports have the same type numbers there.
- * Type numbers are append-only, because the log outlives the version that wrote it.
+ * Encodes operations from etcd clients. Operations that `node.kv` also supports use the same type numbers in both
+ * encodings. Type numbers are append-only, because the log outlives the version that wrote it.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -50,7 +50,10 @@ export function writeStoreOperation(out: ByteWriter, operation: StoreOperation):
   }
 }
 
-/** Throws {@link DecodeError}. Keys and values are views into the reader's buffer. */
+/**
+ * Reads an operation. Keys and values are views into the reader's buffer. Throws {@link DecodeError} if the data is
+ * malformed.
+ */
 export function readStoreOperation(reader: ByteReader, depth = 0): StoreOperation {
   const kind = reader.u8();
   switch (kind) {
@@ -74,7 +77,7 @@ export function readStoreOperation(reader: ByteReader, depth = 0): StoreOperatio
   }
 }
 
-/** Reads the start of an encoded operation, and returns whether it is a put that carries its value. */
+/** Reads the start of an encoded operation, and returns whether it is a put that includes its value. */
 export function startsWithPutOfValue(reader: ByteReader): boolean {
   return reader.u8() === PUT && (reader.u8() & 2) === 0;
 }

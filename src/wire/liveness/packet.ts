@@ -19,8 +19,8 @@ const PROBE_MARK: readonly [number, number] = [0xf1, 0x3f];
 const ECHO_MARK: readonly [number, number] = [0xf1, 0x21];
 
 /**
- * Creates probe number `sequence` for `id`. It is a keyed digest, so a peer cannot derive other peers' probes from its
- * own.
+ * Creates probe number `sequence` for the peer `id`. The probe is a keyed digest, so a peer cannot use its own probes
+ * to derive those sent to other peers.
  */
 export function makeProbe(secret: Uint8Array, id: string, sequence: number): Uint8Array {
   const digest = createHmac('sha256', secret)
@@ -41,7 +41,7 @@ export function echoOf(bytes: Uint8Array): Uint8Array | undefined {
   return echo;
 }
 
-/** Returns whether this is a 16-byte echo of any probe. */
+/** Returns whether the packet is a full 16-byte echo, regardless of which probe it answers. */
 export function isWholeEcho(bytes: Uint8Array): boolean {
   return isMarked(bytes, ECHO_MARK);
 }

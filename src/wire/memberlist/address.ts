@@ -60,8 +60,8 @@ function parseGroups(text: string): number[] | undefined {
 }
 
 /**
- * Formats an address according to RFC 5952, in lowercase and with the longest run of two or more zero groups
- * compressed. The first run wins a tie.
+ * Formats an address according to RFC 5952: in lowercase, with the longest run of two or more zero groups compressed.
+ * If there is a tie, the first run is compressed.
  */
 function formatIpv6(bytes: Uint8Array): string {
   const groups = Array.from({ length: 8 }, (_, i) => ((bytes[i * 2] as number) << 8) | (bytes[i * 2 + 1] as number));

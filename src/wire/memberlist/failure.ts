@@ -1,6 +1,6 @@
 /**
- * Describes why data from a peer could not be decoded. Failures are values that the caller counts, and no exceptions
- * escape from `wire/`.
+ * Describes why data from a peer could not be decoded. Failures are returned as values for the caller to count, and no
+ * exceptions escape from `wire/`.
  */
 
 export type DecodeReason =
@@ -13,14 +13,14 @@ export type DecodeReason =
   | 'tooManyMessages'
   | 'tooLarge'
   /**
-   * A stream message is encrypted, but this node has no keys. An encrypted packet has no such marker, so it fails as an
-   * unknown message instead.
+   * A stream message is encrypted, but this node has no keys. Encrypted packets are not marked as such, so they fail as
+   * unknown messages instead.
    */
   | 'encrypted'
   /** This node has keys, but the message was not encrypted. */
   | 'notEncrypted'
   | 'noKeyFits'
-  /** The label differs from this node's, or there is a label although this node has none. */
+  /** The message's label differs from this node's, or the message has a label and this node does not. */
   | 'labelled'
   | 'unlabelled'
   | 'badLabel'

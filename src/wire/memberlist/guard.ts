@@ -1,6 +1,6 @@
 /**
- * Handles the two outermost layers of packets and streams, which are the label that separates clusters on a shared
- * network, and the encryption. They are added last and removed first. See serf-wire.md 4.1, 6 and 7.2.
+ * Handles the two outermost layers of packets and streams: the label, which separates clusters on a shared network, and
+ * encryption. They are added last and removed first. See serf-wire.md 4.1, 6 and 7.2.
  */
 import { concatBytes, EMPTY_BYTES, equalBytes } from '../../base/bytes.ts';
 import type { Random } from '../../base/random.ts';
@@ -21,8 +21,8 @@ export interface GossipGuard {
   /** The label, which is empty if there is none. */
   readonly label: Uint8Array;
   /**
-   * Whether the transport has already checked and removed labels. If so, no label may remain, and ours is assumed to
-   * have been present.
+   * Whether the transport has already checked and removed labels. If so, incoming data must not have a label, and is
+   * treated as if it had carried ours.
    */
   readonly skipInboundLabelCheck: boolean;
   /** The first key is used for encryption, and all keys for decryption. An empty list disables encryption. */
@@ -116,7 +116,7 @@ export function readLabel(bytes: Uint8Array): ReadLabel {
   return { label: bytes.subarray(LABEL_HEADER_BYTES, end), end };
 }
 
-/** Returns a failure if the received label, which is empty if there was none, must be rejected. */
+/** Checks a received label, and returns a failure if it must be rejected. `label` is empty if none was received. */
 export function labelFailure(label: Uint8Array, guard: GossipGuard): DecodeFailure | undefined {
   const wanted = guard.skipInboundLabelCheck ? EMPTY_BYTES : guard.label;
   if (equalBytes(label, wanted)) return undefined;

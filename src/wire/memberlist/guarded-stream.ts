@@ -18,7 +18,7 @@ import { StreamDecoder, type StreamProgress } from './stream.ts';
 
 const MORE: StreamProgress = { kind: 'more' };
 
-/** Ignores any further data after a message or a failure. */
+/** An incremental stream reader. It ignores any data that follows a complete message or a failure. */
 export class GuardedStream {
   readonly #guard: GossipGuard;
   readonly #plain: StreamDecoder = new StreamDecoder();
@@ -31,7 +31,10 @@ export class GuardedStream {
   #size = 0;
   #isEmpty = true;
 
-  /** The response on a stream that this node opened has no label. */
+  /**
+   * A label is expected only on accepted streams, because the response on a stream that this node opened does not have
+   * one.
+   */
   constructor(guard: GossipGuard, side: 'dialled' | 'accepted') {
     this.#guard = guard;
     this.#stage = side === 'accepted' ? 'label' : 'first';

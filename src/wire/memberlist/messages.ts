@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes memberlist's messages. Each is a type byte followed by a msgpack struct whose keys are sorted
- * bytewise. Absent (nil) byte fields are `undefined`, so that a decoded message encodes to the same bytes. See
- * serf-wire.md section 3.
+ * bytewise. Absent (nil) byte fields are `undefined`, so that re-encoding a decoded message produces the same bytes.
+ * See serf-wire.md section 3.
  */
 import { concatBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -52,8 +52,8 @@ export interface IndirectPing extends SourceFields {
   readonly node: string;
   readonly nack: boolean;
   /**
-   * A funknode extension, which reports that the target's host refuses the sender's packets and connections, and asks
-   * the receiver to check. It is omitted if false.
+   * A funknode extension. It reports that the target's host is refusing the sender's packets and connections, and asks
+   * the receiver to verify this. It is omitted if false.
    */
   readonly isRefused?: boolean;
 }
@@ -76,7 +76,7 @@ export interface Suspect {
   readonly from: string;
 }
 
-/** `from === node` means that the node left voluntarily. */
+/** Declares a node dead. `from === node` means that the node left voluntarily. */
 export interface Dead {
   readonly kind: 'dead';
   readonly incarnation: number;

@@ -1,7 +1,7 @@
 /**
  * Adds and removes the envelopes around the gossip messages in a datagram. From the outside in, the layers are the
- * label and encryption (both in guard.ts), the checksum, and then compression and compounds, nested in any order. See
- * serf-wire.md sections 4 and 5.
+ * label and encryption (both in guard.ts), the checksum, and then compression and compound messages, nested in any
+ * order. See serf-wire.md sections 4 and 5.
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -22,7 +22,9 @@ import {
 } from './messages.ts';
 import type { DatagramMessage } from './messages.ts';
 
-/** Old peers misread compounds with 128 or more parts (serf-wire.md 4.3). */
+/**
+ * The maximum number of parts in a compound message. Old peers misread messages with 128 or more (serf-wire.md 4.3).
+ */
 const COMPOUND_PARTS_MAX = 127;
 /** The size of the type and count bytes. */
 export const COMPOUND_HEADER_BYTES = 2;
@@ -31,11 +33,14 @@ export const COMPOUND_PART_BYTES = 2;
 /** The size of the type byte and the checksum. */
 export const CRC_BYTES = 5;
 
-/** The deepest useful nesting is a compound inside a compressed message inside a compound. */
+/**
+ * The maximum nesting depth. The deepest useful nesting is a compound message inside a compressed message inside
+ * another compound message.
+ */
 const NESTING_MAX = 4;
 /**
- * The maximum number of messages in one datagram. It is fifteen times as many as fit in our own packets, and more than
- * a 64 KiB datagram of pings holds.
+ * The maximum number of messages in one datagram. This is fifteen times the number that fit in our own packets, and
+ * more than the number of pings that fit in a 64 KiB datagram.
  */
 const MESSAGES_MAX = 2_048;
 /** The maximum number of failures reported for one datagram. */
@@ -45,7 +50,7 @@ const FAILURES_MAX = 16;
  * KiB.
  */
 const DECOMPRESSED_BYTES_MAX = 256 * 1_024;
-/** For messages smaller than this, the envelope costs more than compression saves. */
+/** Smaller messages are not compressed, because the envelope would add more bytes than compression saves. */
 const COMPRESS_BYTES_MIN = 48;
 
 export interface DecodedPacket {
@@ -54,8 +59,8 @@ export interface DecodedPacket {
 }
 
 /**
- * Returns all readable messages in a datagram, and the failures for the others. It never throws, and the messages share
- * memory with `bytes`.
+ * Returns all readable messages in a datagram, along with a failure for each unreadable one. It never throws. The
+ * messages share memory with `bytes`.
  */
 export function decodePacket(bytes: Uint8Array, guard: GossipGuard = NO_GUARD): DecodedPacket {
   const unpacker = new Unpacker();
@@ -67,8 +72,8 @@ export function decodePacket(bytes: Uint8Array, guard: GossipGuard = NO_GUARD): 
 }
 
 /**
- * Packs several messages into a compound, and leaves a single message unchanged. More than {@link COMPOUND_PARTS_MAX}
- * messages are split across several packets.
+ * Packs several messages into a compound message, and leaves a single message unchanged. More than
+ * {@link COMPOUND_PARTS_MAX} messages are split across several packets.
  */
 export function packMessages(messages: readonly Uint8Array[]): Uint8Array[] {
   const packets: Uint8Array[] = [];
@@ -95,11 +100,13 @@ export function makeCompound(parts: readonly Uint8Array[]): Uint8Array {
 
 export interface PacketOptions {
   readonly compression: boolean;
-  /** Whether to add a checksum. Use this only for peers whose protocol version supports checksums (4.2). */
+  /**
+   * Whether to add a checksum. Use this only for peers whose protocol version supports checksums (serf-wire.md 4.2).
+   */
   readonly checksum: boolean;
 }
 
-/** Wraps a message or compound. `guardPacket` adds the outermost layers. */
+/** Applies compression and the checksum to a single or compound message. `guardPacket` adds the outermost layers. */
 export function encodePacket(message: Uint8Array, options: PacketOptions): Uint8Array {
   const body = options.compression ? compressIfShorter(message) : message;
   if (!options.checksum) return body;
@@ -135,7 +142,8 @@ class Unpacker implements DecodedPacket {
   readonly failures: DecodeFailure[] = [];
   #decompressedLeft = DECOMPRESSED_BYTES_MAX;
   /**
-   * The number of parts seen. Unreadable parts count too, so that the limit also applies to compounds full of garbage.
+   * The number of parts seen. Unreadable parts count too, so that the limit also applies to compound messages that are
+   * full of garbage.
    */
   #seen = 0;
 
@@ -187,7 +195,7 @@ class Unpacker implements DecodedPacket {
   #readMessage(bytes: Uint8Array): void {
     const type = bytes[0] as number;
     if (!DATAGRAM_TYPES.has(type)) {
-      // A checksum, a label or a sealed message is not accepted inside another layer (serf-wire.md 4, step 4).
+      // A checksum, a label or an encrypted message is not accepted inside another layer (serf-wire.md 4, step 4).
       this.fail(type === TYPE_ENCRYPT ? 'encrypted' : 'unknownType', `message type ${type}`);
       return;
     }

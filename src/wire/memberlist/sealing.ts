@@ -3,7 +3,7 @@
  * nonce, the ciphertext and the tag. Version 0 pads the message to whole blocks first, and is supported only for
  * reading. Nodes with memberlist protocol 2 or later write version 1. See serf-wire.md section 6.
  *
- * The functions are pure, so the caller passes the nonce. A nonce must never repeat under the same key, so it comes
+ * The functions are pure, so the caller passes the nonce. A nonce must never be reused with the same key, so it comes
  * from a cryptographic random source, as in memberlist. NIST SP 800-38D §8.3 allows 2^32 packets per key with random
  * nonces.
  */

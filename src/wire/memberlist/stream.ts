@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes memberlist's TCP streams. A stream carries one message per direction without a length prefix, so
- * the reader must find the end by parsing the content. Node records are read once, as they arrive, and every announced
+ * the reader must find the end by parsing the content. Node records are parsed once, as they arrive, and every declared
  * size is checked against a limit first. See serf-wire.md section 7.
  */
 import { assert } from '../../base/assert.ts';
@@ -29,7 +29,7 @@ import { decompress } from './packet.ts';
 export const NODE_STATES = ['alive', 'suspect', 'dead', 'left'] as const;
 export type NodeState = (typeof NODE_STATES)[number];
 
-/** One node's record in a push/pull, with its byte fields unchanged. */
+/** One node's record in a push/pull. Its byte fields are kept exactly as received. */
 export interface NodeRecord {
   readonly name: string;
   readonly address: Uint8Array | undefined;
@@ -55,8 +55,8 @@ export type StreamProgress =
   | { readonly kind: 'failed'; readonly failure: DecodeFailure };
 
 /**
- * These two limits come from memberlist (serf-wire.md 7.3, 7.5). The records of that many nodes would exceed
- * `STREAM_NODES_BYTES_MAX`.
+ * These two limits come from memberlist (serf-wire.md 7.3, 7.5). In practice, `STREAM_NODES_BYTES_MAX` is reached
+ * before the limit on the number of nodes.
  */
 const STREAM_NODES_MAX = 1_048_576;
 const STREAM_USER_BYTES_MAX: number = 20 * 1_024 * 1_024;
@@ -65,9 +65,9 @@ const STREAM_USER_BYTES_MAX: number = 20 * 1_024 * 1_024;
  * needs 3 MiB.
  */
 const STREAM_NODES_BYTES_MAX = 16 * 1_024 * 1_024;
-/** The maximum size of a header or node record. The largest that peers write is about a kilobyte. */
+/** The maximum size of a header or node record. The largest ones that peers write are about a kilobyte. */
 const RECORD_BYTES_MAX = 64 * 1_024;
-/** Real peers allow 40 MiB, but a valid message cannot exceed the node records plus the user state. */
+/** memberlist allows 40 MiB, but a valid message cannot be larger than the node records plus the user state. */
 const DECOMPRESSED_BYTES_MAX: number = STREAM_NODES_BYTES_MAX + STREAM_USER_BYTES_MAX;
 const COMPRESSED_BYTES_MAX: number = STREAM_USER_BYTES_MAX;
 
@@ -88,8 +88,8 @@ export function encodeStreamUser(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Collects the bytes from one direction of a plaintext stream until they form a complete message. guarded-stream.ts
- * decrypts them first. Any data after a message or a failure is ignored.
+ * Collects the bytes from one direction of a plaintext stream until they form a complete message. Encrypted streams are
+ * decrypted first by guarded-stream.ts. Any data after a message or a failure is ignored.
  */
 export class StreamDecoder {
   #bytes: Uint8Array = EMPTY_BYTES;
@@ -157,7 +157,7 @@ export class StreamDecoder {
     this.#wanted = compressedEnd(received);
     if (this.#size < this.#wanted) return MORE;
     const content = decompress(new MsgpackReader(received, 1, COMPRESSED_BYTES_MAX), DECOMPRESSED_BYTES_MAX);
-    // Only one envelope is allowed, because real peers do not unwrap a second one.
+    // Only one level of compression is allowed, because memberlist does not unwrap a second one.
     if (content[0] === TYPE_COMPRESS) return failed('nestedTooDeep', 'compressed messages must not be nested');
     const inner = new StreamDecoder().push(content);
     return inner.kind === 'more' ? failed('badMessage', 'a compressed message is truncated') : inner;
@@ -328,7 +328,7 @@ function compressedEnd(received: Uint8Array): number {
   return reader.at;
 }
 
-/** Two fields are known, but later versions may add a few. */
+/** The maximum number of fields in a compressed message. It currently has two, but later versions may add more. */
 const COMPRESS_FIELDS_MAX = 15;
 
 /** Returns the end offset of the byte string that starts at `at`, even if it has not been received completely. */

@@ -1,7 +1,8 @@
 /**
- * A tolerant msgpack reader for data from peers. It accepts signed and unsigned integers of any width, str8 and bin for
+ * A lenient msgpack reader for data from peers. It accepts signed and unsigned integers of any width, str8 and bin for
  * both text and bytes, and nil as the zero value. Lengths are never trusted, and all sizes are bounded. An incomplete
- * value causes a different error than an invalid one, because TCP streams have no outer length. See serf-wire.md 2.2.
+ * value causes a different error than an invalid one, because messages on TCP streams have no length prefix. See
+ * serf-wire.md 2.2.
  */
 import { EMPTY_BYTES, fromUtf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -12,8 +13,8 @@ export const MSGPACK_BYTES_MAX: number = 21 * 1024 * 1024;
 export const MSGPACK_DEPTH_MAX = 16;
 
 /**
- * The value is valid so far, but incomplete. In a datagram, this is an error like any other {@link DecodeError}. On a
- * stream, wait for more bytes and read again from the start of the message.
+ * Indicates that a value is valid so far, but incomplete. In a datagram, this is an error like any other
+ * {@link DecodeError}. On a stream, wait for more bytes and read again from the start of the message.
  */
 export class NeedMoreBytes extends DecodeError {}
 
@@ -30,8 +31,8 @@ export type MsgpackValue =
 export type FieldReaders<T> = { readonly [K in keyof T]-?: (reader: MsgpackReader) => T[K] };
 
 /**
- * The byte strings that this reader returns are views into the input. Every read can throw {@link DecodeError},
- * including {@link NeedMoreBytes}.
+ * Reads msgpack values from a buffer. The byte strings that it returns are views into the input. Every read can throw
+ * {@link DecodeError}, including {@link NeedMoreBytes}.
  */
 export class MsgpackReader {
   readonly #bytes: Uint8Array;

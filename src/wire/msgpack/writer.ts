@@ -1,7 +1,8 @@
 /**
- * Writes msgpack in the form that gossip peers expect, which is the old specification with a single raw family, minimal
- * integer widths, and full-width float64. The caller must sort struct keys bytewise. See serf-wire.md 2.1. The agent
- * RPC protocol uses the new specification, in which text and bytes are separate families (serf-wire.md 20.1).
+ * Writes msgpack in the form that gossip peers expect: the old specification, with a single raw type for text and
+ * bytes, minimal integer widths, and full-width float64. The caller must sort struct keys bytewise. See
+ * serf-wire.md 2.1. The agent RPC protocol uses the new specification, in which text and bytes are separate types
+ * (serf-wire.md 20.1).
  */
 import { assert } from '../../base/assert.ts';
 import { ByteWriter, utf8 } from '../../base/bytes.ts';
@@ -73,8 +74,8 @@ export class MsgpackWriter {
   }
 
   /**
-   * Writes a byte string. In the old specification, bytes and text share one family, so this never uses bin or str8,
-   * which old peers reject.
+   * Writes a byte string. In old-specification mode, bytes and text share one type, and bin and str8 are never used
+   * because old peers reject them.
    */
   bytes(value: Uint8Array): this {
     if (this.#family === 'raw') return this.#raw(value);

@@ -17,7 +17,7 @@ export function writeClaim(out: ByteWriter, claim: ClusterClaim): void {
   out.text(claim.yieldsTo ?? '');
 }
 
-/** Throws {@link DecodeError}. */
+/** Reads a claim. Throws {@link DecodeError} if the data is malformed. */
 export function readClaim(reader: ByteReader): ClusterClaim {
   const clusterId = readId(reader, isClusterId);
   const isLed = reader.bool();

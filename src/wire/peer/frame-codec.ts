@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes one node's frames. Envelopes rarely change and make up most of a heartbeat, so each is encoded
- * and validated only once.
+ * Encodes and decodes frames for one node. Envelopes rarely change and make up most of a heartbeat's bytes, so they are
+ * cached, and each is encoded or validated only once.
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -17,7 +17,7 @@ import {
 
 /** The maximum number of cached envelopes in each direction. When it is reached, the cache is cleared. */
 const ENVELOPES_MAX = 4_096;
-/** An envelope has three IDs, for the cluster, the sender and the receiver. */
+/** The number of IDs in an envelope: the cluster, the sender and the receiver. */
 const IDS = 3;
 
 interface CachedEnvelope {
@@ -43,7 +43,7 @@ export class FrameCodec {
     return out.take();
   }
 
-  /** Throws `DecodeError`. */
+  /** Decodes a frame. Throws `DecodeError` if it is malformed. */
   decode(bytes: Uint8Array): PeerFrame {
     const hash = hashEnvelope(bytes);
     let known = this.#read.get(hash);
@@ -77,7 +77,7 @@ function startsWith(bytes: Uint8Array, start: Uint8Array): boolean {
   return true;
 }
 
-/** Estimates a size that is sufficient for most messages, so that their payload is copied only once. */
+/** Returns a buffer size that is large enough for most messages, so that their payload is copied only once. */
 function estimateMessageSize(message: PeerMessage): number {
   if (message.kind === 'raft') return 8 + message.bytes.length;
   if (message.kind === 'kvAnswers') return 64 * message.answers.length;

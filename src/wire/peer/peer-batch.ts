@@ -1,7 +1,7 @@
 /**
- * Batches all frames for a peer from one turn of the event loop into a single stream message, because the cost of a
- * message hardly depends on its size. A single frame is sent unchanged. A batch starts with a byte that no frame starts
- * with, and each frame in it is prefixed with its length.
+ * Batches all frames for a peer from one event loop turn into a single stream message, because the cost of a message is
+ * almost independent of its size. A single frame is sent unchanged. A batch starts with a marker byte that cannot start
+ * a frame, and each frame in it is prefixed with its length.
  */
 import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -9,8 +9,8 @@ import { DecodeError } from '../../base/errors.ts';
 
 const BATCH = 0xb0;
 /**
- * This is more than one turn sends to a peer. The limit prevents a hostile peer from packing a million frames into a
- * few megabytes.
+ * The maximum number of frames in a batch, which is more than one turn sends to a peer. It prevents a hostile peer from
+ * packing a million frames into a few megabytes.
  */
 export const BATCH_FRAMES_MAX = 256;
 

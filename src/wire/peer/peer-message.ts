@@ -1,5 +1,5 @@
 /**
- * Encodes the non-gossip messages between the nodes of a cluster. A frame consists of an envelope and one message. The
+ * Encodes the non-gossip messages between a cluster's nodes. A frame consists of an envelope and one message. The
  * envelope identifies the cluster, the sender and the receiver, so that a frame has no effect if it is sent to an
  * address that another node has taken over (I-30).
  */
@@ -21,13 +21,17 @@ import { readClaim, writeClaim } from './cluster-claim.ts';
  */
 export const PEER_FRAME_BYTES_MAX: number = 5 * 1024 * 1024;
 const ENTRIES_MAX = 10_000;
-/** This is more than the number of one-byte pieces that fit in a handover message (`HAND_OVER_MESSAGE_BYTES`). */
+/**
+ * The maximum number of state pieces in a frame. It is more than the number of one-byte pieces that fit in a handover
+ * message (`HAND_OVER_MESSAGE_BYTES`).
+ */
 const PIECES_MAX = 65_536;
 const VERSION = 1;
 
 export interface Envelope {
   /**
-   * The cluster ID, which is undefined while the sender belongs to no cluster. Only `describe` may be sent without one.
+   * The cluster ID, which is undefined while the sender does not belong to a cluster. Only `describe` may be sent
+   * without one.
    */
   readonly clusterId: ClusterId | undefined;
   readonly from: MemberId;
@@ -55,7 +59,7 @@ export type PeerMessage =
       readonly leader: NodeId | undefined;
       readonly term: Term;
       readonly commitIndex: LogIndex;
-      /** The contiguous entries. If there are none, the message only shows that the sender is alive. */
+      /** A contiguous range of entries. If it is empty, the message serves only as a heartbeat. */
       readonly entries: readonly Entry[];
     }
   /**
@@ -71,7 +75,7 @@ export type PeerMessage =
       readonly size: number;
       readonly bytes: Uint8Array;
     }
-  /** Requests the chunk at `offset`, which equals the size once the snapshot is complete. */
+  /** Requests the chunk at `offset`. An offset equal to the snapshot's size indicates that the transfer is complete. */
   | { readonly kind: 'snapshotAck'; readonly index: LogIndex; readonly offset: number }
   /**
    * Reports the hash of the sender's state after the entry at `index`, which the leader compares with its own.
@@ -91,7 +95,10 @@ export type PeerMessage =
    */
   | { readonly kind: 'kvRequests'; readonly hops: number; readonly asks: readonly ForwardedRequest[] }
   | { readonly kind: 'kvAnswers'; readonly answers: readonly ForwardedAnswer[] }
-  /** A part of a large encoded response of `size` bytes. An empty part announces the response. */
+  /**
+   * One part of a large encoded response, whose total size is `size` bytes. An empty part announces that the response
+   * is available.
+   */
   | {
       readonly kind: 'kvAnswerPart';
       readonly id: number;
@@ -99,10 +106,10 @@ export type PeerMessage =
       readonly size: number;
       readonly bytes: Uint8Array;
     }
-  /** Requests the part at `offset`. An offset equal to the size releases the response. */
+  /** Requests the part at `offset`. An offset equal to the total size lets the other node discard the response. */
   | { readonly kind: 'kvAnswerPull'; readonly id: number; readonly offset: number }
   /**
-   * Transfers the application state of shards, in pieces, from their owner to their next owner. `version` identifies
+   * Transfers shards' application state, in pieces, from their current owner to their next owner. `version` identifies
    * the proposal that moves them. The message is resent until a `handOverAck` with the same `seq` arrives.
    */
   | {
@@ -135,7 +142,7 @@ export interface ForwardedAnswer {
   readonly answer: CarriedAnswer;
 }
 
-/** A part of the state of one shard that was served under `epoch`. */
+/** One piece of a shard's state. `epoch` is the epoch in which the sender served the shard. */
 export interface StatePiece {
   readonly shard: ShardId;
   readonly epoch: LogIndex;
@@ -147,22 +154,22 @@ export interface StatePiece {
 
 export type PeerRequest =
   /**
-   * The sender is a learner or a former sole voter that is stopping and expects to be removed. In versions before
-   * 0.3.0, every member sends this (raft.md 9.6).
+   * The sender is stopping and expects to be removed. It is a learner or a former sole voter, except in versions before
+   * 0.3.0, where every member sends this (raft.md 9.6).
    */
   | 'retire'
   /** The sender is a voter that is stopping. The response is `done` if it was removed, and `voteKept` otherwise. */
   | 'stopping'
   /**
-   * The sender is a stopping leader that has no node to give shards to, so a stopping receiver does not need to wait
-   * for its drain. There is no response.
+   * The sender is a leader that is stopping and has no node to assign shards to. If the receiver is also stopping, it
+   * does not need to wait for its drain to finish. There is no response.
    */
   | 'endDrain'
   /** Requests a node's identity and state. This is also allowed between nodes of different clusters. */
   | 'describe'
   /**
-   * Asks whether the receiver has abandoned the cluster named in the frame. A remaining member of that cluster sends
-   * it, and only a node that has abandoned the cluster responds.
+   * Asks whether the receiver has abandoned the cluster named in the frame. It is sent by a remaining member of that
+   * cluster, and the receiver responds only if it has.
    */
   | 'hasAbandoned'
   /** Requests the `ClusterClaim` of a node in another cluster with the same name. */
@@ -173,7 +180,7 @@ export type PeerRequest =
    */
   | 'shardHold';
 
-/** The codes are append-only. A node that does not know a code drops the frame and counts it. */
+/** The codes are append-only. A node that does not recognize a code drops the frame and counts it. */
 const REQUEST_CODES: Readonly<Record<PeerRequest, number>> = {
   retire: 1,
   describe: 2,
@@ -194,15 +201,17 @@ export type PeerResponse =
       readonly voters: number;
       readonly isEmpty: boolean;
     }
-  /** The sender, under the ID `member`, was the cluster's only voter and has abandoned it. */
+  /** The sender was the cluster's only voter, with the member ID `member`, and has abandoned the cluster. */
   | { readonly kind: 'abandoned'; readonly clusterId: ClusterId; readonly member: MemberId }
   /** A claim can also be sent without a request. */
   | { readonly kind: 'claim'; readonly claim: ClusterClaim }
-  /** The receiver has recently failed `deaths` times, and gets no shards for another `leftMs` milliseconds. */
+  /**
+   * The receiver has recently failed `deaths` times, and will not be assigned shards for another `leftMs` milliseconds.
+   */
   | { readonly kind: 'shardHold'; readonly deaths: number; readonly leftMs: number }
   /**
-   * The response to a `follow` whose sender supports some features, but not all that are enabled. `since` is the
-   * version to install.
+   * The response to a `follow` from a node that supports some, but not all, of the enabled features. `since` is the
+   * version that it must upgrade to.
    */
   | { readonly kind: 'tooOld'; readonly since: string };
 
@@ -212,7 +221,7 @@ export function encodePeerFrame(frame: PeerFrame): Uint8Array {
   return out.take();
 }
 
-/** Throws {@link DecodeError}, which the caller counts. */
+/** Decodes a frame. Throws {@link DecodeError} if it is malformed, and the caller counts these errors. */
 export function decodePeerFrame(bytes: Uint8Array): PeerFrame {
   const reader = new ByteReader(bytes);
   return readFrame(readEnvelope(reader), reader);

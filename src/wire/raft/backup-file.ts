@@ -42,7 +42,7 @@ export interface BackupFile extends Backup {
   readonly sha256: Uint8Array;
 }
 
-/** Encodes a backup, and yields the file in order, in chunks of about 64 KiB. */
+/** Encodes a backup, and yields the file's contents in chunks of about 64 KiB. */
 export function encodeBackup(backup: Backup): Generator<Uint8Array, void> {
   checkCall({ backup: fields({ meta: fields({}), takenBy: text }) }, backup);
   return encode(backup, framedHeader(MAGIC, VERSION, encodeHeader(backup)), 0);

@@ -23,7 +23,10 @@ import { FormatFault } from './format-fault.ts';
  */
 export const ALIGN_BYTES = 4096;
 export const BATCH_HEADER_BYTES = 128;
-/** This is twice the uncommitted size that the core allows (raft.md 15), and larger than any merged write. */
+/**
+ * The maximum payload size. It is twice the amount of uncommitted data that the core allows (raft.md 15), and larger
+ * than any merged write.
+ */
 const BATCH_PAYLOAD_BYTES_MAX: number = 64 * 1024 * 1024;
 
 const MAGIC = 0x464e4254; // FNBT

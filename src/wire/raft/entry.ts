@@ -10,7 +10,8 @@ import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
 import type { Configuration, Entry, EntryKind, LogId } from '../../model/log.ts';
 
 /**
- * This fits the largest command that is ever written, which is 2 MiB, along with its envelope. See raft.md section 15.
+ * The maximum size of an entry's data. It fits the largest possible command (2 MiB) and its envelope. See
+ * raft.md section 15.
  */
 export const ENTRY_DATA_BYTES_MAX: number = 4 * 1024 * 1024;
 /**
@@ -66,7 +67,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return writer.bool(configuration.autoLeave).finish();
 }
 
-/** Throws `DecodeError` unless the bytes contain exactly one valid configuration. */
+/** Decodes a configuration. Throws `DecodeError` unless the bytes contain exactly one valid configuration. */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const reader = new ByteReader(bytes);
   const format = reader.u8();

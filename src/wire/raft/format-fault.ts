@@ -1,6 +1,6 @@
 /**
- * Describes why stored data could not be read, which is either corruption or an unknown format. It is a value, because
- * no exceptions escape from `wire/`.
+ * Describes why stored data could not be read: either it is corrupt or its format is unknown. It is returned rather
+ * than thrown, because no exceptions escape from `wire/`.
  */
 import { DecodeError } from '../../base/errors.ts';
 import { decoded } from '../decoded.ts';

@@ -34,7 +34,10 @@ export function encodeIdentity(identity: Identity): Uint8Array {
   ]);
 }
 
-/** Returns `newer` if the file is intact, but a later version wrote it in a format that this version cannot read. */
+/**
+ * Decodes the `IDENTITY` file. Returns `newer` if the file is intact, but a later version wrote it in a format that
+ * this version cannot read.
+ */
 export function decodeIdentity(bytes: Uint8Array): Identity | FormatFault | 'newer' {
   const lines = decodeLines(bytes);
   if (lines instanceof FormatFault) return lines;
@@ -66,7 +69,7 @@ export function decodeClusterFile(bytes: Uint8Array): ClusterId | FormatFault | 
   return isClusterId(clusterId) ? clusterId : new FormatFault(0, 'invalid cluster id');
 }
 
-/** Encodes only the most recently abandoned clusters. */
+/** Encodes the `DISSOLVED` file. Only the most recently abandoned clusters are included. */
 export function encodeAbandonedClusters(abandonedClusters: readonly AbandonedCluster[]): Uint8Array {
   return encodeLines([
     ['funknode-dissolved', String(IDENTITY_FORMAT_VERSION)],

@@ -82,7 +82,7 @@ export function encodeRecords(records: readonly LogRecord[], memory?: Uint8Array
   return writer.take();
 }
 
-/** Decodes a payload that must contain exactly `count` records. The data of each entry is a view into `payload`. */
+/** Decodes a payload that must contain exactly `count` records. Each entry's data is a view into `payload`. */
 export function decodeRecords(payload: Uint8Array, count: number): LogRecord[] | FormatFault {
   const reader = new ByteReader(payload);
   const records: LogRecord[] = [];
@@ -135,7 +135,10 @@ function writeRecord(writer: ByteWriter, type: number, body: Uint8Array): void {
   writer.u32(body.length).u8(type).u8(0).u16(0).raw(body);
 }
 
-/** Entries make up most of a batch, so their size is computed first and they are written directly into the payload. */
+/**
+ * Writes an entry record. Entries make up most of a batch, so they are written directly into the payload, which
+ * requires computing their size first.
+ */
 function writeEntryRecord(writer: ByteWriter, entry: Entry): void {
   const size = varintSize(entry.index) + varintSize(entry.term) + 1 + varintSize(entry.data.length) + entry.data.length;
   writer.u32(size).u8(TYPE_NUMBERS.entry).u8(0).u16(0);

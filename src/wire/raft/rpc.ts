@@ -42,8 +42,8 @@ export type RaftMessage =
     }
   | { readonly kind: 'heartbeatResp'; readonly term: Term; readonly readSeq: number; readonly durableLast: LogIndex }
   /**
-   * Sent after a heartbeat response while the sender's disk is delaying its acknowledgments. Releases before 0.3.0 drop
-   * it.
+   * Sent after a heartbeat response if the sender's acknowledgments are being delayed by its disk. Releases before
+   * 0.3.0 drop this message.
    */
   | { readonly kind: 'diskWait'; readonly term: Term }
   | { readonly kind: 'timeoutNow'; readonly term: Term; readonly transferSeq: number }
@@ -143,7 +143,7 @@ export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8A
   return writer.take();
 }
 
-/** Returns a size that is sufficient for the whole message, so that entries are copied only once. */
+/** Returns a buffer size that is large enough for the whole message, so that entries are copied only once. */
 function estimateMessageSize(message: RaftMessage): number {
   if (message.kind !== 'appendReq') return INITIAL_BYTES;
   return message.entries.reduce((sum, entry) => sum + entrySize(entry), INITIAL_BYTES);

@@ -35,14 +35,14 @@ export interface SegmentHeader {
   readonly firstSequence: number;
   /** The `chain` of the last batch in the previous segment. */
   readonly prevChain: number;
-  /** The index after the last entry at the time when the segment was created. */
+  /** The index that followed the last entry when the segment was created. */
   readonly firstIndex: LogIndex;
   readonly hardState: HardState;
   readonly commitHint: LogIndex;
   readonly retention: Retention;
   /**
-   * If a torn batch was dropped when this segment was rewritten, the last entry that the batch was supposed to contain
-   * (raft.md 11.4).
+   * The last entry that a torn batch was supposed to contain. It is set only if such a batch was dropped when this
+   * segment was rewritten (raft.md 11.4).
    */
   readonly tornTail: LogId | undefined;
 }
@@ -71,7 +71,10 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes;
 }
 
-/** Returns `newer` if the header is intact, but a later version wrote it in a format that this version cannot read. */
+/**
+ * Decodes a segment header. Returns `newer` if the header is intact, but a later version wrote it in a format that this
+ * version cannot read.
+ */
 export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | FormatFault | 'newer' {
   if (bytes.length < SEGMENT_HEADER_BYTES)
     return new FormatFault(bytes.length, 'the file ends inside the segment header');
@@ -90,7 +93,7 @@ export function segmentFileName(segment: number, firstIndex: LogIndex): string {
   return `${hex14(segment)}-${hex14(firstIndex)}.wal`;
 }
 
-/** Returns the temporary name that the file has while it is being filled. */
+/** Returns the temporary name that a segment file has while it is being prepared. */
 export function segmentDraftName(segment: number): string {
   return `${hex14(segment)}.tmp`;
 }

@@ -39,7 +39,7 @@ export interface SnapshotFile {
   readonly sha256: Uint8Array;
 }
 
-/** Yields the file in order, in chunks of about 64 KiB, and returns its SHA-256. */
+/** Encodes a snapshot file. Yields its contents in chunks of about 64 KiB, and returns its SHA-256. */
 export function* encodeSnapshotFile(meta: SnapshotMeta, bytes: Uint8Array): Generator<Uint8Array, Uint8Array> {
   assert(bytes.length <= SNAPSHOT_BYTES_MAX, 'a snapshot must not exceed its size limit');
   const hash = createHash('sha256');
@@ -66,7 +66,7 @@ export function snapshotFileSize(meta: SnapshotMeta, bytes: number): number {
   return encodeHeader(meta).length + bytes + BLOCK_HEAD_BYTES * blocks + FOOTER_BYTES + SHA256_BYTES;
 }
 
-/** Verifies all checksums before it returns any of the content. */
+/** Decodes a snapshot file. All checksums are verified before any of the content is returned. */
 export function decodeSnapshotFile(file: Uint8Array): SnapshotFile | FormatFault {
   const reader = new ByteReader(file);
   try {

@@ -8,7 +8,10 @@ import { MsgpackWriter } from '../msgpack/writer.ts';
 import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
 
 const VERSION = 1;
-/** This exceeds the 8 dimensions of real coordinates, so that the caller can report a wrong number of dimensions. */
+/**
+ * The maximum number of dimensions to decode. It is higher than the 8 that real coordinates have, so that the caller
+ * can report a dimension mismatch.
+ */
 const DIMENSIONS_MAX = 64;
 
 interface Fields {
@@ -28,7 +31,7 @@ export function encodeCoordinatePayload({ adjustment, error, height, vec }: Netw
   return out.finish();
 }
 
-/** Never throws. The caller validates the values. */
+/** Decodes a coordinate, and returns a failure instead of throwing. The caller must validate the values. */
 export function decodeCoordinatePayload(
   bytes: Uint8Array,
 ): { readonly kind: 'coordinate'; readonly coordinate: NetworkCoordinate } | SerfDecodeFailure {

@@ -23,7 +23,9 @@ export function encodeFilter(filter: QueryFilter): Uint8Array {
   return out.finish();
 }
 
-/** Never throws. A filter that cannot be decoded matches no node. */
+/**
+ * Decodes a filter, and returns a failure instead of throwing. A filter that cannot be decoded does not match any node.
+ */
 export function decodeFilter(bytes: Uint8Array): QueryFilter | SerfDecodeFailure {
   return decodedSerf(() => {
     const reader = new MsgpackReader(bytes);

@@ -21,10 +21,15 @@ export const SERF_TYPE = {
   relay: 9,
 } as const;
 
-/** Higher Lamport times are rejected, so that our own clocks can still be incremented four billion times. */
+/**
+ * The highest accepted Lamport time. It leaves room for our own clocks to be incremented another four billion times.
+ */
 export const LAMPORT_TIME_MAX: number = 2 ** 53 - 2 ** 32;
 
-/** In `query.flags`, this requests an acknowledgment. In `queryResponse.flags`, it marks the response as one. */
+/**
+ * In `query.flags`, this requests an acknowledgment. In `queryResponse.flags`, it marks the response as an
+ * acknowledgment.
+ */
 export const QUERY_FLAG_ACK = 1;
 /** In `query.flags`, this prevents the query from being rebroadcast. */
 export const QUERY_FLAG_NO_BROADCAST = 2;
@@ -33,7 +38,7 @@ export interface LeaveIntent {
   readonly kind: 'leaveIntent';
   readonly lamportTime: number;
   readonly node: string;
-  /** Whether to forget the member completely. */
+  /** Whether to remove the member from the member list entirely. */
   readonly prune: boolean;
 }
 
@@ -128,7 +133,7 @@ export function decodedSerf<T>(decode: () => T): T | SerfDecodeFailure {
   return result instanceof DecodeError ? { kind: 'undecodable', reason: result.message } : result;
 }
 
-/** Never throws. */
+/** Decodes a Serf message, and returns a failure instead of throwing. */
 export function decodeSerfMessage(bytes: Uint8Array): SerfMessage | SerfDecodeFailure {
   return decodedSerf(() => {
     const reader = new MsgpackReader(bytes);

@@ -1,7 +1,7 @@
 /**
- * The request and response with which two funknodes that have the same name decide which of them keeps it. They are
- * sent on a dedicated stream, with type bytes that Serf does not use. Each contains the sender's identity, and its
- * state at the time when it first encountered the other node.
+ * The request and response that two funknodes with the same name exchange to decide which of them keeps the name. They
+ * are sent on a dedicated stream, with type bytes that Serf does not use. Each contains the sender's identity, and the
+ * state that it was in when it first encountered the other node.
  */
 import type { NameClaim } from '../../model/name-claim.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
@@ -12,7 +12,7 @@ export interface NameClaimMessage {
   readonly kind: 'nameClaim' | 'nameClaimAnswer';
   readonly claim: NameClaim;
   /**
-   * The run (process start) that the request is intended for, or an empty string if the sender does not know it yet.
+   * The run ID of the process that the request is intended for, or an empty string if the sender does not know it yet.
    */
   readonly to: string;
 }
@@ -50,7 +50,10 @@ interface RawClaim {
   readonly To: string;
 }
 
-/** Never throws. Returns undefined for other messages, such as Serf's. */
+/**
+ * Decodes a name claim, and returns a failure instead of throwing. Returns undefined for other messages, such as
+ * Serf's.
+ */
 export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecodeFailure | undefined {
   const [type] = bytes;
   if (type !== TYPES.nameClaim && type !== TYPES.nameClaimAnswer) return undefined;

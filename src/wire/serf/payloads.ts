@@ -19,7 +19,7 @@ export interface WireMember {
   readonly status: (typeof WIRE_STATUSES)[number];
   readonly tags: ReadonlyMap<string, string>;
   /**
-   * The minimum, maximum and current versions of memberlist's protocol, followed by those of Serf's, as in an alive
+   * The minimum, maximum and current memberlist protocol versions, followed by the same three for Serf, as in an alive
    * message.
    */
   readonly versions: readonly number[];
@@ -70,7 +70,7 @@ export function encodeQueryPayload(payload: QueryPayload): Uint8Array {
   }
 }
 
-/** Never throws. */
+/** Decodes a query payload, and returns a failure instead of throwing. */
 export function decodeQueryPayload(bytes: Uint8Array): QueryPayload | SerfDecodeFailure {
   return decodedSerf(() => {
     const reader = new MsgpackReader(bytes);
@@ -91,7 +91,7 @@ export function decodeQueryPayload(bytes: Uint8Array): QueryPayload | SerfDecode
 }
 
 /**
- * Decodes the name that a conflict vote is about, which is plain text without a type byte. Returns undefined if it is
+ * Decodes the contested name in a conflict query, which is plain text without a type byte. Returns undefined if it is
  * not valid UTF-8.
  */
 export function decodeConflictName(payload: Uint8Array): string | undefined {

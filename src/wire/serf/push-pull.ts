@@ -51,7 +51,7 @@ export function encodePushPull(state: PushPullState): Uint8Array {
   return out.finish();
 }
 
-/** Never throws. */
+/** Decodes the push/pull state, and returns a failure instead of throwing. */
 export function decodePushPull(bytes: Uint8Array): PushPullState | SerfDecodeFailure {
   return decodedSerf(() => {
     const reader = new MsgpackReader(bytes);

@@ -1,6 +1,6 @@
 /**
- * Encodes the responses of the Serf agent RPC protocol. A response is an `{Error, Seq}` header, followed by a body for
- * some commands. A stream sends a header and a record for every event. The encoding is new-spec msgpack, with struct
+ * Encodes Serf agent RPC responses. A response is an `{Error, Seq}` header, followed by a body for some commands. A
+ * stream sends a header and a record for every event. The encoding follows the new msgpack specification, with struct
  * keys sorted bytewise. See serf-wire.md 20.2 to 20.5.
  */
 import type { NetworkCoordinate } from '../../model/gossip-request.ts';
@@ -97,7 +97,9 @@ function writeBody(out: MsgpackWriter, body: RpcBody): void {
   }
 }
 
-/** A Serf agent encodes a missing payload and an empty payload identically. */
+/**
+ * Writes a payload. An empty one is written as nil, because a Serf agent does not distinguish it from a missing one.
+ */
 function writePayload(out: MsgpackWriter, payload: Uint8Array): void {
   out.text('Payload').bytesOrNil(payload.length === 0 ? undefined : payload);
 }

@@ -1,6 +1,6 @@
 /**
- * Decodes the requests of the Serf agent RPC protocol. A request is a `{Command, Seq}` header, followed by a body for
- * most commands. There is no framing, and the msgpack values directly follow each other. See serf-wire.md 20.1 to 20.3.
+ * Decodes Serf agent RPC requests. A request is a `{Command, Seq}` header, followed by a body for most commands. There
+ * is no framing, and the msgpack values directly follow each other. See serf-wire.md 20.1 to 20.3.
  */
 import { DecodeError } from '../../base/errors.ts';
 import { type FieldReaders, MsgpackReader, NeedMoreBytes } from '../msgpack/reader.ts';
@@ -53,13 +53,16 @@ export type RpcReading =
   | { readonly kind: 'request'; readonly size: number; readonly request: RpcRequest }
   /** The request is incomplete, so the caller must wait for more bytes. */
   | { readonly kind: 'incomplete' }
-  /** The data is invalid, so the start of the next request is unknown and the caller must close the connection. */
+  /**
+   * In the following two cases, the start of the next request cannot be determined, so the caller must close the
+   * connection.
+   */
   | { readonly kind: 'unknownCommand'; readonly command: string; readonly seq: number }
   | { readonly kind: 'malformed'; readonly reason: string };
 
 /**
- * The maximum request size in bytes. An event or a query fits in a packet, and a `join` lists far fewer than a thousand
- * nodes.
+ * The maximum request size in bytes. This is ample, because an event or a query fits in one packet, and a `join` lists
+ * far fewer than a thousand nodes.
  */
 export const RPC_REQUEST_BYTES_MAX = 65_536;
 const NAME_BYTES_MAX = 1_024;

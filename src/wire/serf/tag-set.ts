@@ -1,8 +1,8 @@
 /**
- * Handles tag sets that are too large for memberlist's meta field. The meta then carries the most important tags, as
- * many others as fit, and one tag that identifies the full set. That tag is `fn.tags` = `1:<bytes>:<hash>`, which
- * consists of a format number, the set's encoded size, and the first 128 bits of its SHA-256 in base64url. Serf agents
- * treat it like any other tag, and funknodes use it to fetch the full set.
+ * Handles tag sets that are too large for memberlist's meta field. In that case, the field carries the most important
+ * tags, as many others as fit, and one tag that identifies the full set. That tag is `fn.tags` = `1:<bytes>:<hash>`,
+ * which consists of a format number, the set's encoded size, and the first 128 bits of its SHA-256 in base64url. Serf
+ * agents treat it like any other tag, and funknodes use it to fetch the full set.
  *
  * The request and the response are user messages on a stream, with type bytes that Serf does not use.
  */
@@ -24,8 +24,8 @@ const HASH_BYTES = 16;
 const HASH = /^[A-Za-z0-9_-]{22}$/;
 const SIZE = /^[1-9][0-9]{0,8}$/;
 /**
- * The maximum size of a text field, in bytes. A request contains a member's name, which memberlist limits only by its
- * packet size.
+ * The maximum size of a text field, in bytes. A request contains a member's name, and memberlist limits names only by
+ * the packet size.
  */
 const FIELD_BYTES_MAX = 1_024;
 
@@ -57,21 +57,21 @@ export function computeTagDigest(set: Uint8Array): TagDigest {
   return { text: `${FORM}:${set.length}:${hash}`, size: set.length };
 }
 
-/** Returns undefined for an unknown format. */
+/** Parses the value of the `fn.tags` tag. Returns undefined if its format is unknown. */
 export function parseDigest(text: string): TagDigest | undefined {
   const [form, size, hash, ...more] = text.split(':');
   if (form !== FORM || size === undefined || hash === undefined || more.length > 0) return undefined;
   return SIZE.test(size) && HASH.test(hash) ? { text, size: Number(size) } : undefined;
 }
 
-/** The meta that gossip carries for these tags. */
+/** The part of a tag set that is sent through gossip. */
 export interface GossipedTags {
   readonly meta: Uint8Array;
-  /** The digest of the full set, or undefined if all tags fit in the meta. */
+  /** The digest of the full set, or undefined if all tags fit in the meta field. */
   readonly digest: TagDigest | undefined;
 }
 
-/** Builds the meta for a set of tags. Call {@link checkTags} first. */
+/** Builds the meta field for a set of tags. Call {@link checkTags} first. */
 export function gossipedTags(tags: ReadonlyMap<string, string>): GossipedTags {
   const set = encodeTags(tags);
   if (set.length <= META_SIZE_MAX) return { meta: set, digest: undefined };
@@ -104,7 +104,8 @@ function tooLarge(tags: ReadonlyMap<string, string>, whole: number, bytesMax: nu
 }
 
 /**
- * Selects the digest, followed by as many tags as fit in the order of `META_ORDER`. A tag that does not fit is skipped.
+ * Selects the tags for the meta field: the digest, followed by as many tags as fit, in the order given by `META_ORDER`.
+ * A tag that does not fit is skipped.
  */
 function selectMetaTags(tags: ReadonlyMap<string, string>, digest: TagDigest): ReadonlyMap<string, string> {
   const metaTags = new Map([[TAG_SET, digest.text]]);
@@ -132,8 +133,8 @@ function rankOf(name: string): number {
 const MAP_HEADER_BYTES_MAX = 3;
 
 /**
- * Returns a string's size in old-spec msgpack. The prefix takes one byte for up to 31 bytes of text, three bytes for up
- * to 65,535, and five bytes otherwise.
+ * Returns a string's encoded size under the old msgpack specification. The prefix takes one byte for up to 31 bytes of
+ * text, three bytes for up to 65,535, and five bytes otherwise.
  */
 function packedBytes(text: string): number {
   const size = utf8(text).length;
@@ -142,7 +143,7 @@ function packedBytes(text: string): number {
 
 /**
  * Decodes `set` if it matches `digest` and is in the form that {@link encodeTags} writes. Otherwise returns an error
- * message. `metaTags` holds the tags in the node's gossip meta, all of which the set must contain.
+ * message. `metaTags` holds the tags from the node's gossip meta field, all of which must also be in the set.
  */
 export function verifyTagSet(
   set: Uint8Array,
@@ -160,8 +161,8 @@ export function verifyTagSet(
 }
 
 /**
- * Returns undefined unless the set is exactly what {@link encodeTags} would write. This rejects unsorted or duplicate
- * names, invalid UTF-8, and trailing bytes.
+ * Decodes a tag set. Returns undefined unless it is exactly what {@link encodeTags} would write, which rules out
+ * unsorted or duplicate names, invalid UTF-8, and trailing bytes.
  */
 export function readTagSet(set: Uint8Array): ReadonlyMap<string, string> | undefined {
   if (set[0] !== encodeTags(new Map())[0]) return undefined;
@@ -178,7 +179,10 @@ export function encodeTagSetMessage(message: TagSetRequest | TagSetAnswer): Uint
   return out.text('Digest').text(message.digest).text('Set').bytesOrNil(message.set).finish();
 }
 
-/** Never throws. Returns undefined for other messages, such as Serf's. The set is a view into `bytes`. */
+/**
+ * Decodes a tag set request or response, and returns a failure instead of throwing. Returns undefined for other
+ * messages, such as Serf's. The set is a view into `bytes`.
+ */
 export function decodeTagSetMessage(bytes: Uint8Array): TagSetRequest | TagSetAnswer | SerfDecodeFailure | undefined {
   const [type] = bytes;
   if (type !== TYPE_REQUEST && type !== TYPE_ANSWER) return undefined;

@@ -7,7 +7,7 @@ import { DecodeError } from '../../base/errors.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 
-/** memberlist's size limit for a node's meta, including the magic byte. */
+/** memberlist's size limit for a node's meta field, including the magic byte. */
 export const META_SIZE_MAX = 512;
 
 const TAGS_MAGIC = 0xff;
@@ -28,9 +28,9 @@ export function encodeTags(tags: ReadonlyMap<string, string>): Uint8Array {
 }
 
 /**
- * Decodes tags, and never throws. Returns undefined if the meta is not a map. Meta without the magic byte is the `role`
- * of a peer that uses Serf protocol 2. Invalid UTF-8 is decoded with replacement characters, but the meta itself is
- * forwarded unchanged.
+ * Decodes tags, and never throws. Returns undefined if the meta field does not contain a map. If the magic byte is
+ * missing, the field holds the `role` of a peer that uses Serf protocol 2. Invalid UTF-8 is decoded with replacement
+ * characters, but the field itself is forwarded unchanged.
  */
 export function decodeTags(meta: Uint8Array): ReadonlyMap<string, string> | undefined {
   if (meta[0] !== TAGS_MAGIC) return new Map([['role', lossyText.decode(meta)]]);

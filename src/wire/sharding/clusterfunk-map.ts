@@ -15,8 +15,8 @@ const NODE = { id: 1, name: 2, workerId: 3 } as const;
 const SHARD = { id: 1, weight: 2, nodeId: 3 } as const;
 
 /**
- * While the number of shards is changing, this encodes the map for the old number, because clusterfunk supports only
- * one.
+ * Encodes the map. During a resize, only the old shards are included, because clusterfunk supports only one shard count
+ * at a time.
  */
 export function encodeShardDistribution(
   { owners, ownerOf, shardCount }: Pick<ShardMap, 'owners' | 'ownerOf' | 'shardCount'>,

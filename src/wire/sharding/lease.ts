@@ -13,8 +13,8 @@ import { decoded, readId } from '../decoded.ts';
  * The reason why a renewal was refused.
  *
  * - `behind`: the holder must apply the map first (O-11).
- * - `leftOut`: a release is overdue (O-12).
- * - `idInUse`: another boot with this ID is running (O-13).
+ * - `leftOut`: the holder has not released its shards in time (O-12).
+ * - `idInUse`: another process with this node ID is running (O-13).
  */
 export type LeaseRefusalReason = 'behind' | 'leftOut' | 'idInUse';
 
@@ -22,10 +22,12 @@ export interface LeaseRenew {
   readonly kind: 'renew';
   readonly node: NodeId;
   readonly boot: Boot;
-  /** The sequence number, which starts at 1 and increases by one with each renewal of a boot. */
+  /** The sequence number. It starts at 1 in each process, and increases by one with each renewal. */
   readonly seq: number;
   readonly appliedIndex: LogIndex;
-  /** The latest proposal for which this holder has released the shards that it loses, or 0 if there is none. */
+  /**
+   * The version of the latest proposal for which this holder has released its outgoing shards, or 0 if there is none.
+   */
   readonly releasedVersion: LogIndex;
   /**
    * Whether the node holds the lock on its data directory, which proves that its earlier processes have exited (O-13).
@@ -34,8 +36,8 @@ export interface LeaseRenew {
   /** Whether the leader should assign shards to the node. This is false with `--no-shards` and while draining. */
   readonly wantsShards: boolean;
   /**
-   * The term and sequence number of the latest response that this boot has received, or 0 and 0 if there is none. They
-   * prove that the boot was alive after that response (O-13).
+   * The term and sequence number of the latest response that this process has received, or 0 for both if there is none.
+   * They prove that the process was alive after that response was sent (O-13).
    */
   readonly answeredTerm: Term;
   readonly answeredSeq: number;
@@ -60,7 +62,7 @@ export interface LeaseRefusal {
   readonly reason: LeaseRefusalReason;
 }
 
-/** The sender is stopping and will not serve any shard again. */
+/** Releases a lease. The sender is stopping and will not serve any shards again. */
 export interface LeaseRelease {
   readonly kind: 'release';
   readonly node: NodeId;
@@ -69,7 +71,10 @@ export interface LeaseRelease {
 
 export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease;
 
-/** A larger batch would delay the other messages on its stream (docs/ownership.md section 2). */
+/**
+ * The maximum number of messages in a relay batch. A larger batch would delay the other messages on its stream
+ * (docs/ownership.md section 2).
+ */
 export const LEASE_BATCH_MAX = 512;
 
 /** These type numbers are append-only. */

@@ -1,7 +1,7 @@
 /**
- * Encodes the difference between two maps. Most log entries contain a difference instead of a full map, because few
- * shards move at a time. Owners that remain are identified by their position, and only shards whose owner or standby
- * has changed are listed. See docs/ownership.md section 10.
+ * Encodes the difference between two maps. Most log entries contain a delta instead of a full map, because few shards
+ * move at a time. Owners that remain are identified by their position, and only shards whose owner or standby has
+ * changed are listed. See docs/ownership.md section 10.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -9,7 +9,7 @@ import { NO_STANDBY, type Owner } from '../../model/shard-map.ts';
 import { type MapColumns, OWNERS_MAX, readOwners, writeOwners } from './owner-table.ts';
 
 /**
- * Returns whether a map can be encoded as a change to the other, which requires both to have the same numbers of shards
+ * Returns whether `map` can be encoded as a delta from `before`, which requires both to have the same number of shards
  * and standbys.
  */
 export function isChangeOf(map: MapColumns, before: MapColumns): boolean {
@@ -20,7 +20,7 @@ export function isChangeOf(map: MapColumns, before: MapColumns): boolean {
   );
 }
 
-/** Call `isChangeOf` first. */
+/** Writes `map` as a delta from `before`. The caller must first check that this is possible with `isChangeOf`. */
 export function writeMapChange(writer: ByteWriter, map: MapColumns, before: MapColumns): void {
   const { removed, added, numbers } = compareOwners(before.owners, map.owners);
   writer.varint(removed.length);
@@ -36,7 +36,7 @@ export function writeMapChange(writer: ByteWriter, map: MapColumns, before: MapC
   }
 }
 
-/** Reads a change and returns the resulting map. Throws {@link DecodeError}. */
+/** Reads a delta and returns the resulting map. Throws {@link DecodeError} if the data is invalid. */
 export function readMapChange(reader: ByteReader, before: MapColumns): MapColumns {
   const removed = readRemoved(reader, before.owners.length);
   const added = readOwners(reader);

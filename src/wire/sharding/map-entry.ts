@@ -24,18 +24,17 @@ import { readSettings, writeSettings } from './settings.ts';
 
 export interface ShardPropose {
   readonly kind: 'shardPropose';
-  /** The term in which the author was the leader. The state machine drops the proposal if the entry's term differs. */
+  /**
+   * The term of the leader that wrote the proposal. The state machine drops the proposal if the entry's term differs.
+   */
   readonly term: Term;
   /**
-   * The leader's wall-clock time in Unix milliseconds, which is used to time the quarantine of worker IDs. It is absent
-   * in entries from old versions.
+   * The leader's wall-clock time in Unix milliseconds, which is used to time worker ID quarantines. It is absent in
+   * entries from old versions.
    */
   readonly atMs?: number;
   readonly shardCount: number;
-  /**
-   * The new number of shards, while the number is changing. In the lists below, the shards for the new number follow
-   * the existing ones.
-   */
+  /** The new number of shards during a resize. In the lists below, the new shards follow the existing ones. */
   readonly nextShardCount?: number;
   /** The owners, sorted by node ID, with each node listed once. */
   readonly owners: readonly Owner[];
@@ -57,12 +56,13 @@ export interface ShardConfigure {
   readonly kind: 'shardConfigure';
   readonly term: Term;
   readonly expects: LogIndex;
-  /** The new settings, whose version is the index of the entry. */
+  /** The new settings. Their version is the entry's log index. */
   readonly settings: ShardSettings;
 }
 
 /**
- * A change that is based on a map other than the active one. It has no effect, because its author had a different log.
+ * A delta that is based on a map other than the active one. It has no effect, because the leader that wrote it had a
+ * different log.
  */
 export interface ShardStale {
   readonly kind: 'shardStale';
@@ -73,7 +73,7 @@ export type WrittenShardCommand = ShardPropose | ShardCommit | ShardConfigure;
 
 export type ShardCommand = WrittenShardCommand | ShardStale;
 
-/** The active map, against which an entry may be encoded as a change. */
+/** The active map, which serves as the base for entries that are encoded as deltas. */
 export type BaseMap = MapColumns & { readonly version: LogIndex };
 
 /** These type numbers are append-only. */
@@ -84,8 +84,8 @@ const PROPOSE_CHANGE = 4;
 const CONFIGURE = 5;
 
 /**
- * `base` is the map that will be active when the entry is applied. If it is given, the entry may contain only the
- * difference.
+ * Encodes a shard command. `base` is the map that will be active when the entry is applied. If it is given, a proposal
+ * may be encoded as a delta from it.
  */
 export function encodeShardCommand(command: WrittenShardCommand, base?: BaseMap): Uint8Array {
   switch (command.kind) {
@@ -120,7 +120,8 @@ function encodePropose(command: ShardPropose, base: BaseMap | undefined): Uint8A
   const writer = new ByteWriter(1_024).u8(PROPOSE_CHANGE).varint(term).varint(atMs).varint(base.version);
   writeMapChange(writer, command, base);
   const change = writer.finish();
-  // Without run-length encoding, a full map takes at least one byte per shard.
+  // Skip encoding the full map if the delta is clearly smaller. Without run-length encoding, a full map takes at least
+  // one byte per shard.
   if (change.length * 2 < ownerOf.length) return change;
   const full = whole();
   return change.length < full.length ? change : full;

@@ -38,7 +38,7 @@ export interface MapImage {
   readonly settings: ShardSettings;
   /** The latest wall-clock time in any log entry, in Unix milliseconds, or 0 if there is none yet. */
   readonly logTimeMs: number;
-  /** For each quarantined worker ID, the log time at which its process left the map. */
+  /** For each quarantined worker ID, the log time at which its process was removed from the map. */
   readonly quarantined: ReadonlyMap<number, number>;
 }
 
@@ -98,7 +98,10 @@ export function decodeMapImage(bytes: Uint8Array): MapImage | DecodeError {
   return decoded(() => readImage(new ByteReader(bytes)));
 }
 
-/** Returns whether the image fits the first format, which has no settings and which older versions can read. */
+/**
+ * Returns whether the image can be written in format 1, which does not include settings and is readable by older
+ * versions.
+ */
 function isPlain({ active, pending, settings, logTimeMs, quarantined }: MapImage): boolean {
   const isSimple = (map: MapColumns | undefined): boolean =>
     map === undefined || (map.nextShardCount === undefined && map.standbys === undefined);

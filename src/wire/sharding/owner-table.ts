@@ -1,6 +1,6 @@
 /**
- * Encodes the parts that map entries and map images share, which are the table of owners and the columns that hold one
- * small number per shard.
+ * Encodes the parts shared by shard map log entries and snapshot images: the table of owners, and the columns that hold
+ * one small number per shard.
  */
 import { assert } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -14,7 +14,7 @@ import { readId } from '../decoded.ts';
 /** As in clusterfunk, worker IDs are below 2^14, and 0 and 1 are never assigned. */
 export const WORKER_ID_MIN = 2;
 export const WORKER_ID_MAX = 16_383;
-/** Each owner needs its own worker ID. */
+/** The maximum number of owners, which is limited because each one needs its own worker ID. */
 export const OWNERS_MAX: number = WORKER_ID_MAX - WORKER_ID_MIN + 1;
 
 /** The content of a map without its versions. */
@@ -64,7 +64,7 @@ export function writeMap(writer: ByteWriter, map: MapColumns): void {
   for (const column of standbys) writeColumn(writer, toWireStandbys(column), owners.length + 1);
 }
 
-/** Throws {@link DecodeError} unless the content is valid. */
+/** Reads the full content of a map. Throws {@link DecodeError} if it is invalid. */
 export function readMap(reader: ByteReader): MapColumns {
   const shardCount = readShardCount(reader);
   const nextShardCount = reader.varint();
@@ -103,7 +103,8 @@ function fromWireStandbys(column: Uint16Array): Uint16Array {
 export function writeColumn(writer: ByteWriter, column: Uint16Array, bound: number): void {
   const flatSize = column.length * (bound <= 256 ? 1 : 2);
   const runs = countRuns(column);
-  // A run takes two or three bytes and is slower to read, so runs are used only if they halve the size.
+  // A run takes two or three bytes and is slower to decode, so run-length encoding is used only if it roughly halves
+  // the size.
   if (runs * 4 < flatSize) {
     const start = writer.size;
     writer.u8(RUNS).varint(runs);

@@ -21,7 +21,7 @@ import {
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { readId } from '../decoded.ts';
 
-/** Writes everything except the version, which is the index of the entry. */
+/** Writes all settings except the version, which is implied by the entry's log index. */
 export function writeSettings(writer: ByteWriter, settings: ShardSettings): void {
   writer.u8(settings.replicas).varint(settings.moveCap).varint(settings.workerQuarantineMs);
   writer.varint(settings.shardCount).varint(settings.nextShardCount);

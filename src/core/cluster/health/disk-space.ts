@@ -1,6 +1,6 @@
 /**
- * Tracks the free space on the node's disk. A voter whose disk is nearly full keeps its vote and announces the
- * condition in a tag. It transfers leadership (`leader-health.ts`), is the last choice in elections, and stops
+ * Tracks the free space on the node's disk. A voter whose disk is nearly full remains a voter and announces the
+ * condition in a tag. It transfers leadership (`leader-health.ts`), has the lowest priority in elections, and stops
  * accepting entries once the disk is full. See raft.md 11.6 and R-7.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -21,8 +21,8 @@ export class DiskSpaceWatch {
   }
 
   /**
-   * Handles a report from the disk. A repeated report while space is short means that there is enough space to retry a
-   * rejected snapshot.
+   * Handles a disk space report. If the same state is reported again while space is low, there is enough space to retry
+   * a snapshot that could not be written.
    */
   onReport(state: DiskSpace, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;

@@ -1,8 +1,8 @@
 /**
- * Decides whether this node should be the leader. A leader can keep committing through its followers while its own disk
- * is stalled or its event loop is delayed, and its heartbeats hide the problem. Each node therefore monitors itself,
- * publishes any health problem as a tag, and transfers leadership to a healthy voter. A healthy leader transfers it to
- * a voter that operators prefer. See raft.md 11.6, 12.3 and 12.4.
+ * Decides whether this node should remain the leader. A leader can keep committing entries through its followers while
+ * its own disk is stalled or its event loop is delayed, and its heartbeats hide the problem. Each node therefore
+ * monitors itself and publishes any health problem as a tag, and an unhealthy leader transfers leadership to a healthy
+ * voter. A healthy leader transfers leadership only to a voter with a higher priority. See raft.md 11.6, 12.3 and 12.4.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { HealthProblem } from '../../../model/health-problem.ts';
@@ -12,20 +12,22 @@ import type { ClusterContext } from '../context.ts';
 import { notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 
-/** A write that is not durable after this time means that the disk is stalled (raft.md 12.4). */
+/** The disk is considered stalled if a write is still not durable after this time (raft.md 12.4). */
 const DISK_STALL_MS = 5_000;
 /**
- * The interval between an unhealthy leader's transfer attempts. Each failed attempt briefly costs the leader its lease.
+ * The interval between an unhealthy leader's attempts to transfer leadership. Each failed attempt causes the leader to
+ * briefly lose its lease.
  */
 const TRANSFER_MS = 5_000;
 /**
- * Nodes that share a disk or a machine have the same problem at the same time. This delay lets gossip report that
- * before leadership moves from one of them to another.
+ * How long to wait for other nodes' health reports before transferring leadership. Nodes that share a disk or a machine
+ * tend to have the same problem at the same time, and the delay lets gossip reveal this before leadership moves between
+ * them.
  */
 const AWAIT_PEER_REPORTS_MS = 500;
 /**
- * Event loop delay is measured over ten seconds, so other nodes on the same busy machine may report theirs that much
- * later.
+ * The corresponding wait for event loop problems. Event loop delay is measured over ten seconds, so other nodes on the
+ * same busy machine may report the problem up to that much later.
  */
 const AWAIT_PEER_LOOP_REPORTS_MS = 12_000;
 /**
@@ -48,7 +50,7 @@ export class LeaderHealth {
   readonly #context: ClusterContext;
   #isLoopLate = false;
   #problem: HealthProblem | undefined;
-  /** The earliest time to transfer leadership, or undefined while there is no reason to. */
+  /** The earliest time to transfer leadership, or undefined if no transfer is needed. */
   #transferAt: MonotonicMs | undefined;
   #lastTryAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #preference: Preference | undefined;
@@ -62,8 +64,8 @@ export class LeaderHealth {
   }
 
   /**
-   * Marks the event loop as delayed at half of the minimum election timeout, and as recovered only below a quarter of
-   * it, so that the state does not flap.
+   * Marks the event loop as delayed when the delay reaches half of the minimum election timeout. It is marked as
+   * recovered only when the delay falls below a quarter of that timeout, so that the state does not flap.
    */
   onLoopDelay(p99Ms: number): void {
     this.#isLoopLate = p99Ms >= this.#context.config.raft.electionMs / (this.#isLoopLate ? 4 : 2);
@@ -79,7 +81,7 @@ export class LeaderHealth {
     );
   }
 
-  /** Called after every input while the node has started and is not stopping. */
+  /** Called after every input once the node has started, until it begins to stop. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const since = replica.raft?.unsyncedSince;
@@ -105,8 +107,8 @@ export class LeaderHealth {
   }
 
   /**
-   * Transfers leadership to a healthy voter. If there is none, this node remains the leader, because the others are no
-   * better.
+   * Transfers leadership to a healthy voter. If there is none, this node remains the leader, because a transfer would
+   * not help.
    */
   #transfer(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#lastTryAt = now;
@@ -143,7 +145,10 @@ export class LeaderHealth {
     replica.step({ kind: 'transferLeader', requestId: this.#context.nextRequestId(), target: preferred }, now, effects);
   }
 
-  /** Returns the healthy voter with the highest priority above this node's. Ties go to the smallest ID. */
+  /**
+   * Returns the healthy voter with the highest priority, provided that it is higher than this node's. Ties are broken
+   * by the smallest ID.
+   */
   #preferred(): MemberId | undefined {
     const { peers, config } = this.#context;
     return peers.mostPreferred(this.#healthyOthers(), config.leaderPriority);

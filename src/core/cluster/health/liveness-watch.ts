@@ -1,4 +1,4 @@
-/** Chooses which members the liveness core probes, and notifies the sharding driver when one is dead. */
+/** Chooses which members to probe for liveness, and notifies the sharding driver when one is dead. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
 import { Liveness, LIVENESS_SECRET_BYTES } from '../../liveness/liveness.ts';
@@ -65,9 +65,9 @@ export class LivenessWatch {
   }
 
   /**
-   * Returns the peers to probe. The leader probes every node that may own shards, because its planning depends on the
-   * results. The other voters probe only the leader, so that its successor already knows whether it is dead. Probes
-   * between followers would double the cost without speeding anything up.
+   * Returns the peers to probe. The leader probes every node that may own shards, because shard planning depends on the
+   * results. The other voters probe only the leader, so that the next leader already knows whether the previous one is
+   * dead. Probes between followers would double the cost without speeding anything up.
    */
   #targets(): readonly Peer[] {
     const { ownMember, peers } = this.#context;
@@ -81,7 +81,7 @@ export class LivenessWatch {
       .filter((peer) => (newest.get(keyOf(peer)) ?? peer) === peer)
       .filter((peer) => peer.member !== self && peer.liveness !== undefined && peer.clusterId === replica.clusterId)
       .filter((peer) => {
-        // While there is no leader, keep probing the last one, because its successor needs the result.
+        // While there is no leader, keep probing the previous one, because the next leader needs the result.
         if (!replica.isLeader) return leader === undefined ? this.#watched.has(peer.member) : peer.member === leader;
         return voters.includes(peer.member) || (peer.isAlive && peer.kind !== 'non-member');
       });
@@ -104,8 +104,8 @@ export class LivenessWatch {
 }
 
 /**
- * Maps each address to the live node that appeared there most recently. A response from that address does not come from
- * a node that had the address earlier.
+ * Maps each address to the live node that most recently appeared at it. A response from that address must not be
+ * attributed to a node that had the address earlier.
  */
 function newestByAddress(peers: Peers): ReadonlyMap<string, Peer> {
   const newest = new Map<string, Peer>();

@@ -10,8 +10,9 @@ import { type NodeStateInput, deriveNodeRole, deriveNodeState } from './node-sta
 import { deriveWaiting } from './waiting.ts';
 
 /**
- * A member that has had no leader for this long, which is longer than an election takes, may have been removed while it
- * was away. No member of the group would send it anything, so it follows a voter, as nodes outside the group do.
+ * How long a member may be without a leader before it is considered lost. This is longer than an election takes, so the
+ * member may have been removed from the Raft group while it was down. In that case, no member would send it anything,
+ * so it starts following a voter, as nodes outside the group do.
  */
 const LOST_MS = 1_000;
 
@@ -51,7 +52,7 @@ export class NodeStateTracker {
     return this.#leaderChangedAt;
   }
 
-  /** Whether no leader had been known for {@link LOST_MS} as of the last turn. */
+  /** Whether the node had been without a leader for {@link LOST_MS} as of the last turn. */
   get isLost(): boolean {
     return this.#isLost;
   }
@@ -70,9 +71,9 @@ export class NodeStateTracker {
   }
 
   /**
-   * Returns true if the absence of a leader should be ignored. A node that enters or leaves the Raft group reads the
-   * leader from a different source, which may not know it yet, and a stopping node gradually loses contact with the
-   * others. Neither means that the leader is lost.
+   * Returns true if the absence of a leader should be ignored. A node that enters or leaves the Raft group starts
+   * reading the leader from a different source, which may not have that information yet. A stopping node gradually
+   * loses contact with the others. In neither case has the leader actually been lost.
    */
   #isLeaderGapExpected(term: Term, now: MonotonicMs): boolean {
     if (this.#leader === undefined) return false;

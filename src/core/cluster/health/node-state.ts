@@ -1,4 +1,6 @@
-/** Derives the state and role that a node reports, as pure functions of what the other components know in this turn. */
+/**
+ * Derives the state and role that a node reports, as pure functions of the other components' state in the current turn.
+ */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
@@ -39,8 +41,8 @@ export interface NodeStateInput {
   readonly isMapPending: boolean;
   readonly isInMap: boolean;
   /**
-   * False if the node should own no shards, because it was started with `--no-shards`, the shard settings exclude it,
-   * or there are more nodes than shards.
+   * False if the node should not own any shards, because it was started with `--no-shards`, the shard settings exclude
+   * it, or there are more nodes than shards.
    */
   readonly ownsShards: boolean;
   readonly holdsLease: boolean;
@@ -62,8 +64,8 @@ export interface NodeStateInput {
   /** Whether an operator has removed this member. */
   readonly isExcluded: boolean;
   /**
-   * The version that this node needs in order to read its cluster's log, or undefined if, as far as it knows, its own
-   * version suffices.
+   * The funknode version that this node needs in order to read its cluster's log, or undefined if it is not known to
+   * need a newer one.
    */
   readonly lackingVersion: string | undefined;
   readonly etcd: EtcdStatus | undefined;
@@ -80,7 +82,7 @@ export interface NodeStateInput {
   /** Whether the options allow this node to create a cluster. */
   readonly mayCreate: boolean;
   /**
-   * The cluster that this node followed before it restarted, as long as none of that cluster's nodes has been found.
+   * The cluster that this node followed before it restarted. It is set only until a node from that cluster is found.
    */
   readonly awaited: ClusterId | undefined;
   /** Returns each `--join` name that has not responded, with the reason. */
@@ -97,8 +99,8 @@ export function buildNodeStateInput(
   const { self, replica, shardingDriver } = ownMember;
   const { sharding } = shardingDriver;
   const { sharedLog } = replica;
-  // This object is created in every turn. Avoid spread syntax, which in a literal of this size would alone take a fifth
-  // of the node's CPU time.
+  // This object is created in every turn. Avoid spread syntax, which in a literal of this size would account for a
+  // fifth of the node's CPU time.
   return {
     isStarted,
     holdsLease,
@@ -115,7 +117,7 @@ export function buildNodeStateInput(
     hasMap: sharding.activeMap() !== undefined,
     isMapPending: sharding.pendingVersion !== undefined,
     isInMap: sharding.ownedCount > 0,
-    // A node that joins during a pause gets its shards afterward, and does not wait for them.
+    // A node that joins during a pause is assigned shards only after the pause ends, so it does not wait for them.
     ownsShards:
       config.ownsShards && !isLeftEmpty(config.nodeId, shardingDriver) && ownMember.pauses.active(now).length === 0,
     isApplicationDown: peers.tags.has(TAG_APPLICATION),
@@ -145,8 +147,8 @@ export function buildNodeStateInput(
 }
 
 /**
- * Returns true if operators have excluded this node, or if the active map lists this process without assigning it any
- * shards.
+ * Returns true if an operator has excluded this node, or if the active map lists this node's current boot ID without
+ * assigning it any shards.
  */
 function isLeftEmpty(self: NodeId, { sharding, boot }: ShardingDriver): boolean {
   if (sharding.ownedCount > 0) return false;
@@ -162,7 +164,7 @@ export function deriveNodeState(input: NodeStateInput): NodeState {
     return input.aliveOthers().some((other) => other.clusterId !== undefined) ? 'Operational' : 'Joining';
   }
   if (input.clusterId === undefined) return 'Joining';
-  // This cluster has yielded to another one, so none of its nodes may serve.
+  // This cluster has yielded to another one, so none of its nodes may serve shards.
   if (input.conflict?.goesOn === 'theirs') return 'Voting';
   if (input.leader === undefined) return input.hasMap || input.configuration.voters.length > 0 ? 'Voting' : 'Joining';
   if (!input.hasMap || input.isMapPending) return 'Resharding';

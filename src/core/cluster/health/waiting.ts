@@ -8,14 +8,17 @@ import { conflictAdvice } from '../identity/conflict-advice.ts';
 import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
-/** A missing quorum is reported only after this delay, which the first election may take. */
+/** How long to wait before reporting a missing quorum. The first election may take this long. */
 const QUORUM_TIMEOUT_MS = 1_000;
-/** A new member normally gets its shards within a second or two. */
+/**
+ * How long to wait before reporting that this node has no shards. A new member normally gets its shards within a second
+ * or two.
+ */
 const SHARDS_TIMEOUT_MS = 5_000;
-/** The maximum number of causes that an advice message lists. The rest are only counted. */
+/** The maximum number of causes listed in an advice message. The rest are shown as a count. */
 const CAUSES_MAX = 4;
 
-/** Returns undefined if the node is not waiting for anything. */
+/** Returns what the node is waiting for, or undefined if it is not waiting. */
 export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   if (!input.isStarted || input.leavePhase !== undefined || input.kind === 'non-member') return undefined;
   if (input.etcd !== undefined && !input.isExcluded) return waitingForEtcd(input, input.etcd);
@@ -51,8 +54,8 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
 }
 
 /**
- * Describes the case in which gossip sees enough live voters but there is no leader, so their Raft messages may be
- * blocked.
+ * Handles the case where gossip reports enough live voters but there is no leader, which suggests that their Raft
+ * messages are blocked.
  */
 function waitingForElection({ configuration, leaderLostAt: since }: NodeStateInput, missing: number): Waiting {
   const { voters } = configuration;
@@ -93,7 +96,7 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
   return { reason: 'shards', nodes: [leader], since, advice };
 }
 
-/** Describes the case in which the node knows its cluster's ID, but not its voters. */
+/** Handles the case where the node knows its cluster's ID, but not its voters. */
 function waitingOutside({ aliveOthers, leaderLostAt: since, clusterId, refusals }: NodeStateInput): Waiting {
   const others = aliveOthers().filter((other) => other.clusterId === clusterId);
   const nodes = others.map(({ node }) => node);
@@ -113,8 +116,8 @@ function waitingOutside({ aliveOthers, leaderLostAt: since, clusterId, refusals 
 }
 
 /**
- * Describes the case in which Raft reaches this node but gossip does not, so the other nodes consider it dead and give
- * it no shards.
+ * Handles the case where this node is reachable over Raft but not over gossip, so the other nodes consider it dead and
+ * do not assign it any shards.
  */
 function waitingWhileIsolated(input: NodeStateInput): Waiting | undefined {
   const { isInMap, ownsShards, stateSince: since, now } = input;
@@ -153,8 +156,8 @@ function waitingForEtcd(
 }
 
 /**
- * Describes the case in which etcd identifies the leader, but gossip, which is the only source of its address, does not
- * know it.
+ * Handles the case where etcd identifies a leader that is not a known gossip member. Gossip is the only source of the
+ * leader's address.
  */
 function waitingForGossip(input: NodeStateInput, leader: NodeId, since: MonotonicMs): Waiting | undefined {
   const isThere = input.isLeader || input.aliveOthers().some(({ node }) => node === leader);
@@ -166,8 +169,8 @@ function waitingForGossip(input: NodeStateInput, leader: NodeId, since: Monotoni
 }
 
 /**
- * Returns the advice for a lost quorum. A node that sees no others and does not use mDNS may have outdated addresses,
- * so the others may be running elsewhere.
+ * Returns the advice for a lost quorum. If the node cannot see any others and does not use mDNS, its addresses for them
+ * may be outdated, and they may be running elsewhere.
  */
 function quorumAdvice(input: NodeStateInput, missing: readonly NodeId[], needed: number): string {
   const more = needed === 1 ? 'one more voter is needed' : `${needed} more voters are needed`;
@@ -188,8 +191,8 @@ function formatNodesToStart(missing: readonly NodeId[], needed: number): string 
 }
 
 /**
- * Returns a phrase for how many permanent losses would leave too few voters. This is all missing voters if one is
- * needed, and fewer if several are needed.
+ * Returns a phrase such as `both are`, stating how many of the missing voters would have to be permanently lost to make
+ * a quorum impossible. That is all of them if only one more voter is needed, and fewer if several are needed.
  */
 function formatFatalLosses(missing: readonly NodeId[], needed: number): string {
   if (missing.length === 1) return 'it is';
@@ -227,7 +230,7 @@ function membersAdvice(input: NodeStateInput): string {
     );
   if (kind === 'voter' && expect > 0) return `${expectedAdvice(input)}${also}`;
   if (kind === 'voter' && founders.length > 0) return `${foundersAdvice(input)}${also}`;
-  // Do not advise creating a cluster here, because with a mistyped address that would create a second one.
+  // Do not advise creating a cluster here, because if the address was mistyped, that would create a second cluster.
   if (failures.length > 0) return `no cluster was found through --join${also}`;
   if (kind !== 'voter')
     return 'no voter of this cluster has been found yet: start one, or check --join and --cluster-name';
@@ -237,7 +240,7 @@ function membersAdvice(input: NodeStateInput): string {
         'with their data; for a first start only, pass --bootstrap to one node';
 }
 
-/** Returns the advice for `--initial-cluster`, which lists the missing founding nodes. */
+/** Returns the advice for `--initial-cluster`, listing the initial members that are missing. */
 function foundersAdvice({ self, founders, aliveOthers }: NodeStateInput): string {
   const here = new Set([nodeIdOf(self), ...aliveOthers().map(({ node }) => node)]);
   const missing = founders.filter((node) => !here.has(node));
@@ -248,7 +251,7 @@ function foundersAdvice({ self, founders, aliveOthers }: NodeStateInput): string
   return `${count}, and these are missing: ${missing.join(', ')}; start them, or check their --name and --cluster-name`;
 }
 
-/** Returns the advice for `--bootstrap-expect`, which says how many nodes are missing and which are present. */
+/** Returns the advice for `--bootstrap-expect`, stating how many nodes are missing and which are present. */
 function expectedAdvice({ self, expect, aliveOthers }: NodeStateInput): string {
   const here = [nodeIdOf(self), ...aliveOthers().map(({ node }) => node)].sort();
   const missing = expect - here.length;

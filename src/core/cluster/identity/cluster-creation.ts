@@ -1,7 +1,7 @@
 /**
- * Decides which node creates the cluster if there is none, and what that node writes first. Every node without a
- * cluster watches the set of such nodes. Once the set is stable, the node with the smallest ID creates the cluster and
- * adds the others (raft.md 9.5).
+ * Decides which node creates the cluster if there is none, and builds the first log entries. Every node that is not yet
+ * in a cluster tracks the set of other such nodes. Once that set is stable, the node with the smallest ID creates the
+ * cluster and adds the others (raft.md 9.5).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Random, randomBelow } from '../../../base/random.ts';
@@ -13,16 +13,17 @@ import type { CreationRecord } from '../replica/replicated-state.ts';
 
 /** The set of nodes without a cluster is considered stable once it has not changed for this long. */
 const STABLE_MS = 500;
-/** How long to wait for missing founding nodes before creating the cluster without them. */
+/** How long to wait for missing initial members before creating the cluster without them. */
 const FOUNDERS_MS = 1_500;
 /**
- * Each node waits this much longer than the node with the next smaller ID, which may not be allowed to create a
- * cluster.
+ * How much longer each node waits than the node with the next smaller ID. A node with a larger ID eventually creates
+ * the cluster, because the nodes ahead of it may not be allowed to.
  */
 const DELAY_PER_RANK_MS = 3_000;
 /**
- * The delay per rank if the options specify which or how many nodes create the cluster. All of them are then allowed
- * to, so the first one is merely slow, and a second cluster would be worse than a late one.
+ * The delay per rank if the options specify which nodes, or how many, create the cluster. It is longer because all of
+ * these nodes are allowed to create it, so the first one is probably just slow, and a second cluster would be worse
+ * than a delay.
  */
 const DECLARED_DELAY_PER_RANK_MS = 10_000;
 const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
@@ -34,7 +35,7 @@ export interface CreationMode {
   readonly isBootstrap: boolean;
   /** The value of `--bootstrap-expect`, or 0 if it is not set. */
   readonly expect: number;
-  /** The nodes in `--initial-cluster`. Only a majority of these nodes can create the cluster. */
+  /** The nodes in `--initial-cluster`. A majority of them must be present to create the cluster. */
   readonly founders?: readonly NodeId[];
 }
 
@@ -114,7 +115,7 @@ export function logOfNewCluster(self: MemberId, creation: CreationRecord): Recov
   };
 }
 
-/** Returns true if the log has never been written, so it has no entry, snapshot or term. */
+/** Returns true if the log has never been written, meaning that it has no entries, snapshot or term. */
 export function isUnwritten({ entries, snapshot, hardState }: RecoveredLog): boolean {
   return entries.length === 0 && snapshot === undefined && hardState.term === 0;
 }
@@ -129,7 +130,7 @@ export function mintClusterId(random: Random): ClusterId {
   return (text + BASE64URL[randomBelow(random, 4) * 16]) as ClusterId;
 }
 
-/** Generates a positive random 53-bit number that identifies one start of a node. */
+/** Generates a boot ID, which is a positive random 53-bit number that changes each time a node starts. */
 export function mintBoot(random: Random): Boot {
   return (1 + randomBelow(random, Number.MAX_SAFE_INTEGER - 1)) as Boot;
 }

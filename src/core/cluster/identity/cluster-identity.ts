@@ -1,7 +1,8 @@
 /**
- * Tracks which cluster this node belongs to: none yet, one that it learned of through gossip and follows, or one to
- * which its data directory is bound. It decides when to create, join and leave a cluster, and what happens when two
- * clusters with the same name meet. See raft.md 9.5, and "Two clusters with the same name" in recovery.md.
+ * Tracks which cluster this node belongs to. The node either has no cluster yet, follows one that it learned about
+ * through gossip, or has a data directory that is bound to one. This class decides when to create, join and leave a
+ * cluster, and what happens when two clusters with the same name discover each other. See raft.md 9.5, and "Two
+ * clusters with the same name" in recovery.md.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
@@ -16,29 +17,27 @@ import type { Peers, Peer } from '../peers/peers.ts';
 import { type ClaimRequest, type ClusterDescription, OtherClusters } from './other-clusters.ts';
 
 /**
- * A second cluster must be visible for this long before anything is decided, because the tags of a node that switches
- * clusters arrive late.
+ * How long a second cluster must be visible before any decision is made. When a node switches clusters, its updated
+ * tags take a while to arrive.
  */
 const CONFLICT_DELAY_MS = 1_000;
 /** A newly added member receives its first entries within this time if its leader is alive. */
 const EMPTY_LOG_TIMEOUT_MS = 5_000;
 /**
- * A follower waits longer than a leader, because its log may be outdated. It does not wait for the leader to decide,
- * because the leader may not see the other cluster.
+ * How long a follower waits before resolving a conflict. It waits longer than a leader, because its log may be
+ * outdated. It cannot leave the decision to the leader, because the leader may not be able to see the other cluster.
  */
 const FOLLOWER_DELAY_MS = 3_000;
 /**
- * In a cluster with several voters, each one abandons the cluster independently after this delay, by which time all of
- * them have stopped writing.
+ * How long each voter in a multi-voter cluster waits before it independently abandons the cluster. By then, all of them
+ * have stopped writing.
  */
 const ABANDON_DELAY_MS = 4_000;
 /** The time allowed for the other cluster to raise its fencing tokens above this cluster's. */
 const EPOCH_TIMEOUT_MS = 15_000;
 const ASK_FORMER_MS = 500;
 const ASK_SILENT_MS = 5_000;
-/**
- * After this time, it is clear which of two clusters prevails, provided that both run a version that can decide this.
- */
+/** The time needed to decide which of two clusters prevails, provided that both run a version that supports this. */
 const DECISION_MS = 5_000;
 const REMIND_MS = 60_000;
 const EVALUATE_MS = 100;
@@ -50,7 +49,7 @@ export type ClusterIdentityStep =
   /** Stop following a cluster. */
   | { readonly kind: 'forget' }
   | ({ readonly kind: 'ask' } & ClaimRequest)
-  /** Set the data aside and join the other cluster. */
+  /** Quarantine this node's data and join the other cluster. */
   | { readonly kind: 'abandon'; readonly into: ClusterId }
   /** Ask a former voter, which has become a member of another cluster, whether it has abandoned this one. */
   | { readonly kind: 'askFormer'; readonly member: MemberId }
@@ -79,7 +78,7 @@ export class ClusterIdentity {
   #conflictSince: MonotonicMs | undefined;
   #remindAt: MonotonicMs = 0;
   readonly #others: OtherClusters;
-  /** This cluster's claim, as of the last time that another cluster was evaluated. */
+  /** This cluster's claim, as of the last time that it was compared with another cluster's. */
   #claim: ClusterClaim | undefined;
   #conflict: Conflict | undefined;
   /**
@@ -87,7 +86,7 @@ export class ClusterIdentity {
    * not return to it.
    */
   #left: ClusterId | undefined;
-  /** The clusters that this node abandoned while being their only voter. */
+  /** The clusters that this node abandoned while it was their only voter. */
   readonly #abandoned: AbandonedCluster[];
   /** This cluster's sole voter, once it has reported that it abandoned the cluster. */
   #abandonedBy: MemberId | undefined;
@@ -111,8 +110,8 @@ export class ClusterIdentity {
   }
 
   /**
-   * The highest fencing token of the clusters that have yielded to this one, or 0 if there are none. This cluster's
-   * tokens must be higher.
+   * The highest fencing token issued by the clusters that have yielded to this one, or 0 if there are none. This
+   * cluster's tokens must be higher.
    */
   get yieldedEpoch(): number {
     return this.#clusterId === undefined ? 0 : this.#others.epochOfYielded(this.#clusterId);
@@ -123,8 +122,8 @@ export class ClusterIdentity {
   }
 
   /**
-   * The cluster that this node followed before it restarted. Its voters may just be late, so the node does not create
-   * another cluster.
+   * The cluster that this node followed before it restarted. Its voters may just be slow to start, so the node does not
+   * create another cluster.
    */
   get awaited(): ClusterId | undefined {
     const { followed } = this.#context.config;
@@ -150,7 +149,7 @@ export class ClusterIdentity {
   }
 
   /**
-   * Called when the cluster's data has been set aside. `abandoned` is set if this node was the cluster's only voter.
+   * Called when the cluster's data has been quarantined. `abandoned` is set if this node was the cluster's only voter.
    */
   onReset(abandoned?: AbandonedCluster): void {
     this.#left = this.#clusterId;
@@ -183,14 +182,14 @@ export class ClusterIdentity {
     this.hasten(now);
   }
 
-  /** Returns the record of a cluster that this node abandoned while being its only voter. */
+  /** Returns the record of a cluster that this node abandoned while it was the only voter. */
   abandonedCluster(clusterId: ClusterId): AbandonedCluster | undefined {
     return this.#abandoned.findLast((abandoned) => abandoned.clusterId === clusterId);
   }
 
   /**
-   * Handles a node's report that it abandoned this cluster as its only voter. The report is trusted only if it comes
-   * from the node that was asked, and is about that node.
+   * Handles a node's report that it abandoned this cluster while it was the only voter. The report is trusted only if
+   * it comes from the node that was queried, and refers to that same node.
    */
   onAbandoned(from: MemberId, { clusterId, member }: AbandonedCluster, now: MonotonicMs): void {
     if (from !== this.#askedFormer || clusterId !== this.#clusterId || nodeIdOf(member) !== nodeIdOf(from)) return;
@@ -198,7 +197,7 @@ export class ClusterIdentity {
     this.hasten(now);
   }
 
-  /** Handles a description from a node of another cluster with this name. */
+  /** Handles a cluster description from a node in another cluster with the same name. */
   onDescription(other: ClusterDescription, now: MonotonicMs): void {
     this.#others.onDescription(other, this.#claim, now);
     this.hasten(now);
@@ -235,8 +234,8 @@ export class ClusterIdentity {
   }
 
   /**
-   * Returns the nodes of other clusters that are alive, either according to gossip or because their cluster has
-   * responded recently despite a gossip partition.
+   * Returns the live nodes in other clusters. A node is considered alive if gossip reports it as alive, or if its
+   * cluster has responded recently despite a gossip partition.
    */
   #findForeignPeers(now: MonotonicMs): Peer[] {
     return this.#context.peers
@@ -246,8 +245,8 @@ export class ClusterIdentity {
   }
 
   /**
-   * Queries the unreachable nodes of other clusters in turn. They may still respond when gossip is partitioned,
-   * possibly in one direction only.
+   * Queries the unreachable nodes in other clusters, one at a time. They may still respond even though gossip is
+   * partitioned, possibly in only one direction.
    */
   #askSilent(now: MonotonicMs): ClusterIdentityStep | undefined {
     const { peers } = this.#context;
@@ -270,8 +269,8 @@ export class ClusterIdentity {
   #decide(others: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     const { config, clusterCreation, ownMember, peers } = this.#context;
     const members = others.filter((peer) => isInActiveCluster(peer, others) && !this.#hasLeft(peer.clusterId));
-    // Prefer clusters that have a voter. Non-voters keep the ID of a cluster whose voters are gone, and may outnumber
-    // the voters of its successor.
+    // Prefer clusters that have a voter. Non-voters keep their cluster ID after all its voters are gone, and may
+    // outnumber the voters of the cluster that replaces it.
     const served = members.filter(({ clusterId }) => hasVoter(clusterId, members));
     const largest = largestCluster(served.length > 0 ? served : members);
     if (largest !== undefined) return { kind: 'follow', clusterId: largest };
@@ -293,11 +292,11 @@ export class ClusterIdentity {
   }
 
   /**
-   * Decides whether a node that follows a cluster without being bound to it should look for another one, because no
-   * voter is left.
+   * Decides whether a node that follows a cluster without being bound to it should look for another cluster, because
+   * its own has no voters left.
    */
   #reconsider(others: readonly Peer[], isDeserted: boolean): ClusterIdentityStep | undefined {
-    // Nodes that cannot vote are ignored, or two of them would keep each other in the cluster.
+    // Ignore nodes that cannot vote. Otherwise, two of them would each stay in the cluster because of the other.
     const isServed = hasVoter(this.#clusterId, others);
     const hasChoice = others.some((peer) => peer.kind === 'voter' && isInOtherCluster(peer, this.#clusterId));
     const isOver = hasYielded(this.#clusterId, others) && others.some((peer) => isInActiveCluster(peer, others));
@@ -310,7 +309,7 @@ export class ClusterIdentity {
     const { peers, ownMember } = this.#context;
     const { self, replica } = ownMember;
     const { voters, votersOutgoing } = replica.configuration;
-    // A newly added member that has no configuration yet cannot speak for its cluster.
+    // A newly added member that has not received a configuration yet cannot make a claim on behalf of its cluster.
     this.#claim = voters.length === 0 ? undefined : ownMember.claim(now);
     const winner = this.#claim && this.#others.winnerOver(this.#claim, foreignPeers, now);
     const isReplaced = winner !== undefined && this.#claim !== undefined && replaces(winner, this.#claim);
@@ -319,12 +318,13 @@ export class ClusterIdentity {
       foreignPeers.find(({ clusterId }) => clusterId === winner?.clusterId) ?? (foreignPeers[0] as Peer);
     const theirs = foreignPeer.clusterId as ClusterId;
     const named = [...voters, ...votersOutgoing];
-    // An uncommitted configuration may list other nodes in addition to the only voter that the cluster ever had.
+    // The cluster may have had only one voter even if other nodes are listed, because the configuration may be
+    // uncommitted.
     if (this.#abandonedBy !== undefined && named.includes(this.#abandonedBy)) return { kind: 'abandon', into: theirs };
     if (!voters.includes(self) && haveAllMoved(voters, peers, this.#clusterId))
       return { kind: 'abandon', into: theirs };
-    // This member was added but never received an entry, so it has made no promises, and its leader may since have
-    // abandoned the cluster.
+    // This member was added but never received an entry, so it has not acknowledged anything, and its leader may have
+    // abandoned the cluster since then.
     const isLogEmpty = replica.raft?.lastIndex === 0;
     if (isLogEmpty && seenMs >= EMPTY_LOG_TIMEOUT_MS) return { kind: 'abandon', into: theirs };
     const isAlone = isOnlyVoter(replica.configuration, self);
@@ -336,7 +336,7 @@ export class ClusterIdentity {
   }
 
   /**
-   * Gives way to the cluster that prevails. This cluster is abandoned if no data would be lost. Otherwise it stops and
+   * Yields to the cluster that prevails. This cluster is abandoned if no data would be lost. Otherwise, it stops and
    * keeps its data.
    */
   #giveWay(
@@ -345,12 +345,13 @@ export class ClusterIdentity {
   ): ClusterIdentityStep | undefined {
     const { peers } = this.#context;
     const ours = this.#claim as ClusterClaim;
-    // Without a leader, this node may be unaware of keys that other nodes hold. It need not wait for a leader if none
-    // can be elected anymore.
+    // Without a leader, this node may be unaware of keys that other nodes hold. However, there is no point in waiting
+    // for a leader if one can no longer be elected.
     const isCertain = ours.isLed || replaces(winner, ours) || hasLostQuorum(voters, peers, ours.clusterId);
     // After this delay, the other voters have applied all entries, and also know that there are no keys.
     const isSafeToAbandon = isAlone || (isCertain && seenMs >= ABANDON_DELAY_MS);
-    // A store that has seen this cluster's fencing tokens would reject lower ones.
+    // Wait until the other cluster's fencing tokens are higher, because a store that has seen this cluster's tokens
+    // would reject lower ones.
     const isAbove = winner.lowestEpoch > ours.highestEpoch || seenMs >= EPOCH_TIMEOUT_MS;
     if (isSafeToAbandon && isAbove && !ours.hasKeys) return { kind: 'abandon', into: winner.clusterId };
     if (this.#others.yielded?.to === winner.clusterId) return undefined;
@@ -367,7 +368,7 @@ export class ClusterIdentity {
     return request && { kind: 'ask', ...request };
   }
 
-  /** Queries, in turn, the voters of this cluster that have become members of another one. */
+  /** Queries this cluster's voters that have become members of another cluster, one at a time. */
   #askFormer(voters: readonly MemberId[], now: MonotonicMs): ClusterIdentityStep | undefined {
     if (now < this.#askFormerAt) return undefined;
     const moved = voters.flatMap((voter) => {
@@ -387,7 +388,7 @@ export class ClusterIdentity {
     const gossip = this.#context.peers.gossipOf(node);
     if (this.#others.yielded === undefined) {
       const hasStopped = this.#others.claimOf(theirs)?.yieldsTo !== undefined;
-      // Until then, the other cluster may still stop or be abandoned.
+      // Do not report the conflict yet, because the other cluster may still stop or be abandoned.
       if (!hasStopped && now - (this.#conflictSince ?? now) < DECISION_MS) return undefined;
       const goesOn = hasStopped ? 'ours' : undefined;
       if (goesOn !== this.#conflict?.goesOn) this.#remindAt = now;
@@ -405,7 +406,7 @@ function hasVoter(clusterId: ClusterId | undefined, peers: readonly Peer[]): boo
   return peers.some((peer) => peer.clusterId === clusterId && peer.kind === 'voter');
 }
 
-/** Returns the cluster to which most of these nodes belong. Ties go to the smallest ID. */
+/** Returns the cluster that has the most of these nodes. Ties are broken by the smallest ID. */
 function largestCluster(peers: readonly Peer[]): ClusterId | undefined {
   const counts = new Map<ClusterId, number>();
   for (const { clusterId } of peers)
@@ -419,8 +420,8 @@ function largestCluster(peers: readonly Peer[]): ClusterId | undefined {
 }
 
 /**
- * Returns true if every voter in the known configuration is alive as a member of another cluster, so that this cluster
- * has ceased to exist.
+ * Returns true if every voter in the known configuration is alive and is a member of another cluster, which means that
+ * this cluster has ceased to exist.
  */
 function haveAllMoved(voters: readonly MemberId[], peers: Peers, ours: ClusterId | undefined): boolean {
   if (voters.length === 0) return false;
@@ -460,7 +461,10 @@ function isInActiveCluster({ clusterId }: Peer, others: readonly Peer[]): boolea
   return clusterId !== undefined && !hasYielded(clusterId, others);
 }
 
-/** Returns true if this member alone decides what is committed. A joint configuration would also need other voters. */
+/**
+ * Returns true if this member is the only voter, so that it can commit entries on its own. A joint configuration would
+ * also require other voters.
+ */
 export function isOnlyVoter({ voters, votersOutgoing }: Configuration, self: MemberId): boolean {
   return voters.length === 1 && voters[0] === self && votersOutgoing.length === 0;
 }

@@ -1,6 +1,6 @@
 /**
- * Carries out the decisions of {@link ClusterIdentity} to create, join or abandon a cluster. Each operation waits until
- * it has been recorded on disk.
+ * Carries out the decisions that {@link ClusterIdentity} makes to create, join or abandon a cluster. Each operation
+ * completes only after it has been recorded on disk.
  */
 import { assert, present, unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -48,8 +48,8 @@ export class ClusterJoin {
   }
 
   /**
-   * False while the node is stopping or must not act. It is also false with a standalone etcd, whose log determines the
-   * cluster.
+   * Whether the node may make decisions about its cluster. It is false while the node is stopping or waiting for the
+   * start check. It is also false with a standalone etcd, where the log in etcd determines the cluster.
    */
   get mayDecide(): boolean {
     const { config, gracefulLeave, startCheck } = this.#context;
@@ -102,7 +102,7 @@ export class ClusterJoin {
 
   onAnswer(from: MemberId, answer: PeerResponse, now: MonotonicMs): void {
     const { clusterIdentity, peers } = this.#context;
-    // Only nodes that gossip knows under this cluster name may speak for a cluster.
+    // Accept claims and descriptions only from known gossip members with this cluster name.
     const isKnown = peers.peer(nodeIdOf(from))?.member === from;
     if (answer.kind === 'abandoned') clusterIdentity.onAbandoned(from, answer, now);
     else if (answer.kind === 'description' && isKnown) clusterIdentity.onDescription(answer, now);
@@ -124,8 +124,8 @@ export class ClusterJoin {
   }
 
   /**
-   * Stops this cluster, so that it grants no leases, moves no shards and accepts no writes, although its data stays
-   * readable. If `yielded` is undefined, the cluster resumes.
+   * Stops this cluster, so that it does not grant leases, move shards or accept writes. Its data stays readable. If
+   * `yielded` is undefined, the cluster resumes instead.
    */
   #yieldTo(yielded: Yielded | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { clusterIdentity, ownMember } = this.#context;
@@ -148,7 +148,7 @@ export class ClusterJoin {
     this.startOver(effects);
   }
 
-  /** Sets the data aside. Once that is done, the node continues as a new member without a cluster. */
+  /** Quarantines the node's data. Once that is done, the node continues as a new member without a cluster. */
   startOver(effects: ClusterEffect[]): void {
     this.#isResetting = true;
     effects.push({ kind: 'resetLog', abandoned: this.#abandoned });
@@ -205,7 +205,7 @@ export class ClusterJoin {
     return true;
   }
 
-  /** Called when the old data has been set aside. `self` is the new member ID. */
+  /** Called when the old data has been quarantined. `self` is the new member ID. */
   onLogReset(self: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#isResetting = false;
     this.#context.clusterIdentity.onReset(this.#abandoned);

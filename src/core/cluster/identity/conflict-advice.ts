@@ -39,7 +39,7 @@ export function conflictAdvice({ theirs, node, gossip, goesOn }: Conflict, { our
   );
 }
 
-/** Returns the message with which a yielded cluster rejects writes and changes. */
+/** Returns the error message for writes and changes that are rejected because the cluster has yielded. */
 export function yieldedMessage(clusterId: ClusterId): string {
   return (
     'this cluster has stopped and accepts no changes: ' +

@@ -1,7 +1,7 @@
 /**
- * Tracks other clusters with the same name. Each cluster describes what it holds in a claim, and both sides apply the
- * same rule to decide which cluster prevails and which yields. A cluster that has yielded stays stopped, regardless of
- * what happens to its voters and the network. docs/recovery.md explains how its nodes join the other cluster.
+ * Tracks other clusters with the same name. Each cluster summarizes its state in a claim, and both sides apply the same
+ * rule to decide which cluster prevails and which yields. A cluster that has yielded stays stopped, regardless of what
+ * happens to its voters or the network. docs/recovery.md explains how to move its nodes to the other cluster.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
@@ -12,20 +12,23 @@ import type { Peer } from '../peers/peers.ts';
 const ASK_MS = 500;
 /** The request interval once it is clear which cluster prevails. */
 const ASK_SETTLED_MS = 10_000;
-/** A node that runs an older version is asked for a claim once in this many requests, in case it has been upgraded. */
+/**
+ * How often, in number of requests, to ask a node that runs an older version for a claim anyway, in case it has been
+ * upgraded.
+ */
 const OLDER_TURNS = 64;
 /** Claims older than this are ignored, because the cluster may have changed. */
 const FRESH_MS = 3_000;
 /** A cluster that has responded within this time is considered alive, regardless of gossip. */
 const HEARD_MS = 20_000;
-/** Beyond this many clusters, the one that was seen first is forgotten. */
+/** The maximum number of clusters to track. Beyond this limit, the oldest entry is evicted. */
 const CLUSTERS_MAX = 16;
 
 interface OtherClusterState {
   claim: ClusterClaim | undefined;
   heardAt: MonotonicMs;
   askedAt: MonotonicMs;
-  /** The number of requests so far, which is used to query the cluster's nodes in turn. */
+  /** The number of requests sent so far, which is used to query the cluster's nodes in round-robin order. */
   turn: number;
   /** Whether the cluster runs a version that does not support claims, and responds with a description instead. */
   lacksClaims: boolean;
@@ -43,7 +46,7 @@ export interface ClusterDescription {
   readonly isEmpty: boolean;
 }
 
-/** Returns true if `one` prevails and `other` yields. Of two different clusters, exactly one prevails. */
+/** Returns true if `one` prevails and `other` yields. For any two different clusters, exactly one prevails. */
 export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
   const isReplaced = one.replaces.includes(other.clusterId);
   if (isReplaced !== other.replaces.includes(one.clusterId)) return isReplaced;
@@ -57,7 +60,7 @@ export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
 export class OtherClusters {
   readonly #others: Map<ClusterId, OtherClusterState> = new Map();
   #yielded: Yielded | undefined;
-  /** The yield that an earlier run of this node recorded. */
+  /** The record that an earlier run of this node stored when its cluster yielded. */
   readonly #remembered: Yielded | undefined;
 
   constructor(remembered: Yielded | undefined) {
@@ -69,7 +72,10 @@ export class OtherClusters {
     return this.#yielded;
   }
 
-  /** Pass undefined if the cluster resumes, or if this node has moved to another cluster. */
+  /**
+   * Records that this cluster has yielded. Pass undefined if the cluster resumes, or if this node has moved to another
+   * cluster.
+   */
   setYielded(yielded: Yielded | undefined): void {
     this.#yielded = yielded;
   }
@@ -81,7 +87,10 @@ export class OtherClusters {
     other.lacksClaims = false;
   }
 
-  /** Handles the response of an older version. A node that supports claims sends its claim first, on the same link. */
+  /**
+   * Handles a description, which is how older versions respond. A node that supports claims has already sent its claim
+   * over the same link.
+   */
   onDescription(
     { clusterId, voters, isEmpty }: ClusterDescription,
     ours: ClusterClaim | undefined,
@@ -92,8 +101,8 @@ export class OtherClusters {
     if (other.heardAt >= other.askedAt && !other.lacksClaims) return;
     other.lacksClaims = true;
     other.heardAt = now;
-    // An older version yields only if it is a single voter without keys, and only to another such cluster with a
-    // smaller ID.
+    // A cluster that runs an older version yields only if it has a single voter and no keys, and only to another such
+    // cluster with a smaller ID.
     const isSameKind = isEmpty && voters <= 1 && !ours.hasKeys && ours.voters <= 1;
     const epoch = isSameKind ? ours.highestEpoch : Number.MAX_SAFE_INTEGER;
     other.claim = {
@@ -126,7 +135,7 @@ export class OtherClusters {
     return other !== undefined && now - other.heardAt <= HEARD_MS;
   }
 
-  /** Returns the node to query now. The nodes of each cluster are queried in turn. */
+  /** Returns the node to query now. The nodes in each cluster are queried in round-robin order. */
   nextClaimRequest(foreignPeers: readonly Peer[], isWaiting: boolean, now: MonotonicMs): ClaimRequest | undefined {
     for (const clusterId of new Set(foreignPeers.map((peer) => peer.clusterId))) {
       if (clusterId === undefined) continue;
@@ -155,8 +164,8 @@ export class OtherClusters {
   }
 
   /**
-   * Returns the yield if an earlier run of this node, or another node of the cluster, has found that this cluster
-   * yielded.
+   * Returns a `Yielded` record if this cluster is known to have yielded, either from an earlier run of this node or
+   * from another node in the cluster.
    */
   knownYield(ours: ClusterId, others: readonly Peer[]): Yielded | undefined {
     if (this.#yielded !== undefined) return undefined;
@@ -189,8 +198,8 @@ export class OtherClusters {
 }
 
 /**
- * Returns true if the other cluster has also yielded to this one, and this one has the smaller ID, which makes it the
- * one that resumes.
+ * Returns true if the other cluster has also yielded to this one, and this one has the smaller ID. The cluster with the
+ * smaller ID is the one that resumes.
  */
 function isMutual(ours: ClusterId, to: ClusterId, others: readonly Peer[]): boolean {
   return ours < to && others.some((peer) => peer.clusterId === to && peer.yieldsTo === ours);

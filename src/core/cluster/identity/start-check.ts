@@ -1,11 +1,11 @@
 /**
  * Before a node opens a log from an earlier run, it checks whether another process is running from the same data. A
- * copied directory or cloned disk holds the same votes and entries, and two processes that both use them would break
- * the promises that the member has made.
+ * copied directory or cloned disk holds the same votes and entries, and two processes that both used them would violate
+ * Raft's safety guarantees.
  *
- * The node first asks the nodes that could know: those that the mDNS search finds, the `--join` addresses, and the
- * members that were known when the node last ran. One member of the cluster is enough, because it knows where a process
- * with this name is running (core/serf/name-claim-exchange.ts).
+ * The node first queries the nodes that might know: those found by the mDNS search, the `--join` addresses, and the
+ * members that were known when the node last ran. A response from one cluster member is enough, because it knows where
+ * a process with this name is running (core/serf/name-claim-exchange.ts).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { dataIdOf } from '../../../model/ids.ts';
@@ -15,8 +15,8 @@ import type { ClusterEffect } from '../messages.ts';
 import type { Peer } from '../peers/peers.ts';
 
 /**
- * A running machine accepts or refuses a TCP connection within this time. Once it has accepted one, the node waits for
- * its response indefinitely.
+ * The connection timeout. A running machine accepts or refuses a TCP connection within this time. Once the connection
+ * is accepted, the node waits indefinitely for a response.
  */
 const CONNECT_TIMEOUT_MS = 750;
 /** The time allowed for DNS to resolve the `--join` names. */
@@ -42,7 +42,10 @@ export class StartCheck {
     this.#context = context;
   }
 
-  /** Whether the node has not served yet, and must not start to because another process may have its name. */
+  /**
+   * Whether the node is prevented from starting to serve because another process may be using its name. This applies
+   * only if it has not served yet.
+   */
   get isHeldBack(): boolean {
     return !this.#hasServed && this.#context.serf.isNameInDoubt;
   }
@@ -54,7 +57,7 @@ export class StartCheck {
 
   /**
    * Whether the node must neither send nor accept cluster messages, because its log is not open or another process may
-   * have its name.
+   * be using its name.
    */
   get isWaiting(): boolean {
     return !this.#isOver || (this.#context.serf.isNameInDoubt && !this.#isLed);

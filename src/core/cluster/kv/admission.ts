@@ -11,8 +11,8 @@ import type { Kv, ResultLimits } from '../../kv/kv.ts';
 import { invalid, refused } from './pending-requests.ts';
 
 /**
- * A put with `ignoreValue` takes only a few bytes in the log, but copies a value of any size into every replica's
- * history.
+ * The fraction of the limits that is charged for a put with `ignoreValue`. Such a put takes only a few bytes in the
+ * log, but copies a value of any size into every replica's history.
  */
 const SHARE_OF_COPY: number = KV_REQUEST_BYTES_MAX / KV_RESULT_BYTES_MAX;
 

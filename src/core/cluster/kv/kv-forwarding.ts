@@ -1,7 +1,7 @@
 /**
- * Forwards the key-value requests that another node must serve over the peer link, batching the requests of each turn.
- * A write that gets no response has an unknown outcome, and this node never resends it. A client with a session may
- * retry it.
+ * Forwards key-value requests over the peer link when another node must serve them, batching the requests from each
+ * turn. A write that gets no response has an unknown outcome, and this node never resends it. A client with a session
+ * may retry it.
  */
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -17,7 +17,10 @@ import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRe
 
 /** A leader that does not respond within this time has either not received the request or lost its leadership. */
 const RESPONSE_TIMEOUT_MS = 3_000;
-/** For this long, a former leader may still send responses for what it had committed. */
+/**
+ * How long to keep waiting for responses from a former leader, which may still respond to requests that it had
+ * committed.
+ */
 const LAST_ANSWER_MS = 250;
 const FRAME_BYTES = 512 * 1024;
 const TOO_LARGE_FOR_OLD_LEADER = 'its response is too large for a leader of version 0.2.0 or older to forward';
@@ -113,7 +116,7 @@ export class KvForwarding {
     const done = (answer: CarriedAnswer | undefined, at: MonotonicMs): void => {
       if (answer !== undefined) this.#pending.answer(request.asker, answer);
       else if (request.request.kind !== 'item') this.#pending.retry(request, at);
-      // Refusals are small and never announced, so the write must have been committed.
+      // The write must have been committed, because refusals are small and are never sent in parts.
       else this.#pending.answer(request.asker, committedWithoutResult('its response was lost between nodes'));
     };
     this.#pulled.add(from, { id, size, done }, now, effects);

@@ -1,8 +1,8 @@
 /**
- * Proposes key-value writes on the leader. The writes of one turn become one log entry, and each gets its response when
- * that entry is applied on this node. A request is either committed, rejected before it was appended, or has an unknown
- * outcome (raft.md 6.3; I-22). Writes with large results wait until earlier ones are applied, so that the results of
- * one turn stay within the limits.
+ * Proposes key-value writes on the leader. The writes from one turn are combined into one log entry, and each gets its
+ * response when that entry is applied on this node. A request is either committed, rejected before it was appended, or
+ * has an unknown outcome (raft.md 6.3; I-22). Writes with large results wait until earlier ones are applied, so that
+ * the results of a single turn stay within the limits.
  */
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -39,7 +39,10 @@ export class KvProposals {
   readonly #pace: Pace = new Pace();
   readonly limits: ResultLimits;
   #gathered: OpenRequest[] = [];
-  /** The share of the first gathered request if it had to wait for earlier ones, and 0 otherwise. */
+  /**
+   * The estimated cost of the first queued request, as a fraction of the limits, if it has to wait for earlier
+   * requests. Otherwise it is 0.
+   */
   #waitingShare = 0;
   #hasStoreRequests = false;
   /** The batches that were proposed but not yet applied, by log index. */
@@ -62,7 +65,10 @@ export class KvProposals {
     return this.#gathered.length === 0 || mustWait ? Number.POSITIVE_INFINITY : this.#pace.next(this.#proposed.size);
   }
 
-  /** Results are built only for entries that this node proposed in its current run. */
+  /**
+   * Returns which results to build for an entry. Results are needed only for entries that this node has proposed since
+   * it last started.
+   */
   wantedResults({ index, term }: Entry): WantedResults {
     return this.#proposed.get(index)?.term === term ? this.limits : 'none';
   }
@@ -72,7 +78,7 @@ export class KvProposals {
     this.#hasStoreRequests ||= isEtcdApiRequest(request.request);
   }
 
-  /** Proposes the gathered requests at the end of a turn. */
+  /** Proposes the queued requests at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now < this.nextDeadline()) return;
     this.#pace.onSent(now);
@@ -88,7 +94,7 @@ export class KvProposals {
     }
   }
 
-  /** Takes the gathered requests that may be proposed now, in order, and rejects those that exceed the limits. */
+  /** Dequeues, in order, the requests that can be proposed now, and rejects those that exceed the limits. */
   #admit(): { readonly admitted: OpenRequest[]; readonly shares: ReadonlyMap<OpenRequest, number> } {
     const { kv } = this.#context.ownMember.replica.state;
     const admitted: OpenRequest[] = [];
@@ -124,7 +130,7 @@ export class KvProposals {
     const { config, ownMember } = this.#context;
     const refusals = beyondQuota(ownMember.replica.state.kv, requests, config.quotaBytes);
     if (refusals.length === 0) return requests;
-    // Do not use the store's own refusal, which would imply that no earlier attempt in the session took effect.
+    // Do not use the store's own error code, because it would imply that no earlier attempt in the session took effect.
     const reason = `keys and values have reached the quota of ${config.quotaBytes} bytes: delete some keys`;
     for (const { asker } of refusals) this.#pending.answer(asker, refused('STORAGE_FULL', reason));
     return requests.filter((request) => !refusals.includes(request));
@@ -164,8 +170,8 @@ export class KvProposals {
   }
 
   /**
-   * Called when a snapshot has replaced the state through `index`. The snapshot reflects the effects of those entries,
-   * but does not contain their replies.
+   * Called when a snapshot has replaced the state up to and including `index`. The snapshot reflects the effects of
+   * those entries, but does not contain their replies.
    */
   onSnapshot(index: LogIndex): void {
     for (const [at] of this.#proposed.entries())
@@ -181,7 +187,7 @@ export class KvProposals {
 
   /**
    * Enables requests from etcd clients, which may be written to the log only if all members can read them. The first
-   * such request starts the history.
+   * such request also turns on history retention.
    */
   #openStore(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#hasStoreRequests = false;

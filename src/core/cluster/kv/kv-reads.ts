@@ -1,7 +1,7 @@
 /**
- * Serves linearizable reads on a member of the Raft group. The reads of one turn share a read index (raft.md 7.1), and
- * are served from this node's state once it has applied that index. With lease reads, a leader serves them immediately
- * while its lease is valid (7.2).
+ * Serves linearizable reads on a member of the Raft group. All reads in a turn share one read index (raft.md 7.1), and
+ * are served from this node's state once it has applied that index. If lease reads are enabled, a leader serves them
+ * immediately while its lease is valid (7.2).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId } from '../../../model/ids.ts';
@@ -16,8 +16,8 @@ import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 
 /**
- * Once the results of a turn reach this fraction of the limits, further reads wait for the next turn, by which time
- * those results have been sent.
+ * The fraction of the result limits that one turn may use. Further reads are deferred to the next turn, when the
+ * earlier results have been sent.
  */
 const TURN_LOAD_MAX = 1 / 8;
 
@@ -90,7 +90,10 @@ export class KvReads {
     this.#serve(request, now);
   }
 
-  /** Requests a read index for the gathered reads, or serves them under the lease, at the end of a turn. */
+  /**
+   * At the end of a turn, requests a read index for the queued reads, or serves them directly if the leader lease
+   * allows it.
+   */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#gathered.length === 0 || now < this.#pace.next(this.#awaitingIndex.size)) return;
     this.#pace.onSent(now);

@@ -1,8 +1,8 @@
 /**
  * Handles requests to the key-value store. The leader appends writes to the log, and every member of the Raft group
  * serves reads itself. Other requests are forwarded to the leader, or to a voter that may know the leader, in at most
- * two hops (raft.md 6.5). A request that finds no leader is held until there is one, provided that it is certainly not
- * in any log.
+ * two hops (raft.md 6.5). If there is no leader, a request waits until one is elected, provided that it has definitely
+ * not been appended to any log.
  */
 import { InvariantError } from '../../../base/assert.ts';
 import { FunkError } from '../../../base/errors.ts';
@@ -46,13 +46,13 @@ import {
 } from './pending-requests.ts';
 import { type ForwardedStoreRequest, toForwardedStoreRequest } from './store-requests.ts';
 
-/** Beyond this many pending requests, new ones are rejected as BUSY (raft.md 6.3). */
+/** The maximum number of pending requests. Additional requests are rejected as BUSY (raft.md 6.3). */
 const WAITING_MAX = 5_000;
 /** The default time that a request waits for a leader, which is longer than two elections. */
 const LEADER_TIMEOUT_MS = 4_000;
 /** How long a forwarded request waits for a leader. The forwarding node retries until its own timeout expires. */
 const FORWARDED_TIMEOUT_MS = 500;
-/** A request that has been forwarded this many times is not forwarded again. */
+/** The maximum number of times that a request can be forwarded. */
 const HOPS_MAX = 2;
 /** A session expires after this long without a request. */
 const SESSION_IDLE_MS = 3_600_000;
@@ -161,7 +161,7 @@ export class KvService {
     }
   }
 
-  /** Starts keeping history, as the first write from an etcd client does. */
+  /** Turns on history retention, which the first write from an etcd client also does. */
   beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
     const request: CarriedRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: HISTORY }) };
     this.#accept({ kind: 'nobody' }, request, { hops: 0, until: now + this.#leaderTimeoutMs }, now, effects);
@@ -225,7 +225,7 @@ export class KvService {
     this.#reads.onApplied(index, now);
   }
 
-  /** Passes the requests gathered in this turn to Raft. It is called before Raft acts. */
+  /** Passes the requests queued in this turn to Raft. It is called before Raft's tick. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#watchLeader(now);
     this.#forwarding.tick(now, effects);
@@ -239,7 +239,7 @@ export class KvService {
     this.#forwarding.flush(now, effects);
   }
 
-  /** Sends the responses. It is called after Raft has acted. */
+  /** Sends the responses. It is called after Raft's tick. */
   flushAnswers(effects: ClusterEffect[]): void {
     this.#pending.flush(effects);
   }
@@ -317,8 +317,8 @@ export class KvService {
   }
 
   /**
-   * Returns the forwarding target for a node outside the Raft group, which is the leader if it is known, and otherwise
-   * any voter. There is no target until this node has a cluster, because no node would respond.
+   * Returns the forwarding target for a node outside the Raft group. This is the leader if it is known, and otherwise
+   * any voter. There is no target until this node has joined a cluster, because no node would respond.
    */
   #outsideTarget({ request, deadline, isRetried }: OpenRequest, now: MonotonicMs): MemberId | undefined {
     const { peers, random, ownMember } = this.#context;
@@ -327,8 +327,8 @@ export class KvService {
     const { leader } = replica.knownLeader(self, now);
     const peer = leader === undefined ? undefined : peers.peer(leader);
     if (peer?.isAlive === true && peer.clusterId === replica.clusterId) return peer.member;
-    // A write without a response has an unknown outcome. Close to its deadline, it is better to reject it while it is
-    // certainly not in any log.
+    // A write that gets no response has an unknown outcome. If its deadline is near, it is better to reject it now,
+    // while it is definitely not in any log.
     if (isRetried === true && request.kind === 'item' && deadline - now < 2 * FORWARDED_TIMEOUT_MS) return undefined;
     const { known, possible } = peers.votersOf(replica.clusterId, replica.state.configuration.voters);
     const pool = known.length > 0 ? known : possible;
@@ -394,7 +394,10 @@ function writeKindOf(request: CarriedRequest): WriteKind | undefined {
   return isEtcdApiRequest(request) ? 'etcd' : 'kv';
 }
 
-/** A removed node still authenticates callers, so that an operator can inspect it and add it again. */
+/**
+ * Returns true for requests related to users and roles. A removed node still authenticates callers, so that an operator
+ * can inspect it and add it again.
+ */
 function concernsUsers(request: CarriedRequest): boolean {
   return request.kind === 'readAuth' || (request.kind === 'item' && isAuthItem(request.item));
 }

@@ -1,6 +1,6 @@
 /**
  * Manages client watches on this node's copy of the store. The store passes each applied change to the watches
- * (`core/kv/watchers.ts`). This class emits the output of each turn as one batch, and lets lagging watches read the
+ * (`core/kv/watchers.ts`). This class emits each turn's output as one batch, and lets lagging watches catch up from the
  * history in short steps that are interleaved with other work.
  */
 import { unreachable } from '../../../base/assert.ts';
@@ -12,11 +12,14 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect, WatchChange } from '../messages.ts';
 import { NODE_REMOVED } from './pending-requests.ts';
 
-/** The number of events that one step processes, which takes about half a millisecond. */
+/** The number of events processed in one step. A step takes about half a millisecond. */
 const STEP_EVENTS = 1_000;
-/** The pause between steps, which limits their share of the CPU time. */
+/** The pause between steps, which limits the CPU time that catching up can use. */
 const STEP_INTERVAL_MS = 1;
-/** Starting the history is retried at this interval, because members that run an older version can block it. */
+/**
+ * The interval between attempts to turn on history retention, which can be blocked by members that run an older
+ * version.
+ */
 const HISTORY_RETRY_MS = 1_000;
 
 export class KvWatches {
@@ -89,8 +92,8 @@ export class KvWatches {
   }
 
   /**
-   * Starts keeping history, without which a paused or disconnected watch could not resume. A cluster without keys is
-   * left untouched, so that it can still join another cluster.
+   * Turns on history retention, which a paused or disconnected watch needs in order to resume. A cluster that has no
+   * keys is left unchanged, so that it can still be merged into another cluster.
    */
   #beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { kv, replica } = this.#context.ownMember;

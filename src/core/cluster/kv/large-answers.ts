@@ -1,7 +1,8 @@
 /**
- * Transfers responses that are too large for one frame between nodes. The node that has the response announces it with
- * an empty part, and keeps it. The node that forwarded the request then pulls it part by part. A transfer therefore
- * never saturates the link, which also carries Raft, and a lost part is simply pulled again.
+ * Transfers responses between nodes when they are too large for one frame. The node that has the response stores it,
+ * and announces it by sending an empty part. The node that forwarded the request then pulls the response one part at a
+ * time. As a result, a transfer never saturates the link, which also carries Raft traffic, and a lost part is simply
+ * pulled again.
  */
 import { ByteReader, EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
@@ -14,21 +15,20 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 
 /**
- * A request with an ID at or above this value comes from a node that can pull its response. Version 0.2.0 uses lower
- * IDs.
+ * Request IDs at or above this value indicate that the sender supports pulling responses. Version 0.2.0 uses lower IDs.
  */
 export const FIRST_PULLING_ID: number = 2 ** 52;
 const PART_BYTES = 512 * 1024;
 /** The maximum number of bytes that a node keeps for other nodes to pull, unless a single response is larger. */
 const KEPT_BYTES_MAX: number = KV_BYTES_MAX;
-/** No response is larger than the store including its history. */
+/** The maximum size of a response, which cannot be larger than the store including its history. */
 const ANSWER_BYTES_MAX: number = 2 * KV_BYTES_MAX;
 /** The maximum number of responses that are pulled from one node concurrently. */
 const PULLS_MAX = 4;
 const PULL_AGAIN_MS = 500;
-/** The receiver gives up after this time without progress, and the sender after twice as long. */
+/** The receiver gives up after this long without progress. The sender waits twice as long. */
 const STALLED_MS = 3_000;
-/** The sender drops a response at this age, even if the receiver is still pulling others. */
+/** The maximum time that the sender keeps a response, even if the receiver is still pulling other responses. */
 const KEPT_MS_MAX = 120_000;
 
 type Part = Extract<PeerMessage, { kind: 'kvAnswerPart' }>;
@@ -39,7 +39,7 @@ interface KeptForPeer {
   activeAt: MonotonicMs;
 }
 
-/** The sending side. */
+/** The sending side, which stores large responses until they are pulled. */
 export class KeptAnswers {
   readonly #context: ClusterContext;
   readonly #peers: Map<MemberId, KeptForPeer> = new Map();
@@ -124,7 +124,7 @@ interface TransfersFromPeer {
   progressAt: MonotonicMs;
 }
 
-/** The receiving side. */
+/** The receiving side, which pulls large responses from other nodes. */
 export class PulledAnswers {
   readonly #context: ClusterContext;
   readonly #peers: Map<MemberId, TransfersFromPeer> = new Map();
@@ -158,7 +158,7 @@ export class PulledAnswers {
     transfer.received += bytes.length;
     transfer.progressAt = now;
     transfers.progressAt = now;
-    // After the last part, this releases the sender's copy.
+    // Request the next part. After the last part, this request tells the sender to release its copy.
     this.#pull(from, transfer, now, effects);
     if (transfer.received < transfer.size) return;
     transfers.active.delete(id);

@@ -1,11 +1,12 @@
 /**
- * Tracks the remaining time of leases, on the leader only. A lease expires through a log entry once its holder has not
- * renewed it for its whole TTL.
+ * Tracks the remaining time of leases, on the leader only. When a lease has not been renewed for its whole TTL, the
+ * leader expires it through a log entry.
  *
  * A lease never expires early. Time during which this process was not running does not count, because the holder may
- * have tried to renew the lease in vain. A new leader gives each lease the remaining time from its last checkpoint,
- * which is more than actually remains, plus the duration of an election. Leases that are not renewed are checkpointed
- * once a minute. When such a lease is renewed, its full TTL is checkpointed before the holder gets the response.
+ * have tried and failed to renew the lease. A new leader gives each lease the remaining time recorded at its last
+ * checkpoint (which is more than actually remains), plus the duration of an election. Leases that are not being renewed
+ * are checkpointed once a minute. When such a lease is renewed, its full TTL is checkpointed before the holder gets the
+ * response.
  */
 import { DeadlineHeap } from '../../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -21,30 +22,33 @@ import type { KvProposals } from './kv-proposals.ts';
 import type { OpenRequest, PendingRequests } from './pending-requests.ts';
 
 /**
- * The maximum number of leases that expire in one step of `STEP_MS`. This allows about 1,000 per second, so that
- * expirations do not delay other requests.
+ * The maximum number of leases that can expire in each `STEP_MS` interval. This limits expirations to about 1,000 per
+ * second, so that they do not delay other requests.
  */
 const EXPIRIES_PER_STEP = 100;
 const STEP_MS = 100;
 /** The interval at which this node reads the clock while there are leases. */
 const CLOCK_READ_INTERVAL_MS = 500;
-/** Any time beyond this between two clock readings counts as time during which this process was not running. */
+/**
+ * The longest expected gap between two clock readings. Any excess is treated as time during which this process was not
+ * running.
+ */
 const GAP_MS = 1_000;
 const CHECKPOINT_MS = 60_000;
 /** How long a renewal that arrived in time may wait for confirmation that this node is the leader. */
 const CONFIRMATION_MS = 1_000;
-/** The entry that revokes a lease may be rejected, so it is proposed again after this delay. */
+/** The delay before a lease revocation is proposed again, in case the first proposal was rejected. */
 const REVOKE_RETRY_MS = 2_000;
 /**
- * etcd's minimum TTL is one and a half election timeouts, rounded up to whole seconds. With its defaults that is 2 s,
- * which clients expect.
+ * etcd's minimum TTL is one and a half election timeouts, rounded up to whole seconds. With etcd's default settings,
+ * that is 2 s, which is what clients expect.
  */
 const ELECTIONS_MIN = 1.5;
 const SECONDS_MIN = 2;
 
 interface HeldLease {
   readonly ttlMs: number;
-  /** The expiry time on this class's clock, which excludes skipped time. */
+  /** The expiry time on the lease clock, which does not advance while the process is not running. */
   endsAt: number;
   /** The remaining time at the last checkpoint. */
   writtenMs: number;
@@ -57,14 +61,14 @@ export class LeaseClock {
   readonly #context: ClusterContext;
   readonly #pending: PendingRequests;
   readonly #proposals: KvProposals;
-  /** The term in which this node tracks leases, or undefined while it is not the leader. */
+  /** The term for which this node is tracking leases, or undefined while it is not the leader. */
   #term: Term | undefined;
   readonly #held: Map<LeaseId, HeldLease> = new Map();
   /** The time at which each lease is next checked, either to expire it or to checkpoint it. */
   readonly #checks: DeadlineHeap<LeaseId> = new DeadlineHeap();
   #seenAt: MonotonicMs = 0;
   #skippedMs = 0;
-  /** The time at which expirations resume after the limit for one step was reached. */
+  /** The time when expirations resume after the per-step limit was reached. */
   #resumesAt = 0;
 
   constructor(context: ClusterContext, pending: PendingRequests, proposals: KvProposals) {
@@ -93,7 +97,7 @@ export class LeaseClock {
     if (this.#term === undefined || !isLeaseItem(item)) return;
     const applied = decodeKvItem(item);
     if (applied.kind === 'grantLease') {
-      // A second grant of the same ID was rejected, so the first lease keeps its time.
+      // A duplicate grant for the same ID is rejected, so the existing lease keeps its expiry time.
       if (this.#held.has(applied.id)) return;
       const ttlMs = applied.ttlSeconds * 1_000;
       this.#hold(applied.id, { ttlMs, leftMs: ttlMs, writtenMs: ttlMs }, this.#time(now));

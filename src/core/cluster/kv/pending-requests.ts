@@ -1,4 +1,4 @@
-/** Tracks the key-value requests that await a response, and batches the responses of each turn. */
+/** Tracks the key-value requests that are awaiting a response, and batches the responses from each turn. */
 import { ByteWriter } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
@@ -11,13 +11,16 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect, KvOutcome, StoreOutcome } from '../messages.ts';
 import { FIRST_PULLING_ID, KeptAnswers } from './large-answers.ts';
 
-/** Version 0.2.0 cannot pull a response, so the response must fit in one frame. */
+/**
+ * The maximum size of a response to a version 0.2.0 node. That version cannot pull responses, so the response must fit
+ * in one frame.
+ */
 const OLD_ANSWER_BYTES_MAX: number = 4 * 1024 * 1024;
-/** The message that version 0.2.0 sends for a larger response, even if it is the response to a committed write. */
+/** The error message that version 0.2.0 sends instead of a larger response, even for a committed write. */
 export const OLD_TOO_LARGE = 'the answer is too large to be sent between nodes: ask for a part of the range';
 /**
- * Once a turn has sent this much to one node, that node must pull all further responses except small ones, because a
- * link drops what it cannot queue.
+ * The maximum number of response bytes to push to one node in a turn, because a link drops whatever it cannot queue.
+ * The node must pull any further responses, except for small ones.
  */
 const PUSHED_BYTES_MAX: number = 1024 * 1024;
 const SMALL_ANSWER_BYTES = 1_024;
@@ -49,7 +52,7 @@ export type KvCaller =
       /** Whether password hashes are removed from the users in the response. */
       readonly hidesPasswords?: boolean;
     }
-  /** The leader itself, which needs no response. */
+  /** The leader itself, which does not need a response. */
   | { readonly kind: 'nobody' };
 
 /** A request that has been accepted and awaits a response. */
@@ -58,7 +61,7 @@ export interface OpenRequest {
   readonly request: CarriedRequest;
   /** The number of times the request was forwarded before it reached this node. */
   readonly hops: number;
-  /** The time until which the request may be attempted. It is retried only if it is certainly not in any log. */
+  /** The deadline for attempting the request. The request is retried only if it is definitely not in any log. */
   readonly deadline: MonotonicMs;
   /** Whether an earlier attempt has failed. */
   readonly isRetried?: boolean;
@@ -98,7 +101,7 @@ export class PendingRequests {
     this.#retryAt = Math.min(this.#retryAt, now + RETRY_INTERVAL_MS);
   }
 
-  /** Holds a request for a retry. The earlier attempt must certainly not be in any log. */
+  /** Holds a request for a retry. The caller must be certain that the earlier attempt is not in any log. */
   retry(request: OpenRequest, now: MonotonicMs): void {
     this.hold({ ...request, isRetried: true }, now);
   }
@@ -240,7 +243,10 @@ function withStoreResult(answer: CarriedAnswer, result: StoreOnlyResult): Carrie
   return isDone ? { kind: 'store', revision: answer.reply.revision, result } : answer;
 }
 
-/** Returns undefined for responses that are certainly small. Most are, and this avoids encoding them twice. */
+/**
+ * Encodes a response that may be large. Returns undefined for responses that are known to be small, which avoids
+ * encoding most responses twice.
+ */
 function encodeIfLarge(answer: CarriedAnswer): Uint8Array | undefined {
   if (answer.kind === 'refused' || answer.kind === 'unknown') return undefined;
   const result =

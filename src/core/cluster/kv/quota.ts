@@ -1,14 +1,14 @@
 /**
- * Enforces the operator's quota for keys and values, which is below the limit that all replicas check identically. The
- * leader uses its own setting, so it rejects a write before the write enters the log. Entries that are in the log but
- * not yet applied are not counted, so under load the store may exceed the quota by a few MiB.
+ * Enforces the operator's quota for keys and values. The quota is lower than the fixed limit that all replicas check.
+ * It comes from the leader's own settings, so the leader must reject a write before it enters the log. Entries that are
+ * in the log but not yet applied are not counted, so under load the store may exceed the quota by a few MiB.
  */
 import { decodeKvItem } from '../../../wire/kv/batch.ts';
 import type { CarriedRequest } from '../../../wire/kv/request.ts';
 import type { Kv } from '../../kv/kv.ts';
 import type { OpenRequest } from './pending-requests.ts';
 
-/** A transaction of 128 operations may grow the store by this much more than the size of its request. */
+/** The maximum amount by which a transaction with 128 operations can grow the store beyond the size of its request. */
 const OVERHEAD_BYTES_MAX = 16 * 1024;
 
 /** Returns the requests that would exceed the quota. */

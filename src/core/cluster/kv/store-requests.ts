@@ -1,4 +1,4 @@
-/** Converts requests from etcd clients to the form in which they are forwarded and written to the log. */
+/** Converts requests from etcd clients to the form that is forwarded between nodes and written to the log. */
 import { unreachable } from '../../../base/assert.ts';
 import type { BytePool } from '../../../base/byte-pool.ts';
 import type { Random } from '../../../base/random.ts';

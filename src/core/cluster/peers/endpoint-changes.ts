@@ -1,4 +1,4 @@
-/** Turns tag changes into changes of the endpoints that members publish. */
+/** Derives endpoint change events from changes in members' tags. */
 import { type Endpoint, parseEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
 import type { Member } from '../../../model/member.ts';
 import type { NodeEvent } from '../../../model/node-event.ts';
@@ -9,8 +9,8 @@ export class EndpointChanges {
   readonly #published: Map<string, ReadonlyMap<string, Endpoint>> = new Map();
 
   /**
-   * Returns the endpoint changes of `member` since the last call. A member that has left or failed publishes no
-   * endpoints.
+   * Returns the changes to the endpoints of `member` since the last call. A member that has left or failed is treated
+   * as having no endpoints.
    */
   onMember(member: Member): EndpointChanged[] {
     const before = this.#published.get(member.name) ?? new Map<string, Endpoint>();

@@ -1,6 +1,5 @@
 /**
- * Drives the Serf core. It forwards the core's effects and events, and responds to the requests that the core has
- * completed.
+ * Drives the Serf core. It forwards the core's effects and events, and replies to callers when their requests complete.
  */
 import { assert, unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -32,13 +31,13 @@ export class Gossip {
    * requested it.
    */
   readonly #joins: Map<RequestId, Endpoint | undefined> = new Map();
-  /** The other requests from callers to which Serf has not yet responded. */
+  /** All other caller requests that Serf has not responded to yet. */
   readonly #requests: Set<RequestId> = new Set();
   readonly #endpoints: EndpointChanges = new EndpointChanges();
   readonly removed: RemovedMembers;
   /**
-   * Serf's next deadline, which changes only through its inputs and ticks. It is undefined after an input, which forces
-   * a tick.
+   * Serf's next deadline, which can change only on an input or a tick. Each input resets it to undefined to force a
+   * tick.
    */
   #serfDueAt: MonotonicMs | undefined;
   #leaving: RequestId | undefined;
@@ -80,7 +79,10 @@ export class Gossip {
     this.step({ kind: 'setTags', tags: new Map(peers.tags) }, now, effects);
   }
 
-  /** The change is urgent: other nodes need it to explain the shard map that follows within milliseconds. */
+  /**
+   * Publishes whether this node is drained. The update is urgent, because a new shard map follows within milliseconds
+   * and other nodes need the tag to report why the map changed.
+   */
   publishDrained(isDrained: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const tags = this.#fitTags(new Map([[TAG_DRAINED, isDrained ? 'yes' : undefined]]));
     if (this.#context.peers.setTags(tags)) this.step({ kind: 'setTags', tags, isUrgent: true }, now, effects);
@@ -98,15 +100,15 @@ export class Gossip {
     return new Map([...tags].filter(([name]) => !isOptional(name)));
   }
 
-  /** Joins on behalf of a caller, which gets a reply. */
+  /** Starts a join on behalf of a caller, and replies when it completes. */
   join(requestId: RequestId, request: JoinRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#joins.set(requestId, undefined);
     this.step({ ...request, requestId }, now, effects);
   }
 
   /**
-   * Joins through the next address that is due, which is either a discovered address or that of a failed member that
-   * may be back.
+   * Joins through the next address that is due. This is either a discovered address or the address of a failed member
+   * that may have recovered.
    */
   joinNext(now: MonotonicMs, effects: ClusterEffect[]): void {
     const endpoint = this.#context.peers.nextJoin(now);
@@ -116,7 +118,7 @@ export class Gossip {
     this.step({ kind: 'join', requestId, addresses: [endpoint] }, now, effects);
   }
 
-  /** Announces this node's new address to all members, under its next incarnation. */
+  /** Announces this node's new address to all members, with a higher incarnation number. */
   readdress(
     { gossip: advertise, endpoints }: Extract<ClusterRequest, { kind: 'readdress' }>,
     now: MonotonicMs,
@@ -128,7 +130,7 @@ export class Gossip {
     this.step({ kind: 'setTags', tags, advertise }, now, effects);
   }
 
-  /** Passes any other request to gossip on behalf of a caller, which gets a reply. */
+  /** Passes any other request to gossip on behalf of a caller, and replies when it completes. */
   request(requestId: RequestId, request: GossipRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#requests.add(requestId);
     this.step({ ...request, requestId }, now, effects);
@@ -178,7 +180,7 @@ export class Gossip {
     this.#context.clusterIdentity.hasten(now);
   }
 
-  /** Called when the log has removed or readmitted members. */
+  /** Called after a log entry has removed or readmitted members. */
   onRemovals(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { peers, ownMember } = this.#context;
     const own = ownMember.tags().get(TAG_REMOVED);

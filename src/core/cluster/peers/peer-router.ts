@@ -94,8 +94,8 @@ export class PeerRouter {
   }
 
   /**
-   * Handles a frame from outside this node's cluster. A frame that makes this node a member is itself dropped, because
-   * Raft resends it.
+   * Handles a frame from outside this node's cluster. Even if the frame causes this node to join that cluster, it is
+   * not processed any further, because Raft will resend it.
    */
   #onForeign(frame: PeerFrame, effects: ClusterEffect[]): void {
     const { peers, clusterJoin } = this.#context;
@@ -125,7 +125,8 @@ export class PeerRouter {
     const respond = (answer: PeerResponse, out: ClusterEffect[]): void =>
       this.send(frame.from, { kind: 'response', id: request.id, answer }, out);
     if (request.ask === 'describe') {
-      // Stay silent without a leader. No cluster may yield to a leaderless one, which may never elect a leader again.
+      // Do not respond without a leader. Another cluster must not yield to a leaderless one, which may never elect a
+      // leader again.
       if (replica.knownLeader(self, now).leader === undefined) return;
       const voters = replica.configuration.voters.length;
       respond(
@@ -158,8 +159,8 @@ export class PeerRouter {
 }
 
 /**
- * Returns true for routine messages. The components that handle them report any change that affects other components
- * themselves.
+ * Returns true for routine messages. If such a message causes a change that affects other components, the component
+ * that handles it must report the change.
  */
 function isRoutine(message: PeerMessage): boolean {
   const { kind } = message;

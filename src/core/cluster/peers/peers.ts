@@ -1,6 +1,6 @@
 /**
- * Derives the list of peers from Serf's members and their tags, maintains this node's own tags, and chooses the
- * addresses through which to join gossip, or rejoin it after a failure.
+ * Derives the list of peers from Serf's members and their tags, and maintains this node's own tags. It also chooses the
+ * addresses to use for joining gossip, and for rejoining after a failure.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Random, randomBelow } from '../../../base/random.ts';
@@ -36,7 +36,7 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterInput } from '../messages.ts';
 import type { Deployment, NodeTraits } from '../../sharding/messages.ts';
 
-/** The maximum number of discovered addresses that are not members yet. */
+/** The maximum number of discovered addresses to track that do not belong to a member yet. */
 const DISCOVERED_MAX = 256;
 /** The delay before retrying an address that did not respond. It doubles after each attempt, up to the maximum. */
 const RETRY_MIN_MS = 500;
@@ -52,7 +52,7 @@ export const LEADER_PRIORITY_MAX = 100;
 /** The minimum interval between push/pulls that are triggered by a stale member table. */
 const COMPARE_MS = 1_000;
 
-/** A gossip member that is a funknode with the same cluster name as this node. */
+/** A gossip member that runs funknode and has the same cluster name as this node. */
 export interface Peer {
   readonly node: NodeId;
   readonly member: MemberId;
@@ -69,11 +69,11 @@ export interface Peer {
   readonly reads: number;
   /** The leader priority that operators have given the peer. See {@link LEADER_PRIORITY_MAX}. */
   readonly priority: number;
-  /** The minimum number of voters that the peer's options declare, or 0 if they declare none. */
+  /** The minimum number of voters configured on the peer, or 0 if it is not set. */
   readonly votersMin: number;
 }
 
-/** Why a join through an address failed. */
+/** The reason that joining through an address failed. */
 export interface JoinFailure {
   /** The message, in the form `host:port: reason`. */
   readonly text: string;
@@ -100,7 +100,7 @@ export class Peers {
   #named: readonly JoinName[] | undefined;
   /** This node's endpoints, keyed by tag name. */
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
-  /** The message for the operator while this node's address is missing from the machine. */
+  /** The message to show the operator while this node's address is not assigned to any network interface. */
   addressLost: string | undefined;
   #peers: Peer[] | undefined;
   /** The peers, keyed by both node ID and member ID. The keys cannot collide, because a member ID contains an `@`. */
@@ -166,11 +166,11 @@ export class Peers {
    * and all nodes that might be voters (`possible`).
    */
   votersOf(clusterId: ClusterId | undefined, voters: readonly MemberId[]): { known: MemberId[]; possible: MemberId[] } {
-    // The tag of a node that has just joined may not have reached this node yet.
+    // If a node has just joined, its cluster ID tag may not have reached this node yet.
     const isOurs = (peer: Peer): boolean => peer.clusterId === clusterId || peer.clusterId === undefined;
     const all = this.all().filter((peer) => peer.kind === 'voter' && isOurs(peer) && peer.node !== this.#self);
     const alive = all.filter((peer) => peer.isAlive);
-    // The voters may be reachable even if gossip is partitioned, so fall back to all that have not left.
+    // The voters may be reachable even if gossip is partitioned, so fall back to all voters that have not left.
     const likely = alive.length > 0 ? alive : all.filter(({ member }) => !this.hasLeft(member));
     const members = likely.map((peer) => peer.member);
     return { known: members.filter((member) => voters.includes(member)), possible: members };
@@ -197,8 +197,8 @@ export class Peers {
   }
 
   /**
-   * Returns the traits, such as weight and zone, that each node publishes in its tags, including dead nodes. The result
-   * is cached until the members change.
+   * Returns the traits, such as weight and zone, that each node publishes in its tags. Dead nodes are included. The
+   * result is cached until the membership changes.
    */
   traits(): ReadonlyMap<NodeId, NodeTraits> {
     this.#traits ??= new Map(
@@ -233,7 +233,7 @@ export class Peers {
     return this.peer(node)?.member === member && this.#serf.member(node)?.status === 'left';
   }
 
-  /** Returns the time since which gossip has continuously considered the peer alive. */
+  /** Returns the time at which gossip most recently started to consider the peer alive. */
   since({ node }: Peer): MonotonicMs {
     return this.#serf.knownSince(node) ?? Number.NEGATIVE_INFINITY;
   }
@@ -330,8 +330,8 @@ export class Peers {
   }
 
   /**
-   * Like `hasPendingJoins`, but ignores addresses whose join started before `since` and that have not yet accepted a
-   * TCP connection.
+   * Like `hasPendingJoins`, but ignores an address if the join started before `since` and the TCP connection has still
+   * not been accepted.
    */
   isAwaiting(since: MonotonicMs): boolean {
     for (const { endpoint, retryMs, isTrying, nextAt } of this.#found.values()) {
@@ -368,7 +368,7 @@ export class Peers {
   }
 
   /**
-   * Returns the `--join` names through which no join has succeeded, each with the reason. If a name has several
+   * Returns the `--join` names that this node has failed to join, along with the reasons. If a name has several
    * addresses, one successful join is enough.
    */
   unreached(): string[] {
@@ -432,7 +432,10 @@ export class Peers {
     return this.all().some((peer) => !peer.isAlive && this.#serf.member(peer.node)?.status === 'failed');
   }
 
-  /** Evicts the address that has failed most often. Addresses change over time, and the old ones never respond. */
+  /**
+   * Evicts the address that has failed most often. Nodes change their addresses over time, and the old addresses never
+   * respond again.
+   */
   #forgetLeastLikely(): void {
     let least: [key: string, retryMs: number] | undefined;
     for (const [key, { retryMs }] of this.#found) if (least === undefined || retryMs > least[1]) least = [key, retryMs];

@@ -43,7 +43,7 @@ export class RemovedMembers {
     return { kind: 'memberLeft', member: { ...member, status: 'left' } };
   }
 
-  /** Returns the events to report after the log has removed a member or added one again. */
+  /** Returns the events to report after a log entry has removed or readmitted a member. */
   changes(): MemberEvent[] {
     return this.#context.serf.members().flatMap((member) => {
       if (this.has(member) === this.#reportedAsLeft.has(member.name)) return [];

@@ -33,8 +33,8 @@ const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
 type KvRequests = Extract<PeerMessage, { kind: 'kvRequests' }>;
 
 /**
- * Permission to change users implies every other permission. Nodes that lack it either reject such requests
- * (`local-store-access.ts`) or send them to a voter as a client.
+ * Returns true if any of the requests changes users. That permission implies every other permission, so nodes that lack
+ * it either reject such requests (`local-store-access.ts`) or send them to a voter as an ordinary client.
  */
 function changesUsers({ asks }: KvRequests): boolean {
   return asks.some(({ request }) => request.kind === 'item' && isAuthItem(request.item));

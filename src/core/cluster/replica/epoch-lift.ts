@@ -1,7 +1,7 @@
 /**
- * Raises this cluster's fencing tokens above those of a cluster that has yielded to it, because a store that has seen
- * the higher tokens rejects writes with lower ones. Tokens are log indexes, so the leader pads the log, and each node
- * then reacquires its shards.
+ * Raises this cluster's fencing tokens above the tokens of a cluster that has yielded to it. Otherwise, a store that
+ * has seen the higher tokens would reject this cluster's writes. Tokens are log indexes, so the leader pads the log,
+ * and each node then reacquires its shards.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBetween } from '../../../base/random.ts';
@@ -15,14 +15,17 @@ import type { ClusterEffect } from '../messages.ts';
 
 /** The number of entries in each proposal. */
 const BATCH = 500;
-/** The maximum number of padding entries. More would cost a busy cluster more than the higher tokens are worth. */
+/**
+ * The maximum number of padding entries. Beyond this, the cost to a busy cluster outweighs the benefit of higher
+ * tokens.
+ */
 const ENTRIES_MAX = 100_000;
-/** The period over which nodes spread the reacquisition of their shards, so that they do not all do it at once. */
+/** Nodes reacquire their shards at a random time within this period, so that they do not all do so simultaneously. */
 const SPREAD_MS = 2_000;
 /** The delay before retrying if no new map has been committed. */
 const RETRY_MS = 5_000;
 
-/** A no-op command that every version can read: it includes a member that was never excluded. */
+/** A no-op command that every version can read. It is an `include` command for a member that was never excluded. */
 const NO_OP_COMMAND: Uint8Array = encodeCommand({
   kind: 'include',
   member: memberId('-' as NodeId, '0'.repeat(16) as DataId),
@@ -81,7 +84,7 @@ export class EpochLift {
     return false;
   }
 
-  /** Returns the lowest token under which this process serves a shard, or Infinity if it serves none. */
+  /** Returns the lowest fencing token among the shards that this process serves, or Infinity if there are none. */
   #lowestEpoch(): number {
     const { self, shardingDriver } = this.#context.ownMember;
     const map = shardingDriver.sharding.activeMap();

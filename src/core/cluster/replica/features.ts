@@ -1,8 +1,8 @@
 /**
- * Keeps entries that older versions cannot read out of the log until every node in the cluster supports them
+ * Prevents new entry types from being written to the log until every node in the cluster supports them
  * (model/features.ts). The leader then enables the feature with a log entry. From then on, nodes that run older
- * versions are locked out: they receive no entries, snapshots or leases, so that unreadable data does not stop them.
- * They resume once they are upgraded.
+ * versions are locked out. They do not receive entries, snapshots or leases, so they never stop on data that they
+ * cannot read. They resume once they are upgraded.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { FEATURES, type Feature, type FeatureName, type FeatureState, LAST_FEATURE } from '../../../model/features.ts';
@@ -62,17 +62,15 @@ export class Features {
     const requestId = this.#context.nextRequestId();
     this.#proposing = requestId;
     replica.step({ kind: 'propose', requestId, items: [encodeCommand({ kind: 'feature', number })] }, now, effects);
-    // No entry is smaller than this one, so if Raft rejected it, it will also reject the caller's next proposal and
-    // give the reason then.
+    // This is the smallest possible entry. If Raft rejected it, Raft will also reject the caller's next proposal and
+    // report the reason then.
     const { raft } = replica;
     if (this.#proposing === requestId && raft !== undefined) this.#appended = { number, term: raft.term };
     this.#proposing = undefined;
     return undefined;
   }
 
-  /**
-   * Returns the reason why the member cannot be sent requests that need the feature, or undefined if it supports them.
-   */
+  /** Returns an error message if the member does not support the feature, or undefined if it does. */
   refusalBy(member: MemberId, name: FeatureName): string | undefined {
     const feature = FEATURES.find((one) => one.name === name) as Feature;
     const node = nodeIdOf(member);
@@ -116,7 +114,8 @@ export class Features {
   }
 
   /**
-   * Returns true for entries addressed to a voter that has been downgraded. To Raft, they appear to be lost in transit.
+   * Returns true if the effect sends entries to a voter that has been downgraded. Such messages are dropped, which Raft
+   * treats as packet loss.
    */
   isWithheld(effect: ConsensusEffect): boolean {
     return (
@@ -128,8 +127,8 @@ export class Features {
   }
 
   /**
-   * Returns the feature level to advertise when requesting the log from `voter`. Version 0.1.0 understands the request
-   * only if it has no feature level.
+   * Returns the feature level to advertise when requesting the log from `voter`. Version 0.1.0 can parse the request
+   * only if the feature level is omitted.
    */
   readsFor(voter: MemberId): number {
     return (this.#context.peers.peer(nodeIdOf(voter))?.reads ?? 0) === 0 ? 0 : this.reads;

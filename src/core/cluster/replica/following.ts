@@ -8,20 +8,20 @@ import type { LogIndex, MemberId } from '../../../model/ids.ts';
 import type { Entry } from '../../../model/log.ts';
 
 export const FOLLOW_INTERVAL_MS = 100;
-/** A follower switches to another voter after this much silence (ownership.md O-16). */
+/** A follower switches to another voter if it has not heard from the current one for this long (ownership.md O-16). */
 const SILENT_MS = 180;
 /** The time allowed for the leader's first response to arrive through a newly chosen voter. */
 const FIRST_ANSWER_MS = 500;
-/** A voter forgets a follower after this much silence. If the follower is alive, it polls again. */
+/** A voter drops a follower that it has not heard from for this long. If the follower is alive, it will poll again. */
 const FOLLOWER_FORGOTTEN_MS = 1_000;
-/** Entries are resent to a follower that has applied nothing for this long. */
+/** Entries are resent to a follower that has not made any progress for this long. */
 const RESEND_MS = 200;
 /**
  * A node that has never received a response does not know the voters, so it tries one node after another, about one
  * round trip apart.
  */
 const SEEK_INTERVAL_MS = 30;
-/** The limit per voter. Three voters can serve three thousand non-voters. */
+/** The maximum number of followers per voter. It allows three voters to serve three thousand non-voters. */
 const FOLLOWERS_MAX = 2_048;
 const RECENT_ENTRIES_MAX = 2_000;
 const RECENT_BYTES_MAX = 8 * 1024 * 1024;
@@ -58,8 +58,8 @@ export class FollowServer {
   }
 
   /**
-   * Entries that a follower still needs are kept longer. The follower may be receiving a snapshot, and would need
-   * another one if the subsequent entries had been dropped by then.
+   * Evicts the oldest cached entries. Entries that a follower still needs are kept longer, because the follower may be
+   * receiving a snapshot and would need another one if the subsequent entries were dropped in the meantime.
    */
   #forgetOldest(): void {
     let lacked = Number.POSITIVE_INFINITY;
@@ -153,7 +153,7 @@ export class FollowClient {
   #followed: MemberId | undefined;
   #heardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #chosenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** The number of consecutively chosen voters that never responded. */
+  /** The number of voters in a row that were chosen but never responded. */
   #misses = 0;
   #nextAskAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
@@ -222,7 +222,7 @@ export class FollowClient {
   }
 }
 
-/** Returns the entries after `appliedIndex`, or none if there is a gap. */
+/** Returns the entries after `appliedIndex`, or an empty array if there is a gap. */
 export function entriesAfterApplied(entries: readonly Entry[], appliedIndex: LogIndex): readonly Entry[] {
   const start = entries.findIndex((entry) => entry.index === appliedIndex + 1);
   return start < 0 ? [] : entries.slice(start);

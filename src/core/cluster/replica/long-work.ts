@@ -1,6 +1,6 @@
 /**
- * Runs work that takes seconds when the state is large. Images are serialized and deserialized in steps of a few
- * milliseconds, with other turns in between, so that heartbeats, leases and clients are not delayed.
+ * Runs tasks that take seconds when the state is large. State images are serialized and deserialized in steps of a few
+ * milliseconds, interleaved with other turns, so that heartbeats, leases and clients are not delayed.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Steps } from '../../../base/steps.ts';

@@ -14,7 +14,7 @@ import type { ClusterEffect } from '../messages.ts';
  *
  * - `min-voters`: the declared minimum number of voters.
  * - `shrunk-from`: the number of voters before graceful stops reduced it.
- * - `all-read`: the highest feature that every member of the Raft group was last seen to support.
+ * - `all-read`: the highest feature supported by all members of the Raft group, according to their last known tags.
  */
 export type RecordName = 'min-voters' | 'shrunk-from' | 'all-read';
 

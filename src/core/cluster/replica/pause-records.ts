@@ -1,4 +1,4 @@
-/** The pauses in the replicated state, which are a pure function of the log. */
+/** Maintains the list of pauses in the replicated state. The list is a pure function of the log. */
 import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { LogIndex } from '../../../model/ids.ts';
@@ -7,7 +7,10 @@ import type { Command } from '../../../wire/command/command.ts';
 
 type PauseCommand = Extract<Command, { kind: 'pause' | 'resume' }>;
 
-/** Returns the pauses that result from a command. Pauses that have expired by the command's time are dropped. */
+/**
+ * Returns the list of pauses after applying a command. Pauses that have expired as of the command's timestamp are
+ * dropped.
+ */
 export function pausesAfter(before: readonly Pause[], command: PauseCommand, index: LogIndex): readonly Pause[] {
   const { holder, timeMs } = command;
   const others = before.filter((pause) => pause.holder !== holder && pause.endsAt > timeMs);
@@ -22,7 +25,7 @@ export function writePauses(out: ByteWriter, pauses: readonly Pause[]): void {
     out.text(holder).text(reason).u64(endsAt).varint(voters).varint(index);
 }
 
-/** Throws {@link DecodeError}. */
+/** Decodes a list of pauses. Throws {@link DecodeError} if the data is malformed. */
 export function readPauses(bytes: Uint8Array): Pause[] {
   const reader = new ByteReader(bytes);
   const count = reader.varint();

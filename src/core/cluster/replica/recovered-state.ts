@@ -20,7 +20,7 @@ export interface RecoveredState {
   readonly last: LogId;
   /** The number of entries that are not known to be committed. Recovery treats them as committed. */
   readonly uncertain: number;
-  /** Undefined if the log never belonged to a cluster. */
+  /** The cluster's creation record, or undefined if the log never belonged to a cluster. */
   readonly founding: CreationRecord | undefined;
   readonly configuration: Configuration;
   readonly shardMapVersion: LogIndex;
@@ -35,7 +35,7 @@ export interface ForcedState extends RecoveredState {
   readonly image: Uint8Array;
   /** The revision of the store in the image. */
   readonly revision: Revision;
-  /** The earliest time whose floors are above the old state's counters. */
+  /** The earliest time that yields counter floors above the old state's counters. */
   readonly floorNeededMs: number;
 }
 
@@ -45,9 +45,9 @@ export function recoveredState(log: RecoveredLog): RecoveredState {
 
 /**
  * Computes the initial state of a new cluster. `replaced` is the cluster that it replaces, or undefined if the old
- * cluster may keep running (as with a restored copy). `floorMs` is the time whose floors the counters start from
- * (raft.md I-29). Without it, the state is only a placeholder, whose index is lower than that of any state with a
- * floor.
+ * cluster may keep running (as with a restored copy). The counters start at the floors derived from the time `floorMs`
+ * (raft.md I-29). If `floorMs` is omitted, the state is only a placeholder, with a lower index than any state that has
+ * a floor.
  */
 export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: number): ForcedState {
   const { state, map } = replay(log);
@@ -66,7 +66,7 @@ export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: n
     const data = encodeCommand({ kind: 'exclude', member });
     state.apply({ index, term: base.term, kind: 'command', data });
   }
-  // The new cluster keeps the declared minimum number of voters, but does not inherit the record of a shrink.
+  // The new cluster keeps the declared minimum number of voters, but does not inherit the `shrunk-from` record.
   for (const member of recordMembers('shrunk-from').filter((one) => state.isExcluded(one))) {
     index = (index + 1) as LogIndex;
     state.apply({ index, term: base.term, kind: 'command', data: encodeCommand({ kind: 'include', member }) });

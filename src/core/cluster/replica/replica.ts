@@ -28,8 +28,8 @@ import { ChecksumExchange } from './state-checksums.ts';
 import { applyEntry, unreadableSnapshot } from './unreadable-state.ts';
 
 /**
- * After this much silence from the leader, this node considers itself leaderless. It is longer than both an election
- * and a follower's switch to another voter.
+ * This node considers itself leaderless if it has not heard from the leader for this long. The timeout is longer than
+ * an election takes, and longer than a follower needs to switch to another voter.
  */
 const LEADER_SILENT_MS = 1_000;
 
@@ -65,7 +65,7 @@ export class Replica {
   clusterId: ClusterId | undefined;
   /** The cluster that this cluster has yielded to. While it is set, nothing new is written. */
   yieldsTo: ClusterId | undefined;
-  /** The reason why this node must stop, if there is one. */
+  /** The reason that this node must stop, if any. */
   stopReason: string | undefined;
   /** The timing settings from the entry that created the cluster, which may not have been applied yet. */
   timing: Timing | undefined;
@@ -85,12 +85,15 @@ export class Replica {
     return this.#self;
   }
 
-  /** Undefined until the log is opened, which never happens outside the Raft group. */
+  /**
+   * The consensus backend. It is undefined until the log is opened, which never happens on nodes outside the Raft
+   * group.
+   */
   get raft(): Consensus | undefined {
     return this.#consensus;
   }
 
-  /** The log that all nodes share when a standalone etcd stores it. Undefined until it is opened. */
+  /** The log that all nodes share when it is stored in a standalone etcd. It is undefined until the log is opened. */
   get sharedLog(): EtcdLog | undefined {
     return this.#sharedLog;
   }
@@ -101,8 +104,8 @@ export class Replica {
   }
 
   /**
-   * The exit code that goes with `stopReason`. It blames either this node's software (EX_SOFTWARE) or the data in a
-   * shared log (EX_DATAERR).
+   * The exit code for `stopReason`. It indicates a fault either in this node's software (EX_SOFTWARE) or in the data in
+   * a shared log (EX_DATAERR).
    */
   get stopCode(): number {
     return this.hasVoters ? 70 : 65;
@@ -113,7 +116,10 @@ export class Replica {
     return this.#client.followed;
   }
 
-  /** The latest configuration that this node knows: the one in its log, or otherwise the applied one. */
+  /**
+   * The latest configuration known to this node. It comes from the node's own log if possible, and otherwise from the
+   * applied state.
+   */
   get configuration(): Configuration {
     const own = this.#consensus?.configuration;
     return own === undefined || own.voters.length === 0 || this.#isStateAheadOfLog ? this.state.configuration : own;
@@ -131,8 +137,8 @@ export class Replica {
   }
 
   /**
-   * Handles this member having been removed from the group while it was cut off. To record the removal on disk, the log
-   * is replaced with the state received from a voter, provided that the state covers the whole log.
+   * Handles the case where this member was removed from the group while it was disconnected. To record the removal on
+   * disk, it replaces the log with the state received from a voter, provided that the state covers the whole log.
    */
   forgetMembership(self: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     const isDropped =
@@ -143,8 +149,8 @@ export class Replica {
   }
 
   /**
-   * Whether the state came from a voter and is ahead of the log, while no leader is sending messages. If so, the group
-   * may have removed this member.
+   * Whether the state was received from a voter and is ahead of the log, and this node is not hearing from a leader. If
+   * so, the group may have removed this member.
    */
   get #isStateAheadOfLog(): boolean {
     const raft = this.#consensus;
@@ -152,8 +158,8 @@ export class Replica {
   }
 
   /**
-   * Raft's own state is not enough to decide this, because learners have no election timer and keep reporting a dead
-   * leader.
+   * Returns true if the leader is known to be alive. Raft's own state is not enough to decide this, because learners
+   * have no election timer and keep reporting a dead leader.
    */
   #hasLiveLeaderAt(now: MonotonicMs): boolean {
     if (this.#consensus?.leader === undefined) return false;
@@ -345,7 +351,7 @@ export class Replica {
     }
     this.messagesReceived += 1;
     this.step({ kind: 'message', from, message }, now, effects);
-    // Compare after the step, so that the first message from a new leader counts.
+    // Check the sender after the step, so that the first message from a new leader also updates the time.
     if (from === this.#consensus.leader) this.#leaderHeardAt = now;
   }
 
@@ -451,8 +457,8 @@ export class Replica {
   }
 
   /**
-   * Returns true if a response from the followed voter should be accepted. A member that has a leader takes its state
-   * only from its log, so that a late response cannot change the state on which a leader has based its plans.
+   * Returns true if a response from the followed voter should be accepted. A member that has a leader updates its state
+   * only from its own log, so that a late response cannot change state that the leader has already used for planning.
    */
   #isFollowAnswer(from: MemberId, now: MonotonicMs): boolean {
     return !this.#hasLiveLeaderAt(now) && this.#client.onHeard(from, now);
@@ -505,7 +511,8 @@ export class Replica {
   }
 
   /**
-   * Returns the steps that serialize the replicated state as of the first step, or undefined if there is no state yet.
+   * Returns a generator that serializes the replicated state incrementally, or undefined if there is no state yet. The
+   * image reflects the state at the time of the first step.
    */
   image(): { readonly meta: SnapshotMeta; readonly steps: Steps<Uint8Array> } | undefined {
     if (this.clusterId === undefined || this.state.appliedIndex === NO_INDEX) return undefined;

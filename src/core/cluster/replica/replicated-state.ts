@@ -25,8 +25,8 @@ import { isNumberRecord } from './number-records.ts';
 import { pausesAfter, readPauses, writePauses } from './pause-records.ts';
 
 /**
- * The image format without sections. A state that needs no sections uses it, so that older versions compute the same
- * digest.
+ * The image format without sections. It is used whenever the state does not need any sections, so that older versions
+ * compute the same digest.
  */
 const IMAGE_PLAIN = 1;
 /**
@@ -41,7 +41,8 @@ const SECTION_FEATURES = 11;
 const SECTION_PAUSES = 12;
 const SMALL_IMAGE_BYTES = 1_024 * 1_024;
 /**
- * The maximum number of removed members, which allows for one per machine. Beyond this limit, the oldest is forgotten.
+ * The maximum number of removed members to remember, which is enough for one per machine. Beyond this limit, the oldest
+ * is dropped.
  */
 const EXCLUDED_MAX = 1024;
 
@@ -113,7 +114,7 @@ export class ReplicatedState {
     return this.#permit;
   }
 
-  /** The pauses, including expired ones until the next pause or resume command is applied. */
+  /** The recorded pauses. Expired pauses stay in the list until the next pause or resume command is applied. */
   get pauses(): readonly Pause[] {
     return this.#pauses;
   }
@@ -139,8 +140,8 @@ export class ReplicatedState {
   }
 
   /**
-   * Returns true if the member has been excluded and is no longer in the group. An excluded voter that the group cannot
-   * do without keeps its vote.
+   * Returns true if the member has been excluded and is no longer in the group. An excluded voter keeps its vote as
+   * long as the group needs it.
    */
   hasRemoved(member: MemberId): boolean {
     const { voters, votersOutgoing, learners } = this.#configuration;
@@ -186,8 +187,8 @@ export class ReplicatedState {
       yield* this.kv.imageSteps(out);
       end();
     }
-    // The buffer is larger than needed. A large buffer is not copied, because its unused part is never written and so
-    // takes no memory.
+    // The buffer is larger than needed. A large buffer is returned without copying, because its unused part is never
+    // written to and so does not consume physical memory.
     return out.size < SMALL_IMAGE_BYTES ? out.finish() : out.take();
   }
 
@@ -219,8 +220,7 @@ export class ReplicatedState {
   }
 
   #writeSections(out: ByteWriter): void {
-    // This section comes first, so that an older version stops at the point where it can learn which version to
-    // install.
+    // This section comes first, so that an older version fails here, where it can report which version to install.
     if (this.#features.size > 0) out.u8(SECTION_FEATURES).section((section) => writeFeatures(section, this.#features));
     if (this.#pauses.length > 0) out.u8(SECTION_PAUSES).section((section) => writePauses(section, this.#pauses));
     const permit = this.#permit;
@@ -277,11 +277,11 @@ export class ReplicatedState {
   }
 
   #applyCommand(entry: Entry, command: Command, wanted: WantedResults): Applied {
-    // The first key changes the image format.
+    // Writing the first key changes the image format, which also invalidates the cached digest.
     if (command.kind !== 'kv' || this.kv.isUntouched) this.#baseDigest = undefined;
     switch (command.kind) {
       case 'create':
-        // Only the first record counts, because nodes already rely on it.
+        // Ignore any later creation record, because nodes already rely on the first one.
         this.#creation ??= toCreationRecord(command);
         return { kind: 'created' };
       case 'shard':
@@ -300,7 +300,7 @@ export class ReplicatedState {
         return { kind: 'exclusions' };
       case 'takePermit': {
         const before = this.#permit;
-        // Of two concurrent requests, the first gets the permit. The holder may extend it.
+        // If two requests race, the first one gets the permit. The current holder may extend it.
         if (before !== undefined && before.holder !== command.holder) return { kind: 'nothing' };
         const { holder, node, boot, leaseMs } = command;
         this.#permit = { holder, node, boot, leaseMs, index: entry.index };
@@ -337,8 +337,8 @@ export class ReplicatedState {
 const REPLACED_PREFIX = 'replaced.';
 
 /**
- * Returns the member ID that records that this cluster replaces another one. The record is encoded as the exclusion of
- * a member that does not exist, so that every version can read it, keep it in snapshots and arrive at the same state.
+ * Returns the member ID used to record that this cluster replaces another one. The record is encoded as the exclusion
+ * of a nonexistent member, so that every version can read it, keep it in snapshots and arrive at the same state.
  */
 export function replacedMember(clusterId: ClusterId): MemberId {
   return memberId(`${REPLACED_PREFIX}${clusterId}` as NodeId, '0'.repeat(16) as DataId);
@@ -446,7 +446,7 @@ function toCreationRecord({
   return { clusterName, createdMs, shardCount, ...(timing && { timing }) };
 }
 
-/** The forms of the creation record in an image: absent, without timing, and with timing. */
+/** The variants of the creation record in an image: absent, without timing settings, and with timing settings. */
 const NO_CREATION = 0;
 const CREATION = 1;
 const CREATION_TIMED = 2;
@@ -471,8 +471,8 @@ function readCreation(reader: ByteReader): CreationRecord | undefined {
 }
 
 /**
- * Returns the creation record from a log's snapshot or second entry. It also returns undefined if the record cannot be
- * decoded, because that error is reported when the state is restored.
+ * Returns the creation record from a log's snapshot or second entry. Returns undefined if the record is missing or
+ * cannot be decoded. A decoding error is reported later, when the state is restored.
  */
 export function findCreationRecord({ snapshot, entries }: RecoveredLog): CreationRecord | undefined {
   try {

@@ -10,8 +10,8 @@ export interface SnapshotPolicy {
    */
   readonly entries: number;
   /**
-   * The total size of entries that triggers a snapshot earlier, with up to 50% added at random. It also roughly limits
-   * the size of the entries retained before a snapshot.
+   * The total size of new entries that triggers an early snapshot, with up to 50% added at random. It also roughly
+   * limits the size of the entries retained before a snapshot.
    */
   readonly bytes: number;
   /** The number of entries retained before a snapshot, so that a slow peer can catch up without the snapshot. */
@@ -33,11 +33,11 @@ const LARGE_STATE_BYTES: number = 160 * 1024 * 1024;
  */
 const INTERVAL_FACTOR_MAX = 4;
 /**
- * The multiplier for the random jitter of the byte threshold. A busy cluster writes a tenth of that threshold in less
- * time than a snapshot takes.
+ * The factor by which the byte threshold's jitter exceeds the entry threshold's. A 10% jitter would be too small,
+ * because a busy cluster writes that much in less time than a snapshot takes.
  */
 const BYTES_SPREAD = 5;
-/** The granularity with which the log is compacted by size, as a fraction of `bytes`. */
+/** The granularity of size-based log compaction, as a fraction of `bytes`. */
 const MARK_FRACTION: number = 1 / 16;
 
 /** An entry's index, and the total size of all entries applied before it. */
@@ -54,7 +54,7 @@ export class SnapshotSchedule {
   #bytesAfter: number;
   #bytesSince = 0;
   #bytesApplied = 0;
-  /** The marks, oldest first. They go back no further than the log could be retained. */
+  /** The marks, oldest first. They cover only as much of the log as could be retained. */
   readonly #marks: Mark[] = [];
   #isPending = false;
   /** Set when the disk is nearly full. The next snapshot is then due immediately, and retains no earlier entries. */
@@ -90,7 +90,7 @@ export class SnapshotSchedule {
     this.#isUrgent = true;
   }
 
-  /** `stateBytes` is the approximate size of the snapshot. */
+  /** Returns true if a snapshot should be taken now. `stateBytes` is its approximate size. */
   isDue(applied: LogIndex, stateBytes: number): boolean {
     if (this.#isPending) return false;
     const entries = applied - this.#index;

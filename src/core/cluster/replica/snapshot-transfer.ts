@@ -96,8 +96,8 @@ export class SnapshotSender {
 export class SnapshotReceiver {
   #key = '';
   /**
-   * The buffer for the whole snapshot. It is allocated up front, so each chunk is copied once and the whole is never
-   * copied.
+   * The buffer for the whole snapshot. It is allocated up front, so each chunk is copied once and no final
+   * concatenation is needed.
    */
   #bytes: Uint8Array = EMPTY_BYTES;
   #offset = 0;

@@ -44,8 +44,8 @@ export class Snapshots {
   #preparing: { readonly index: LogIndex; readonly receivers: Map<MemberId, Receiver> } | undefined;
   #isReading = false;
   /**
-   * The snapshots that have been offered to Raft. They are keyed by their header, which Raft retains for as long as it
-   * may request the installation.
+   * The snapshots that have been offered to Raft. They are keyed by their header, which Raft keeps a reference to for
+   * as long as it might ask to install the snapshot.
    */
   readonly #offered: WeakMap<SnapshotMeta, Received> = new WeakMap();
   /** The snapshot that is replacing the log. */
@@ -115,8 +115,8 @@ export class Snapshots {
   #takeIfDue(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { state, sharedLog } = this.#replica;
     const { appliedIndex } = state;
-    // A node that followed a voter before it became a member is ahead of its log, and a snapshot that is being
-    // installed is newer than the state.
+    // The state can be out of sync with the log in two ways. A node that followed a voter before it became a member is
+    // ahead of its log, and a snapshot that is being installed is newer than the state.
     const isOutOfSyncWithLog = this.#committedIndex !== appliedIndex || this.#isInstalling;
     if (
       isOutOfSyncWithLog ||
@@ -138,7 +138,7 @@ export class Snapshots {
     if (isLate) this.onRefused();
     else if (sharedLog !== undefined) sharedLog.keepImage(copy.meta, copy.bytes, now);
     else {
-      // Members that are being sent a snapshot still need the entries that follow it.
+      // Members that are receiving a snapshot still need the entries that follow it.
       const floor = raft?.compactFloor ?? Number.POSITIVE_INFINITY;
       effects.push({ kind: 'saveSnapshot', ...copy, keepFrom: Math.max(1, Math.min(floor, keepFrom)) as LogIndex });
     }
@@ -170,8 +170,8 @@ export class Snapshots {
    */
   send(to: MemberId, forRaft: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const receiver = { to, forRaft, term: this.#replica.raft?.term ?? NO_TERM };
-    // An image can be shared if it is no older than the latest snapshot, because the log still has all entries after
-    // it.
+    // The image being prepared can be reused if it is at least as recent as the latest snapshot, because the log still
+    // has all subsequent entries.
     if (this.#preparing !== undefined && this.#preparing.index >= this.index) {
       this.#preparing.receivers.set(to, receiver);
       return;
@@ -244,8 +244,8 @@ export class Snapshots {
   }
 
   /**
-   * Offers Raft a snapshot to replace its log. Only one is handled at a time, and Raft requests another if it still
-   * needs one.
+   * Offers a received snapshot to Raft as a replacement for its log. Only one snapshot is handled at a time, and Raft
+   * requests another if it still needs one.
    */
   #onReceived(
     from: MemberId,
@@ -254,7 +254,7 @@ export class Snapshots {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    // An unreadable snapshot is not installed, because it would stop this node at every startup.
+    // An unreadable snapshot is not installed, because this node would then fail on every startup.
     if (!(image instanceof DecodeError)) {
       this.#offered.set(meta, { meta, bytes, image });
       this.#replica.step({ kind: 'snapshotReceived', from, term, meta }, now, effects);

@@ -18,14 +18,14 @@ const KEPT_MAX = 8;
 const REPORTS_MAX = 1_024;
 
 export type DigestVerdict =
-  /** A majority of the voters has `digest` at this index, and the listed members have a different one. */
+  /** A majority of the voters reported `digest` at this index, and the listed members reported a different digest. */
   | {
       readonly kind: 'differ';
       readonly index: LogIndex;
       readonly digest: number;
       readonly members: readonly MemberId[];
     }
-  /** The digests of all voters are known, and no majority agrees. */
+  /** All voters have reported their digests, and none of the digests has a majority. */
   | { readonly kind: 'undecided'; readonly index: LogIndex };
 
 interface Reports {
@@ -73,7 +73,7 @@ export class StateChecksums {
     return members.length === 0 ? undefined : { kind: 'differ', index, digest, members };
   }
 
-  /** Returns undefined if the index is older than the ones that are kept. */
+  /** Returns the reports for an index, or undefined if the index is too old to be tracked. */
   #at(index: LogIndex): Reports | undefined {
     const found = this.#reports.get(index);
     if (found !== undefined) return found;
@@ -131,7 +131,7 @@ export class ChecksumExchange {
     this.#own.clear();
   }
 
-  /** Returns a reason if this node must stop. */
+  /** Handles a digest report or a mismatch notification. Returns a reason if this node must stop. */
   onMessage(from: MemberId, message: ChecksumMessage, effects: ClusterEffect[]): string | undefined {
     const { self, raft } = this.#replica;
     const leader = raft?.leader;

@@ -1,7 +1,7 @@
 /**
- * Computes the initial counters of a restored or forced cluster. A backup does not show how far the lost cluster had
- * advanced, so the counters start at a function of time that grows faster than any cluster's counters. See "Fencing
- * tokens after a restore" in recovery.md.
+ * Computes the initial counters of a restored or forcibly recovered cluster. A backup does not show how far the lost
+ * cluster had advanced, so the counters start at a floor that is derived from the current time and grows faster than
+ * any cluster's counters. See "Fencing tokens after a restore" in recovery.md.
  *
  * Never change the origin or the rates in a way that lowers a floor, because clusters restored by earlier releases
  * depend on them.
@@ -22,9 +22,9 @@ const ENTRIES_PER_MS = 40;
 const MS_PER_TERM = 100;
 
 export interface Counters {
-  /** Shard epochs and map versions are log indexes. */
+  /** The log index, which is also the source of shard epochs and map versions. */
   readonly index: LogIndex;
-  /** Lock tokens are revisions. */
+  /** The store revision, which is also the source of lock tokens. */
   readonly revision: Revision;
   readonly term: Term;
 }
@@ -39,7 +39,7 @@ export function floorsAt(timeMs: number): Counters {
   };
 }
 
-/** Returns the earliest time, in Unix milliseconds, whose floors are above the given index and revision. */
+/** Returns the earliest time, in Unix milliseconds, at which the floors exceed the given index and revision. */
 export function firstTimeAbove(index: LogIndex, revision: Revision = 0): number {
   return FLOOR_TIME_MIN_MS + 1 + Math.floor(Math.max(index / ENTRIES_PER_MS, revision / REVISIONS_PER_MS));
 }

@@ -1,5 +1,5 @@
 /**
- * Tracks nodes from which shards are temporarily withheld because they failed repeatedly (`--flap-hold`,
+ * Tracks nodes that are temporarily not assigned shards because they have failed repeatedly (`--flap-hold`,
  * ownership.md section 5). Only the leader knows which nodes are affected and for how long, so a node that is waiting
  * for shards queries the leader in order to inform its operator.
  */
@@ -56,7 +56,10 @@ export class ShardHolds {
     this.#context.router.sendToNode(leader, { kind: 'request', id: 0, ask: 'shardHold' }, effects);
   }
 
-  /** Returns the response for a node that is waiting for shards, or undefined if this node has no hold on it. */
+  /**
+   * Returns the response for a node that is waiting for shards, or undefined if this leader is not withholding shards
+   * from it.
+   */
   answerTo(member: MemberId, now: MonotonicMs): PeerResponse | undefined {
     const hold = this.#held.get(nodeIdOf(member));
     if (hold === undefined || hold.until <= now) return undefined;

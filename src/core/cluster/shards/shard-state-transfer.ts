@@ -27,7 +27,7 @@ const MESSAGE_BYTES = 256 * 1024;
 /** The approximate overhead of a piece, excluding its payload. */
 const PIECE_HEAD_BYTES = 16;
 const RESEND_MS = 50;
-/** The margin before the deadline, which ensures that the release is acknowledged to the leader in time. */
+/** The safety margin before the release deadline, which leaves time to acknowledge the release to the leader. */
 const DEADLINE_MARGIN_MS = 25;
 /** The maximum total size of the state buffered for shards that this node does not own yet. */
 const INCOMING_BYTES_MAX = 2 * HANDED_OVER_BYTES_MAX;
@@ -76,7 +76,7 @@ export class ShardStateTransfer {
    * staying, its state is returned to the application.
    */
   readonly #own: Map<ShardId, { readonly epoch: LogIndex; readonly bytes: Uint8Array }> = new Map();
-  /** The state of shards that have started on this node, which is kept until the application fetches it. */
+  /** The state of shards that this node has started to serve. It is kept until the application fetches it. */
   readonly #ready: Map<ShardId, { readonly epoch: LogIndex; readonly bytes: Uint8Array }> = new Map();
   readonly stats: HandOverStats = {
     statesSent: 0,
@@ -112,7 +112,7 @@ export class ShardStateTransfer {
     this.#releasing = releasing;
   }
 
-  /** Called when the release no longer applies. */
+  /** Called when the release request is no longer in effect. */
   onReleaseOver(version: LogIndex): void {
     if (this.#releasing?.version === version) this.#cancel();
   }
@@ -172,8 +172,8 @@ export class ShardStateTransfer {
   }
 
   /**
-   * Called when the commit of `version` has started these shards. Makes the states received for that version available
-   * to `fetch`.
+   * Called when this node starts serving these shards because map `version` was committed. Makes the state received for
+   * that version available to `fetch`.
    */
   onStart(
     started: {
@@ -202,7 +202,7 @@ export class ShardStateTransfer {
     for (const shard of this.#own.keys()) if (!isOwn(shard)) this.#own.delete(shard);
   }
 
-  /** Returns each state only once. */
+  /** Returns and removes the state that was handed over for a shard, so it can be fetched only once. */
   fetch(shard: ShardId, epoch: LogIndex): Uint8Array | undefined {
     const ready = this.#ready.get(shard);
     this.#ready.delete(shard);

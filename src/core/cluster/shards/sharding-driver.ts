@@ -31,17 +31,17 @@ import { ShardStateTransfer, type StateAck, type StateMessage } from './shard-st
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /**
- * The maximum number of routes. Each owner has one route, which is the member through which responses reach it if it is
- * outside the Raft group.
+ * The maximum number of routes. Each owner has one route, which identifies the member that relays responses to it if it
+ * is outside the Raft group.
  */
 const ROUTES_MAX = 8_192;
 
 /** The latest inputs to the sharding core, which are kept so that only changes are passed on. */
 interface LastInputs {
   leader: NodeId | undefined;
-  /** Undefined until a term has been passed. */
+  /** The term, or undefined if none has been passed to the core yet. */
   term: Term | undefined;
-  /** Like `isSettled`, this is undefined until a value has been passed since the last leadership change. */
+  /** The leader lease's expiry time. Like `isSettled`, it is reset to undefined whenever leadership changes. */
   lease: MonotonicMs | undefined;
   isSettled: boolean | undefined;
   isReady: boolean;
@@ -49,7 +49,7 @@ interface LastInputs {
 
 export class ShardingDriver {
   readonly sharding: Sharding;
-  /** The boot of this process, which is chosen at startup and again by each `renewOwnership`. */
+  /** This process's boot ID, which is generated at startup and again on each call to `renewOwnership`. */
   readonly boot: Boot;
   readonly stateTransfer: ShardStateTransfer;
   readonly #context: ClusterContext;
@@ -84,14 +84,15 @@ export class ShardingDriver {
   }
 
   /**
-   * Takes over from an earlier boot of this process. The replicated state and the leader carry over, but no leases are
-   * held or granted yet.
+   * Takes over from the driver for this process's previous boot ID. The replicated state and the known leader carry
+   * over, but the new driver does not hold or grant any leases yet.
    */
   continueFrom(before: ShardingDriver, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { appliedIndex } = this.#context.ownMember.replica.state;
     this.step({ kind: 'imageInstalled', index: appliedIndex, image: before.sharding.image() }, now, effects);
     if (before.#election === undefined) return;
-    // Like a new leader, this boot does not know which leases were granted, so every lease wait starts now (O-14).
+    // Like a new leader, this driver does not know which leases were granted, so the wait for them to expire starts now
+    // (O-14).
     this.onRaftEvent({ ...before.#election, electedAt: now, restedOnLease: undefined }, now, effects);
     this.onApplied(appliedIndex, now, effects);
   }
@@ -149,7 +150,8 @@ export class ShardingDriver {
     if (event.kind === 'becameLeader') {
       this.#election = event;
       this.#routes.clear();
-      // O-13 needs the voters, and no event is emitted for a configuration that was loaded from a snapshot on disk.
+      // Rule O-13 requires the list of voters. Report it here, because no event is emitted for a configuration that was
+      // loaded from a snapshot on disk.
       this.#reportVoters(this.#context.ownMember.replica.configuration, now, effects);
       this.#reportLeadership(false, now, effects);
     } else if (event.kind === 'steppedDown') {
@@ -173,7 +175,7 @@ export class ShardingDriver {
       effects.push({ kind: 'stop', reason: unreadableEntry(entry.index, command), exitCode: 70 });
       return;
     }
-    // Ignore a command that the leader of a different term proposed (raft.md 6.5).
+    // Ignore a command that was proposed by the leader of a different term (raft.md 6.5).
     if (command.term !== entry.term) return;
     this.step({ kind: 'applied', index: entry.index, term: entry.term, command }, now, effects);
   }
@@ -312,8 +314,8 @@ export class ShardingDriver {
   }
 
   /**
-   * A node that an operator has removed, or that cannot read the log, gets no lease, so its shards move as if it were
-   * dead.
+   * Returns true if an operator has removed the node, or if it cannot read the log. Such a node is not granted a lease,
+   * so its shards move as if it were dead.
    */
   #isExcluded(node: NodeId): boolean {
     const { peers, ownMember } = this.#context;
@@ -333,7 +335,7 @@ export class ShardingDriver {
         const { replica, self } = ownMember;
         const to = replica.isInGroup(self) ? replica.raft?.leader : replica.followed;
         const bytes = encodeLeaseMessage(effect.message);
-        // A leader serves under its leader lease, and sends nothing to itself (O-3).
+        // The leader serves its shards under the leader lease, so it does not send lease messages to itself (O-3).
         if (to !== undefined && to !== self) router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects);
         return;
       }
@@ -431,8 +433,8 @@ export class ShardingDriver {
 
   #reportLeadership(isReady: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const election = this.#election;
-    // A new leader's shards switch from its shard lease to its leader lease in one step (O-3), so the leader lease's
-    // expiry must be known first.
+    // A new leader's shards switch from its shard lease to its leader lease atomically (O-3), so the core must know the
+    // leader lease's expiry time first.
     const until = isReady ? this.#context.ownMember.replica.raft?.leaderLeaseUntil : undefined;
     if (until !== undefined) this.step({ kind: 'leaderLease', until }, now, effects);
     this.#last = { ...this.#last, lease: undefined, isSettled: undefined, isReady };

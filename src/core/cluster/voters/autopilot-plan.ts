@@ -28,7 +28,7 @@ const LEARNERS_MAX = 4;
 
 export interface VoterCandidate {
   readonly member: MemberId;
-  /** The time since which gossip has considered the member alive. */
+  /** The time at which gossip most recently started to consider the member alive. */
   readonly aliveSince: MonotonicMs;
 }
 
@@ -46,7 +46,9 @@ export interface AutopilotInput {
   readonly now: MonotonicMs;
   readonly configuration: Configuration;
   readonly votersWanted: number;
-  /** The declared minimum number of voters, or 0 if none was declared. Only an operator may go below it. */
+  /**
+   * The declared minimum number of voters, or 0 if none was declared. Only an operator can shrink the group below it.
+   */
   readonly votersMin: number;
   readonly isAutoJoin: boolean;
   /** Whether an operator has paused voluntary moves. */
@@ -57,7 +59,7 @@ export interface AutopilotInput {
    */
   readonly candidates: readonly VoterCandidate[];
   readonly isCaughtUp: (member: MemberId) => boolean;
-  /** Returns how long the member has been failed or unknown in gossip, or 0 if it is alive. */
+  /** Returns how long gossip has considered the member failed or unknown, or 0 if it is alive. */
   readonly absentForMs: (member: MemberId) => number;
   /** Returns true if the member has left gossip gracefully and does not respond to the leader. */
   readonly hasLeft: (member: MemberId) => boolean;
@@ -71,7 +73,7 @@ export interface AutopilotInput {
   /** Whether the cluster was created less than a minute ago. */
   readonly isNewCluster: boolean;
   readonly lastChangeAt: MonotonicMs;
-  /** The time since which the number of voters has been even, or undefined if it is odd. */
+  /** The time at which the number of voters became even, or undefined if it is odd. */
   readonly evenSince: MonotonicMs | undefined;
 }
 
@@ -197,7 +199,7 @@ function grow(input: AutopilotInput): MembershipChange | undefined {
   const needsSuccessor = voters.length === 1 && input.retiring.has(input.self);
   const mayGrow = voters.length < input.votersWanted || needsSuccessor;
   const learnersWanted = Math.min(LEARNERS_MAX, mayGrow ? Math.max(1, missing) : 0);
-  // A failed learner must not block a live node while it awaits removal.
+  // A failed learner that is awaiting removal must not prevent a live node from being added.
   const failed = learners.filter((learner) => input.absentForMs(learner) > 0);
   if (learners.length - failed.length >= learnersWanted) return undefined;
   const [member] = failed;
@@ -222,7 +224,10 @@ function makeOdd(input: AutopilotInput): MembershipChange | undefined {
   return youngest === undefined ? undefined : { kind: 'demote', member: youngest };
 }
 
-/** Transfers the vote of a gracefully stopped voter to a spare node that has appeared since, except during a pause. */
+/**
+ * Replaces a gracefully stopped voter with a spare node that has since become available. It does nothing during a
+ * pause.
+ */
 function replaceLeft(input: AutopilotInput): MembershipChange | undefined {
   const { voters, learners } = input.configuration;
   const left = voters.find(input.hasLeft);

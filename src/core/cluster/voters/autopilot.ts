@@ -22,7 +22,7 @@ const NEW_CLUSTER_MS = 60_000;
 /** The timeout for an operator's request. */
 const REQUEST_MS = 10_000;
 const REQUESTS_MAX = 256;
-/** A voter that is more entries behind than this could not immediately help form a quorum. */
+/** The maximum lag in log entries. A voter that is further behind could not immediately help form a quorum. */
 const LAG_MAX = 1_000;
 /** How long a stopping leader waits for stop requests from other nodes, each of which retries every 250 ms. */
 const COLLECT_STOPS_MS = 350;
@@ -48,7 +48,7 @@ export class Autopilot {
   #evenSince: MonotonicMs | undefined;
   #stoppingSince: MonotonicMs | undefined;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** Set if the leader was not ready yet, so that `tick` reevaluates in the step in which it becomes ready. */
+  /** Set if the leader was not ready yet, so that `tick` evaluates again as soon as it becomes ready. */
   #awaitsReadiness = false;
 
   constructor(context: ClusterContext) {
@@ -76,7 +76,7 @@ export class Autopilot {
   ): void {
     this.evaluateSoon(now);
     const { voters, votersOutgoing, learners } = configuration;
-    // A joint configuration is reported only after it has been left.
+    // Do not report a joint configuration. The final configuration is reported when the transition completes.
     if (!committed || votersOutgoing.length > 0) return;
     notify({ kind: 'configurationChanged', voters: voters.map(nodeIdOf), learners: learners.map(nodeIdOf) }, effects);
   }
@@ -204,7 +204,10 @@ export class Autopilot {
     return !candidates.some(({ member }) => !voters.includes(member) && !this.#stops.isWaiting(member));
   }
 
-  /** Returns the reason why the Raft group is not stable, or undefined if every voter is alive and no change is due. */
+  /**
+   * Returns the reason that the Raft group is not stable, or undefined if every voter is alive and no change is
+   * pending.
+   */
   unsettled(now: MonotonicMs): string | undefined {
     const { peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
@@ -255,7 +258,8 @@ export class Autopilot {
     this.#observe(now);
     this.#answerDone(now, effects);
     this.#awaitsReadiness = !isReady;
-    // The remaining disk space is reserved for urgent work, namely moving the shards of dead owners.
+    // When the disk is nearly full, the remaining space is reserved for urgent work, namely reassigning the shards of
+    // dead owners.
     if (!isReady || this.#changing !== undefined || replica.isShortOfDiskSpace) return;
     if (!replica.hasVoters) return;
     const change = this.#decideStops(now, effects) ?? this.#nextChange(now);
@@ -270,7 +274,10 @@ export class Autopilot {
     features.updateRecord(now, effects);
   }
 
-  /** Either lets the stopping voters stop and keep their votes, or returns the change that must be made first. */
+  /**
+   * Either allows the stopping voters to stop without losing their votes, or returns the membership change that must be
+   * made first.
+   */
   #decideStops(now: MonotonicMs, effects: ClusterEffect[]): MembershipChange | undefined {
     const stopping = this.#stoppingVoters(now);
     if (stopping.length === 0) return undefined;

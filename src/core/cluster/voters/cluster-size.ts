@@ -1,6 +1,6 @@
 /**
  * Tracks the declared minimum number of voters, and the number that the cluster had before graceful stops shrank it.
- * The leader records both in the log, and every node reports a shrink (raft.md 9.6).
+ * The leader records both in the log, and every node warns when the cluster has shrunk (raft.md 9.6).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterContext } from '../context.ts';
@@ -10,7 +10,7 @@ import type { NumberRecords } from '../replica/number-records.ts';
 
 export class ClusterSize {
   readonly #context: ClusterContext;
-  /** The number of voters in the last warning about a shrink. */
+  /** The number of voters that was reported in the last warning. */
   #reported: number | undefined;
 
   constructor(context: ClusterContext) {
@@ -18,8 +18,8 @@ export class ClusterSize {
   }
 
   /**
-   * The declared minimum number of voters, or 0 if none was declared. Only an operator may go below it. A declaration
-   * takes effect even before it is committed.
+   * The declared minimum number of voters, or 0 if none was declared. Only an operator can shrink the group below it. A
+   * declared minimum takes effect even before it is committed.
    */
   get votersMin(): number {
     return Math.max(this.#records.read('min-voters'), this.#highestDeclared());
@@ -61,7 +61,7 @@ export class ClusterSize {
     if (this.agreedVotersMin > 0) this.#records.write('min-voters', this.agreedVotersMin, now, effects);
   }
 
-  /** Warns once about each shrink, when it is complete. */
+  /** Warns once each time that the cluster shrinks, after the change is complete. */
   evaluate(effects: ClusterEffect[]): void {
     const { shrunkFrom } = this;
     if (shrunkFrom === 0) this.#reported = undefined;
@@ -88,8 +88,8 @@ export class ClusterSize {
   }
 
   /**
-   * Lowering the minimum requires the consent of every voter. A voter that is down or does not set the option has not
-   * consented.
+   * Returns true if every voter is alive and sets the option. The minimum can be lowered only if all voters agree, and
+   * a voter that is down or does not set the option is not considered to agree.
    */
   #haveAllVotersDeclared(): boolean {
     const { peers, ownMember } = this.#context;

@@ -7,13 +7,13 @@ import type { ClusterEffect } from '../messages.ts';
 import { type LeavePhase, type LeaveStep, LeaveSteps } from './leave-steps.ts';
 
 /**
- * The time for which the leader keeps sending entries to a member that it has removed (raft.md 9.2), plus a margin for
- * a slow disk.
+ * How long the leader keeps sending entries to a member that it has removed (raft.md 9.2), plus a margin for a slow
+ * disk.
  */
 const OWN_LOG_MS = 1_500;
 /** A stopping node waits this many election timeouts for a leader. */
 const LEADERLESS_ELECTIONS = 3;
-/** A new leader knows which nodes want shards after two lease renewal intervals. */
+/** The time that a new leader needs to learn which nodes can accept shards, which is two lease renewal intervals. */
 const RENEWALS_MS = 250;
 const NO_DECISION =
   'the leader did not respond in time, so this node is stopping but remains a voter: ' +
@@ -44,12 +44,14 @@ export class GracefulLeave {
     this.#context = context;
   }
 
-  /** Whether the lease has been released, in which case the node serves nothing, regardless of the shard map. */
+  /**
+   * Whether the lease has been released, in which case the node does not serve any shards, regardless of the shard map.
+   */
   get hasReleased(): boolean {
     return this.phase === 'leaving' || this.phase === 'gone';
   }
 
-  /** Undefined unless the node is stopping. */
+  /** The current phase of the graceful stop, or undefined if the node is not stopping. */
   get phase(): LeavePhase | undefined {
     return this.#steps?.phase;
   }
@@ -64,7 +66,7 @@ export class GracefulLeave {
   }
 
   leave(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    // Moving shards can take as long as the application is allowed for releasing them (O-20).
+    // Moving shards can take as long as the application's timeout for releasing them (O-20).
     const { ackTimeoutMs } = this.#context.config.sharding;
     if (this.#steps === undefined) this.#steps = new LeaveSteps(requestId, now, ackTimeoutMs);
     else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
@@ -191,7 +193,7 @@ export class GracefulLeave {
       if (replica.isLeader) autopilot.handOverToStop(now, effects);
       else if (leader !== undefined) {
         this.#asked = leader;
-        // Leaders before 0.3.0 remove every member that sends `retire`, and ignore `stopping`.
+        // Leaders older than 0.3.0 remove every member that sends `retire`, and ignore `stopping`.
         const mayBeRemoved = this.#wasOnlyVoter || !replica.configuration.voters.includes(self);
         const ask = mayBeRemoved && !this.#doubtsRemoval() ? 'retire' : 'stopping';
         router.send(leader, { kind: 'request', id: requestId, ask }, effects);
@@ -210,7 +212,8 @@ export class GracefulLeave {
   #mustRetire(now: MonotonicMs): boolean {
     const { peers, config, ownMember } = this.#context;
     const { replica, self, autopilot } = ownMember;
-    // Without voters, the node only has to give up leadership, so that the others do not have to wait for it to expire.
+    // In a cluster without voters, the node only has to give up leadership, so that the other nodes do not have to wait
+    // for its lease to expire.
     if (!replica.hasVoters) return replica.isLeader;
     if (this.#isRetired) return false;
     if (this.#removedAt !== undefined) return !this.#keepsVote;
@@ -250,8 +253,8 @@ export class GracefulLeave {
   }
 
   /**
-   * The response to `retire` is `done` even if the vote is kept. Only the response to `stopping` reveals the
-   * difference.
+   * Returns true if the leader has confirmed the removal but this node is still listed as a voter. The leader responds
+   * to `retire` with `done` even if the node keeps its vote, so the node must send `stopping` to find out.
    */
   #doubtsRemoval(): boolean {
     const { replica, self } = this.#context.ownMember;
@@ -267,7 +270,7 @@ export class GracefulLeave {
     const left = voters.filter((voter) => peers.isLeaving(nodeIdOf(voter)) || peers.hasLeft(voter)).map(nodeIdOf);
     const hasLeader =
       leader !== undefined && !left.includes(leader) && left.length <= Math.max(0, voters.length - 1) / 2;
-    // A removed member receives no more messages from its leader, and has a separate timeout.
+    // A removed member no longer receives messages from the leader, so a separate timeout applies to it.
     const isLed = this.#removedAt !== undefined || hasLeader;
     this.#leaderlessSince = isLed ? undefined : (this.#leaderlessSince ?? now);
     const { electionMs } = replica.state.creation?.timing ?? config.raft;

@@ -13,13 +13,13 @@ const DRAIN_MS = 500;
 const DRAIN_ACK_TIMEOUTS = 2;
 const RETIRE_MS = 4_000;
 /**
- * The deadlines of a hurried stop, measured from its start plus one acknowledgement timeout (500 ms by default).
- * Leaving gossip and closing take another 0.3 s, and pm2 kills a worker after 1.6 s.
+ * The deadlines for a fast stop, measured from the start of the stop plus one acknowledgement timeout (500 ms by
+ * default). Leaving gossip and shutting down take another 0.3 s, and pm2 kills a worker after 1.6 s.
  */
 const HURRIED_DRAIN_MS = 150;
 const HURRIED_RETIRE_MS = 550;
 const ASK_EVERY_MS = 250;
-/** Serf's leave takes at most 5 s for the broadcast and 1 s for propagation. */
+/** Leaving the Serf cluster takes at most 5 s for the broadcast and 1 s for propagation. */
 const LEAVE_MS = 7_000;
 
 export type LeavePhase = 'draining' | 'retiring' | 'leaving' | 'gone';
@@ -47,7 +47,7 @@ export interface LeaveInput {
    * The deadline for draining and retiring while there is no leader, because shards and votes cannot move without one.
    */
   readonly leaderlessUntil?: MonotonicMs | undefined;
-  /** The time from which a retry is worthwhile, even if the regular retry is not due yet. */
+  /** The time at which to retry early, before the regular retry is due. */
   readonly askAgainAt?: MonotonicMs | undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Pauses voluntary moves, for example during a deployment or a repair. While a pause is active, the leader takes no
- * shards or votes away from working nodes. Shards still move off nodes that have died, are stopping or are drained, and
- * an unhealthy leader still transfers leadership.
+ * Pauses voluntary moves, for example during a deployment or a repair. While a pause is active, the leader does not
+ * take shards or votes away from healthy nodes. Shards still move off nodes that have died, are stopping or are
+ * drained, and an unhealthy leader still transfers leadership.
  */
 import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -47,8 +47,8 @@ export class Pauses {
   }
 
   /**
-   * Returns the maximum number of voters during the active pauses, or undefined if there are none. Three voters are
-   * always allowed, so that the cluster can survive the loss of one.
+   * Returns the maximum number of voters allowed while a pause is active, or undefined if there is no active pause.
+   * Three voters are always allowed, so that the cluster can survive the loss of one.
    */
   votersKept(now: MonotonicMs): number | undefined {
     const kept = this.active(now).map(({ voters }) => voters);

@@ -1,7 +1,7 @@
 /**
  * Manages the restart permit, which allows one node at a time to restart, and only while all voters and shards are
- * healthy. The log records who holds the permit. The leader grants it, and releases it when it expires or the restarted
- * node is back.
+ * healthy. The log records who holds the permit. The leader grants it, and releases it when it expires or when the node
+ * has restarted and is ready.
  *
  * The permit prevents tools that restart nodes from stopping two at once. The safety of shards and votes does not
  * depend on it.
@@ -22,9 +22,9 @@ import type { ClusterEffect } from '../messages.ts';
 import type { Done } from './autopilot.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
-/** The interval at which the leader checks whether the node is back. */
+/** The interval at which the leader checks whether the node has restarted. */
 const CHECK_INTERVAL_MS = 250;
-/** A request that has not been committed within this time has an unknown outcome. */
+/** If a request is not committed within this time, its outcome is reported as unknown. */
 const REQUEST_MS = 5_000;
 const WAITS_MAX = 64;
 
@@ -121,7 +121,7 @@ export class RestartPermits {
     if (!replica.isLeader || replica.raft?.isReady !== true) return;
     if (permit === undefined) {
       this.#watched = undefined;
-      // There is nothing to monitor. The next change to the permit brings the deadline forward.
+      // There is no permit to monitor, so check less often. Any change to the permit triggers a check immediately.
       if (this.#waits.length === 0) this.#nextAt = now + REQUEST_MS;
       return;
     }
@@ -147,7 +147,7 @@ export class RestartPermits {
     return permit === undefined ? this.#unsettled(now) : undefined;
   }
 
-  /** Returns the reason why no node may restart now, or undefined if one may. */
+  /** Returns the reason that a restart is not allowed right now, or undefined if it is allowed. */
   #unsettled(now: MonotonicMs): string | undefined {
     const { autopilot, shardingDriver } = this.#context.ownMember;
     return autopilot.unsettled(now) ?? shardingDriver.sharding.unsettled(now);

@@ -14,14 +14,14 @@ const TAKEOVER_MS = 2_000;
 export interface StoppingVoter {
   readonly member: MemberId;
   readonly waitingForMs: number;
-  /** Whether it was the only voter and promoted another node in order to hand over its vote. */
+  /** Whether this voter was the only one, and has promoted another node to succeed it. */
   readonly hasSuccessor: boolean;
 }
 
 export type StopPlan =
   /** `shrinks` is true if the change leaves the cluster with fewer voters than it had before the stop. */
   | { readonly kind: 'change'; readonly change: MembershipChange; readonly shrinks: boolean }
-  /** The stopping voters may stop, and keep their votes. */
+  /** The stopping voters may stop without losing their votes. */
   | { readonly kind: 'keepVotes' }
   | { readonly kind: 'wait' };
 
@@ -43,7 +43,7 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   if (keepsQuorum || voters.length <= input.votersMin) return KEEP_VOTES;
   const stopped = others.filter((voter) => input.presence(voter) === 'stopped');
   const remaining = others.length - stopped.length;
-  // This is the largest group in which the remaining voters would be a majority.
+  // The left-hand side is the size of the largest group in which the remaining voters would be a majority.
   if (2 * remaining - 1 < Math.max(1, input.votersMin)) return KEEP_VOTES;
   // A voter that is merely slow must not cause a shrink. A leader that is also stopping leaves the decision to its
   // successor.
@@ -52,7 +52,7 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   return member === undefined ? KEEP_VOTES : { kind: 'change', change: { kind: 'remove', member }, shrinks: true };
 }
 
-/** Returns undefined if no spare node can take over a vote in time. */
+/** Plans to hand a stopping voter's vote to a spare node. Returns undefined if no spare node can take over in time. */
 function planTakeover(input: AutopilotInput, stopping: readonly StoppingVoter[]): StopPlan | undefined {
   const voter = stopping.find(({ waitingForMs }) => waitingForMs < TAKEOVER_MS);
   if (voter === undefined || !input.isAutoJoin) return undefined;

@@ -10,9 +10,9 @@ import type { StoppingVoter } from './stop-plan.ts';
 /** A request that has not been retried for this long is dropped, because its node has given up or was killed. */
 const REPEATED_WITHIN_MS = 1_000;
 /**
- * A member counts as stopping for this long after its last request, by which time gossip reports that it is leaving.
- * The period must not be longer, because a node that has restarted in the meantime may be the only one that can become
- * the leader.
+ * A member is considered to be stopping for this long after its last request, by which time gossip reports that it is
+ * leaving. The period must not be longer, because a node that has restarted in the meantime may be the only one that
+ * can become the leader.
  */
 const REMEMBERED_MS = 2_500;
 
@@ -23,7 +23,7 @@ interface StopRequest {
   readonly since: MonotonicMs;
   readonly repeatedAt: MonotonicMs;
   readonly hasSuccessor: boolean;
-  /** Undefined once the response has been sent. */
+  /** The callback that sends the response. It is undefined once the response has been sent. */
   respond: RespondToStop | undefined;
 }
 
@@ -35,7 +35,7 @@ export class StopRequests {
     this.#requests.set(member, { ...request, since: before?.respond ? before.since : now, repeatedAt: now });
   }
 
-  /** Returns the members that are waiting for a response, or recently were. */
+  /** Returns the members that are waiting for a response, or that were waiting until recently. */
   members(): MemberId[] {
     return [...this.#requests.keys()];
   }

@@ -36,7 +36,10 @@ const STATIC_TABLE: readonly HeaderField[] = [
 const FIELD_OVERHEAD = 32;
 /** The default table size. This server never allows a different one. */
 const TABLE_BYTES_MAX = 4_096;
-/** The maximum number of bytes in an integer after the first. 28 bits are enough for any length or index here. */
+/**
+ * The maximum number of continuation bytes in an integer. The resulting 28 bits are enough for any length or index that
+ * can occur.
+ */
 const INTEGER_BYTES_MAX = 4;
 
 const NOTHING: Buffer = Buffer.alloc(0);

@@ -28,15 +28,16 @@ const SYMBOLS: readonly (readonly [bits: number, symbols: string])[] = [
   [30, '0a 0d 16 100'],
 ];
 /**
- * The EOS symbol, which never appears in a string. Padding is a prefix of its code, and the complete code is an error.
+ * The EOS symbol, which never appears in a string. A prefix of its code is used as padding, but the complete code is a
+ * decoding error.
  */
 const END_OF_STRING = 0x100;
 const SHORTEST_CODE_BITS = 5;
 const PADDING_BITS_MAX = 7;
 
 /**
- * The layout of an entry in the transition table, which holds the next node, whether a symbol was completed, and that
- * symbol.
+ * The bit layout of a transition table entry. An entry holds the next node, a flag for whether a symbol was decoded,
+ * and the symbol itself.
  */
 const EMITS = 0x100;
 const FAILS = 0x200;
@@ -45,7 +46,7 @@ const SYMBOL_SHIFT = 16;
 interface Codes {
   /** The transition table, indexed by the tree node times 16 plus the next four bits. */
   readonly steps: Uint32Array;
-  /** Holds 1 for each node at which a string may end. */
+  /** A flag for each tree node, set to 1 if a string may end at that node. */
   readonly ends: Uint8Array;
 }
 
@@ -108,7 +109,10 @@ function buildTree(): Int32Array {
   return children;
 }
 
-/** Four bits complete at most one symbol, because the shortest code has five bits. */
+/**
+ * Computes one entry of the transition table. Four bits decode to at most one symbol, because the shortest code has
+ * five bits.
+ */
 function stepFrom(children: Int32Array, from: number, bits: number): number {
   let node = from;
   let result = 0;

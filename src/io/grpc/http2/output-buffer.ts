@@ -71,8 +71,8 @@ export class OutputBuffer {
   }
 
   /**
-   * Allocates a new buffer. Unless the pending data is large, it is copied over so that one turn's output stays in one
-   * piece.
+   * Allocates a new buffer. Unless the pending data is large, it is copied over so that the output of one event loop
+   * turn stays contiguous.
    */
   #renew(count: number): void {
     const waiting = this.#to - this.#from;

@@ -39,16 +39,19 @@ export const ERROR = {
 /** The connection preface, which a client sends first. */
 export const PREFACE: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
-/** Returns whether `bytes` agree with the preface from `offset` on. They may end before or after the preface does. */
+/**
+ * Returns whether `bytes` matches the preface starting at `offset`. `bytes` may be shorter or longer than the rest of
+ * the preface.
+ */
 export function matchesPreface(bytes: Buffer, offset = 0): boolean {
   const size = Math.min(bytes.length, PREFACE.length - offset);
   return PREFACE.compare(bytes, 0, size, offset, offset + size) === 0;
 }
 
 export const FRAME_HEADER_BYTES = 9;
-/** The maximum frame payload in both directions. It is the size that every peer must accept. */
+/** The maximum frame payload size in both directions. Every HTTP/2 peer is required to accept frames of this size. */
 export const FRAME_BYTES_MAX = 16_384;
-/** The initial flow-control window of streams and connections. */
+/** The initial flow-control window size for streams and connections. */
 export const DEFAULT_WINDOW = 65_535;
 export const WINDOW_MAX = 0x7fff_ffff;
 export const STREAM_ID_MAX = 0x7fff_ffff;

@@ -8,7 +8,7 @@ import { usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
 import { usePageState, usePageContext } from './hooks.ts';
 
-/** Returns true if the user has the permission and is viewing the current state. */
+/** Returns true if the user has the permission and is viewing the live state rather than a past one. */
 export function useHasPermission(right: ManagementRight): boolean {
   const { caller, lookingAt } = usePageState();
   return caller?.rights.includes(right) === true && lookingAt === undefined;

@@ -49,9 +49,7 @@ export function OutageBanner({ outage }: { readonly outage: Finding }): JSX.Elem
   );
 }
 
-/**
- * Shows a banner with the age of the data if updates have stopped, or a banner that says that a past state is shown.
- */
+/** Shows a banner with the age of the data if updates have stopped, or a notice if the user is viewing a past state. */
 export function LinkState(): JSX.Element | null {
   const { store } = usePageContext();
   const { picture, broken, heardAt, lookingAt } = usePageState();

@@ -1,18 +1,18 @@
 /** Requests data that the node's change stream does not include. */
 import type { ManagementRight } from '../../../model/access.ts';
 
-/** The user of the page, as the node sees them. */
+/** The current user, as identified by the node. */
 export interface PageCaller {
   readonly isEnforced: boolean;
   readonly user: string;
   readonly rights: readonly ManagementRight[];
-  /** The reason why no actions are available, or an empty string if they are. */
+  /** Explains why actions are unavailable. It is empty if they are available. */
   readonly why: string;
 }
 
 /**
- * Calls a gRPC method, such as `funk.v1.Node/Drain`, on `node`, which defaults to the node that serves the page.
- * Rejects with an error that has a human-readable message.
+ * Calls a gRPC method, such as `funk.v1.Node/Drain`, on `node`, which defaults to the node that serves the page. On
+ * failure, it rejects with a human-readable error.
  */
 export async function callNode<Response>(method: string, request: object, node?: string): Promise<Response> {
   const answer = await fetch('console/ask', {
@@ -30,7 +30,7 @@ export async function callNode<Response>(method: string, request: object, node?:
   return parsed.response;
 }
 
-/** Fetches a JSON response. Rejects with an error that has a human-readable message. */
+/** Fetches JSON from the node. On failure, it rejects with a human-readable error. */
 export async function fetchFromNode<Response extends object>(path: string, signal?: AbortSignal): Promise<Response> {
   const answer = await fetch(path, { cache: 'no-store', signal: signal ?? null }).catch(() => undefined);
   if (answer === undefined) throw new Error('the node is not responding');

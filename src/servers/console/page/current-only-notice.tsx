@@ -1,6 +1,6 @@
 /**
- * A notice for views that fetch their data from the node. They always show the current state, because the page keeps no
- * earlier responses.
+ * A notice for views that fetch their own data from the node. These views always show the current state, because the
+ * page does not keep earlier responses.
  */
 import type { JSX } from 'preact';
 import { usePageState } from './hooks.ts';

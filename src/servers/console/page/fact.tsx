@@ -1,10 +1,10 @@
-/** One statistic in a row, with its name above it and a note below it. */
+/** One item in a row of statistics, with its name above the value and a note below it. */
 import type { ComponentChildren, JSX } from 'preact';
 
 interface FactProps {
   readonly name: string;
   readonly note: string;
-  /** Shows the value and the note in the color of a fault. */
+  /** Shows the value and the note in the error color. */
   readonly isBad?: boolean;
   readonly children: ComponentChildren;
 }

@@ -11,7 +11,7 @@ export function Advice({
 }): JSX.Element {
   const { heardAt } = usePageState();
   const age = useElapsedSince(heardAt);
-  // A name in the command may also contain the separator.
+  // Split at the first match only, because a name in the command may also contain the separator.
   const [text, command] = advice.split(/: (funkctl .*)/s);
   return (
     <span class="advice">

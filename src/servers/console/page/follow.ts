@@ -1,7 +1,7 @@
 /** Reads a node's change stream. After a disconnect, it reports the cause and reconnects. */
 import type { ClusterStateMessage } from '../view/messages.ts';
 
-/** The stream counts as broken after this much silence. The node sends a message every two seconds. */
+/** The stream is considered broken if no data arrives for this long. The node sends a message every two seconds. */
 const SILENCE_MS_MAX = 6_000;
 /** The first reconnect is almost immediate, and later attempts are one second apart. */
 const RECONNECT_MS = 1_000;
@@ -17,7 +17,7 @@ export async function followNode(follower: Follower): Promise<void> {
   for (;;) {
     const { hadNews, text, isRefused, needsLogin = false } = await readOnce(follower);
     follower.onBreak(text, { isRefused, needsLogin });
-    // Retries would only fill the audit log.
+    // Do not retry until the user logs in again, because the attempts would only fill the audit log.
     if (needsLogin) return;
     await new Promise((resolve) => setTimeout(resolve, hadNews ? FIRST_RECONNECT_MS : RECONNECT_MS));
   }
@@ -62,8 +62,8 @@ async function readOnce(follower: Follower): Promise<Disconnect> {
 }
 
 /**
- * Returns the first origin that responds, or undefined if none does. Whether it is really a node becomes clear only
- * when the page is opened there.
+ * Returns the first origin that responds, or undefined if none does. The response cannot be inspected, so there is no
+ * way to confirm that the origin is a node without navigating to it.
  */
 export async function firstResponding(origins: readonly string[]): Promise<string | undefined> {
   const signal = AbortSignal.timeout(2_000);

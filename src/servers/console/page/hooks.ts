@@ -30,8 +30,8 @@ export function usePageState(): PageState {
 }
 
 /**
- * Returns the milliseconds since `heardAt`, and re-renders periodically so that displayed ages keep advancing while
- * nothing changes.
+ * Returns the time in milliseconds since `heardAt`. It re-renders periodically, so that displayed ages keep advancing
+ * even when the state does not change.
  */
 export function useElapsedSince(heardAt: number, everyMs: number = 1_000): number {
   const [now, setNow] = useState(performance.now());

@@ -1,7 +1,7 @@
 /**
- * Preserves the position of keyboard users. A browser drops the focus when the focused element is removed, moved or
- * disabled, which an action, a navigation or a cluster update can cause. The focus then moves to the nearest remaining
- * ancestor, and not to the next button, which a second Enter would press.
+ * Keeps keyboard users from losing their place. Browsers drop the focus when the focused element is removed, moved or
+ * disabled, which can happen after an action, a navigation or a cluster update. This function then focuses the nearest
+ * remaining ancestor. It avoids the next button, because pressing Enter again would activate it.
  */
 export function keepFocus(page: HTMLElement): void {
   /**
@@ -15,7 +15,7 @@ export function keepFocus(page: HTMLElement): void {
     trail = trailOf(target, page);
     isFocusLost = false;
   });
-  // A pointer user moves the focus away deliberately.
+  // When the user clicks or taps elsewhere, the loss of focus is intentional.
   page.addEventListener('pointerdown', () => {
     trail = [];
     isFocusLost = false;

@@ -11,7 +11,7 @@ import { CurrentOnlyNotice } from './current-only-notice.tsx';
 import { keysUnder, fetchValue } from './store-keys.ts';
 
 const KEYS_MAX = 1_000;
-/** The polling interval, which is a fallback for when the node cannot report key changes. */
+/** The interval for fallback polling, in case the node cannot report key changes. */
 const POLL_INTERVAL_MS = 30_000;
 /** The minimum interval between refreshes, for keys that change constantly. */
 const REFRESH_THROTTLE_MS = 1_000;

@@ -69,7 +69,7 @@ export function LocksView(): JSX.Element {
 
 interface ResourceProps {
   readonly room: ReportedResource;
-  /** The milliseconds since the data was fetched. */
+  /** The time in milliseconds since the data was fetched. */
   readonly age: number;
 }
 
@@ -120,7 +120,7 @@ function formatTimeLeft({ leftSeconds, ttlSeconds }: ReportedWaiter, age: number
   return `${Math.max(0, Math.round(leftSeconds - age / 1_000))}s of ${ttlSeconds}s`;
 }
 
-/** Formats a last run, which is stored in a form such as `2026-01-31T05:00:00.000Z done`. */
+/** Formats the record of a job's last run, such as `2026-01-31T05:00:00.000Z done`. */
 function lastRunText(text: string, isRunning: boolean): string {
   const [at = '', state] = text.split(' ');
   const time = Date.parse(at);

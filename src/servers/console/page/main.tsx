@@ -54,7 +54,7 @@ function Page(): JSX.Element {
         <Freshness outage={outage} />
       </header>
       <LinkState />
-      {/* The overview opens with the same finding. */}
+      {/* The overview already shows this finding at the top. */}
       {outage !== undefined && broken === undefined && title !== 'Overview' && <OutageBanner outage={outage} />}
       <main class={broken === undefined ? undefined : 'stale'}>
         {picture === undefined || broken?.needsLogin === true ? <Waiting /> : <View view={place.view} />}

@@ -1,6 +1,6 @@
 /**
- * Shows a member's own status next to what other nodes report about it. The node that serves the page queries each of
- * them.
+ * Shows a member's own status next to what other nodes report about it. All queries go through the node that serves the
+ * page.
  */
 import type { JSX } from 'preact';
 import { errorMessage } from '../../../model/text/error-text.ts';
@@ -10,7 +10,7 @@ import { countText, formatExpiry } from '../view/times.ts';
 import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
 
-/** The interval is long because each request needs a connection between two nodes. */
+/** The polling interval. It is long because each request requires a connection between two nodes. */
 const POLL_INTERVAL_MS = 10_000;
 const WITNESSES_MAX = 5;
 
@@ -80,9 +80,9 @@ function statusRows(status: Status): readonly (readonly [title: string, text: st
 
 interface Witness {
   readonly name: string;
-  /** The member's state, or undefined if the witness does not know the member. */
+  /** The member's state, or undefined if the queried node has no record of the member. */
   readonly state: string | undefined;
-  /** The time since the witness last heard from the member, or -1 if it never has. */
+  /** The time since the queried node last heard from the member, or -1 if it never has. */
   readonly heardMsAgo: number;
   readonly seconds: number | undefined;
   readonly problem?: string;

@@ -1,4 +1,7 @@
-/** Shows one member: what it publishes about itself, and what the responding node knows about it. */
+/**
+ * The detail view for a member. It shows what the member publishes about itself, and what the node that serves the page
+ * knows about it.
+ */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { actionsFor, weightAction } from '../view/actions.ts';

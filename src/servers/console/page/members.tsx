@@ -121,11 +121,14 @@ export function MembersView(): JSX.Element | null {
 
 interface VitalsProps {
   readonly row: MemberRow;
-  /** The member's vitals. Null if it reports none, and undefined if they have not been requested yet. */
+  /**
+   * The member's vitals. The value is null if the member does not report any, and undefined if they have not been
+   * requested yet.
+   */
   readonly vitals: Vitals | null | undefined;
 }
 
-/** Renders the vitals, and highlights those that the member itself reports as a problem. */
+/** Renders the vitals, and highlights any that the member has flagged as a problem. */
 function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
   const { room, ailment } = factsFromTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
   const unknown = vitals === undefined ? '…' : DASH;

@@ -63,7 +63,7 @@ function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
   );
 }
 
-/** Replaces the verdict while the page is disconnected, because the last verdict may no longer be true. */
+/** Replaces the health summary while the page is disconnected, because the last summary may be out of date. */
 function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
   return (
     <section class="verdict unknown" aria-labelledby="verdict">
@@ -74,8 +74,8 @@ function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
 }
 
 /**
- * Shows recent events. A new leader or shard map appears before gossip has confirmed a failure, so the user learns of
- * it immediately.
+ * Shows recent events. A leader or shard map change appears here before gossip has confirmed the failure that caused
+ * it, so the user finds out immediately.
  */
 function Recent(): JSX.Element | null {
   const { past, heardAt, picture, lookingAt } = usePageState();
@@ -147,8 +147,8 @@ function formatTolerance(spare: number): string {
 const VITALS_MS = 60_000;
 
 /**
- * Shows versions and certificates, which gossip does not carry. In a large cluster, only the voters and some other
- * nodes are queried.
+ * Shows version and certificate information, which is not available through gossip. In a large cluster, only the voters
+ * and a subset of the other nodes are queried.
  */
 function PolledFacts({ picture: { node, members, wall } }: { readonly picture: ClusterState }): JSX.Element {
   const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);

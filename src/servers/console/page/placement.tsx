@@ -22,7 +22,7 @@ import { usePageState, useElapsedSince } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 
 const SHARDS_MAX = 65_535;
-/** The selectable durations, keyed by the form that `funkctl` accepts. */
+/** The selectable durations in milliseconds, keyed by their `funkctl` notation. */
 const TIMES: Readonly<Record<string, number>> = {
   '15m': 900_000,
   '1h': 3_600_000,

@@ -1,6 +1,6 @@
 /**
- * Shows the requests that the application's routers have sent to shard owners, as the routers report them to their
- * node.
+ * Shows statistics for the requests that the application's routers have sent to shard owners. Each router reports them
+ * to its own node.
  */
 import type { JSX } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
@@ -18,8 +18,8 @@ import { CurrentOnlyNotice } from './current-only-notice.tsx';
 
 const POLL_INTERVAL_MS = 2_000;
 /**
- * The number of samples over which rates are computed. Routers report once a second, so rates from only two samples
- * would fluctuate.
+ * The number of samples used to compute rates. Routers report once a second, so rates based on only two samples would
+ * fluctuate.
  */
 const SAMPLES_MAX = 6;
 const HEADS = ['Destination', 'Service', 'Requests/s', 'Requests', 'Waits', 'Mean wait', 'Retries', 'Errors'];

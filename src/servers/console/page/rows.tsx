@@ -1,11 +1,14 @@
-/** A virtualized table of any length, which renders only the visible rows. */
+/** A virtualized table that renders only the visible rows, so it can be of any length. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 export const ROW_HEIGHT = 36;
-/** The number of extra rows rendered above and below the viewport, so that fast scrolling shows no gap. */
+/** The number of extra rows rendered above and below the viewport, to avoid gaps during fast scrolling. */
 const OVERSCAN_ROWS = 12;
-/** Rows count as visible only after this delay, which excludes rows that are merely scrolled past. */
+/**
+ * How long a row must be on screen before it is reported as visible. This excludes rows that the user only scrolls
+ * past.
+ */
 const VISIBLE_DEBOUNCE_MS = 200;
 
 interface RowsProps<Row> {
@@ -19,8 +22,8 @@ interface RowsProps<Row> {
 }
 
 /**
- * Jumps instantly on Home and End. The browser would scroll smoothly through thousands of rows, and may drop the scroll
- * on a page that has just been rendered.
+ * Makes Home and End jump instantly. By default, the browser would scroll smoothly through thousands of rows, and might
+ * cancel the scroll if the page has just been rendered.
  */
 function jump(event: KeyboardEvent): void {
   if (event.key !== 'Home' && event.key !== 'End') return;

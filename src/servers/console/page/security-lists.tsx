@@ -1,4 +1,4 @@
-/** The lists that only admins see: users with their permissions, and the expiry of the voters' certificates. */
+/** Admin-only lists of users and their permissions, and of voter certificates and their expiry times. */
 import type { ComponentChildren, JSX } from 'preact';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/access.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
@@ -109,7 +109,7 @@ async function fetchCertificate(name: string): Promise<Certificate> {
   }
 }
 
-/** Lists the voters' certificates, with the one that expires soonest first. */
+/** Lists the voters' certificates in order of expiry, soonest first. */
 export function CertificateList({ picture }: { readonly picture: ClusterState }): JSX.Element {
   const asked = usePolled(async () => {
     const found = await Promise.all(picture.node.voters.map(fetchCertificate));

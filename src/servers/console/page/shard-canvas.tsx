@@ -8,9 +8,9 @@ import { gridFor, type ShardGrid, shardUnder } from '../view/shard-grid.ts';
 
 interface CanvasProps {
   readonly map: ShardMapState;
-  /** The group of each owner, which determines the color of its shards. */
+  /** Each owner's group, which determines the color of its shards. */
   readonly groups: readonly string[];
-  /** For each owner, whether its shards are drawn in gray because they are not known to be served. */
+  /** For each owner, whether to gray out its shards because they may not be served. */
   readonly grayed: readonly boolean[];
   /** The highlighted group. All other groups are dimmed. */
   readonly lit: string | undefined;
@@ -111,8 +111,8 @@ function toPixelColors(styles: readonly string[]): Uint32Array {
 }
 
 /**
- * Renders a small image with two vertically stacked pixels per shard, because drawing a rectangle for each shard takes
- * longer than a frame.
+ * Renders a small bitmap with two vertically stacked pixels per shard. Drawing a separate rectangle for each shard
+ * would take longer than one frame.
  */
 function renderBitmap(
   { columns, rows }: ShardGrid,

@@ -1,4 +1,4 @@
-/** Shows shard ownership as a grid, with a list of owners and a lookup from a key to its owner. */
+/** Shows shard ownership as a grid, along with a list of owners and a search box for finding a key's owner. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { shardOfString } from '../../../model/shard-functions.ts';

@@ -1,4 +1,4 @@
-/** The page's state, which holds the current state of the cluster and its history. */
+/** The page's state store, which holds the current cluster state and its history. */
 import { TAG_FEATURES } from '../../../model/tags.ts';
 import type { Action } from '../view/actions.ts';
 import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-events.ts';
@@ -7,7 +7,7 @@ import { type ClusterState, withMessage } from '../view/cluster-state.ts';
 import { type PageCaller, readJson } from './calls.ts';
 import { firstResponding, followNode } from './follow.ts';
 
-/** The maximum number of past states to keep. They share their unchanged parts. */
+/** The maximum number of past states to keep. Unchanged parts are shared between states. */
 const PAST_MAX = 1_000;
 const TIMELINE_EVENTS_MAX = 500;
 
@@ -19,7 +19,9 @@ export interface HistoryEntry {
 export interface PageState {
   /** The cluster state that is being shown. */
   readonly picture: ClusterState | undefined;
-  /** The time of the last message on the page's clock. The age of the state is measured from this time. */
+  /**
+   * The time at which the last message arrived, on the page's clock. The age of the state is measured from this time.
+   */
   readonly heardAt: number;
   /** The reason why updates have stopped, or undefined while they are arriving. */
   readonly broken: { readonly reason: string; readonly isRefused: boolean; readonly needsLogin: boolean } | undefined;
@@ -32,8 +34,8 @@ export interface PageState {
   /** The action that is awaiting the user's confirmation. */
   readonly action: Action | undefined;
   /**
-   * The number of actions that have been sent. Views refetch their data when it changes, because an action may have
-   * altered the data.
+   * The number of actions performed so far. Views refetch their data when this number changes, because an action may
+   * have modified the data.
    */
   readonly performed: number;
 }
@@ -70,7 +72,8 @@ export class Store {
       onBreak: (reason, { isRefused, needsLogin }) => {
         this.#breaks += 1;
         this.#change({ broken: { reason, isRefused, needsLogin } });
-        // A restarting node is back almost immediately. If it is not, switch to another node.
+        // A node that is restarting comes back almost immediately, so switch to another node only if reconnecting has
+        // failed.
         if (!isRefused && this.#breaks > 1) void this.#failOver();
       },
     });
@@ -93,8 +96,8 @@ export class Store {
       : this.#withPast({ picture, happenings: timelineEventsBetween(before, picture) });
     const shown = this.#known.lookingAt === undefined ? { picture } : {};
     this.#change({ ...shown, past, heardAt, broken: undefined });
-    // Fetch the caller again when the leader changes, because a node without a leader does not know the permissions
-    // yet.
+    // Fetch the user's permissions again when the leader changes, because a node may not know them until it has a
+    // leader.
     if (message.isWhole === true || picture.node.leader !== before?.node.leader)
       void readJson<PageCaller>('console/caller').then((caller) =>
         this.#change(caller === undefined ? {} : { caller }),
@@ -130,8 +133,8 @@ export class Store {
   }
 
   async #failOver(): Promise<void> {
-    // Over HTTPS, the browser may prompt for a password or certificate on the other node, which should not happen
-    // unexpectedly.
+    // Do not fail over automatically on HTTPS, because the browser might unexpectedly prompt for a password or
+    // certificate for the other node.
     if (location.protocol !== 'http:') return;
     // Navigating away would lose the result of the user's pending action.
     if (this.#known.action !== undefined) return;
@@ -147,7 +150,10 @@ export interface OtherNode {
 
 const OTHERS_MAX = 12;
 
-/** Returns the other nodes that serve the console, with voters first, as in the page's content security policy. */
+/**
+ * Returns the other nodes that serve the console. Voters come first, to match the list in the page's Content Security
+ * Policy.
+ */
 export function otherConsoleNodes(picture: ClusterState | undefined): readonly OtherNode[] {
   if (picture === undefined) return [];
   const voters = new Set(picture.node.voters);

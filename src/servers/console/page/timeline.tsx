@@ -14,7 +14,7 @@ import { newestTimelineEvents, type HistoryEntry } from './store.ts';
 const POLL_INTERVAL_MS = 15_000;
 /** The delay before fetching after a change, which gives the node time to record the event. */
 const REFETCH_DELAY_MS = 300;
-/** The overlap between consecutive requests. */
+/** The overlap between the time ranges of consecutive requests. */
 const OVERLAP_MS = 20_000;
 const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 };
 
@@ -54,7 +54,7 @@ export function Timeline(): JSX.Element {
             value={lookingAt ?? last}
             aria-valuetext={lookingAt === undefined ? 'now' : clockText(lookingAt)}
             onKeyDown={(event) => {
-              // Step from one change to the next, because the browser's own step is one millisecond.
+              // Step from one change to the next, because the slider's default step is only one millisecond.
               const step = STEPS[event.key];
               if (step === undefined) return;
               event.preventDefault();
@@ -78,7 +78,7 @@ export function Timeline(): JSX.Element {
   );
 }
 
-/** Returns the events that the page has observed itself, as a fallback for a node that keeps no history. */
+/** Returns the events that the page has observed itself, as a fallback for nodes that do not keep a history. */
 function observedEvents(past: readonly HistoryEntry[]): readonly ReportedEvent[] {
   return newestTimelineEvents(past).map(({ at, kind, text, isBad: isWorse }) => ({
     atMs: at,
@@ -93,7 +93,7 @@ interface LineProps {
   readonly event: ReportedEvent;
   readonly isNewDay: boolean;
   readonly isPressed: boolean;
-  /** Selects the time of the event. Undefined if the page was not open at that time. */
+  /** Rewinds the page to the time of the event. It is undefined if the page was not open at that time. */
   readonly onChoose: (() => void) | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** A hook that polls the vitals of some members while they are displayed. */
+/** A hook that polls the vitals of the members that are being displayed. */
 import { useRef } from 'preact/hooks';
 import { type KnownVitals, type VitalsMessage, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { usePolled } from './use-polled.ts';
@@ -6,12 +6,13 @@ import { fetchFromNode } from './calls.ts';
 
 /** The query string must stay short, because a node accepts only 8 KiB of headers. */
 const QUERY_LENGTH_MAX = 4_000;
-/** How long the vitals of members that are not visible are kept. */
+/** How long to keep a member's vitals after it is no longer visible. */
 const KEPT_MS = 120_000;
 const NONE: KnownVitals = new Map();
 
 /**
- * Returns the vitals of `names`, which must be in order of priority. The result also includes recently fetched members.
+ * Returns vitals for the members in `names`, which must be sorted by priority. The result also includes other members
+ * whose vitals were fetched recently.
  */
 export function useVitals(names: readonly string[], everyMs: number): KnownVitals {
   const query = buildQuery(names);

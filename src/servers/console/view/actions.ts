@@ -1,6 +1,6 @@
 /**
- * The actions that an operator can perform from the console, each with its plan, its description and the equivalent
- * command.
+ * The actions that an operator can perform from the console. Each one has a description, a preview and an equivalent
+ * `funkctl` command.
  */
 import type { ManagementRight } from '../../../model/access.ts';
 import { displayedStatus, type MemberRow } from './member-rows.ts';
@@ -22,13 +22,13 @@ export interface Action {
   readonly unlessSucceeded?: string;
 }
 
-/** The maximum duration of a restart permit, which is the same as `funkctl` requests. */
+/** The maximum duration of a restart permit. `funkctl` requests the same duration. */
 const PERMIT_MS = 300_000;
 
-/** Returns the actions for a member. `permit` is the holder of the permit to restart it, if there is one. */
+/** Returns the available actions for a member. `permit` is the holder of the member's restart permit, if any. */
 export function actionsFor(row: MemberRow, permit: string | undefined): readonly Action[] {
   const { name, role, shards, status } = row;
-  // Older nodes do not announce a drain, so any node without shards may be drained.
+  // Older nodes do not advertise that they are drained, so treat any node without shards as possibly drained.
   const mayBeDrained = displayedStatus(row) === 'drained' || shards === 0;
   const isAlive = status === 'alive';
   const node = { nodeId: name };

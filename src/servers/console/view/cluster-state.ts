@@ -1,22 +1,22 @@
 /**
- * The state of the cluster as the page knows it at one instant. It is immutable, because the page keeps earlier states
- * for its history.
+ * A snapshot of the cluster state as seen by the page. It is immutable, because the page keeps earlier snapshots as
+ * history.
  */
 import { type ClusterFacts, DOUBT_MS, factsFromTags } from '../../../model/verdict.ts';
 import { NO_STANDBY } from '../../../model/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
 
 export interface ClusterState {
-  /** The node's clock, in milliseconds. */
+  /** The time on the node's clock, in milliseconds. */
   readonly now: number;
   readonly wall: number;
   readonly node: NodePart;
   /** The members, sorted by name. */
   readonly members: readonly MemberPart[];
   readonly map: ShardMapState | undefined;
-  /** The nodes that have lost all their shards, with the time on the node's clock at which they lost them. */
+  /** Maps each node that has lost all its shards to the time when that happened, on the serving node's clock. */
   readonly bare: ReadonlyMap<string, number>;
-  /** The previous leader since the page was opened, or an empty string if there was none. */
+  /** The previous leader, or an empty string if the leader has not changed since the page was opened. */
   readonly formerLeader: string;
 }
 
@@ -24,7 +24,7 @@ export interface ShardMapState extends Omit<MapPart, 'ownerOf' | 'epochOf' | 'st
   readonly ownerOf: Uint16Array;
   readonly epochOf: Uint16Array;
   readonly standbys: readonly Uint16Array[];
-  /** The number of shards of each owner. */
+  /** The number of shards per owner. */
   readonly counts: readonly number[];
 }
 
@@ -114,7 +114,7 @@ export function shardAt(map: ShardMapState, shard: number): FoundShard | undefin
   return { shard, owner, epoch: map.epochs[map.epochOf[shard] ?? 0] ?? 0, standbys };
 }
 
-/** Returns each owner's total shard cost, relative to the mean of all owners that have shards. */
+/** Returns each owner's total shard cost, relative to the mean across all owners that have shards. */
 export function relativeLoads(map: ShardMapState, costs: SettingsPart['costs']): readonly number[] {
   const loads = [...map.counts];
   for (const { from, to, cost } of costs)
@@ -160,7 +160,7 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
     waiting: waiting === null ? undefined : { ...waiting, forMs: now - waiting.since },
     certificate:
       certificate === null ? undefined : { leftMs: certificate.endsAt - wall, isOverdue: certificate.isOverdue },
-    // Omit the pauses that have expired by the time that is being shown.
+    // Omit pauses that had already expired at the displayed time.
     pauses: node.pauses.filter(({ endsAt }) => endsAt > now),
   };
 }

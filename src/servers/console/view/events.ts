@@ -6,7 +6,7 @@ export interface ReportedEvent {
   readonly kind: string;
   readonly what: string;
   readonly text: string;
-  /** The user who issued the command, or an empty string if the reader is not allowed to see it. */
+  /** The user who issued the command, or an empty string if the viewer is not allowed to see this. */
   readonly by: string;
 }
 

@@ -9,7 +9,7 @@ export interface KeyPair {
   readonly lease: string;
 }
 
-/** The message in which the node sends the keys with a given prefix to the page. */
+/** The node's response to a request for the keys with a given prefix. */
 export interface KeysMessage {
   readonly pairs: readonly KeyPair[];
   /** The total number of keys with the prefix. */
@@ -18,7 +18,7 @@ export interface KeysMessage {
 }
 
 export interface KeyLevel {
-  /** The groups of keys that share the next path segment, up to a slash. */
+  /** Groups of keys that share the next slash-delimited path segment. */
   readonly folders: readonly { readonly prefix: string; readonly count: number }[];
   readonly keys: readonly KeyPair[];
 }

@@ -11,8 +11,8 @@ export interface LeasedKey {
 }
 
 /**
- * Whether a process holds a resource or waits for it. `perhaps` applies to semaphores, whose number of permits is known
- * only to their users.
+ * Whether a process holds a resource or is waiting for it. `perhaps` is used for semaphores, because the number of
+ * permits is known only to the processes that use them.
  */
 export type HoldStatus = 'has' | 'waits' | 'perhaps';
 
@@ -82,7 +82,7 @@ function decodedName(name: string): string {
   }
 }
 
-/** The message in which the node sends the resources to the page. */
+/** The node's response to a request for the list of resources. */
 export interface ResourcesMessage {
   readonly rooms: readonly ReportedResource[];
   /** The number of keys that were scanned if the scan was truncated, or 0 if all keys were scanned. */
@@ -91,9 +91,12 @@ export interface ResourcesMessage {
 
 export interface ReportedResource extends Omit<Resource, 'places' | 'prefix'> {
   readonly places: readonly ReportedWaiter[];
-  /** The number of further waiters that are not listed. */
+  /** The number of additional waiters that are not listed. */
   readonly more: number;
-  /** For a scheduled job, the scheduled time of the last run and whether it is `done`. Empty if there was no run. */
+  /**
+   * For a scheduled job, the time that its last run was scheduled for, and whether that run is `done`. It is empty if
+   * the job has never run.
+   */
   readonly lastRun: string;
 }
 
@@ -102,7 +105,7 @@ export interface ReportedWaiter {
   /** The fencing token. */
   readonly token: number;
   readonly standing: HoldStatus;
-  /** The name that the process gives itself. */
+  /** The process's self-reported name. */
   readonly by: string;
   /**
    * The seconds until the store deletes the key if the process does not renew its lease. Undefined while there is no

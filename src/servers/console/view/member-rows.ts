@@ -12,7 +12,10 @@ export interface MemberRow {
   readonly service: string;
   readonly address: string;
   readonly shards: number;
-  /** A time on the node's clock, in milliseconds. */
+  /**
+   * When the member appeared or, if it is gone, when it was last heard from. The time is in milliseconds on the node's
+   * clock.
+   */
   readonly since: number;
   readonly tags: Readonly<Record<string, string>>;
 }
@@ -21,7 +24,7 @@ type RowColumn = 'name' | 'status' | 'role' | 'zone' | 'service' | 'address' | '
 type VitalsColumn = 'version' | 'lease' | 'delay' | 'room';
 export type Column = RowColumn | VitalsColumn;
 
-/** The sort key of each vitals column. */
+/** The sort key for each vitals column. */
 const VITALS_SORT_KEYS: Readonly<Record<VitalsColumn, (vitals: Vitals) => string | number | undefined>> = {
   version: ({ version }) => version.replace(/\d+/g, (digits) => digits.padStart(8, '0')),
   lease: ({ holdsLease, leaseAgeMs }) => (holdsLease === false ? Number.POSITIVE_INFINITY : leaseAgeMs),
@@ -51,7 +54,7 @@ export function toMemberRows(picture: ClusterState): readonly MemberRow[] {
   }));
 }
 
-/** Returns the state that the console shows: `drained` replaces `alive`. */
+/** Returns the status to display. A live member that has been drained is shown as `drained` instead of `alive`. */
 export function displayedStatus({ status, tags }: MemberRow): string {
   return status === 'alive' && TAG_DRAINED in tags ? 'drained' : status;
 }

@@ -4,9 +4,9 @@
  */
 import type { MemberStatus } from '../../../model/member.ts';
 
-/** A state update. Each part is complete and replaces the previous one. */
+/** A state update. Each part that is present is complete and replaces its previous value. */
 export interface ClusterStateMessage {
-  /** The node's clock in milliseconds. All times in the parts refer to this clock. */
+  /** The time on the node's clock, in milliseconds. Timestamps elsewhere in the message use this clock. */
   readonly now: number;
   /** The same instant, in milliseconds since the Unix epoch. */
   readonly wall: number;
@@ -46,7 +46,7 @@ export interface NodePart {
     readonly advice: string;
   } | null;
   readonly permit: { readonly holder: string; readonly node: string } | null;
-  /** The active pauses of voluntary moves. `endsAt` refers to the node's clock. */
+  /** The pauses that are currently suspending voluntary shard moves. `endsAt` is a time on the node's clock. */
   readonly pauses: readonly { readonly holder: string; readonly reason: string; readonly endsAt: number }[];
   /** The shard placement settings, or null on a node without a replica. */
   readonly settings: SettingsPart | null;
@@ -58,7 +58,7 @@ export interface SettingsPart {
   /** The pinned shard ranges, with inclusive bounds. */
   readonly pins: readonly { readonly from: number; readonly to: number; readonly node: string }[];
   readonly weights: readonly { readonly node: string; readonly weight: number }[];
-  /** The costs of shards whose cost is not 1. */
+  /** The shard ranges whose cost differs from the default of 1. */
   readonly costs: readonly { readonly from: number; readonly to: number; readonly cost: number }[];
   readonly excluded: readonly string[];
 }

@@ -1,19 +1,25 @@
-/** Decides what the header, the banner and the shard map show during an outage. */
+/** Determines what the header, the banner and the shard map show during an outage. */
 import { type Finding, diagnoseCluster } from '../../../model/verdict.ts';
 import { toClusterFacts, type ClusterState } from './cluster-state.ts';
 
-/** Returns the most severe finding if it means that something is not served. */
+/** Returns the most severe finding if it indicates an outage. */
 export function findOutage(picture: ClusterState): Finding | undefined {
   const [worst] = diagnoseCluster(toClusterFacts(picture));
   return worst.severity === 'fault' ? worst : undefined;
 }
 
-/** A non-member does not track the leader, so it cannot tell whether the cluster is healthy. */
+/**
+ * Returns true if the node only takes part in gossip. Such a node does not track the leader, so it cannot determine
+ * whether the cluster is healthy.
+ */
 export function isGossipOnly({ node: { role, leader } }: ClusterState): boolean {
   return role === 'NonMember' && leader === '';
 }
 
-/** Without a leader all leases expire, so the shard map only says who the last owners were. */
+/**
+ * Returns true if the cluster has no working leader. All leases then expire, so the shard map shows only the last known
+ * owners.
+ */
 export function isLeaderless(picture: ClusterState): boolean {
   if (isGossipOnly(picture)) return false;
   const { leader, waiting } = picture.node;

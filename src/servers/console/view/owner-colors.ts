@@ -5,11 +5,14 @@ const HUE_MIN = 125;
 const HUE_RANGE = 185;
 /** The position of the first hue in that range, which is blue. */
 const FIRST_POSITION = 0.7;
-/** Steps of the golden ratio keep each hue far from the previous ones. */
+/** Stepping by the golden ratio keeps each new hue well separated from the previous ones. */
 const GOLDEN_RATIO = 0.618034;
 const LIGHTNESS: readonly number[] = [0.62, 0.76, 0.52, 0.84];
 
-/** Returns the gray of shards that are not known to be served. Two shades keep neighboring owners apart. */
+/**
+ * Returns the gray used for shards that may not be served. It alternates between two shades, so that neighboring owners
+ * can be told apart.
+ */
 export function unservedColor(owner: number, opacity: number = 1): string {
   return `oklch(${owner % 2 === 0 ? 0.6 : 0.68} 0 0 / ${0.6 * opacity})`;
 }

@@ -11,8 +11,8 @@ export interface ShardSpan {
 }
 
 /**
- * Parses a shard such as `7` or a range such as `0-99`. Returns undefined if the text does not denote shards of this
- * cluster.
+ * Parses a shard number such as `7` or a range such as `0-99`. Returns undefined if the text is invalid or out of
+ * range.
  */
 export function parseShardSpan(text: string, shardCount: number): ShardSpan | undefined {
   const [, first, last = first] = /^\s*(\d{1,5})\s*(?:-\s*(\d{1,5})\s*)?$/.exec(text) ?? [];

@@ -3,7 +3,7 @@ import type { DestinationTrouble } from '../../../model/destination-troubles.ts'
 import type { RoutingStats } from '../../../model/node-stats.ts';
 
 export interface RoutingSample {
-  /** The time of the sample in milliseconds, on any clock. */
+  /** The time at which the sample was taken, in milliseconds from an arbitrary origin. */
   readonly at: number;
   readonly stats: RoutingStats;
 }
@@ -22,8 +22,8 @@ export interface Flow extends Totals {
 const ZERO_TOTALS = { count: 0, waits: 0, waitedMs: 0, retries: 0, errors: 0, lastError: '' } as const;
 
 /**
- * Returns the flows, summed over all methods. Flows that are currently failing come first. Otherwise they are sorted by
- * name, so that rows keep their position.
+ * Returns the traffic to each destination, summed over all methods. Destinations that are currently failing come first.
+ * Rows are otherwise sorted by name, so that their order is stable.
  */
 export function flowsBetween(before: RoutingSample | undefined, after: RoutingSample): readonly Flow[] {
   const old = before === undefined ? undefined : sumByDestination(before.stats);

@@ -7,7 +7,7 @@ export interface Service {
   readonly known: number;
   /** The number of live members in each zone. Members without a zone are counted under an empty name. */
   readonly zones: readonly (readonly [zone: string, count: number])[];
-  /** The names under which live members publish endpoints, without the `ep.` prefix. */
+  /** The names of the endpoints that live members publish, without the `ep.` prefix. */
   readonly endpoints: readonly string[];
 }
 

@@ -1,4 +1,4 @@
-/** Describes the changes between two states of a cluster as events for the timeline. */
+/** Converts the differences between two cluster states into timeline events. */
 import { TAG_DRAINED } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
 import { emptiedOwners, type ClusterState, type ShardMapState } from './cluster-state.ts';

@@ -6,9 +6,11 @@ export function formatExpiry(leftMs: number): string {
   return leftMs > 0 ? `in ${formatDuration(leftMs)}` : 'expired';
 }
 
-/** Formats a number as in `10,000` regardless of the browser's language, because the page is in English. */
+/**
+ * Formats a number with comma separators (`10,000`) regardless of the browser's locale, because the page is in English.
+ */
 export function countText(count: number): string {
-  // Avoid `Intl`, which would load its tables before the first paint.
+  // Avoid `Intl`, because loading its locale data would delay the first paint.
   return String(count).replace(/(?<!\..*)\B(?=(?:\d{3})+(?:\.|$))/g, ',');
 }
 
@@ -16,7 +18,7 @@ export function msText(ms: number): string {
   return `${ms < 10 ? ms.toFixed(1) : countText(Math.round(ms))} ms`;
 }
 
-/** Formats a time as in `14:05:09`, in the user's time zone. */
+/** Formats a time of day, such as `14:05:09`, in the user's time zone. */
 export function clockText(at: number): string {
   const date = new Date(at);
   return [date.getHours(), date.getMinutes(), date.getSeconds()].map((part) => String(part).padStart(2, '0')).join(':');
@@ -27,7 +29,7 @@ export function isSameDay(a: number, b: number): boolean {
   return new Date(a).setHours(0, 0, 0, 0) === new Date(b).setHours(0, 0, 0, 0);
 }
 
-/** `Mon, March 3`, in the time of the reader. */
+/** Formats a date, such as `Mon, March 3`, in the user's time zone. */
 export function dayText(at: number): string {
   return new Date(at).toLocaleDateString('en-US', { weekday: 'short', day: 'numeric', month: 'long' });
 }

@@ -18,7 +18,8 @@ export interface Vitals {
 
 export interface VitalsMessage {
   /**
-   * The vitals by member, or null for a member that reports none. Members that have not been queried yet are omitted.
+   * The vitals for each member, or null if the member does not report any. Members that have not been queried yet are
+   * omitted.
    */
   readonly members: readonly (readonly [name: string, vitals: Vitals | null])[];
 }

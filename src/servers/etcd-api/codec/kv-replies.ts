@@ -57,8 +57,8 @@ function writeResult(out: MessageWriter, result: Exclude<KvResult, Transaction>)
 }
 
 /**
- * Writes all fields of a transaction except its header. `revisions` holds the revisions of the nested headers in order,
- * and is consumed from the end.
+ * Writes all of a transaction's fields except its header. `revisions` lists the revisions for the nested headers in
+ * order, and is consumed from the end.
  */
 function writeOutcome(out: MessageWriter, { results, succeeded }: Transaction, revisions: Revision[]): void {
   for (let i = results.length - 1; i >= 0; i--) {
@@ -100,8 +100,8 @@ function revisionsInside(transaction: Transaction, after: Revision): Revision[] 
     }
   };
   visit(transaction.results);
-  // All writes of a transaction share one revision, which is one higher than the revision of the reads that precede
-  // them.
+  // All writes in a transaction share one revision, which is one higher than the revision seen by the reads that
+  // precede them.
   return hasWritten
     ? revisions.map((revision, at) => (revision > 0 && !written[at] ? revision - 1 : revision))
     : revisions;

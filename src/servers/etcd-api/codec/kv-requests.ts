@@ -1,6 +1,6 @@
 /**
- * Decodes requests of etcd's KV service directly into store operations. Keys and values are views into the request. The
- * functions throw `DecodeError` or `EtcdError`.
+ * Decodes etcd KV requests directly into store operations. Keys and values are views into the request buffer, not
+ * copies. The functions throw `DecodeError` or `EtcdError` on invalid input.
  */
 import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
@@ -135,9 +135,9 @@ interface Reads {
 }
 
 /**
- * Decodes a transaction. It may be served from stale data if it only reads and all of its reads are serializable. A
- * transaction that only compares may not, because software transactions finish with one to check that their reads are
- * still valid.
+ * Decodes a transaction. A read-only transaction may be served from stale data if all of its reads are serializable.
+ * This does not apply to a transaction that contains only comparisons, because software transactional memory (STM)
+ * clients use one at commit time to check that their reads are still valid.
  */
 export function readTransaction(bytes: Uint8Array): StoreRead<StoreTransaction> {
   const reads: Reads = { hasFresh: false, hasStale: false };
@@ -146,8 +146,8 @@ export function readTransaction(bytes: Uint8Array): StoreRead<StoreTransaction> 
 }
 
 function readParts(bytes: Uint8Array, reads: Reads, depth: number): StoreTransaction {
-  // Each level of nesting reduces the number of operations allowed inside it, so anything deeper has too many
-  // operations.
+  // Each level of nesting reduces the number of operations allowed inside it, so a transaction nested this deeply
+  // always exceeds the operation limit.
   if (depth > KV_TXN_PARTS_MAX) throw new EtcdError('invalidArgument', STORE_ERRORS.tooManyOperations);
   const compares: StoreCompare[] = [];
   const success: StoreOperation[] = [];
@@ -183,7 +183,10 @@ function readOperation(bytes: Uint8Array, reads: Reads, depth: number): StoreOpe
 
 function readCompare(bytes: Uint8Array): StoreCompare {
   let [relation, target, key, rangeEnd] = [0, 0, EMPTY_BYTES, EMPTY_BYTES];
-  /** The last operand received, and its field number. etcd compares with 0 if that field does not match the target. */
+  /**
+   * The last operand received, and its field number. If that field does not match the comparison target, etcd compares
+   * against 0.
+   */
   let [field, number, value, lease] = [0, 0, EMPTY_BYTES, NO_LEASE];
   const reader = new FieldReader(bytes);
   while (reader.next()) {
@@ -208,7 +211,7 @@ function readCompare(bytes: Uint8Array): StoreCompare {
   return { ...subject, target: compared, operand: matchesTarget ? number : 0 };
 }
 
-/** Reads a non-negative integer. Like 0, a negative value means that the field is not set. */
+/** Reads a non-negative integer. A negative value is treated as 0, which means that the field is not set. */
 function readNonNegative(reader: FieldReader): number {
   return Math.max(0, reader.int64());
 }

@@ -8,7 +8,7 @@ const EVENTS = 11;
 const DELETE = 1;
 
 export interface WatchReply {
-  /** Whether more events of the same revision follow. */
+  /** Whether more events from the same revision follow. */
   readonly isFragment?: boolean;
 }
 
@@ -27,14 +27,14 @@ export function encodeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): Ui
 export function encodeWatchId(out: MessageWriter, watchId: number): Uint8Array {
   out.begin();
   if (watchId !== 0) out.number(2, watchId);
-  // Copy the bytes, because they live as long as the watch and would otherwise retain a buffer that is shared with
-  // other messages.
+  // Copy the bytes. They live as long as the watch, and would otherwise keep a buffer that is shared with other
+  // messages from being freed.
   return new Uint8Array(out.finish());
 }
 
 /**
- * Encodes a WatchResponse with events from {@link encodeEvent}, omitting the field from {@link encodeWatchId}.
- * Responses without events are encoded by `encodeMessage`.
+ * Encodes a WatchResponse from events produced by {@link encodeEvent}. It does not include the watch ID, which
+ * {@link encodeWatchId} encodes separately. Responses without events are encoded by `encodeMessage`.
  */
 export function encodeWatchReply(
   out: MessageWriter,

@@ -2,9 +2,9 @@
  * Serves HTTP/1.1 on the etcd client port: etcd's JSON gateway at `/v3/...`, as well as `/version`, `/health` and
  * `/metrics`.
  *
- * Web pages must not be able to write here. Browsers skip the CORS preflight for a plain-text body, which `curl` may
- * also send. The gateway therefore checks the `Origin` header, which browsers add to every such request and other
- * clients do not.
+ * Web pages must not be able to write through the gateway. Browsers skip the CORS preflight for plain-text bodies, and
+ * these cannot simply be rejected because `curl` may send them too. The gateway therefore checks the `Origin` header,
+ * which browsers add to every such request and other clients do not.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AccessControl, OPEN_ACCESS } from '../../../api/access/access-control.ts';
@@ -37,17 +37,20 @@ export interface GatewayOptions extends HttpCallOptions {
   readonly access?: AccessControl;
 }
 
-/** The pages that require no credentials, as in etcd. */
+/** The pages that do not require credentials, as in etcd. */
 const OPEN_PAGES: readonly string[] = ['/version', '/health'];
 
 const HEADERS_TIMEOUT_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_MS = 30_000;
 const HEADER_BYTES_MAX = 8_192;
-/** The body limit is higher than the request limit because base64 makes a request a third longer. */
+/** The body limit is higher than the request limit, because base64 encoding increases the size by a third. */
 const BODY_BYTES_MAX: number = 2 * DEFAULT_LIMITS.requestBytes;
 
-/** The body limit for methods that require no credentials. Parsing a large body would let anyone stall the node. */
+/**
+ * The body limit for unauthenticated methods. It is small because anyone could otherwise stall the node by making it
+ * parse a large body.
+ */
 const OPEN_BODY_BYTES_MAX = 65_536;
 
 const TEXT = 'text/plain; charset=utf-8';
@@ -77,8 +80,8 @@ export function createGateway(options: GatewayOptions): Server {
         () => route(options, request, response),
         () => response.destroy(),
       );
-      // A pipelined request waits for the responses before it. Otherwise one connection could hold any number of
-      // results in memory.
+      // Delay a pipelined request until the earlier responses have been sent. Otherwise, one connection could hold an
+      // unlimited number of results in memory.
       if (response.socket === null) response.once('socket', () => setImmediate(start));
       else start();
     },
@@ -154,7 +157,7 @@ async function answer(call: HttpCall, options: GatewayOptions, read: () => Promi
   call.deliver(messages);
 }
 
-/** Rejects an unknown caller before the body is read. The method checks the permissions of a known one. */
+/** Rejects unauthenticated callers before the body is read. Permissions are checked later by the method. */
 async function authenticate(call: HttpCall, access: AccessControl, kind: GrpcMethod['kind']): Promise<void> {
   const sent = callerOf(call.peer, (name) => call.metadata.get(name));
   const caller = kind === 'stream' ? access.lasting(sent) : sent;

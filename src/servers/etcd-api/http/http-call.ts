@@ -1,4 +1,4 @@
-/** Adapts a JSON gateway request to a call of the same method that gRPC clients use. */
+/** Adapts a JSON gateway request to the gRPC call interface, so that the same methods serve both kinds of client. */
 import type { Peer } from '../../../model/access.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
@@ -13,9 +13,7 @@ import { sendError, streamErrorText } from './http-errors.ts';
 import type { ReportFailure } from '../../../model/contained-failures.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 
-/**
- * The prefix of the headers that are passed on as metadata. `authorization`, which holds the token, is also passed on.
- */
+/** Headers with this prefix are passed on as gRPC metadata. So is `authorization`, which holds the token. */
 const METADATA_PREFIX = 'grpc-metadata-';
 
 const UNREAD: GrpcStatus = { code: STATUS.resourceExhausted, message: 'the client is not reading its responses' };

@@ -18,8 +18,8 @@ import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 type Values = Readonly<Record<string, unknown>>;
 
 /**
- * Only transactions nest, with two messages per level. As in etcd, a transaction that is nested more deeply has too
- * many operations.
+ * The maximum message depth. Only transactions can be nested, and each level adds two messages. As in etcd, deeper
+ * nesting is reported as too many operations.
  */
 const DEPTH_MAX: number = 2 * (KV_TXN_PARTS_MAX + 1);
 

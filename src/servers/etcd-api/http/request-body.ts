@@ -7,13 +7,14 @@ import { jsonToMessage } from './json-codec.ts';
 
 export const TOO_LARGE_TEXT = 'etcdserver: request is too large';
 /**
- * The maximum number of requests in the body of one stream. They are all decoded in a single turn of the event loop.
+ * The maximum number of requests in a streaming call's body. It is limited because they are all decoded in a single
+ * event loop turn.
  */
 const MESSAGES_MAX = 10_000;
 
 /**
- * Parses one request, or one request per line for a client-streaming method. An empty body is an empty request. Throws
- * an {@link EtcdError} if the body is invalid.
+ * Parses the body as a single request, or as one request per line for a client-streaming method. An empty body is
+ * treated as an empty request. Throws an {@link EtcdError} if the body is invalid.
  */
 export function parseBody(path: keyof Methods, body: string): Uint8Array[] {
   const { request, streams } = METHODS[path];

@@ -1,6 +1,6 @@
 /**
  * Implements AddNode and RemoveNode for both funk.v1 and managepb. AddNode makes a member a voter. RemoveNode removes a
- * node from the Raft group, whether or not gossip knows it.
+ * node from the Raft group, even if it is no longer a gossip member.
  */
 import type { AddNodeRequest__Output } from '../../../gen/funk/v1/AddNodeRequest.ts';
 import type { AddNodeResponse } from '../../../gen/funk/v1/AddNodeResponse.ts';
@@ -47,8 +47,8 @@ export function changeManagepbMembers(method: keyof typeof REQUESTS): UnaryHandl
 }
 
 /**
- * Accepts the node's certificate before adding it, and revokes it only after removing it, because a node with a
- * rejected certificate can neither join nor hand over its shards.
+ * Adds or removes a node. Its certificate is reinstated before it is added, and revoked only after it is removed,
+ * because a node with a revoked certificate can neither join nor hand over its shards.
  */
 async function change(
   method: keyof typeof REQUESTS,

@@ -1,6 +1,6 @@
 /**
- * Implements clusterpb ConfirmShardMap, which acknowledges a proposed shard map. It is never forwarded, because the
- * sender knows the leader.
+ * Implements clusterpb ConfirmShardMap, which acknowledges a proposed shard map. The request is never forwarded,
+ * because the sender knows which node is the leader.
  */
 import type { ConfirmShardMapRequest__Output } from '../../../../gen/clusterpb/ConfirmShardMapRequest.ts';
 import type { ConfirmShardMapResponse } from '../../../../gen/clusterpb/ConfirmShardMapResponse.ts';

@@ -69,7 +69,10 @@ function notReady(view: NodeView): NotOperationalError {
   return new NotOperationalError(`node ${view.id} is ${view.state}, so it is not currently part of the cluster`);
 }
 
-/** Returns a string, because a Unix time in nanoseconds exceeds the safe integer range. */
+/**
+ * Converts milliseconds to nanoseconds. The result is a string, because a Unix time in nanoseconds exceeds the safe
+ * integer range.
+ */
 function nanoseconds(unixMs: number | undefined): string {
   return unixMs === undefined ? '0' : (BigInt(Math.round(unixMs)) * 1_000_000n).toString();
 }

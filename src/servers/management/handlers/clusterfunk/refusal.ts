@@ -1,4 +1,4 @@
-/** clusterfunk's services report errors in a field of the response, not as a gRPC status. */
+/** An error response. clusterfunk's services report errors in a response field rather than as a gRPC status. */
 import type { Error as ManagepbError } from '../../../../gen/managepb/Error.ts';
 import { type HandlerContext, reportIfUnexpected, type UnaryCall } from '../../rpc.ts';
 import { managepbError } from '../../../../api/management/status.ts';

@@ -25,15 +25,18 @@ const METHOD = 'funk.v1.Kv/Exchange';
 /** The maximum number of pending requests per stream. */
 const OPEN_MAX = 2_048;
 /**
- * Real requests are larger than 16 bytes, so a message cannot hold more than this. Rejecting millions of empty requests
- * one by one would stall the node.
+ * The maximum number of requests per message. Real requests are larger than 16 bytes, so a valid message never exceeds
+ * it. Without the limit, rejecting millions of empty requests one by one would stall the node.
  */
 const REQUESTS_PER_MESSAGE_MAX: number = REQUEST_BYTES_MAX / 16;
-/** This response is created once, because an error with a stack trace costs more than a request. */
+/** This response is created only once, because capturing an error's stack trace costs more than handling a request. */
 const BUSY: KvTold = errorAnswer(new BusyError(`${OPEN_MAX} requests are already pending on this stream`));
-/** Responses share a message up to about this size. Messages are encoded one at a time, as the client reads them. */
+/**
+ * Responses are batched into messages of up to about this size. Messages are encoded one at a time, as the client reads
+ * them.
+ */
 const SHARED_BYTES_MAX = 1024 * 1024;
-/** The estimated size of the fields around a response, or around a key and its value. */
+/** The estimated encoding overhead per response and per key-value pair. */
 const OVERHEAD_BYTES = 32;
 
 type Call = ServerDuplexStream<KvExchangeRequest__Output, KvExchangeResponse>;
@@ -63,7 +66,7 @@ class Exchange {
   #isOver = false;
   /** Whether the client has finished sending requests. */
   #isHalfClosed = false;
-  /** The error with which the stream ends once its pending requests have completed. */
+  /** The error to end the stream with once its pending requests have completed. */
   #abortError: Error | undefined;
   readonly #flushSafely: () => void;
 
@@ -145,8 +148,8 @@ class Exchange {
   }
 
   /**
-   * Ends the stream with an error's status. Clients treat that status as a rejection, so writes in progress get their
-   * responses first.
+   * Ends the stream with an error status. Clients assume that any request without a response was rejected, so responses
+   * to in-progress writes are sent first.
    */
   #abort(error: Error): void {
     this.#abortError ??= error;
@@ -163,8 +166,8 @@ class Exchange {
 }
 
 /**
- * Groups responses into messages. A large response gets its own message, so that responses that are each within the
- * message size limit cannot exceed it together.
+ * Groups responses into messages. A large response gets its own message, so that batching cannot push a message over
+ * the size limit.
  */
 function splitBySize(answers: readonly KvTold[]): KvTold[][] {
   const messages: KvTold[][] = [];

@@ -11,8 +11,8 @@ import { StreamLimitError } from '../../../../api/management/errors.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
 /**
- * A caller that reads nothing for this long is disconnected, because its copy of the state stays in memory in the
- * meantime.
+ * A caller that stops reading for this long is disconnected, because its copy of the state stays in memory until the
+ * call ends.
  */
 const STALLED_MS_MAX = 30_000;
 

@@ -1,5 +1,5 @@
 /**
- * Implements funk.v1 PlanShards, a dry run that returns the plan that the leader would make under the given conditions.
+ * Implements funk.v1 PlanShards, a dry run that shows how the leader would assign shards under the given conditions.
  */
 import type { PlanShardsRequest__Output } from '../../../../gen/funk/v1/PlanShardsRequest.ts';
 import type { PlanShardsResponse } from '../../../../gen/funk/v1/PlanShardsResponse.ts';

@@ -9,7 +9,7 @@ import type { QueryParameters } from '../../../../model/gossip-request.ts';
 import { askQuery } from '../../../../api/query-call.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
-/** A query has only a few small responses, so they are written as they arrive, whether or not the client is reading. */
+/** A query produces only a few small responses, so they are written as they arrive, without flow control. */
 export async function query(
   { handle }: HandlerContext,
   call: ServerWritableStream<QueryRequest__Output, QueryResponse>,

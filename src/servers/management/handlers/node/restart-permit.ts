@@ -11,7 +11,8 @@ import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 const LEASE_MS = 300_000;
 
 /**
- * The node that first receives the request fills in the defaults. If no node ID is given, the permit is for that node.
+ * Acquires the restart permit. The node that first receives the request fills in the defaults, so if no node ID is
+ * given, the permit is for that node.
  */
 export function takeRestartPermit(
   context: HandlerContext,

@@ -20,7 +20,7 @@ const METHOD = 'funk.v1.Node/Watch';
 const POLL_MS = 1_000;
 /** The minimum interval between two updates. Events arrive in bursts, and each update compares all members. */
 const UPDATE_MS_MIN = 50;
-/** A client that reads nothing for this long is disconnected. */
+/** A client that stops reading for this long is disconnected. */
 export const STALLED_MS_MAX = 30_000;
 
 type WatchCall = ServerWritableStream<WatchRequest__Output, WatchResponse>;
@@ -52,7 +52,10 @@ export function watch(
   };
 }
 
-/** Shard map versions are comparable only within the same cluster. */
+/**
+ * Returns the shard map format that the client requested. Its last known map version is used only if it is from this
+ * cluster, because versions are not comparable across clusters.
+ */
 function formatFor(context: HandlerContext, request: WatchRequest__Output): MapFormat {
   const { deltas, packed, sinceVersion, clusterId } = request;
   const isOurs = sinceVersion > 0 && clusterId === context.handle.view().clusterId;
@@ -105,7 +108,7 @@ class Watcher {
     this.#flush();
   }
 
-  /** Ends the stream with the status of an error. */
+  /** Ends the stream with the gRPC status that corresponds to an error. */
   end(error: Error): void {
     if (this.#hasEnded) return;
     const response = statusResponse(error);

@@ -1,4 +1,4 @@
-/** Implements funk.v1 Pause and Resume, which suspend and resume voluntary moves of shards and votes. */
+/** Implements funk.v1 Pause and Resume, which suspend and resume voluntary shard moves and voter changes. */
 import type { PauseRequest__Output } from '../../../../gen/funk/v1/PauseRequest.ts';
 import type { PauseResponse } from '../../../../gen/funk/v1/PauseResponse.ts';
 import type { ResumeRequest__Output } from '../../../../gen/funk/v1/ResumeRequest.ts';

@@ -91,8 +91,8 @@ async function startRotation({ store, issuer, domain, view }: RotationContext): 
   if (former === undefined || issuer.prepareAuthority === undefined)
     throw new RefusedError('the leader does not have the CA key');
   const next = createAuthority(domain, new SystemClock().wall(), former);
-  // Prepare the new CA before announcing it, because the other nodes then request its key. The gossip key is not
-  // rotated if there are Serf agents, which could not read the new one.
+  // Prepare the new CA before announcing it, because the other nodes will then request its key. The gossip key is not
+  // rotated if the cluster includes Serf agents, because they could not obtain the new key.
   const hasAgents = view.members.some(({ status, tags }) => status === 'alive' && !tags.has(TAG_ROLE));
   const gossipKey = await issuer.prepareAuthority(next, { withGossipKey: !hasAgents });
   const exchange = { former: former.certificate, next: next.certificate, gossipKey };

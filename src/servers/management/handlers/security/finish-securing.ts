@@ -1,6 +1,6 @@
 /**
- * Implements funk.v1 FinishSecuring. Afterward, all nodes of the running cluster reject connections without TLS, and
- * every caller needs a credential.
+ * Implements funk.v1 FinishSecuring. Once it completes, all nodes in the running cluster reject connections without
+ * TLS, and every caller needs a credential.
  */
 import type { FinishSecuringRequest__Output } from '../../../../gen/funk/v1/FinishSecuringRequest.ts';
 import type { FinishSecuringResponse } from '../../../../gen/funk/v1/FinishSecuringResponse.ts';

@@ -60,7 +60,8 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
       ? await verifyCertificateOwner(store, issuer, call.caller, domain)
       : identityFor(context, verified, domain, request);
   rejectOtherCluster(request, clusterName, handle.view().clusterId);
-  // Sign before the token is used up, because signing fails for an invalid key or host.
+  // Sign before consuming the token, so that the token is not wasted if signing fails because of an invalid key or
+  // host.
   const certificate = sign(authority, {
     identity: named,
     publicKey: new Uint8Array(request.publicKey),
@@ -99,7 +100,7 @@ interface VerifiedToken {
   readonly token: AccessToken;
   /** The user, if this is a login token. */
   readonly user: AuthUser | undefined;
-  /** The revision of the users, roles and tokens. */
+  /** The revision of the auth state (users, roles and tokens). */
   readonly revision: number;
 }
 
@@ -171,7 +172,9 @@ function identityFor(
   return { kind: 'node', domain, role, nodeId, since: revision };
 }
 
-/** Consumes a single-use token. If two requests race, the second deletes nothing and is rejected. */
+/**
+ * Consumes a single-use token. If two requests race, the second one finds the token already deleted and is rejected.
+ */
 async function spend(store: StoreAccess, { id }: AccessToken): Promise<void> {
   try {
     await changeAuth(store, { kind: 'deleteToken', id });

@@ -7,7 +7,10 @@ import type { NodeId } from '../../../../model/ids.ts';
 import type { Removal } from '../../../../model/removal.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
-/** Returns undefined if the cluster uses an external CA, whose certificates have to be revoked at that CA. */
+/**
+ * Returns the store that records revocations, or undefined if the cluster uses an external CA. Certificates from an
+ * external CA must be revoked there.
+ */
 function storeOf({ store, identity }: HandlerContext): HandlerContext['store'] {
   return identity?.material.domain === undefined ? undefined : store;
 }

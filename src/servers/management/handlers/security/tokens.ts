@@ -40,7 +40,7 @@ export async function createToken(
   const auth = await readAuth(store);
   if (use.kind === 'login') await prepareUser(store, auth, { user: use.user, roles: request.roles });
   const now = new SystemClock().wall();
-  // Delete expired tokens here, because nothing else does.
+  // Delete expired tokens here, because they are not cleaned up anywhere else.
   for (const token of auth.tokens) if (token.endsAt <= now) await revoke(store, token.id);
   const { text, ...made } = newToken(authorityOf(identity));
   const token = { ...made, use, endsAt: now + lastsMs, isForOneUse: request.isForOneUse };
@@ -120,7 +120,9 @@ async function revoke(store: StoreAccess, id: string): Promise<void> {
   });
 }
 
-/** Returns the last certificate of the chain that the node presents, which is where token bearers look for the CA. */
+/**
+ * Returns the last certificate in the node's chain, which is where a client that holds a token expects to find the CA.
+ */
 function authorityOf({ material }: TlsIdentity): string {
   const chain = material.certificate.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return chain.at(-1) ?? '';

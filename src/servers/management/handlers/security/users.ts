@@ -1,5 +1,5 @@
 /**
- * Implements funk.v1 ListUsers, ChangeUser and ChangeRole, which control the permissions for management and for keys.
+ * Implements funk.v1 ListUsers, ChangeUser and ChangeRole, which control management permissions and key permissions.
  */
 import { Buffer } from 'node:buffer';
 import type { ChangeRoleRequest__Output } from '../../../../gen/funk/v1/ChangeRoleRequest.ts';
@@ -165,8 +165,8 @@ async function attempt(store: StoreAccess, change: AuthChange): Promise<void> {
 }
 
 /**
- * Rewrites an etcd error message to name the user or role concerned. etcd clients rely on the fixed messages, but
- * people need the names.
+ * Rewrites an etcd error message to include the user or role name. The fixed messages are meant for etcd clients, but
+ * are not specific enough for people.
  */
 function describeAuthError(text: string, user: string, role: string): string {
   const words: Readonly<Record<string, string>> = {
