@@ -50,14 +50,14 @@ const MODULE_FLAGS = /(?:^|\s)(?:--enable-source-maps|--import|--require|-r|--lo
  */
 export function startBundle(name: string): boolean {
   const { execArgv, env } = process;
-  const isObserved =
+  const isInstrumented =
     MODULE_FLAGS.test([...execArgv, env['NODE_OPTIONS'] ?? ''].join(' ')) || env['NODE_V8_COVERAGE'] !== undefined;
   // These two files and the unbundled modules exist only in a source checkout.
   const compiledAt = modifiedAt('.tsbuildinfo');
-  if (compiledAt !== undefined && (isObserved || (modifiedAt('.bundled') ?? 0) < compiledAt)) return false;
+  if (compiledAt !== undefined && (isInstrumented || (modifiedAt('.bundled') ?? 0) < compiledAt)) return false;
   const runtime = requireInstalled('../bundle/runtime.cjs') as typeof import('../src/io/runtime.ts');
   runtime.assertSupportedRuntime(name === 'funknode' ? 'node' : 'client');
-  partLoader(isObserved ? {} : PACKAGE_PARTS)(name)[`cmd/${name}/main.js`]?.();
+  partLoader(isInstrumented ? {} : PACKAGE_PARTS)(name)[`cmd/${name}/main.js`]?.();
   return true;
 }
 

@@ -178,18 +178,18 @@ function createPrivateDirectory(directory: string): void {
  * Replaces a file atomically. It does not call fsync, because the checksum detects corruption after a power failure.
  */
 function replaceFile(file: string, content: () => readonly (string | Buffer)[]): void {
-  const draft = `${file}.${process.pid}`;
-  fs.rmSync(draft, { force: true });
-  const fd = fs.openSync(draft, 'wx', 0o600);
+  const tempFile = `${file}.${process.pid}`;
+  fs.rmSync(tempFile, { force: true });
+  const fd = fs.openSync(tempFile, 'wx', 0o600);
   try {
     try {
       for (const part of content()) fs.writeFileSync(fd, part);
     } finally {
       fs.closeSync(fd);
     }
-    fs.renameSync(draft, file);
+    fs.renameSync(tempFile, file);
   } finally {
-    fs.rmSync(draft, { force: true });
+    fs.rmSync(tempFile, { force: true });
   }
 }
 

@@ -28,7 +28,7 @@ export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
  * The timeout for a node on this machine, which is long enough even for a busy node. If nothing is listening, the
  * connection is refused immediately.
  */
-const LOCAL_MS = 5_000;
+const LOCAL_TIMEOUT_MS = 5_000;
 /** The duration of an mDNS search. clusterfunk uses the same value. */
 const MDNS_SEARCH_MS = 1_000;
 /** The maximum number of mDNS-discovered nodes to try concurrently. */
@@ -79,7 +79,7 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
   if (options.endpoint !== undefined) return await connectToEndpoint(options.endpoint, options);
   const local = await connectLocal(options);
   if (typeof local !== 'string' && !(local instanceof NoCredentialError)) return local;
-  const logged = await connectToFirst(endpointsOfLogin(options.clusterName), options);
+  const logged = await connectToFirst(storedEndpoints(options.clusterName), options);
   if (logged !== undefined) return logged;
   if (local instanceof NoCredentialError) throw local;
   if (!options.zeroconf) throw noNodeError(local);
@@ -110,7 +110,7 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
  */
 async function connectLocal(options: GlobalOptions): Promise<ManagementClient | NoCredentialError | string> {
   const endpoints = ownAddresses(options.interface).map((host) => ({ host, port: MANAGEMENT_PORT }));
-  const tries = endpoints.map((endpoint) => connectAndVerify(endpoint, options, { timeoutMs: LOCAL_MS }));
+  const tries = endpoints.map((endpoint) => connectAndVerify(endpoint, options, { timeoutMs: LOCAL_TIMEOUT_MS }));
   const results = await Promise.allSettled(tries);
   const found = results.find((result) => result.status === 'fulfilled')?.value;
   if (found !== undefined) {
@@ -120,12 +120,12 @@ async function connectLocal(options: GlobalOptions): Promise<ManagementClient | 
   const reasons: readonly unknown[] = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
   const closed = reasons.find((reason) => reason instanceof NoCredentialError);
   if (closed !== undefined && options.clusterName === undefined) return closed;
-  const others = reasons.flatMap((reason) => (isOutside(reason) ? [reason.message] : []));
+  const others = reasons.flatMap((reason) => (isNotInCluster(reason) ? [reason.message] : []));
   return others.length > 0 ? others.join(', ') : `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
 }
 
 /** Returns true if a node responded but is not a member of the requested cluster. */
-function isOutside(reason: unknown): reason is Error {
+function isNotInCluster(reason: unknown): reason is Error {
   return reason instanceof WrongClusterError || reason instanceof RemovedNodeError;
 }
 
@@ -167,11 +167,11 @@ async function connectToEndpoint(endpoint: string, options: GlobalOptions): Prom
 /** Detects the mistake of passing a node ID as the address. Returns undefined if the host name resolves. */
 async function explainUnknownHost(endpoint: string, cause: unknown): Promise<ExitError | undefined> {
   const host = parseEndpoint(endpoint, MANAGEMENT_PORT)?.host ?? '';
-  const isThere = await lookup(host).then(
+  const isResolvable = await lookup(host).then(
     () => true,
     () => false,
   );
-  if (isThere) return undefined;
+  if (isResolvable) return undefined;
   const what = `host ${printable(host)} cannot be resolved: --endpoint takes the address of a node, not its id`;
   return new ExitError(EXIT_UNREACHABLE, what, { cause });
 }
@@ -189,7 +189,7 @@ async function explainWrongPort(endpoint: string, cause: unknown): Promise<ExitE
  * Returns the endpoints stored with the user's credential for the named cluster. If no name is given and the user has
  * only one credential, that credential is used.
  */
-function endpointsOfLogin(clusterName: string | undefined): readonly string[] {
+function storedEndpoints(clusterName: string | undefined): readonly string[] {
   const { credentials } = readCredentials();
   if (clusterName === undefined && credentials.length === 1) return credentials[0]?.endpoints ?? [];
   const name = clusterName ?? DEFAULT_CLUSTER_NAME;

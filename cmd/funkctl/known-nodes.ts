@@ -8,7 +8,7 @@ import { type StoredCredential, writeCredential } from '../../src/io/tls/credent
 
 /** Once this many addresses are known, they are refreshed only once a day. */
 const ENOUGH_ENDPOINTS = 3;
-const KEPT_MAX = 8;
+const STORED_ENDPOINTS_MAX = 8;
 const DAY_MS = 24 * 3_600_000;
 const LOOKUP_TIMEOUT_MS = 1_000;
 
@@ -25,7 +25,10 @@ export async function rememberNodes(client: ManagementClient): Promise<void> {
     const { members } = await client.members({ status: 'alive' }, { timeoutMs: LOOKUP_TIMEOUT_MS });
     const found = members.map(({ managementAddress }) => managementAddress).filter((address) => address !== '');
     // Keep known addresses at the front of the list, so that the one that the user specified is tried first.
-    const all = [...new Set([...endpoints.filter((one) => found.includes(one)), ...found])].slice(0, KEPT_MAX);
+    const all = [...new Set([...endpoints.filter((one) => found.includes(one)), ...found])].slice(
+      0,
+      STORED_ENDPOINTS_MAX,
+    );
     if (all.length > 0 && all.join() !== endpoints.join()) writeCredential({ ...credential, endpoints: all }, path);
   } catch {
     // The next command tries again.

@@ -51,8 +51,8 @@ export function addOperationsVerbs(funkctl: Command): void {
     .option('--limit <n>', 'show at most this many of the newest events (default: 1000)', parseCount)
     .action(async ({ since, kind, limit }: EventFlags, command) => {
       const { showEvents } = await import('./commands/events.ts');
-      const question = { ...(since !== undefined && { sinceMs: since }), ...(limit !== undefined && { limit }) };
-      await showEvents({ ...question, kinds: kind }, globals(command));
+      const eventFilter = { ...(since !== undefined && { sinceMs: since }), ...(limit !== undefined && { limit }) };
+      await showEvents({ ...eventFilter, kinds: kind }, globals(command));
     });
 }
 
@@ -72,10 +72,10 @@ function limitsOption(flags: string, description: string, fallback: string, pars
     if (rest.length > 0) throw new InvalidArgumentError(`Expected warning:critical, such as ${fallback}.`);
     return { warning: parse(warning), critical: parse(critical) };
   };
-  const usual = read(fallback);
-  return new Option(flags, description).default(usual, fallback).argParser((text: string) => {
+  const defaultLimits = read(fallback);
+  return new Option(flags, description).default(defaultLimits, fallback).argParser((text: string) => {
     const { warning, critical } = read(text);
-    const isFalling = usual.warning > usual.critical;
+    const isFalling = defaultLimits.warning > defaultLimits.critical;
     if (isFalling ? warning < critical : warning > critical)
       throw new InvalidArgumentError(`The warning threshold must come before the critical one, as in ${fallback}.`);
     return { warning, critical };

@@ -30,7 +30,7 @@ import { shellWord } from '../../src/model/text/printed-text.ts';
 type SecuredCluster = Extract<SeenCluster, { kind: 'secured' }>;
 
 const PROBE_TIMEOUT_MS = 3_000;
-const RENEWAL_MS = 2_000;
+const RENEWAL_TIMEOUT_MS = 2_000;
 /**
  * A failed renewal prints a warning if the certificate expires within this time, because renewal is then long overdue.
  */
@@ -150,7 +150,10 @@ async function renewIfDue(
   const isRotating = authority === 'exchanging';
   if (!isHalfOver && !isRotating) return;
   try {
-    writeCredential(await renewLogin(at, credential, { signal: AbortSignal.timeout(RENEWAL_MS) }), credential.path);
+    writeCredential(
+      await renewLogin(at, credential, { signal: AbortSignal.timeout(RENEWAL_TIMEOUT_MS) }),
+      credential.path,
+    );
   } catch (error) {
     const leftMs = endsAt - Date.now();
     if (leftMs > WARN_MS && !isRotating && !(error instanceof CredentialFileError)) return;

@@ -5,7 +5,7 @@ import type { MemberStatus } from '../../src/model/member.ts';
 import { TAG_ZONE } from '../../src/model/tags.ts';
 import {
   type ClusterFacts,
-  DOUBT_MS,
+  FAILURE_CONFIRMATION_MS,
   factsFromTags,
   diagnoseCluster,
   type Severity,
@@ -49,7 +49,7 @@ export class TopState {
   }
 
   /** Applies a change that was received at `at`, in milliseconds since the Unix epoch. */
-  take(change: WatchChange, at: number): void {
+  applyChange(change: WatchChange, at: number): void {
     this.#lastChangeAt = at;
     const lines = this.#narrator.linesFor(change);
     if (this.#isSynced) this.#eventLines.push(...lines.map((line) => `${clockText(at)} ${printable(line)}`));
@@ -69,7 +69,8 @@ export class TopState {
         this.#members.delete(change.name);
         break;
       case 'shardMap':
-        for (const [node, since] of this.#lostShardsAt) if (at - since >= DOUBT_MS) this.#lostShardsAt.delete(node);
+        for (const [node, since] of this.#lostShardsAt)
+          if (at - since >= FAILURE_CONFIRMATION_MS) this.#lostShardsAt.delete(node);
         for (const node of this.#shards.keys()) this.#lostShardsAt.set(node, at);
         this.#shards.clear();
         for (const { nodeId, shardCount } of change.shardMap.owners) this.#shards.set(nodeId, shardCount);
@@ -102,7 +103,7 @@ export class TopState {
     if (status === undefined) return undefined;
     const since = at - this.#lastChangeAt;
     const members = [...this.#members.values()];
-    const isThere = (name: string): boolean => ['alive', 'leaving'].includes(this.#members.get(name)?.serfState ?? '');
+    const isLive = (name: string): boolean => ['alive', 'leaving'].includes(this.#members.get(name)?.serfState ?? '');
     const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, waiting } = status;
     return {
       node: status.nodeId,
@@ -116,10 +117,12 @@ export class TopState {
         isVoter: raftState === 'Voter',
         ...factsFromTags((tag) => tags[tag]),
         ...(serfState === 'alive' &&
-          at - (this.#lostShardsAt.get(name) ?? Number.NEGATIVE_INFINITY) < DOUBT_MS && { isDoubtful: true }),
+          at - (this.#lostShardsAt.get(name) ?? Number.NEGATIVE_INFINITY) < FAILURE_CONFIRMATION_MS && {
+            isDoubtful: true,
+          }),
       })),
       shardCount: status.shardCount,
-      unserved: [...this.#shards].reduce((sum, [node, count]) => (isThere(node) ? sum : sum + count), 0),
+      unserved: [...this.#shards].reduce((sum, [node, count]) => (isLive(node) ? sum : sum + count), 0),
       isMoving: status.pendingVersion !== 0,
       waiting: waiting === null ? undefined : { ...waiting, forMs: waiting.forMs + since },
       certificate: leftMs === 0 ? undefined : { leftMs, isOverdue },

@@ -20,7 +20,7 @@ export interface Screen {
 }
 
 /** The redraw delay. Changes arrive in bursts, so they are coalesced into one redraw. */
-const DRAW_EVERY_MS = 250;
+const DRAW_DEBOUNCE_MS = 250;
 /** The interval at which the displayed ages are refreshed. */
 const REDRAW_EVERY_MS = 5_000;
 const CLEAR = '\u001b[H\u001b[2J';
@@ -59,7 +59,7 @@ export class LiveView {
     this.#drawTimer ??= setTimeout(() => {
       this.#drawTimer = undefined;
       this.#draw();
-    }, DRAW_EVERY_MS);
+    }, DRAW_DEBOUNCE_MS);
   }
 
   #draw(): void {

@@ -22,7 +22,7 @@ export interface Log extends Logger {
   /** Sets the level of this logger and all its children. */
   setLevel(level: LogLevel): void;
   /** Adds the node ID to all subsequent JSON lines. */
-  nameNode(node: string): void;
+  setNodeId(node: string): void;
 }
 
 export async function openLog(settings: LogSettings): Promise<Log> {
@@ -61,7 +61,7 @@ class PinoLog implements Log {
     this.#shared = shared;
   }
 
-  nameNode(node: string): void {
+  setNodeId(node: string): void {
     this.#shared.node = node;
   }
 
@@ -70,7 +70,7 @@ class PinoLog implements Log {
   }
 
   log(level: LogLevel, event: string, fields: Readonly<Record<string, unknown>>): void {
-    if (!this.#isWanted(level)) return;
+    if (!this.#isLevelEnabled(level)) return;
     if (!this.isText) {
       this.#pino[level]({ event, ...fields }, formatMessage(event, fields));
       return;
@@ -86,12 +86,12 @@ class PinoLog implements Log {
   }
 
   say(level: LogLevel, event: string, text: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    if (!this.#isWanted(level)) return;
+    if (!this.#isLevelEnabled(level)) return;
     if (this.isText) this.#pino[level]({}, event === 'broken' ? printableStack(text) : printable(text));
     else this.#pino[level]({ event, ...fields }, text);
   }
 
-  #isWanted(level: LogLevel): boolean {
+  #isLevelEnabled(level: LogLevel): boolean {
     return (pino.levels.values[level] ?? 0) >= (pino.levels.values[this.#shared.level] ?? 0);
   }
 

@@ -28,7 +28,7 @@ interface Line {
 }
 
 /** How often to repeat the log message while the node is still waiting. */
-const WAIT_EVERY_MS = 10_000;
+const WAIT_LOG_INTERVAL_MS = 10_000;
 const POLL_INTERVAL_MS = 500;
 /**
  * How many times to poll after each event. The node may not start waiting until several seconds after the event that
@@ -37,10 +37,10 @@ const POLL_INTERVAL_MS = 500;
 const POLLS_AFTER_EVENT = 20;
 /** How long the node must be waiting for a leader before this is logged, so that normal elections are not reported. */
 const LEADER_WAIT_LOG_DELAY_MS = 1_000;
-const HELD_MAX = 256;
+const BUFFERED_MAX = 256;
 /** The minimum interval between log lines about messages dropped for the same reason. Each line includes a count. */
-const DROPPED_EVERY_MS = 10_000;
-const WARNED_EVERY_MS = 60_000;
+const DROP_LOG_INTERVAL_MS = 10_000;
+const WARNING_LOG_INTERVAL_MS = 60_000;
 /** The maximum number of owners listed by name in a shard map log line. The rest are shown as a count. */
 const OWNERS_SHOWN = 8;
 
@@ -63,7 +63,7 @@ export class Narrator implements Disposable {
   isStopping = false;
   #hasLoggedLeaseLoss = false;
   /** The events that are buffered until the banner is printed, or undefined once it has been printed. */
-  #held: (() => void)[] | undefined = [];
+  #buffered: (() => void)[] | undefined = [];
 
   constructor(node: NarratedNode, log: Log) {
     this.#node = node;
@@ -99,8 +99,8 @@ export class Narrator implements Disposable {
   }
 
   #flush(): void {
-    for (const tell of this.#held ?? []) tell();
-    this.#held = undefined;
+    for (const logBuffered of this.#buffered ?? []) logBuffered();
+    this.#buffered = undefined;
   }
 
   [Symbol.dispose](): void {
@@ -110,16 +110,16 @@ export class Narrator implements Disposable {
   }
 
   #onEvent(event: NodeEvent): void {
-    if (this.#held !== undefined) {
-      if (this.#held.length < HELD_MAX) this.#held.push(() => this.#tellEvent(event));
+    if (this.#buffered !== undefined) {
+      if (this.#buffered.length < BUFFERED_MAX) this.#buffered.push(() => this.#processEvent(event));
       return;
     }
-    this.#tellEvent(event);
+    this.#processEvent(event);
     this.#logNewWait();
     this.#keepPolling();
   }
 
-  #tellEvent(event: NodeEvent): void {
+  #processEvent(event: NodeEvent): void {
     if (event.kind === 'stopped') this.#logMoves(Number.POSITIVE_INFINITY);
     this.#logEvent(event);
     const now = this.#node.now();
@@ -171,7 +171,7 @@ export class Narrator implements Disposable {
     if (reason !== this.#waitSeen) this.#waitSeenAt = performance.now();
     this.#waitSeen = reason;
     if (reason === this.#waitLogged) {
-      if (reason !== undefined && performance.now() - this.#waitLoggedAt >= WAIT_EVERY_MS) this.#logWait();
+      if (reason !== undefined && performance.now() - this.#waitLoggedAt >= WAIT_LOG_INTERVAL_MS) this.#logWait();
       return;
     }
     if (waiting?.reason === 'leader' && performance.now() - this.#waitSeenAt < LEADER_WAIT_LOG_DELAY_MS) return;
@@ -193,9 +193,9 @@ export class Narrator implements Disposable {
   /** Returns true if the same warning was logged within the last minute, as happens with retries. */
   #isRepeated(warning: string): boolean {
     const now = performance.now();
-    const isRepeated = now - (this.#warned.get(warning) ?? Number.NEGATIVE_INFINITY) < WARNED_EVERY_MS;
+    const isRepeated = now - (this.#warned.get(warning) ?? Number.NEGATIVE_INFINITY) < WARNING_LOG_INTERVAL_MS;
     if (isRepeated) return true;
-    if (this.#warned.size >= HELD_MAX) this.#warned.clear();
+    if (this.#warned.size >= BUFFERED_MAX) this.#warned.clear();
     this.#warned.set(warning, now);
     return false;
   }
@@ -207,7 +207,7 @@ export class Narrator implements Disposable {
     held.count++;
     // Reasons come from fixed sets, so the limit is only a safeguard.
     if (this.#dropped.size < 256 || this.#dropped.has(key)) this.#dropped.set(key, held);
-    if (now - held.toldAt < DROPPED_EVERY_MS) return;
+    if (now - held.toldAt < DROP_LOG_INTERVAL_MS) return;
     const words = DROP_MESSAGES[reason] ?? `dropped from ${where}: ${reason}`;
     const times = held.count === 1 ? '' : ` (${held.count} times)`;
     this.#log.say(HARMLESS.includes(reason) ? 'debug' : 'warn', 'dropped', `${words}${times}`, {

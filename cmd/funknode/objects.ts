@@ -18,7 +18,7 @@ const RETRY_MS = 2_000;
  * Error codes that mean the store rejected the object itself. Retrying would either fail again or delay smaller
  * objects.
  */
-const REFUSALS: readonly unknown[] = ['FUNK_TOO_LARGE', 'FUNK_INVALID_KV_REQUEST', 'FUNK_STORE_FULL'];
+const PERMANENT_ERROR_CODES: readonly unknown[] = ['FUNK_TOO_LARGE', 'FUNK_INVALID_KV_REQUEST', 'FUNK_STORE_FULL'];
 const NAME_CHARS_LOGGED = 200;
 /** The default mode for new files, which lets the umask determine the permissions. */
 const DUMP_MODE = 0o666;
@@ -39,7 +39,7 @@ type Say = Pick<Log, 'say'>;
  * Creates the initial objects and then writes periodic dumps. When the signal is aborted, it rejects with the abort
  * reason.
  */
-export async function keepObjects(node: Store, log: Say, task: ObjectTask): Promise<void> {
+export async function manageObjects(node: Store, log: Say, task: ObjectTask): Promise<void> {
   const { initial, dumpEveryMs, folder, signal } = task;
   for (const [name, json] of initial) await createObject(node, log, { name, json, signal });
   const path = join(folder, DUMP_FILE);
@@ -81,7 +81,7 @@ async function createObject(
     } catch (error) {
       signal.throwIfAborted();
       const reason = errorMessage(error);
-      if (REFUSALS.includes((error as { readonly code?: unknown }).code))
+      if (PERMANENT_ERROR_CODES.includes((error as { readonly code?: unknown }).code))
         return log.say('error', 'object', `failed to create ${object}: ${reason}`);
       if (reason !== reported) log.say('warn', 'object', `waiting to create objects: ${reason}`);
       reported = reason;

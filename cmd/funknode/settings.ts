@@ -203,12 +203,12 @@ function addSetting(found: Map<OptionKey, Setting>, problems: string[], name: st
   const { key, gives, meaning } = spelling;
   const word = typeof setting.value === 'object' ? undefined : String(setting.value);
   if (gives !== undefined && word === 'false') return;
-  const isMeant = gives !== undefined && word === 'true';
+  const isSwitchOn = gives !== undefined && word === 'true';
   const before = found.get(key);
   if (before !== undefined)
     problems.push(`${setting.place}: ${before.place} sets the same option; use only one of them`);
   const value = typeof setting.value === 'string' ? meaning(setting.value) : setting.value;
-  found.set(key, { ...setting, value: isMeant ? gives : value });
+  found.set(key, { ...setting, value: isSwitchOn ? gives : value });
 }
 
 /** Returns all options in table order, with their settings. */

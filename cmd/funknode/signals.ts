@@ -11,7 +11,7 @@ import { canSendSignals, type StopSignal, stopSignals } from '../../src/io/platf
  * Signals that arrive within this time after the first one are ignored. Under npm, a single Ctrl-C is delivered twice:
  * once by npm and once by the terminal.
  */
-const ONE_PRESS_MS = 1000;
+const DUPLICATE_SIGNAL_MS = 1000;
 const STDERR = 2;
 const HAD_TERMINAL: boolean = isatty(STDERR);
 
@@ -48,7 +48,7 @@ export function listenForStop(
         if (requestedAt === undefined) {
           requestedAt = now();
           resolve(signal);
-        } else if (now() - requestedAt >= ONE_PRESS_MS) exitImmediately(128 + constants.signals[signal]);
+        } else if (now() - requestedAt >= DUPLICATE_SIGNAL_MS) exitImmediately(128 + constants.signals[signal]);
       });
     }
   });

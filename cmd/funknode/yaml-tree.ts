@@ -41,7 +41,7 @@ const DEPTH_MAX = 100;
 /** The maximum number of characters that aliases may add, so that a small file cannot expand to gigabytes. */
 const ALIASED_SIZE_MAX = 4 << 20;
 const PROBLEMS_MAX = 20;
-const UNUSUAL_BLANK = /[\u00a0\u2000-\u200b\u202f\u3000\ufeff]/;
+const UNUSUAL_WHITESPACE = /[\u00a0\u2000-\u200b\u202f\u3000\ufeff]/;
 
 /** Parses all non-empty documents in `text`. `path` is used only in positions. */
 export function parseYaml(text: string, path: string): readonly YamlDocument[] {
@@ -92,7 +92,7 @@ function syntaxProblems(document: Document.Parsed, text: string, placeAt: (offse
   if (errors.length === 0) return [];
   const [start, , end] = document.range;
   // YAML treats an unusual space character as a letter, so the parser reports the error at a misleading position.
-  const blank = UNUSUAL_BLANK.exec(text.slice(start, end));
+  const blank = UNUSUAL_WHITESPACE.exec(text.slice(start, end));
   if (blank === null) return errors.map((error) => describe(error, placeAt));
   return [
     `${placeAt(start + blank.index)}: this is a special whitespace character, often copied from web pages: replace it with a normal space`,

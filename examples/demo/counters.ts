@@ -22,7 +22,7 @@ export class Counters {
   readonly #store: string;
   readonly #sessions: Map<string, Cached> = new Map();
   /** The most recent pending increment for each session, used to serialize that session's increments. */
-  readonly #turns: Map<string, Promise<unknown>> = new Map();
+  readonly #pending: Map<string, Promise<unknown>> = new Map();
 
   /** `store` is the URL of the {@link Store}. */
   constructor(store: string) {
@@ -34,9 +34,9 @@ export class Counters {
    * node now owns the session.
    */
   add(session: string, step: number, { shard, epoch: token }: Ownership): Promise<Session> {
-    const before = this.#turns.get(session) ?? Promise.resolve();
+    const before = this.#pending.get(session) ?? Promise.resolve();
     const turn = before.catch(() => undefined).then(() => this.#add(session, step, { shard, token }));
-    this.#turns.set(session, turn);
+    this.#pending.set(session, turn);
     return turn;
   }
 

@@ -26,10 +26,10 @@ const { values } = parseArgs({
 const NAMES = ['ada', 'barbara', 'grace'] as const;
 const CLUSTER = `demo-${process.pid}`;
 const SESSIONS = 300;
-const FORMED_WITHIN_MS = 60_000;
-const GONE_WITHIN_MS = 20_000;
+const STARTUP_TIMEOUT_MS = 60_000;
+const EXIT_TIMEOUT_MS = 20_000;
 /** Requests within this time after an event are considered affected by it. */
-const AFTERMATH_MS = 3_000;
+const IMPACT_WINDOW_MS = 3_000;
 
 class Service {
   readonly child: ChildProcess;
@@ -43,7 +43,7 @@ class Service {
 
   async ready(): Promise<void> {
     const lines = createInterface({ input: this.child.stdout as NodeJS.ReadableStream });
-    const timeout = AbortSignal.timeout(FORMED_WITHIN_MS);
+    const timeout = AbortSignal.timeout(STARTUP_TIMEOUT_MS);
     const [line] = (await once(lines, 'line', { signal: timeout })) as [string];
     this.management = (JSON.parse(line) as { management: string }).management;
   }
@@ -52,7 +52,7 @@ class Service {
     if (this.child.exitCode !== null || this.child.signalCode !== null) return;
     const ended = once(this.child, 'exit');
     this.child.kill(signal);
-    const isEnded = await Promise.race([ended.then(() => true), sleep(GONE_WITHIN_MS, false, { ref: false })]);
+    const isEnded = await Promise.race([ended.then(() => true), sleep(EXIT_TIMEOUT_MS, false, { ref: false })]);
     if (!isEnded) this.child.kill('SIGKILL');
   }
 }
@@ -71,7 +71,7 @@ function shares({ owners, ownerOf }: ShardMap): string {
 /** Resolves with the first shard map that has exactly these owners. */
 async function waitForMap(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
   const wanted = [...owners].sort().join();
-  for await (const { shardMap } of reader.clusterStates({ signal: AbortSignal.timeout(FORMED_WITHIN_MS) })) {
+  for await (const { shardMap } of reader.clusterStates({ signal: AbortSignal.timeout(STARTUP_TIMEOUT_MS) })) {
     const own = shardMap?.owners
       .map(({ node }) => node as string)
       .sort()
@@ -95,13 +95,13 @@ const store = new Store();
 const url = await store.listen(values.interface);
 const services = new Map(NAMES.map((name) => [name as string, new Service(name, url)]));
 try {
-  await play(services);
+  await runScenario(services);
 } finally {
   await Promise.all([...services.values()].map((service) => service.end('SIGTERM')));
   store.close();
 }
 
-async function play(running: Map<string, Service>): Promise<void> {
+async function runScenario(running: Map<string, Service>): Promise<void> {
   const seconds = Number(values.seconds);
   say('Starting three nodes, which discover each other through mDNS.');
   await Promise.all([...running.values()].map((service) => service.ready()));
@@ -169,7 +169,7 @@ function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }
   // Requests that are in flight at the time of the event are also affected.
   const overlaps = (at: number, untilMs: number) => (sample: Sample) =>
     sample.at + sample.tookMs >= at && sample.at < at + untilMs;
-  const death = samples.filter(overlaps(killedAt, AFTERMATH_MS));
+  const death = samples.filter(overlaps(killedAt, IMPACT_WINDOW_MS));
   const afterReturn = samples.filter(overlaps(returnedAt, Number.POSITIVE_INFINITY));
   const unmoved = death.filter(({ shard }) => !lost.has(shard));
   say();

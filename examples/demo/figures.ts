@@ -9,10 +9,10 @@ export interface Group {
 }
 
 /** Delays above this threshold are noticeable to a client. */
-const WAITED_MS = 100;
+const SLOW_REQUEST_MS = 100;
 
 export function groupTable(groups: readonly Group[]): string {
-  const table = plainTable(['', 'requests', 'median', 'p99', 'longest', `over ${WAITED_MS} ms`, 'failed']);
+  const table = plainTable(['', 'requests', 'median', 'p99', 'longest', `over ${SLOW_REQUEST_MS} ms`, 'failed']);
   for (const { name, samples } of groups) {
     const times = samples.map(({ tookMs }) => tookMs).sort((a, b) => a - b);
     table.push([
@@ -21,7 +21,7 @@ export function groupTable(groups: readonly Group[]): string {
       ms(quantile(times, 0.5)),
       ms(quantile(times, 0.99)),
       ms(times.at(-1)),
-      String(times.filter((time) => time > WAITED_MS).length),
+      String(times.filter((time) => time > SLOW_REQUEST_MS).length),
       String(samples.filter(({ error }) => error !== undefined).length),
     ]);
   }

@@ -1,7 +1,7 @@
 /** Shows a progress bar with log lines above it. If the output is not a terminal, only the log lines are printed. */
 import { SingleBar } from 'cli-progress';
 
-const REDRAWN_EVERY_MS = 100;
+const REDRAW_INTERVAL_MS = 100;
 
 export class ProgressLine {
   readonly #startedAt: number = performance.now();
@@ -15,7 +15,7 @@ export class ProgressLine {
     const format = '  [{bar}] {requests} requests, {retries} retried';
     this.#bar = new SingleBar({ format, clearOnComplete: true, hideCursor: true, barsize: 40 });
     this.#bar.start(durationMs, 0, count());
-    this.#timer = setInterval(() => this.#draw(), REDRAWN_EVERY_MS);
+    this.#timer = setInterval(() => this.#draw(), REDRAW_INTERVAL_MS);
   }
 
   say(line: string): void {

@@ -54,8 +54,8 @@ const host = node.config.interface.address;
 const counters = new Counters(values.store);
 
 /** Routes the HTTP endpoint `POST /counters/<session>?step=<n>`. */
-const forHttp = new ShardRouter(node, { service: 'counter-http' });
-const overHttp = new HttpRouting(forHttp);
+const httpRouter = new ShardRouter(node, { service: 'counter-http' });
+const httpRouting = new HttpRouting(httpRouter);
 const sessionOf = ({ url = '' }: IncomingMessage): string =>
   decodeURIComponent(new URL(url, 'http://demo').pathname.slice('/counters/'.length));
 
@@ -66,7 +66,7 @@ async function addOverHttp(request: IncomingMessage, response: ServerResponse, o
 }
 
 const http = createServer(
-  overHttp.handler(
+  httpRouting.handler(
     (request, shardCount) => shardOfString(sessionOf(request), shardCount),
     (request, response, ownership) => {
       if (ownership === undefined) response.writeHead(404).end();
@@ -83,9 +83,9 @@ const proto = fileURLToPath(new URL('../../../examples/demo/counter.proto', impo
 const loaded = loadPackageDefinition(loadSync(proto, { longs: Number, keepCase: true })) as unknown as {
   demo: { Counter: { service: ServiceDefinition } };
 };
-const forGrpc = new ShardRouter(node, { service: 'counter-grpc' });
-const overGrpc = new GrpcRouting(forGrpc);
-const grpc = new Server({ interceptors: [overGrpc.interceptor] });
+const grpcRouter = new ShardRouter(node, { service: 'counter-grpc' });
+const grpcRouting = new GrpcRouting(grpcRouter);
+const grpc = new Server({ interceptors: [grpcRouting.interceptor] });
 const add = (call: ServerUnaryCall<AddRequest, object>, answer: sendUnaryData<object>): void => {
   const ownership = servedOwnership(call.metadata);
   if (ownership === undefined) return answer({ code: status.INTERNAL, details: 'the call was not routed' });
@@ -94,7 +94,7 @@ const add = (call: ServerUnaryCall<AddRequest, object>, answer: sendUnaryData<ob
     (error: unknown) => answer({ code: status.ABORTED, details: String(error) }),
   );
 };
-const service = overGrpc.service(loaded.demo.Counter.service, {
+const service = grpcRouting.service(loaded.demo.Counter.service, {
   Add: {
     shardOf: (request: unknown, shardCount: number) => shardOfString((request as AddRequest).session, shardCount),
   },
@@ -106,7 +106,7 @@ const grpcPort = await new Promise<number>((resolve, reject) => {
   );
 });
 
-routers.push(forHttp, forGrpc);
+routers.push(httpRouter, grpcRouter);
 await node.setEndpoint('counter-http', { host, port: (http.address() as AddressInfo).port });
 await node.setEndpoint('counter-grpc', { host, port: grpcPort });
 const management = node.view().endpoints.get('ep.clusterfunk.management');
@@ -118,8 +118,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
     // Move the shards first, while the servers still accept requests.
     void node.stop().then(() => {
-      overHttp.close();
-      overGrpc.close();
+      httpRouting.close();
+      grpcRouting.close();
       for (const router of routers) router.close();
       grpc.forceShutdown();
       http.close();

@@ -36,18 +36,18 @@ export function abortable<T>(
 }
 
 /**
- * Returns a promise that settles with the outcome of `work`, or rejects with `late()` if `ms` milliseconds pass first.
- * The work is not canceled.
+ * Returns a promise that settles with the outcome of `work`, or rejects with `createTimeoutError()` if `ms`
+ * milliseconds pass first. The work is not canceled.
  */
 export function withTimeLimit<T>(
   work: Promise<T>,
   ms: number,
-  late: () => Error,
+  createTimeoutError: () => Error,
   signal?: AbortSignal,
   timers: Timers = SYSTEM_TIMERS,
 ): Promise<T> {
   return abortable(signal, (resolve, reject) => {
-    const timer = timers.after(ms, () => reject(late()));
+    const timer = timers.after(ms, () => reject(createTimeoutError()));
     work.then(resolve, reject).finally(() => timer.cancel());
     return () => timer.cancel();
   });

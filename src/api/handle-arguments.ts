@@ -1,5 +1,5 @@
 /** The argument checks for the methods of a node handle. Requests are checked separately, in `node-requests.ts`. */
-import { bytes, callback, type Check, fields, listOf, optional, text, yesOrNo } from '../base/arguments.ts';
+import { bytes, callback, type Check, fields, listOf, optional, text, booleanValue } from '../base/arguments.ts';
 import type { MethodChecks } from './checked-methods.ts';
 import type { NodeHandle } from './node-handle.ts';
 import { count, endpoint, number } from './shared-checks.ts';
@@ -38,6 +38,6 @@ export const HANDLE_ARGUMENTS: MethodChecks<ReadingMethods> = {
     released: { version: count, states: optional(listOf(fields({ shard: count, bytes }))) },
     routed: { report: routingReport },
     confirmShardMap: { node: text, version: count },
-    discovered: { found: fields({ gossip: listOf(endpoint), searched: yesOrNo }) },
+    discovered: { found: fields({ gossip: listOf(endpoint), searched: booleanValue }) },
   },
 };

@@ -13,7 +13,7 @@ import {
   oneOf,
   optional,
   text,
-  yesOrNo,
+  booleanValue,
 } from '../base/arguments.ts';
 import type { Backup } from '../model/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
@@ -74,14 +74,14 @@ const nodeId: Check = kind(
 export const queryParameters: ArgumentChecks = {
   nodes: optional(listOf(text)),
   tags: optional(mapOf(text)),
-  wantsAck: optional(yesOrNo),
+  wantsAck: optional(booleanValue),
   relayFactor: optional(count),
   timeoutMs: optional(milliseconds),
 };
 
 const gossipRequest: Check = kinds({
-  forceLeave: fields({ node: text, prune: yesOrNo }),
-  userEvent: fields({ name: text, payload: bytes, coalesce: yesOrNo }),
+  forceLeave: fields({ node: text, prune: booleanValue }),
+  userEvent: fields({ name: text, payload: bytes, coalesce: booleanValue }),
   query: fields({ query: count, parameters: fields({ name: text, payload: bytes, ...queryParameters }) }),
   closeQuery: fields({ query: count }),
   respond: fields({ token: count, payload: bytes }),
@@ -114,7 +114,7 @@ const settingsChange: Check = fields({
 
 /** The checks for each request's input. */
 const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
-  join: { addresses: listOf(endpoint), replay: yesOrNo },
+  join: { addresses: listOf(endpoint), replay: booleanValue },
   setTags: { tags: mapOf(optional(text)) },
   gossip: { request: gossipRequest },
   kv: { request: kvRequest, leaderWaitMs: optional(milliseconds) },

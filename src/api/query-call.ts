@@ -15,7 +15,7 @@ export interface QueryCounts {
 }
 
 /** The upper bound for query IDs. IDs are random because several threads generate them independently. */
-const NUMBERS = 2 ** 47;
+const QUERY_ID_LIMIT = 2 ** 47;
 
 /**
  * Yields acks and responses as they arrive, at most one of each per member, and returns their counts when the query
@@ -27,7 +27,7 @@ export async function* askQuery(
   parameters: QueryParameters,
   options: CallOptions = {},
 ): AsyncGenerator<QueryAnswer, QueryCounts, undefined> {
-  const query = randomInt(NUMBERS);
+  const query = randomInt(QUERY_ID_LIMIT);
   const waiting: QueryAnswer[] = [];
   let wake: () => void = () => undefined;
   let outcome: GossipOutcome | undefined;

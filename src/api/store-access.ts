@@ -20,10 +20,10 @@ export type StoreWatchOutcome =
 
 export interface StoreAccess {
   /**
-   * Submits a request. `answered` is called exactly once, and never synchronously. The node forwards requests that only
-   * the leader can serve.
+   * Submits a request. `onResponse` is called exactly once, and never synchronously. The node forwards requests that
+   * only the leader can serve.
    */
-  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void;
+  ask(request: StoreRequest, onResponse: (answer: StoreAnswer) => void): void;
   /** Starts a watch. `listener` receives the outcomes in order, and is never called synchronously. */
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): StoreWatch;
   /**

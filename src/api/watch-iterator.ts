@@ -31,8 +31,8 @@ export interface EndpointFollowOptions extends FollowOptions {
  * change. It finishes when no values are left and `hasEnded` returns true, and throws the abort reason if the signal is
  * aborted.
  */
-export async function* pulled<T extends object>(
-  { take, hasEnded, subscribe }: PulledFrom<T>,
+export async function* pullValues<T extends object>(
+  { take, hasEnded, subscribe }: PullSource<T>,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<T, void, undefined> {
   let wake: () => void = () => undefined;
@@ -56,7 +56,7 @@ export async function* pulled<T extends object>(
   }
 }
 
-interface PulledFrom<T> {
+interface PullSource<T> {
   readonly take: () => T | undefined;
   readonly hasEnded: () => boolean;
   readonly subscribe: (onChange: () => void) => () => void;
@@ -69,19 +69,19 @@ export function clusterStates(
   source: EndingSource,
   { signal }: FollowOptions = {},
 ): AsyncGenerator<ClusterState, void, undefined> {
-  let shown: ClusterState | undefined;
+  let lastYielded: ClusterState | undefined;
   const take = (): ClusterState | undefined => {
     const picture = source.picture();
-    if (picture === shown) return undefined;
-    shown = picture;
+    if (picture === lastYielded) return undefined;
+    lastYielded = picture;
     return picture;
   };
   const subscribe = (onChange: () => void): (() => void) => source.subscribe(onChange);
-  return pulled({ take, hasEnded: () => source.hasEnded, subscribe }, signal);
+  return pullValues({ take, hasEnded: () => source.hasEnded, subscribe }, signal);
 }
 
 /** Yields the result of `read` for each cluster state, skipping consecutive duplicates. */
-export async function* readings<T>(
+export async function* distinctValues<T>(
   source: EndingSource,
   read: (picture: ClusterState) => T,
   options: FollowOptions = {},

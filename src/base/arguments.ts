@@ -52,7 +52,7 @@ export const textOrBytes: Check = (value, name) => {
 };
 
 export const bytes: Check = kind('bytes (Uint8Array)', (value) => value instanceof Uint8Array);
-export const yesOrNo: Check = kind('true or false', (value) => typeof value === 'boolean');
+export const booleanValue: Check = kind('true or false', (value) => typeof value === 'boolean');
 export const callback: Check = kind('a function', (value) => typeof value === 'function');
 export const signal: Check = kind(
   'an AbortSignal',

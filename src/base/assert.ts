@@ -7,9 +7,9 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
-/** Throws {@link InvariantError} unless `condition` holds. `sentence` describes the condition. */
-export function assert(condition: boolean, sentence: string): asserts condition {
-  if (!condition) throw new InvariantError(sentence);
+/** Throws {@link InvariantError} unless `condition` holds. `description` describes the condition. */
+export function assert(condition: boolean, description: string): asserts condition {
+  if (!condition) throw new InvariantError(description);
 }
 
 /** Marks the end of an exhaustive `switch` over a union, so that the compiler reports any missing case. */
@@ -18,7 +18,7 @@ export function unreachable(value: never): never {
 }
 
 /** Asserts that the value is neither undefined nor null, and returns it. */
-export function present<T>(value: T | undefined | null, sentence: string): T {
-  if (value === undefined || value === null) throw new InvariantError(sentence);
+export function present<T>(value: T | undefined | null, description: string): T {
+  if (value === undefined || value === null) throw new InvariantError(description);
   return value;
 }

@@ -8,7 +8,7 @@
  */
 
 /** The map is replaced after this many insertions plus four times the number of entries that must be copied. */
-const ADDED_MIN = 4_096;
+const INSERTIONS_BEFORE_REPLACE = 4_096;
 
 export class InFlightMap<Key, Value> {
   #map: Map<Key, Value> = new Map();
@@ -24,7 +24,7 @@ export class InFlightMap<Key, Value> {
 
   set(key: Key, value: Value): void {
     this.#added += 1;
-    if (this.#added > ADDED_MIN + 4 * this.#map.size) {
+    if (this.#added > INSERTIONS_BEFORE_REPLACE + 4 * this.#map.size) {
       this.#map = new Map(this.#map);
       this.#added = 0;
     }

@@ -207,17 +207,17 @@ class Parser {
       if (set === undefined) this.failed = true;
       else return named[1] === '^' ? (c) => !set(c) : set;
     }
-    const low = this.#bracketEnd();
+    const low = this.#rangeEndpoint();
     if (typeof low !== 'number') return low;
     if (this.#peek() !== '-' || this.#peek(1) === ']') return literal(low, flags);
     this.#at += 1;
-    const high = this.#bracketEnd();
+    const high = this.#rangeEndpoint();
     if (typeof high !== 'number' || high < low) this.failed = true;
     const between: PatternSet = (c) => c >= low && c <= Number(high);
     return flags.ignoreCase ? (c) => caseForms(c).some(between) : between;
   }
 
-  #bracketEnd(): number | PatternSet {
+  #rangeEndpoint(): number | PatternSet {
     const character = this.#peek() ?? '';
     this.#at += 1;
     return character === '\\' ? this.#escape() : (character.codePointAt(0) ?? 0);

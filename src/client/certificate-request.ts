@@ -23,7 +23,7 @@ import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import { callUnary } from '../api/management/unary-call.ts';
 import { CallRefusedError } from './client-errors.ts';
 
-const CALL_MS = 10_000;
+const CALL_TIMEOUT_MS = 10_000;
 /** The gRPC statuses for which retrying, possibly on another node, may succeed. */
 const TRANSIENT: readonly grpcStatus[] = [
   grpcStatus.UNAVAILABLE,
@@ -129,14 +129,14 @@ async function callIssueCertificate(
       client,
       loadProtos().security.IssueCertificate,
       { token, publicKey: Buffer.from(publicKey), nodeId, hosts: [...hosts], clusterName, nodeRole, clusterId },
-      { deadline: deadlineIn(CALL_MS), signal, errorOf: (error) => errorFrom(error, formatEndpoint(at)) },
+      { deadline: deadlineIn(CALL_TIMEOUT_MS), signal, errorOf: (error) => errorFrom(error, formatEndpoint(at)) },
     );
     const { certificate, authorities, authorityKey, nextAuthority } = answer;
     const startsAt = Date.parse(new X509Certificate(certificate).validFrom);
-    const above = certificatesIn(certificate).slice(1).join('');
+    const issuerChain = certificatesIn(certificate).slice(1).join('');
     return {
       material: { certificate, key: privateKey, authorities, domain: material.domain },
-      authority: parseAuthority(above + authorityKey),
+      authority: parseAuthority(issuerChain + authorityKey),
       nextAuthority: parseAuthority(nextAuthority),
       gossipKeys: answer.gossipKeys.map((key) => new Uint8Array(key)),
       clusterName: answer.clusterName,

@@ -13,7 +13,7 @@ import {
   signal,
   text,
   textOrBytes,
-  yesOrNo,
+  booleanValue,
 } from '../base/arguments.ts';
 import type { MethodChecks } from '../api/checked-methods.ts';
 import { address, count, number, signalOptions } from '../api/shared-checks.ts';
@@ -50,23 +50,23 @@ export const CONNECT_OPTIONS: Check = optional(
   }),
 );
 
-const stretch: ArgumentChecks = { from: count, to: count };
-const rules: Check = optional(listOf(fields({ ...stretch, node: text })));
+const shardRange: ArgumentChecks = { from: count, to: count };
+const rules: Check = optional(listOf(fields({ ...shardRange, node: text })));
 const shardSettings: Check = fields({
   replicas: optional(count),
   moveCap: optional(count),
   workerQuarantineMs: optional(count),
   nodeWeights: optional(listOf(fields({ node: text, weight: optional(number) }))),
-  shardCosts: optional(listOf(fields({ ...stretch, cost: number }))),
+  shardCosts: optional(listOf(fields({ ...shardRange, cost: number }))),
   pin: rules,
-  unpin: optional(listOf(fields(stretch))),
+  unpin: optional(listOf(fields(shardRange))),
   avoid: rules,
   unavoid: rules,
   exclude: texts,
   include: texts,
   resize: optional(kinds({ begin: fields({ to: count }), done: fields({}), abort: fields({}) })),
 });
-const rotationStep: Check = optional(fields({ exchange: optional(text), dropsFormer: optional(yesOrNo) }));
+const rotationStep: Check = optional(fields({ exchange: optional(text), dropsFormer: optional(booleanValue) }));
 
 /** The argument checks for each method of `ManagementClient`. */
 export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
@@ -77,8 +77,11 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
       options,
     },
     nodes: { options },
-    endpoints: { query: optional(fields({ filter: optional(text), includeInactive: optional(yesOrNo) })), options },
-    shardMap: { query: optional(fields({ ownersOnly: optional(yesOrNo) })), options },
+    endpoints: {
+      query: optional(fields({ filter: optional(text), includeInactive: optional(booleanValue) })),
+      options,
+    },
+    shardMap: { query: optional(fields({ ownersOnly: optional(booleanValue) })), options },
     owns: { shard: count, options },
     planShards: {
       question: optional(fields({ without: texts, joined: texts, change: optional(shardSettings) })),
@@ -106,10 +109,10 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
     },
     sendEvent: {
       name: text,
-      event: optional(fields({ payload: optional(textOrBytes), coalesce: optional(yesOrNo) })),
+      event: optional(fields({ payload: optional(textOrBytes), coalesce: optional(booleanValue) })),
       options,
     },
-    forceLeave: { name: text, how: optional(fields({ prune: optional(yesOrNo) })), options },
+    forceLeave: { name: text, how: optional(fields({ prune: optional(booleanValue) })), options },
     whoAmI: { options },
     createToken: {
       token: fields({
@@ -118,7 +121,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
         roles: texts,
         ttlMs: optional(count),
         lastsMs: optional(count),
-        isForOneUse: optional(yesOrNo),
+        isForOneUse: optional(booleanValue),
       }),
       options,
     },
@@ -136,7 +139,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
     },
     changeRole: {
       role: text,
-      change: fields({ change: text, key: optional(text), isPrefix: optional(yesOrNo), allows: optional(text) }),
+      change: fields({ change: text, key: optional(text), isPrefix: optional(booleanValue), allows: optional(text) }),
       options,
     },
     audit: { limit: optional(count), options },
@@ -146,7 +149,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
       options: optional(
         fields({
           signal: optional(signal),
-          deltas: optional(yesOrNo),
+          deltas: optional(booleanValue),
           since: optional(fields({ version: count, clusterId: text })),
         }),
       ),
@@ -157,7 +160,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
         payload: optional(textOrBytes),
         nodes: texts,
         tags: optional(recordOf(text)),
-        wantsAck: optional(yesOrNo),
+        wantsAck: optional(booleanValue),
         relayFactor: optional(count),
         timeoutMs: optional(count),
       }),

@@ -66,8 +66,8 @@ export class ClientConnection {
       this.#credentials.onUse(this.#at);
       return answer;
     } catch (error) {
-      const isByTls = error instanceof Error && /certificate|issuer/i.test(error.message);
-      throw (isByTls ? await credentialProblem(this.#at, this.credentials) : undefined) ?? error;
+      const isTlsError = error instanceof Error && /certificate|issuer/i.test(error.message);
+      throw (isTlsError ? await credentialProblem(this.#at, this.credentials) : undefined) ?? error;
     }
   }
 

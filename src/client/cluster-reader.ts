@@ -11,7 +11,7 @@ import {
   type FollowOptions,
   observeEndpoints,
   clusterStates,
-  readings,
+  distinctValues,
 } from '../api/watch-iterator.ts';
 import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
@@ -204,15 +204,15 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   leaders(options?: FollowOptions): AsyncGenerator<NodeId | undefined, void, undefined> {
-    return readings(this, (picture) => picture.leader, options);
+    return distinctValues(this, (picture) => picture.leader, options);
   }
 
   memberLists(options?: FollowOptions): AsyncGenerator<readonly SeenMember[], void, undefined> {
-    return readings(this, (picture) => picture.members, options);
+    return distinctValues(this, (picture) => picture.members, options);
   }
 
   shardMaps(options?: FollowOptions): AsyncGenerator<ShardMap | undefined, void, undefined> {
-    return readings(this, (picture) => picture.shardMap, options);
+    return distinctValues(this, (picture) => picture.shardMap, options);
   }
 
   /** Yields every current endpoint as `added`, and then every change. */
@@ -275,14 +275,14 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   #untilRefused({ signal: given }: FollowOptions): { readonly signal: AbortSignal } & Disposable {
     const stop = new AbortController();
     const onAbort = (): void => stop.abort(given?.reason);
-    const look = (): void => {
+    const checkRefusal = (): void => {
       const refusal = this.#deps.refusal?.();
       if (refusal !== undefined) stop.abort(refusal);
     };
     given?.addEventListener('abort', onAbort, { once: true });
-    const end = this.subscribe(look);
+    const end = this.subscribe(checkRefusal);
     if (given?.aborted === true) onAbort();
-    look();
+    checkRefusal();
     return {
       signal: stop.signal,
       [Symbol.dispose]: () => {

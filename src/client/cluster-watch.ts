@@ -56,7 +56,7 @@ const ROUND_BACKOFF_MS_MAX = 2_000;
  * How long a node may be without a leader before it is assumed to be partitioned. This is longer than an election
  * takes.
  */
-const LEADERLESS_MS = 3_000;
+const LEADERLESS_TIMEOUT_MS = 3_000;
 /** The maximum number of node addresses to keep. */
 const KNOWN_MAX = 1_000;
 
@@ -239,7 +239,7 @@ function isUseless({ status }: WatchedCluster): boolean {
 class WatchTimers {
   readonly #end: (error: Error) => void;
   #sync: NodeJS.Timeout | undefined;
-  #useless: NodeJS.Timeout | undefined;
+  #switchTimer: NodeJS.Timeout | undefined;
 
   constructor(end: (error: Error) => void) {
     this.#end = end;
@@ -256,15 +256,18 @@ class WatchTimers {
   /** Schedules a switch to another node if the current one has incomplete information and another is available. */
   onStatus({ isUseless: useless, hasOthers }: { readonly isUseless: boolean; readonly hasOthers: boolean }): void {
     if (useless && hasOthers) {
-      this.#useless ??= setTimeout(() => this.#end(new Error('the node has no leader or no shard map')), LEADERLESS_MS);
+      this.#switchTimer ??= setTimeout(
+        () => this.#end(new Error('the node has no leader or no shard map')),
+        LEADERLESS_TIMEOUT_MS,
+      );
       return;
     }
-    clearTimeout(this.#useless);
-    this.#useless = undefined;
+    clearTimeout(this.#switchTimer);
+    this.#switchTimer = undefined;
   }
 
   clear(): void {
     clearTimeout(this.#sync);
-    clearTimeout(this.#useless);
+    clearTimeout(this.#switchTimer);
   }
 }

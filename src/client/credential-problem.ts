@@ -36,8 +36,8 @@ export async function credentialProblem(
         `credential${where} was issued by the previous CA: ${again}`,
     );
   const now = new SystemClock().wall();
-  const late = clockProblem(new X509Certificate(presented.chain[0] ?? ''), formatEndpoint(at), now);
-  if (late !== undefined) return refused(late);
+  const clockError = clockProblem(new X509Certificate(presented.chain[0] ?? ''), formatEndpoint(at), now);
+  if (clockError !== undefined) return refused(clockError);
   if (certificate === undefined) return undefined;
   const { validFrom, validTo } = new X509Certificate(certificate);
   if (now < Date.parse(validFrom))

@@ -11,7 +11,7 @@ import type { ClusterCredentials } from './client-options.ts';
 /** The minimum intervals between checks of the file and between renewal attempts. */
 const FILE_CHECK_INTERVAL_MS = 100;
 const RENEW_EVERY_MS = 600_000;
-const RENEWAL_MS = 10_000;
+const RENEWAL_TIMEOUT_MS = 10_000;
 
 export class CurrentCredentials {
   readonly connect: SecureConnect;
@@ -60,7 +60,7 @@ export class CurrentCredentials {
 
   async #renew(at: Endpoint, held: StoredCredential): Promise<void> {
     const { credentialExpiry: endOf, isCaBeingRotated: isExchanging, renewLogin } = await import('./login.ts');
-    const signal = AbortSignal.timeout(RENEWAL_MS);
+    const signal = AbortSignal.timeout(RENEWAL_TIMEOUT_MS);
     if (!endOf(held).isHalfOver && !(await isExchanging(at, held, signal))) return;
     const renewed = { ...held, ...(await renewLogin(at, held, { signal })) };
     this.#current = renewed;

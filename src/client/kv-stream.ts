@@ -134,8 +134,8 @@ class KvStream implements Disposable {
     if (connection.hasFailed) return;
     connection.hasFailed = true;
     const refusal = toAuthError(error);
-    const isByTls = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(error.details);
-    const problem = isByTls ? await credentialProblem(connection.at, this.#credentials.value) : undefined;
+    const isTlsError = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(error.details);
+    const problem = isTlsError ? await credentialProblem(connection.at, this.#credentials.value) : undefined;
     this.#abandon(connection, error.message, problem ?? refusal);
   }
 

@@ -7,7 +7,7 @@ import type { MemberStatus } from '../model/member.ts';
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from './client-messages.ts';
 
 const STATUSES: readonly MemberStatus[] = ['none', 'alive', 'leaving', 'left', 'failed'];
-const NOWHERE = { host: '0.0.0.0', port: 0 };
+const UNKNOWN_ADDRESS = { host: '0.0.0.0', port: 0 };
 
 /** The accumulated state, which is incomplete until `isSynced` is true. */
 export class WatchedCluster {
@@ -99,7 +99,7 @@ function newestMap({
 function seenMember({ name, serfState, address, tags }: ClusterMember): SeenMember | undefined {
   const status = STATUSES.find((one) => one === serfState);
   if (status === undefined) return undefined;
-  return { name, status, address: parseEndpoint(address) ?? NOWHERE, tags: new Map(Object.entries(tags)) };
+  return { name, status, address: parseEndpoint(address) ?? UNKNOWN_ADDRESS, tags: new Map(Object.entries(tags)) };
 }
 
 /** Returns undefined if the map is inconsistent or lists only the owners. */

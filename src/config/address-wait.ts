@@ -102,15 +102,15 @@ interface AddressSearch {
 function searchForAddress(
   { wantedInterface: option, networksAllowed }: NodeConfig,
   host: Host,
-  isLate: boolean,
+  isTimedOut: boolean,
 ): AddressSearch {
   if (option === undefined) {
     const best = candidates(host).find(({ address }) => isAllowed(address, networksAllowed));
-    const cards = describeUnreadyInterfaces(host).join(', ');
-    const lacks = cards === '' ? 'this machine has no network interface' : cards;
+    const unreadyInterfaces = describeUnreadyInterfaces(host).join(', ');
+    const lacks = unreadyInterfaces === '' ? 'this machine has no network interface' : unreadyInterfaces;
     if (best === undefined) return { lacks: `${lacks}, and no address in the allowed networks` };
-    if (cards === '') return { chosen: withoutRank(best), lacks };
-    if (isOnPhysicalInterface(best) || isLate)
+    if (unreadyInterfaces === '') return { chosen: withoutRank(best), lacks };
+    if (isOnPhysicalInterface(best) || isTimedOut)
       return { chosen: withoutRank(best), lacks, advice: ': check cable and DHCP' };
     return {
       lacks,
@@ -123,7 +123,7 @@ function searchForAddress(
   const chosen = chooseInterface(option, host);
   if (typeof chosen !== 'string') return { chosen, lacks: '' };
   const lacks = `no interface has ${option}; ${chosen}`;
-  if (isLate) throw new ConfigError([`interface: ${lacks}`]);
+  if (isTimedOut) throw new ConfigError([`interface: ${lacks}`]);
   return {
     lacks,
     plan: (leftS) =>

@@ -51,7 +51,7 @@ export class AddressWatch implements AsyncDisposable {
   readonly #startedAt: number;
   readonly #timer: NodeJS.Timeout;
   /** The interface to return to. This is either the original one or the one where the cluster was discovered. */
-  #home: string | undefined;
+  #homeInterface: string | undefined;
   /** Whether the node has moved to its cluster's interface, after which it stops switching to better addresses. */
   #isSettled = false;
   #current: HostInterface;
@@ -67,7 +67,7 @@ export class AddressWatch implements AsyncDisposable {
     this.#host = host;
     this.#startedAt = host.now();
     this.#current = config.interface;
-    this.#home = config.interface.name;
+    this.#homeInterface = config.interface.name;
     this.#timer = setInterval(() => void this.look(), POLL_INTERVAL_MS).unref();
   }
 
@@ -82,12 +82,12 @@ export class AddressWatch implements AsyncDisposable {
     const found = usable.find((candidate) => candidate.address === address);
     if (found === undefined) return false;
     this.#isSettled = true;
-    this.#home = found.name;
-    const going = this.#moveTo(
+    this.#homeInterface = found.name;
+    const moving = this.#moveTo(
       found,
       `the cluster was discovered on ${found.name}, where this machine has the address ${address}`,
     );
-    const ended = going.then(
+    const ended = moving.then(
       () => true,
       (error: Error) => {
         this.#host.tell(
@@ -171,7 +171,7 @@ export class AddressWatch implements AsyncDisposable {
   async #moveTo({ name, address, chosenBy }: HostInterface, why: string): Promise<void> {
     const next: HostInterface = { name, address, chosenBy };
     await this.#host.move(next);
-    if (this.#current.chosenBy === 'loopback') this.#home = name;
+    if (this.#current.chosenBy === 'loopback') this.#homeInterface = name;
     this.#current = next;
     this.#lostAt = undefined;
     this.#isLossReported = false;
@@ -194,11 +194,11 @@ export class AddressWatch implements AsyncDisposable {
       const [named] = namedAddress(option, host);
       return named !== undefined && isIPv6Address(address) && !isIPv6Address(named.address) ? named : undefined;
     }
-    const isAway = name !== this.#home;
+    const isAway = name !== this.#homeInterface;
     if (!isSettling && !isAway && chosenBy !== 'loopback') return undefined;
     const usable = this.#usableAddresses(host);
     const rank = usable.find((found) => found.address === address)?.rank ?? Number.POSITIVE_INFINITY;
-    const home = isAway ? usable.find((found) => found.name === this.#home) : undefined;
+    const home = isAway ? usable.find((found) => found.name === this.#homeInterface) : undefined;
     if (home !== undefined && Math.floor(home.rank) <= Math.floor(rank)) return home;
     const [best] = usable;
     return best !== undefined && Math.floor(best.rank) < Math.floor(rank) ? best : undefined;

@@ -79,16 +79,16 @@ export function candidates(host: Host): readonly Candidate[] {
   const found = addressesOf(host).flatMap(({ name, entry }): Candidate[] => {
     const isV6 = isIPv6Address(entry.address);
     const routes = isV6 ? routed6 : routed;
-    const place = routes.indexOf(name);
-    const kind = kindIn(host, name);
+    const routeIndex = routes.indexOf(name);
+    const kind = interfaceKindOf(host, name);
     // Skip link-local IPv6 addresses, because they need a zone ID, which differs from machine to machine.
-    if (entry.internal || isZoned(entry.address) || (kind === 'virtual' && place === -1)) return [];
-    const chosenBy = place === -1 ? 'first address' : 'default route';
+    if (entry.internal || isZoned(entry.address) || (kind === 'virtual' && routeIndex === -1)) return [];
+    const chosenBy = routeIndex === -1 ? 'first address' : 'default route';
     const [routedRank, physicalRank] = isV6 ? [RANK.routed6, RANK.card6] : [RANK.routed, RANK.card];
-    let rank: number = place === -1 ? physicalRank : routedRank;
+    let rank: number = routeIndex === -1 ? physicalRank : routedRank;
     if (kind === 'tunnel') rank = RANK.tunnel;
     if (entry.address.startsWith('169.254.')) rank = RANK.linkLocal;
-    return [{ name, address: entry.address, chosenBy, rank: rank + (place === -1 ? 0.5 : place / 1_000) }];
+    return [{ name, address: entry.address, chosenBy, rank: rank + (routeIndex === -1 ? 0.5 : routeIndex / 1_000) }];
   });
   const loopback = addressesOf(host).find(({ entry }) => entry.internal);
   found.push({ name: loopback?.name, address: '127.0.0.1', chosenBy: 'loopback', rank: RANK.loopback });
@@ -109,7 +109,7 @@ export function isOnPhysicalInterface(candidate: Candidate): boolean {
 export function describeUnreadyInterfaces(host: Host, option?: string): readonly string[] {
   const names = option === undefined || isIP(option) > 0 ? Object.keys(host.kinds ?? {}) : [option];
   return names.flatMap((name) => {
-    if (host.kinds?.[name] === undefined || (name !== option && kindIn(host, name) !== 'card')) return [];
+    if (host.kinds?.[name] === undefined || (name !== option && interfaceKindOf(host, name) !== 'card')) return [];
     const addresses = (host.interfaces[name] ?? []).map(({ address }) => address);
     if (addresses.some((address) => !isZoned(address))) return [];
     const [zoned] = addresses;
@@ -197,7 +197,7 @@ function orderOf({ entry }: Address): number {
 }
 
 /** Returns the interface's kind. An alias such as `eth0:1` has the kind of `eth0`. */
-function kindIn(host: Host, name: string): InterfaceKind {
+function interfaceKindOf(host: Host, name: string): InterfaceKind {
   const whole = name.split(':')[0] as string;
   return host.kinds?.[whole] ?? kindOfName(whole);
 }

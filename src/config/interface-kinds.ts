@@ -31,17 +31,17 @@ export function interfaceKinds(sysfs: string = SYSFS): Readonly<Record<string, I
 }
 
 function kindOf(sysfs: string, name: string): InterfaceKind {
-  const about = `${sysfs}/${name}`;
+  const interfacePath = `${sysfs}/${name}`;
   // The interface is backed by hardware.
-  if (existsSync(`${about}/device`)) return 'card';
-  if (existsSync(`${about}/bridge`)) {
-    const ports = listDirectory(`${about}/brif`);
+  if (existsSync(`${interfacePath}/device`)) return 'card';
+  if (existsSync(`${interfacePath}/bridge`)) {
+    const ports = listDirectory(`${interfacePath}/brif`);
     return ports.some((port) => kindOfPort(sysfs, port) === 'card') ? 'card' : 'virtual';
   }
   const isTunnel =
-    existsSync(`${about}/tun_flags`) ||
-    readTextOrEmpty(`${about}/uevent`).includes('DEVTYPE=wireguard') ||
-    TUNNEL_TYPES.has(Number(readTextOrEmpty(`${about}/type`)));
+    existsSync(`${interfacePath}/tun_flags`) ||
+    readTextOrEmpty(`${interfacePath}/uevent`).includes('DEVTYPE=wireguard') ||
+    TUNNEL_TYPES.has(Number(readTextOrEmpty(`${interfacePath}/type`)));
   return isTunnel ? 'tunnel' : kindOfName(name);
 }
 

@@ -92,8 +92,8 @@ export function nearestName(given: string, known: Iterable<string>): string | un
 
 /** Splits a name into words, with the same result for `clusterName`, `cluster-name` and `CLUSTER_NAME`. */
 function splitWords(name: string): string[] {
-  const parted = /[a-z]/.test(name) ? name.replace(/(?<=[a-z0-9])(?=[A-Z])/g, '-') : name;
-  return parted.toLowerCase().split(/[-_]/);
+  const hyphenated = /[a-z]/.test(name) ? name.replace(/(?<=[a-z0-9])(?=[A-Z])/g, '-') : name;
+  return hyphenated.toLowerCase().split(/[-_]/);
 }
 
 /** Returns the distance between two names, or Infinity if any word has too many typos. */

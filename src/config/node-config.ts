@@ -35,7 +35,7 @@ import {
   founderWarning,
   foundingProblems,
   impliedAddress,
-  withFounders,
+  applyFoundingOptions,
 } from './options/founding.ts';
 import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblems } from './options/gossip-tuning.ts';
 import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
@@ -138,7 +138,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     const nearest = nearestName(name, [...known]);
     problems.push(`${name}: there is no such option${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
   }
-  const read = withFounders(readAll({ ...options }, placeOf, problems), options);
+  const read = applyFoundingOptions(readAll({ ...options }, placeOf, problems), options);
   const values = { ...read, interface: read.interface ?? impliedAddress(read) };
   const chosen = firstInterface(values.interface, host, values.cidrsAllowed);
   if (typeof chosen === 'string') {
@@ -147,7 +147,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   const on: HostInterface =
     typeof chosen === 'string' ? { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' } : chosen;
   const config = complete(values, on, { host, kind: kindOf(values, options) });
-  problems.push(...crossProblems(config, values, placeOf, nameOf));
+  problems.push(...crossOptionProblems(config, values, placeOf, nameOf));
   if (problems.length > 0) throw new ConfigError(problems);
   return config;
 }
@@ -222,7 +222,7 @@ function complete(
 }
 
 /** Reports options that conflict with each other. */
-function crossProblems(
+function crossOptionProblems(
   config: NodeConfig,
   values: OptionValues,
   placeOf: (key: OptionKey) => string,

@@ -17,7 +17,7 @@ const HOST_NAME =
   /^(?=.{1,253}$)(?=.*[a-z])(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 const HOST = /^[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$|^[0-9A-Fa-f:.]+$/;
 
-export function whole(low: number, high: number): Schema<number> {
+export function integerInRange(low: number, high: number): Schema<number> {
   return number(/^\d+$/, low, high, Number.isInteger);
 }
 

@@ -4,7 +4,7 @@
  */
 import type { Endpoint } from '../model/endpoint.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
-import { duration, toggle, whole } from './option-values.ts';
+import { duration, toggle, integerInRange } from './option-values.ts';
 import type { Schema } from './schema.ts';
 
 /** A number of milliseconds, or a duration string such as `'150ms'`, `'2s'` or `'5m'`. */
@@ -77,7 +77,7 @@ export function switchOption(isOn: boolean, described: Described): Option<boolea
 
 export function countOption(range: Range, defaultValue: number, described: Described): Option<number> {
   const meta = { ...described, expected: countsText(range), valueName: 'count', fallback: String(defaultValue) };
-  return { schema: whole(...range).default(defaultValue), meta };
+  return { schema: integerInRange(...range).default(defaultValue), meta };
 }
 
 /** Creates a duration option. The range and the default are in milliseconds. */

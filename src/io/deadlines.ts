@@ -6,7 +6,7 @@ export function deadlineIn(ms: number): Date {
 }
 
 /** Returns the milliseconds until a deadline: 0 if it has passed, and Infinity if there is none. */
-export function leftMsUntil(deadline: Date | number): number {
+export function remainingMsUntil(deadline: Date | number): number {
   return Math.max(0, Number(deadline) - Date.now());
 }
 

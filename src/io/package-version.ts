@@ -7,9 +7,9 @@ import { readFileSync } from 'node:fs';
 const CANDIDATE_PATHS = ['../../package.json', '../../../package.json'];
 
 export function packageVersion(): string {
-  for (const place of CANDIDATE_PATHS) {
+  for (const candidate of CANDIDATE_PATHS) {
     try {
-      const found: unknown = JSON.parse(readFileSync(new URL(place, import.meta.url), 'utf8'));
+      const found: unknown = JSON.parse(readFileSync(new URL(candidate, import.meta.url), 'utf8'));
       if (typeof found === 'object' && found !== null && 'version' in found) return String(found.version);
     } catch (error) {
       // Built files are one directory deeper than the sources, so a missing file is expected. Any other error is

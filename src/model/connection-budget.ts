@@ -66,7 +66,7 @@ const RESERVE_MIN = 96;
  */
 const LISTENER_DESCRIPTORS_MIN = 64;
 /** The minimum interval between warnings for each listener. */
-const LOG_EVERY_MS = 10_000;
+const WARNING_INTERVAL_MS = 10_000;
 
 interface Activity {
   bytesRead: number;
@@ -180,7 +180,7 @@ export class ConnectionBudget {
 
   #warn(listener: ListenerName, now: number): void {
     const pool = this.#pools[listener];
-    if (now - pool.loggedAt < LOG_EVERY_MS) return;
+    if (now - pool.loggedAt < WARNING_INTERVAL_MS) return;
     pool.loggedAt = now;
     const { open, policy, refused, evicted } = pool;
     const cause =

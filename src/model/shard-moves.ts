@@ -90,7 +90,7 @@ export class ShardMoves {
   readonly #view: () => NodeView;
   readonly #waiting: WaitingMove[] = [];
   /** Nodes that failed this node's liveness checks while it was the leader. */
-  readonly #silent: Set<string> = new Set();
+  readonly #unresponsive: Set<string> = new Set();
   /** The reason why each of these nodes has no shards. `boot` is undefined if this node never saw the node own any. */
   readonly #absent: Map<string, { readonly cause: NodeCause; readonly boot: number | undefined }> = new Map();
   #map: ShardMap | undefined;
@@ -124,11 +124,11 @@ export class ShardMoves {
         this.#isCaughtUp ||= event.to === 'Operational' && this.#view().kind === 'non-member';
         return;
       case 'roleChanged':
-        this.#silent.clear();
+        this.#unresponsive.clear();
         return;
       case 'livenessChanged':
-        if (event.alive) this.#silent.delete(event.node);
-        else this.#silent.add(event.node);
+        if (event.alive) this.#unresponsive.delete(event.node);
+        else this.#unresponsive.add(event.node);
         break;
       case 'shardMapChanged':
         if (this.#map !== undefined && this.#isCaughtUp) this.#onMap(this.#map, event.map, now);
@@ -144,7 +144,7 @@ export class ShardMoves {
       default:
         return;
     }
-    this.#lookForCauses();
+    this.#resolveCauses();
   }
 
   /**
@@ -219,7 +219,7 @@ export class ShardMoves {
     return (absent.boot ?? boot) === boot ? (RETURN_CAUSES[absent.cause] ?? 'returned') : 'restarted';
   }
 
-  #lookForCauses(): void {
+  #resolveCauses(): void {
     const nodes = this.#waiting.flatMap(({ unexplained, shrinking }) => [...unexplained.keys(), ...shrinking]);
     if (nodes.length === 0) return;
     const causeOfLoss = this.#causesOfLoss(this.#view());
@@ -251,7 +251,7 @@ export class ShardMoves {
       const isSelf = node === view.id;
       if ((isSelf ? view : member)?.isRemoved === true) return 'removed';
       if (member?.status === 'left' || member?.status === 'leaving') return 'stopped';
-      if (member?.status === 'failed' || this.#silent.has(node)) return 'failed';
+      if (member?.status === 'failed' || this.#unresponsive.has(node)) return 'failed';
       if (member?.tags.has(TAG_DRAINED) === true) return 'drained';
       if (isSelf && (view.state === 'Draining' || view.state === 'Stopping')) return 'stopped';
       if (excluded.has(node)) return 'excluded';

@@ -78,7 +78,7 @@ export interface ClusterFacts {
 /**
  * How long a member's status is treated as uncertain. Gossip takes several seconds to confirm that a member is dead.
  */
-export const DOUBT_MS = 15_000;
+export const FAILURE_CONFIRMATION_MS = 15_000;
 
 const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
 /** The maximum number of names that are listed in one sentence. */
@@ -284,12 +284,12 @@ export function applicationFindings(members: readonly MemberFacts[]): Finding[] 
 
 export function certificateFindings({ certificate, node }: Pick<ClusterFacts, 'certificate' | 'node'>): Finding[] {
   if (certificate === undefined || (!certificate.isOverdue && certificate.leftMs > 0)) return [];
-  const hasEnded = certificate.leftMs <= 0;
-  const when = hasEnded
+  const hasExpired = certificate.leftMs <= 0;
+  const when = hasExpired
     ? 'has expired, and other nodes reject this node'
     : `expires in ${formatDuration(certificate.leftMs)}`;
   const text = `The certificate for ${node} ${when}. It has not been renewed.`;
-  return [{ severity: hasEnded ? 'fault' : 'warning', text, advice: "See this node's log for the cause." }];
+  return [{ severity: hasExpired ? 'fault' : 'warning', text, advice: "See this node's log for the cause." }];
 }
 
 function drainFindings({ members }: ClusterFacts): Finding[] {

@@ -33,7 +33,7 @@ export class ApplicationCheck implements Disposable {
   #failures = 0;
   #successes = 0;
   #timer: NodeJS.Timeout | undefined;
-  #isOver = false;
+  #isDisposed = false;
 
   constructor(options: ApplicationCheckOptions) {
     this.#options = options;
@@ -48,7 +48,7 @@ export class ApplicationCheck implements Disposable {
       });
       await this.take(await probe());
       await due;
-      if (!this.#isOver) void next();
+      if (!this.#isDisposed) void next();
     };
     void next();
   }
@@ -60,7 +60,7 @@ export class ApplicationCheck implements Disposable {
     this.#successes = problem === undefined ? this.#successes + 1 : 0;
     const before = this.#state;
     this.#state = this.#next(config.appCheckPatience);
-    if (this.#state === before || this.#isOver) return;
+    if (this.#state === before || this.#isDisposed) return;
     if (this.#state === 'down')
       logger.log('warn', 'application', {
         text: `the application failed ${this.#failures} consecutive checks, so this node is releasing its shards: ${problem}`,
@@ -83,7 +83,7 @@ export class ApplicationCheck implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#isOver = true;
+    this.#isDisposed = true;
     clearTimeout(this.#timer);
   }
 }

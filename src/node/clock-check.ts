@@ -11,8 +11,8 @@ import { TAG_EP_HTTP } from '../model/tags.ts';
 import { formatDuration } from '../model/text/durations.ts';
 
 /** The delay before the first check, by which time the other nodes are known. Later checks run hourly. */
-const FIRST_MS = 10_000;
-const EVERY_MS = 3_600_000;
+const FIRST_CHECK_DELAY_MS = 10_000;
+const CHECK_INTERVAL_MS = 3_600_000;
 const SAMPLED_NODES_MAX = 5;
 const REQUEST_TIMEOUT_MS = 5_000;
 /** The clock difference that is tolerated without a warning. Smaller differences are harmless. */
@@ -29,17 +29,17 @@ export interface ClockCheckOptions {
 /** Starts the periodic check. Returns a function that stops it. */
 export function checkClock(options: ClockCheckOptions): () => void {
   let logged = '';
-  const look = async (): Promise<void> => {
+  const runCheck = async (): Promise<void> => {
     const text = (await describeClockSkew(options)) ?? '';
     if (text !== '' && text !== logged) options.logger.log('warn', 'security', { text });
     logged = text;
   };
   const again = (afterMs: number): NodeJS.Timeout =>
     setTimeout(() => {
-      timer = again(EVERY_MS);
-      void look();
+      timer = again(CHECK_INTERVAL_MS);
+      void runCheck();
     }, afterMs).unref();
-  let timer = again(options.firstMs ?? FIRST_MS);
+  let timer = again(options.firstMs ?? FIRST_CHECK_DELAY_MS);
   return () => clearTimeout(timer);
 }
 
@@ -50,15 +50,15 @@ async function describeClockSkew({ handle, now }: ClockCheckOptions): Promise<st
   const samples = await Promise.all(
     others.map(async ({ name, tags }) => {
       const at = parseEndpoint(tags.get(TAG_EP_HTTP) ?? '');
-      const theirs = at && (await dateAt(at));
+      const theirs = at && (await fetchRemoteTime(at));
       return theirs === undefined ? undefined : { name, aheadMs: theirs - now() };
     }),
   );
   const answers = samples.filter((one) => one !== undefined).sort((a, b) => a.aheadMs - b.aheadMs);
   const middle = answers[Math.floor(answers.length / 2)]?.aheadMs ?? 0;
-  const differing = answers.filter(({ aheadMs }) => Math.abs(aheadMs - middle) < TOLERANCE_MS);
-  if (Math.abs(middle) <= TOLERANCE_MS || differing.length * 2 <= answers.length) return undefined;
-  const names = differing
+  const agreeing = answers.filter(({ aheadMs }) => Math.abs(aheadMs - middle) < TOLERANCE_MS);
+  if (Math.abs(middle) <= TOLERANCE_MS || agreeing.length * 2 <= answers.length) return undefined;
+  const names = agreeing
     .map(({ name }) => name)
     .sort()
     .join(', ');
@@ -78,15 +78,15 @@ export function clockText(aheadMs: number): string {
  * Returns a node's time, or undefined if it does not respond. Its certificate is not verified, because the clock being
  * checked may be wrong and make it appear invalid. Nothing confidential is sent.
  */
-function dateAt({ host, port }: Endpoint): Promise<number | undefined> {
+function fetchRemoteTime({ host, port }: Endpoint): Promise<number | undefined> {
   return new Promise((resolve) => {
     const options = { host, port, method: 'HEAD', path: '/healthz', agent: false, rejectUnauthorized: false };
-    const asked = request({ ...options, servername: 'funknode', timeout: REQUEST_TIMEOUT_MS }, (answer) => {
+    const headRequest = request({ ...options, servername: 'funknode', timeout: REQUEST_TIMEOUT_MS }, (answer) => {
       answer.resume();
       const date = Date.parse(answer.headers.date ?? '');
       resolve(Number.isNaN(date) ? undefined : date);
     });
-    asked.on('timeout', () => asked.destroy());
-    asked.on('error', () => resolve(undefined)).end();
+    headRequest.on('timeout', () => headRequest.destroy());
+    headRequest.on('error', () => resolve(undefined)).end();
   });
 }

@@ -16,7 +16,7 @@ import {
   type SerfSnapshot,
   type SnapshotRecord,
   snapshotLine,
-  wholeSnapshot,
+  formatSnapshot,
 } from '../wire/serf/snapshot-file.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
@@ -93,7 +93,7 @@ export class GossipSnapshot {
   }
 
   /** Returns the addresses of the other members that were known in the previous run. */
-  othersThan(self: string): Endpoint[] {
+  otherMemberAddresses(self: string): Endpoint[] {
     return [...this.before.members].flatMap(([name, address]) => (name === self ? [] : [address]));
   }
 
@@ -186,7 +186,7 @@ export class GossipSnapshot {
   async #compact(): Promise<void> {
     const { path } = this.#options;
     const temporaryPath = `${path}.compact`;
-    const text = wholeSnapshot(this.#members, this.#times);
+    const text = formatSnapshot(this.#members, this.#times);
     const fresh = await open(temporaryPath, 'w');
     try {
       await fresh.appendFile(text);

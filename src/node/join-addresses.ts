@@ -23,18 +23,18 @@ export function seekJoin(handle: NodeHandle, join: readonly string[], logger: Lo
 /** Resolves the addresses. It never rejects, and reports errors in `failures` instead. */
 export async function resolveAddresses(addresses: readonly string[]): Promise<ResolvedJoin> {
   const urls = addresses.filter((address) => URL_TEXT.test(address));
-  const [plain, asked] = await Promise.all([
+  const [plain, fromUrls] = await Promise.all([
     resolveJoin(addresses.filter((address) => !URL_TEXT.test(address))),
     Promise.all(urls.map(resolveRaftUrl)),
   ]);
   if (urls.length === 0) return plain;
-  const found = asked.flatMap(({ addresses: of }) => of);
+  const found = fromUrls.flatMap(({ addresses: of }) => of);
   const endpoints = new Map([...plain.endpoints, ...found].map((at) => [formatEndpoint(at), at]));
-  const failures = asked.flatMap(({ name, problem }) => (problem === undefined ? [] : [`${name}: ${problem}`]));
+  const failures = fromUrls.flatMap(({ name, problem }) => (problem === undefined ? [] : [`${name}: ${problem}`]));
   return {
     endpoints: [...endpoints.values()],
     failures: [...plain.failures, ...failures],
-    named: [...plain.named, ...asked],
+    named: [...plain.named, ...fromUrls],
   };
 }
 

@@ -190,9 +190,9 @@ export class LocalNode implements NodeRunner {
     const storage = await this.#openStorage();
     const snapshot = await GossipSnapshot.fromConfig(this.#config, this.#logger('gossip'));
     if (snapshot !== undefined) this.#closers.push(() => snapshot.close());
-    const remembered = [...(await readPeers(this.dataDir)), ...(snapshot?.othersThan(storage.nodeId) ?? [])];
-    const isBlank = storage.log.clusterId === undefined && remembered.length === 0;
-    const problem = isBlank
+    const remembered = [...(await readPeers(this.dataDir)), ...(snapshot?.otherMemberAddresses(storage.nodeId) ?? [])];
+    const isFirstStart = storage.log.clusterId === undefined && remembered.length === 0;
+    const problem = isFirstStart
       ? emptyDirectoryProblem(this.#config, this.dataDir)
       : ownLogProblem(this.#config, storage.log.clusterId);
     if (problem !== undefined) throw new ConfigError([problem]);
@@ -364,7 +364,7 @@ export class LocalNode implements NodeRunner {
         store: present(this.#store, 'a running node must have a store'),
         access: present(this.#access, 'a running node must have an access controller'),
         history: this.#history,
-        reload: this.#hooks.onReloadAsked,
+        reload: this.#hooks.onReloadRequested,
         ...(this.#secured?.serverParts(loop) ?? plain),
       }),
     );

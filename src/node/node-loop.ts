@@ -311,7 +311,7 @@ export class NodeLoop {
     this.#inbox = [];
     if (jump > 0) inputs.unshift({ kind: 'clockJumped', byMs: jump });
     this.#kvRequests = undefined;
-    this.watches.onTurnBegun();
+    this.watches.onTurnStart();
     this.#storeRequests = undefined;
     // Read the clock after taking the inputs, so that a heartbeat is never timestamped earlier than it was sent
     // (ownership.md 1).
@@ -328,7 +328,7 @@ export class NodeLoop {
       if (this.#isStopped) return;
       this.#perform(effect);
     }
-    this.watches.onTurnOver();
+    this.watches.onTurnEnd();
     this.#notifyAuthListeners();
   }
 

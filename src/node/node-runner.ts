@@ -20,7 +20,7 @@ export interface NodeRunnerHooks {
   /** Whether shards are served as soon as they start, without waiting for `onAcquire`. */
   readonly servesBeforeAcquired?: boolean;
   /** Called when an operator requests a reload through the management API. */
-  readonly onReloadAsked?: () => Promise<ReloadReport>;
+  readonly onReloadRequested?: () => Promise<ReloadReport>;
   /** Receives every event, in order. It must not throw. */
   readonly onEvent: (event: NodeEvent) => void;
 }

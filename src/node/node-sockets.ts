@@ -65,7 +65,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
     },
     (bytes, from) => post({ kind: 'datagram', channel: 'gossip', from, bytes }),
     {
-      toldHost: () => config().endpoints.serf.advertise.host,
+      getAdvertisedHost: () => config().endpoints.serf.advertise.host,
       onSecured: identity && onSecured,
       admit: host.connections.gate('gossip'),
     },
@@ -104,7 +104,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
 }
 
 /** @throws {ConfigError} if a certificate file cannot be read. */
-async function openEtcd(config: EtcdConfig, post: (told: EtcdInput) => void, logger: Logger): Promise<EtcdLink> {
+async function openEtcd(config: EtcdConfig, post: (etcdInput: EtcdInput) => void, logger: Logger): Promise<EtcdLink> {
   const { EtcdLink } = await import('../io/transport/etcd-link.ts');
   try {
     return await EtcdLink.open(config, post, logger);

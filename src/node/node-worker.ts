@@ -30,10 +30,10 @@ function run(main: MessagePort, data: NodeThreadData): void {
     ...(hasLogger && { logger: host.logger() }),
     // Even without a hook, a release must wait if the application has called `owns` in its current event loop turn, so
     // that the work it started can finish.
-    onRelease: async (call) => (hasReleaseHook || ownership.isAsking ? await host.release(call) : []),
+    onRelease: async (call) => (hasReleaseHook || ownership.hasRecentOwnsCall ? await host.release(call) : []),
     ...(hasAcquireHook && { onAcquire: (call: AcquireCall) => host.acquire(call) }),
     servesBeforeAcquired,
-    onReloadAsked: () => host.reload(),
+    onReloadRequested: () => host.reload(),
     onEvent: (event) => host.send(event),
     publish: (loop) => ownership.publish(loop),
     onRunning: (handle) => host.run(handle, node),

@@ -3,7 +3,7 @@ import type { NodeHandle } from '../api/node-handle.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { HistoryFile } from '../servers/events/history-file.ts';
-import { keepHistory } from '../servers/events/node-history.ts';
+import { recordHistory } from '../servers/events/node-history.ts';
 
 export function openHistory(
   handle: NodeHandle,
@@ -13,7 +13,7 @@ export function openHistory(
   const clock = new SystemClock();
   const onFailure = (text: string): void => logger.log('warn', 'history', { text });
   const history = new HistoryFile({ folder, wall: () => clock.wall(), onFailure });
-  const end = keepHistory(handle, history);
+  const end = recordHistory(handle, history);
   const close = async (): Promise<void> => {
     end();
     await history.written();

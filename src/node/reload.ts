@@ -23,7 +23,7 @@ export interface ReloadDependencies {
 /** The tags that are set through their own options rather than through the generic tag option. */
 const OPTION_TAGS: readonly string[] = [TAG_WEIGHT, TAG_PRIORITY];
 
-interface Findings {
+interface ReloadResults {
   readonly changed: string[];
   readonly refused: string[];
 }
@@ -40,7 +40,7 @@ export async function reloadNode(
   const { live, fixed } = changedOptions(given, next);
   const changed: string[] = [];
   const refused: string[] = [];
-  let taken = withLiveOptions(given, next);
+  let applied = withLiveOptions(given, next);
   const tags = changedTags(given, next);
   if (tags.size > 0)
     try {
@@ -53,13 +53,13 @@ export async function reloadNode(
       refused.push(`tag: ${errorMessage(error)}`);
       const { tags: kept, shardWeight, leaderPriority } = given;
       const restored = { tag: kept, tags: kept, shardWeight, leaderPriority };
-      taken = { ...taken, ...restored };
+      applied = { ...applied, ...restored };
     }
-  if (live.includes('eventHandler')) parts.onHandlers(taken);
+  if (live.includes('eventHandler')) parts.onHandlers(applied);
   for (const key of live) if (key === 'logLevel' || key === 'eventHandler') changed.push(optionText(key, next));
   await readKeys(parts, { changed, refused });
   await readCertificates(parts.secured, { changed, refused });
-  return { report: { changed, refused, needsRestart: fixed }, given: taken };
+  return { report: { changed, refused, needsRestart: fixed }, given: applied };
 }
 
 /** Returns the tags that have changed. An undefined value removes a tag. */
@@ -76,7 +76,7 @@ function pickTags({ tags, shardWeight, leaderPriority }: NodeConfig): Partial<No
   return { tags, shardWeight, leaderPriority };
 }
 
-async function readKeys({ loop, config }: ReloadDependencies, { changed, refused }: Findings): Promise<void> {
+async function readKeys({ loop, config }: ReloadDependencies, { changed, refused }: ReloadResults): Promise<void> {
   if (config.keyringFile === undefined) return;
   const keys = readGossipKeys({ encrypt: undefined, keyringFile: config.keyringFile, isReload: true });
   if (typeof keys === 'string') {
@@ -93,9 +93,9 @@ async function readKeys({ loop, config }: ReloadDependencies, { changed, refused
   else changed.push(`gossip keys (${keys.length} in ${config.keyringFile})`);
 }
 
-async function readCertificates(secured: SecuredNode | undefined, { changed, refused }: Findings): Promise<void> {
+async function readCertificates(secured: SecuredNode | undefined, { changed, refused }: ReloadResults): Promise<void> {
   const before = secured?.identity.material;
-  const problem = await secured?.readAgain();
+  const problem = await secured?.reloadCertificates();
   if (problem !== undefined) refused.push(`cert-file: ${problem}`);
   const after = secured?.identity.material;
   if (before !== undefined && after !== undefined && !isSameMaterial(before, after)) changed.push('certificate');

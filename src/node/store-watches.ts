@@ -70,13 +70,13 @@ export class StoreWatches {
   }
 
   /** Called at the start of a turn, when the core has taken all pending changes. */
-  onTurnBegun(): void {
+  onTurnStart(): void {
     this.#changes = undefined;
     this.#isInTurn = true;
   }
 
   /** Called when all of the turn's output has been delivered. */
-  onTurnOver(): void {
+  onTurnEnd(): void {
     this.#isInTurn = false;
   }
 

@@ -7,7 +7,7 @@ import type { LocalProcesses } from '../io/platform/local-processes.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
-import type { ScheduleParts } from './schedule.ts';
+import type { ScheduleDefinition } from './schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import { reading, type Store } from './store.ts';
 
@@ -17,7 +17,7 @@ const LEASE_IDS = 2 ** 48 - 1;
 /** The maximum time that `close` waits for the store to record the outcome of scheduled runs. */
 const CLOSE_WAIT_MS = 500;
 
-export interface ContextParts {
+export interface ContextDependencies {
   readonly store: Store;
   readonly clocks: Clocks;
   /** The timers to use. Default: the process's timers. */
@@ -34,13 +34,13 @@ export interface ContextParts {
  */
 export const OPEN_CONTEXT: unique symbol = Symbol('openContext');
 
-export type OpenContext = (options: Pick<ContextParts, 'namespace' | 'ttlSeconds'>) => Context;
+export type OpenContext = (options: Pick<ContextDependencies, 'namespace' | 'ttlSeconds'>) => Context;
 
 export class Context {
   readonly store: Store;
   /** A human-readable name for this process. It is stored as the value of the keys that the process holds. */
   readonly me: string = `${hostname()}:${process.pid}`;
-  readonly #deps: ContextParts;
+  readonly #deps: ContextDependencies;
   readonly #closed: AbortController = manyListeners(new AbortController());
   /** The work that `close` waits for. */
   readonly #unfinished: Set<Promise<unknown>> = new Set();
@@ -48,7 +48,7 @@ export class Context {
   #session: Session | undefined;
   #opening: Promise<Session> | undefined;
 
-  constructor(parts: ContextParts) {
+  constructor(parts: ContextDependencies) {
     this.#deps = parts;
     this.store = parts.store;
   }
@@ -83,7 +83,7 @@ export class Context {
    * Returns the context and definition for a new schedule. A test cluster overrides this, so that a test can trigger
    * the schedule.
    */
-  prepareSchedule(parts: ScheduleParts, _timezone: string | undefined): [Context, ScheduleParts] {
+  prepareSchedule(parts: ScheduleDefinition, _timezone: string | undefined): [Context, ScheduleDefinition] {
     return [this, parts];
   }
 

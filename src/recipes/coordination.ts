@@ -14,7 +14,7 @@ import {
   text,
   textOrBytes,
   wholeNumber,
-  yesOrNo,
+  booleanValue,
 } from '../base/arguments.ts';
 import { CREDENTIALS } from '../client/client-arguments.ts';
 import type { ClusterCredentials } from '../client/client-options.ts';
@@ -108,7 +108,7 @@ export class Coordination implements AsyncDisposable {
           name: text,
           times,
           job: callback,
-          options: optional(fields({ ...RETRY_CHECKS, catchUp: optional(yesOrNo), timezone: optional(text) })),
+          options: optional(fields({ ...RETRY_CHECKS, catchUp: optional(booleanValue), timezone: optional(text) })),
         },
         track: { service: text, options: FOLLOW_OPTIONS },
         health: {

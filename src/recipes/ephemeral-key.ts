@@ -44,9 +44,9 @@ export class EphemeralKey implements AsyncDisposable {
     value: KvBytes,
     options: EphemeralOptions = {},
   ): Promise<EphemeralKey> {
-    const made = new EphemeralKey(context, { key, value: toKvBytes(value), options });
-    await made.#make(new Waiting(context, options));
-    return made;
+    const ephemeralKey = new EphemeralKey(context, { key, value: toKvBytes(value), options });
+    await ephemeralKey.#create(new Waiting(context, options));
+    return ephemeralKey;
   }
 
   private constructor(
@@ -81,7 +81,7 @@ export class EphemeralKey implements AsyncDisposable {
     await this.release();
   }
 
-  async #make(waiting: Waiting): Promise<void> {
+  async #create(waiting: Waiting): Promise<void> {
     const { store } = this.#context;
     for (;;) {
       const session = await this.#context.session();
@@ -117,7 +117,7 @@ export class EphemeralKey implements AsyncDisposable {
     const { signal } = this.#ended;
     while (!signal.aborted && !this.#context.closed.aborted) {
       try {
-        await this.#make(new Waiting(this.#context, { signal }));
+        await this.#create(new Waiting(this.#context, { signal }));
         if (signal.aborted) await this.#hold?.release();
         else callGuarded(`onRestored of ${this.key}`, () => this.#options.onRestored?.());
         return;

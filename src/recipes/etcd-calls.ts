@@ -62,7 +62,7 @@ interface PendingCall<Path extends EtcdPath> {
   readonly until: number;
 }
 
-interface Opened {
+interface OpenConnection {
   readonly members: EtcdMembers;
   readonly tls: StoreTls;
   /** The credentials that `members` use to connect. */
@@ -73,7 +73,7 @@ interface Opened {
 export class EtcdCalls {
   readonly #find: () => ResolvedSource;
   readonly #onMoved: () => void;
-  #opening: Promise<Opened> | undefined;
+  #opening: Promise<OpenConnection> | undefined;
   #token: string | undefined;
   #cluster: string | undefined;
   #lastResponseAt = 0;
@@ -100,7 +100,7 @@ export class EtcdCalls {
     for (let retries = 0; ; retries++) {
       const pauseMs = backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX);
       const { address } = await this.#open();
-      const answer = (await this.#logIn(address, until)) ?? (await this.#once({ path, request, until }, tally));
+      const answer = (await this.#logIn(address, until)) ?? (await this.#attemptOnce({ path, request, until }, tally));
       if (answer.kind === 'answer')
         return { response: answer.response, isRepeated: tally.doubtful > 1, wasDelayed: retries > 0 };
       if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
@@ -129,7 +129,7 @@ export class EtcdCalls {
 
   close(): void {
     this.#isClosed = true;
-    const close = ({ members, tls }: Opened): void => {
+    const close = ({ members, tls }: OpenConnection): void => {
       members[Symbol.dispose]();
       tls.close();
     };
@@ -137,7 +137,7 @@ export class EtcdCalls {
     this.#opening?.then(close, () => undefined);
   }
 
-  async #open(): Promise<Opened> {
+  async #open(): Promise<OpenConnection> {
     this.#opening ??= this.#connect().catch((error: unknown) => {
       this.#opening = undefined;
       throw error;
@@ -151,7 +151,7 @@ export class EtcdCalls {
     return opened;
   }
 
-  async #connect(): Promise<Opened> {
+  async #connect(): Promise<OpenConnection> {
     const address = this.#find();
     const tls = await openStoreTls(address);
     const credentials = tls.credentials();
@@ -166,14 +166,14 @@ export class EtcdCalls {
    */
   async #logIn({ user, password = '' }: ResolvedSource, until: number): Promise<EtcdFailure | undefined> {
     if (user === undefined || this.#token !== undefined) return undefined;
-    const answer = await this.#once({ path: RPC.authenticate, request: { name: user, password }, until });
+    const answer = await this.#attemptOnce({ path: RPC.authenticate, request: { name: user, password }, until });
     if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
     this.#token = answer.response.token;
     return undefined;
   }
 
   /** Tries the endpoints in turn until one responds. */
-  async #once<Path extends EtcdPath>(
+  async #attemptOnce<Path extends EtcdPath>(
     { path, request, until }: PendingCall<Path>,
     tally: Tally = { doubtful: 0 },
   ): Promise<CallResult<Path>> {
@@ -185,7 +185,8 @@ export class EtcdCalls {
         (member, deadline, onEnd) => {
           tally.doubtful += 1;
           callEtcd(member.brief, path, request, { deadline, token: this.#token }, (received) => {
-            const result = received.kind === 'answer' ? this.#checked(received.response, member, members) : received;
+            const result =
+              received.kind === 'answer' ? this.#checkClusterId(received.response, member, members) : received;
             if (result.kind === 'failed' && !result.isDoubtful) tally.doubtful -= 1;
             if (result.kind === 'failed' && result.isUnsupported) unsupported.push(result);
             onEnd(result);
@@ -203,7 +204,7 @@ export class EtcdCalls {
    * Rejects a response from a different cluster. An endpoint list that mixes two clusters would let two processes hold
    * the same lock.
    */
-  #checked<Path extends EtcdPath>(
+  #checkClusterId<Path extends EtcdPath>(
     response: ResponseFor<Path>,
     { url }: EtcdMember,
     { all }: EtcdMembers,

@@ -51,8 +51,8 @@ export async function* follow(
   { prefix, base }: Area,
   { signal }: FollowOptions = {},
 ): AsyncGenerator<KeyChange, void, undefined> {
-  const cut = utf8(base).length;
-  const entry = (kv: KeyValue): KeyEntry => toKvEntry({ ...kv, key: kv.key.subarray(cut) });
+  const baseLength = utf8(base).length;
+  const entry = (kv: KeyValue): KeyEntry => toKvEntry({ ...kv, key: kv.key.subarray(baseLength) });
   let compacted: Revision | 'unknown' | undefined;
   for (;;) {
     const now = await retryDuringOutage(context, () => context.store.read(reading({ prefix })), signal);

@@ -30,9 +30,9 @@ export class LeaseClock {
     return { monotonic: this.#clocks.monotonic(), wall: this.#clocks.wall() };
   }
 
-  /** Records a renewal. The store starts the TTL no earlier than `asked`, the time at which the request was sent. */
-  renewed(asked: Instant, ttlSeconds: number): void {
-    this.#renewed = asked;
+  /** Records a renewal. The store starts the TTL no earlier than `sentAt`, the time at which the request was sent. */
+  renewed(sentAt: Instant, ttlSeconds: number): void {
+    this.#renewed = sentAt;
     this.#validForMs = ttlSeconds * 1_000 * (1 - MARGIN);
   }
 

@@ -4,7 +4,7 @@ import { checkArguments } from '../api/checked-methods.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
 import { Listeners } from '../base/listeners.ts';
 import { abortable } from '../api/abortable.ts';
-import { pulled } from '../api/watch-iterator.ts';
+import { pullValues } from '../api/watch-iterator.ts';
 import type { Context } from './context.ts';
 import { type Area, type KeyEntry, follow, FOLLOW_OPTIONS, type FollowOptions, nameOf } from './follow.ts';
 
@@ -72,7 +72,7 @@ export class Mirror implements Disposable {
       return this.entries();
     };
     const subscribe = (onChange: () => void): (() => void) => this.#changed.add(onChange);
-    yield* pulled({ take, hasEnded: () => this.#hasEnded, subscribe }, signal);
+    yield* pullValues({ take, hasEnded: () => this.#hasEnded, subscribe }, signal);
     this.#check();
   }
 

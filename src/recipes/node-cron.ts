@@ -33,7 +33,7 @@ class CronTask {
   }
 
   async claim(at: number): Promise<Attempt | undefined> {
-    const previous = this.#arbiter.takeStep() ? Number.POSITIVE_INFINITY : this.#previous;
+    const previous = this.#arbiter.detectClockJump() ? Number.POSITIVE_INFINITY : this.#previous;
     this.#previous = at;
     const periodMs = previous < at ? at - previous : Number.POSITIVE_INFINITY;
     for (;;) {

@@ -21,18 +21,18 @@ export type OnceJob = (term: Term) => Promise<string | void> | string | void;
 export async function once(context: Context, name: string, job: OnceJob, options?: WaitOptions): Promise<OnceResult> {
   const keyPrefix = context.room('once', name);
   const doneKey = `${keyPrefix}done`;
-  const former = async (): Promise<OnceResult | undefined> => {
+  const readResult = async (): Promise<OnceResult | undefined> => {
     const [done] = (await context.store.read(reading(doneKey))).kvs;
     return done && { ranHere: false, result: toKvEntry(done).text };
   };
-  const before = await former();
+  const before = await readResult();
   if (before !== undefined) return before;
   await using turn = await takeTurn(
     context,
     { what: `once ${name}`, name, room: `${keyPrefix}line/`, value: context.me },
     options,
   );
-  const meanwhile = await former();
+  const meanwhile = await readResult();
   if (meanwhile !== undefined) return meanwhile;
   const result = (await job(turn)) ?? '';
   // The job may have returned early because of its signal, even though the store still has the key.

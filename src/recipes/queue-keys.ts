@@ -43,7 +43,7 @@ export function queueKeys(context: Context, name: string): QueueKeys {
   };
 }
 
-export function idIn(kv: KeyValue, prefix: string): string {
+export function itemIdFromKey(kv: KeyValue, prefix: string): string {
   return toKvEntry(kv).keyText.slice(prefix.length);
 }
 

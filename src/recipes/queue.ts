@@ -14,13 +14,13 @@ import { FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
 import { Hold } from './hold.ts';
 import { isOutage, retryDuringOutage } from './outage-retry.ts';
 import { QueueItem, type QueueSettings } from './queue-item.ts';
-import { formatLog, idIn, parseLog, queueKeys } from './queue-keys.ts';
+import { formatLog, itemIdFromKey, parseLog, queueKeys } from './queue-keys.ts';
 import type { RetryOptions } from './retry-policy.ts';
 import { created, deleting, putting, reading, unchanged } from './store.ts';
 import { WAIT_OPTIONS, Waiting, type WaitOptions } from './waiting.ts';
 
 const ATTEMPTS = 10;
-const FAILED_LISTED = 100;
+const DEFAULT_FAILED_LIMIT = 100;
 const SWEEP_EVERY_MS = 60_000;
 /**
  * The maximum number of attempt logs to delete in one sweep. It is below etcd's limit of 128 operations per
@@ -28,7 +28,7 @@ const SWEEP_EVERY_MS = 60_000;
  */
 const SWEPT_MAX = 100;
 const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
-const VANISHED = 'its consumer died or lost its lease';
+const CONSUMER_LOST_MESSAGE = 'its consumer died or lost its lease';
 
 /**
  * Options for a queue's consumers. `maxAttempts` defaults to 10. The store rounds delays up to whole seconds, and to at
@@ -98,10 +98,10 @@ export class Queue implements AsyncIterable<QueueItem> {
     const waiting = new Waiting(this.#context, options);
     for (;;) {
       const claims = await store.read(reading({ prefix: keys.taken }, { keysOnly: true }));
-      const taken = new Set(claims.kvs.map((kv) => idIn(kv, keys.taken)));
+      const taken = new Set(claims.kvs.map((kv) => itemIdFromKey(kv, keys.taken)));
       const oldest = { ...OLDEST_FIRST, limit: taken.size + 1, keysOnly: true };
       const items = await store.read(reading({ prefix: keys.items }, oldest));
-      const free = items.kvs.map((kv) => idIn(kv, keys.items)).find((id) => !taken.has(id));
+      const free = items.kvs.map((kv) => itemIdFromKey(kv, keys.items)).find((id) => !taken.has(id));
       if (free !== undefined) {
         const item = await this.#claim(free);
         if (item !== undefined) return item;
@@ -137,7 +137,7 @@ export class Queue implements AsyncIterable<QueueItem> {
 
   /** Returns the items that have exhausted their attempts, oldest first. `limit` defaults to 100. */
   async failed({
-    limit = FAILED_LISTED,
+    limit = DEFAULT_FAILED_LIMIT,
   }: {
     /** The maximum number of items to return. Default: 100. */
     readonly limit?: number;
@@ -146,9 +146,9 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { keys } = this.#settings;
     const { kvs, revision } = await store.read(reading({ prefix: keys.failed }, { ...OLDEST_FIRST, limit }));
     const logs = await store.read(reading({ prefix: keys.errors }, { ...OLDEST_FIRST, limit, revision }));
-    const logById = new Map(logs.kvs.map((kv) => [idIn(kv, keys.errors), kv]));
+    const logById = new Map(logs.kvs.map((kv) => [itemIdFromKey(kv, keys.errors), kv]));
     return kvs.map((kv) => {
-      const id = idIn(kv, keys.failed);
+      const id = itemIdFromKey(kv, keys.failed);
       const { keyText, value, text } = toKvEntry(kv);
       const isListed = [unchanged(keyText, kv.modRevision)];
       const removal = [deleting(keyText), deleting(`${keys.errors}${id}`)];
@@ -204,7 +204,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     const claim = new Hold({ name: this.name, session, key, token: revision, releaseIf: unchanged(key, revision) });
     const delivered = new QueueItem(this.#context, this.#settings, { id, entry, attempt, claim });
     if (!isExhausted) return delivered;
-    await delivered.fail(error || VANISHED);
+    await delivered.fail(error || CONSUMER_LOST_MESSAGE);
     return undefined;
   }
 
@@ -219,7 +219,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     this.#sweepAt = clocks.monotonic() + SWEEP_EVERY_MS;
     const { kvs } = await store.read(reading({ prefix: keys.attempts }, { keysOnly: true }));
     const ids = kvs
-      .map((kv) => idIn(kv, keys.attempts))
+      .map((kv) => itemIdFromKey(kv, keys.attempts))
       .filter((id) => !taken.has(id))
       .slice(0, SWEPT_MAX);
     if (ids.length === 0) return;

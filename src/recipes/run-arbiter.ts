@@ -54,7 +54,7 @@ export class RunArbiter {
   }
 
   /** Returns true if this process's clock has jumped since the last call, and reports the jump. */
-  takeStep(): boolean {
+  detectClockJump(): boolean {
     const { clocks, me } = this.#context;
     const offset = clocks.wall() - clocks.monotonic();
     const stepMs = offset - this.#offset;

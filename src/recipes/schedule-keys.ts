@@ -96,7 +96,7 @@ export class ScheduleKeys {
       record: last && parseRecord(last.text),
       recordRevision: last?.modRevision ?? 0,
       runningToken: entries.find(({ keyText }) => keyText === this.#running)?.createRevision ?? 0,
-      requested: entries.map(({ keyText }) => timeIn(keyText, this.#requests)).find((at) => at !== undefined),
+      requested: entries.map(({ keyText }) => parseTimeFromKey(keyText, this.#requests)).find((at) => at !== undefined),
     };
   }
 
@@ -169,7 +169,7 @@ export class ScheduleKeys {
   async failed(): Promise<FailedRun[]> {
     const { kvs } = await this.#context.store.read(reading({ prefix: this.#failed }));
     return kvs.map(toKvEntry).flatMap(({ keyText, text }) => {
-      const at = timeIn(keyText, this.#failed);
+      const at = parseTimeFromKey(keyText, this.#failed);
       return at === undefined ? [] : [this.#parseFailed(at, text)];
     });
   }
@@ -260,7 +260,7 @@ function exists(key: string): StoreCompare {
  * Parses the time from a key. Returns undefined unless the key consists of the prefix and a time, in exactly the format
  * that this file writes.
  */
-function timeIn(key: string, prefix: string): number | undefined {
+function parseTimeFromKey(key: string, prefix: string): number | undefined {
   const at = Date.parse(key.slice(prefix.length));
   return !Number.isNaN(at) && key === `${prefix}${formatTime(at)}` ? at : undefined;
 }

@@ -61,7 +61,7 @@ export interface ScheduleOptions extends RetryOptions {
   readonly onError?: (error: unknown) => void;
 }
 
-export interface ScheduleParts {
+export interface ScheduleDefinition {
   readonly name: string;
   readonly times: string | CronTimes;
   readonly job: ScheduledJob;
@@ -89,7 +89,7 @@ export class Schedule implements AsyncDisposable {
   /** The time at which this process last finished waiting for a run to end. */
   #busyUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, { name, times, job }: ScheduleParts, options: ScheduleOptions = {}) {
+  constructor(context: Context, { name, times, job }: ScheduleDefinition, options: ScheduleOptions = {}) {
     if ('timeZone' in options)
       throw new InvalidArgumentError('options.timeZone is not an option: use options.timezone');
     if (typeof times !== 'string' && options.timezone !== undefined)
@@ -156,7 +156,7 @@ export class Schedule implements AsyncDisposable {
   async #advance(state: ScheduleState): Promise<'exhausted' | void> {
     const { record, requested } = state;
     const { clocks, processes } = this.#context;
-    this.#noticeStep();
+    this.#handleClockJump();
     const now = clocks.wall();
     this.#arbiter.observe(record, state.recordRevision, now);
     // If the run's process was on this machine and has exited, there is no need to wait for its lease to expire.
@@ -293,8 +293,8 @@ export class Schedule implements AsyncDisposable {
     return `the run of ${this.name} at ${formatTime(at)}`;
   }
 
-  #noticeStep(): boolean {
-    if (!this.#arbiter.takeStep()) return false;
+  #handleClockJump(): boolean {
+    if (!this.#arbiter.detectClockJump()) return false;
     this.#steadySince = this.#context.clocks.wall();
     this.#handledUpTo = Math.min(this.#handledUpTo, this.#steadySince);
     return true;
@@ -318,7 +318,7 @@ export class Schedule implements AsyncDisposable {
     while (
       !woken.signal.aborted &&
       !this.#isOver &&
-      !this.#noticeStep() &&
+      !this.#handleClockJump() &&
       clocks.wall() < until &&
       isDone?.() !== true
     )

@@ -15,7 +15,7 @@ const RENEW_AFTER = 1 / 3;
 /** The delay between attempts for operations that are retried until the lease expires. */
 const RETRY_MS = 250;
 /** The maximum number of attempts per write. Each attempt may take the lease's whole remaining time. */
-const WRITE_TRIES = 3;
+const WRITE_ATTEMPTS_MAX = 3;
 const NO_LEASE_TEXT = /requested lease not found/;
 
 export interface SessionParts {
@@ -132,21 +132,21 @@ export class Session {
       failure: [{ kind: 'range', ...reading(lane.key) }],
     };
     // After an error, the lane is not reused, because a delayed copy of the write may still arrive.
-    const makesKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
-    const answer = await this.#untilAnswered(transaction, makesKey);
+    const createsKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
+    const answer = await this.#untilAnswered(transaction, createsKey);
     const { succeeded, results, isRepeated } = answer;
     const revision = succeeded ? answer.revision : revisionIn(results);
     // If the lane has changed, then an earlier copy of this write succeeded, the lane was deleted with the lease, or
     // the store was restored.
-    const isOther = !succeeded && revision !== lane.revision;
-    if (isOther && revision < lane.revision) {
+    const hasLaneChanged = !succeeded && revision !== lane.revision;
+    if (hasLaneChanged && revision < lane.revision) {
       this.#lose(revision === 0 ? GONE : RESTORED);
       throw isRepeated ? new OutcomeUnknownError('the lease ended while the write was being retried') : this.#reason;
     }
     lane.revision = revision;
     this.#audit.wrote(lane.key, revision);
     this.#lanes.push(lane);
-    return { succeeded: succeeded || isOther, revision, results: succeeded ? results : [] };
+    return { succeeded: succeeded || hasLaneChanged, revision, results: succeeded ? results : [] };
   }
 
   /**
@@ -211,22 +211,24 @@ export class Session {
    * Retries an unanswered write, and abandons the lease if the outcome remains unknown. A key that the write may have
    * created would otherwise block other processes for as long as the lease is renewed.
    */
-  async #untilAnswered(transaction: StoreTransaction, makesKey: boolean): Promise<TxnAnswer> {
-    let doubt: OutcomeUnknownError | undefined;
+  async #untilAnswered(transaction: StoreTransaction, createsKey: boolean): Promise<TxnAnswer> {
+    let unknownOutcome: OutcomeUnknownError | undefined;
     for (let tries = 1; ; tries++) {
       try {
         const answer = await this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
-        return doubt === undefined ? answer : { ...answer, isRepeated: true };
+        return unknownOutcome === undefined ? answer : { ...answer, isRepeated: true };
       } catch (error) {
-        if (error instanceof OutcomeUnknownError) doubt = error;
+        if (error instanceof OutcomeUnknownError) unknownOutcome = error;
         const isRefused = error instanceof StoreRefusedError;
         const isGone = isRefused && NO_LEASE_TEXT.test(error.message);
         if (isGone) this.#lose(GONE);
-        if (doubt === undefined) throw isGone ? this.#reason : error;
-        if (this.held() && !isRefused && tries < WRITE_TRIES) continue;
-        if (makesKey)
-          this.#lose(`the lease was abandoned because a write attached to it has an unknown outcome: ${doubt.message}`);
-        throw doubt;
+        if (unknownOutcome === undefined) throw isGone ? this.#reason : error;
+        if (this.held() && !isRefused && tries < WRITE_ATTEMPTS_MAX) continue;
+        if (createsKey)
+          this.#lose(
+            `the lease was abandoned because a write attached to it has an unknown outcome: ${unknownOutcome.message}`,
+          );
+        throw unknownOutcome;
       }
     }
   }
@@ -277,8 +279,11 @@ export class Session {
     this.#isAuditing = false;
   }
 
-  #compare(guarded: readonly (readonly [string, (error: LostError) => void])[], there: readonly Uint8Array[]): void {
-    const names = new Set(there.map(binaryText));
+  #compare(
+    guarded: readonly (readonly [string, (error: LostError) => void])[],
+    storedKeys: readonly Uint8Array[],
+  ): void {
+    const names = new Set(storedKeys.map(binaryText));
     for (const [name, onGone] of guarded)
       if (!names.has(name) && this.#keys.get(name) === onGone) onGone(new LostError('its key was deleted'));
   }

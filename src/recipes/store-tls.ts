@@ -37,8 +37,9 @@ export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
     return { credentials: () => insecure, close: () => undefined };
   }
   try {
-    if (nodeTls !== undefined) return polled(nodeTls);
-    if (credentials !== undefined && credentials.authorities.length > 0) return polled(renewing(credentials));
+    if (nodeTls !== undefined) return createPolledTls(nodeTls);
+    if (credentials !== undefined && credentials.authorities.length > 0)
+      return createPolledTls(createRenewingTls(credentials));
     return await fromFiles(source);
   } catch (error) {
     const what = credentials === undefined ? 'certificate files' : 'credentials';
@@ -60,7 +61,7 @@ async function fromFiles(source: ResolvedSource): Promise<StoreTls> {
  * Returns a function that provides the current TLS settings. A credential from `funkctl login` is reloaded when its
  * file changes, and is renewed through the management addresses that it lists.
  */
-function renewing(given: ClusterCredentials & Partial<Pick<Credential, 'endpoints'>>): () => ClusterTls {
+function createRenewingTls(given: ClusterCredentials & Partial<Pick<Credential, 'endpoints'>>): () => ClusterTls {
   const current = new CurrentCredentials(given);
   const management = (given.endpoints ?? []).map((endpoint) => parseEndpoint(endpoint));
   return () => {
@@ -74,7 +75,7 @@ function renewing(given: ClusterCredentials & Partial<Pick<Credential, 'endpoint
  * Polls `read` for new TLS settings. If it returns undefined, for example because the node has stopped, the previous
  * settings remain in use.
  */
-function polled(read: () => ClusterTls | undefined): StoreTls {
+function createPolledTls(read: () => ClusterTls | undefined): StoreTls {
   let channel = grpc.credentials.createInsecure();
   let loaded = '';
   let checkAt = 0;

@@ -111,8 +111,8 @@ async function waitForTurn({ store }: Context, { hold, nearest, place: waiter, w
     const [last] = older;
     const range =
       permits === 1 && last !== undefined ? { key: last.key, rangeEnd: EMPTY_BYTES } : reading({ prefix: before });
-    const isOver = await waiting.event({ ...range, after: revision, without: 'put' }, hold.signal);
-    if (!isOver) return false;
+    const hasChanged = await waiting.event({ ...range, after: revision, without: 'put' }, hold.signal);
+    if (!hasChanged) return false;
   }
 }
 

@@ -99,8 +99,8 @@ function survey(cluster: SettlingCluster): Survey {
   const isWhole = majority.length === cluster.nodes.length;
   const isComplete =
     problem === undefined &&
-    seeEachOther(views) &&
-    knowAllTags(views) &&
+    allSeeEachOther(views) &&
+    allKnowCurrentTags(views) &&
     hasPreferredLeader(readings) &&
     allOwnShards(readings) &&
     (!isWhole || hasAllVoters(readings));
@@ -137,7 +137,7 @@ function listAlive({ members }: NodeView): string[] {
   return members.filter(({ status }) => status !== 'failed' && status !== 'left').map(({ name }) => name);
 }
 
-function seeEachOther(views: readonly NodeView[]): boolean {
+function allSeeEachOther(views: readonly NodeView[]): boolean {
   const expected = views
     .map(({ id }) => id)
     .sort()
@@ -149,7 +149,7 @@ function seeEachOther(views: readonly NodeView[]): boolean {
  * Returns whether every node has the others' current tags. Nodes use the tags to learn who belongs to the cluster, so a
  * node that stopped before receiving them would not hand over its shards.
  */
-function knowAllTags(views: readonly NodeView[]): boolean {
+function allKnowCurrentTags(views: readonly NodeView[]): boolean {
   const format = ({ tags }: MemberView): string => [...tags].sort().join();
   const own = new Map(
     views.flatMap(({ id, members }) =>

@@ -2,9 +2,9 @@
 import type { LeaseId } from '../model/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
-import { Context, type ContextParts } from '../recipes/context.ts';
+import { Context, type ContextDependencies } from '../recipes/context.ts';
 import { CronExpression } from '../recipes/cron.ts';
-import type { ScheduleParts } from '../recipes/schedule.ts';
+import type { ScheduleDefinition } from '../recipes/schedule.ts';
 import type { Session } from '../recipes/session.ts';
 import { Timetable } from '../recipes/timetable.ts';
 import type { ScheduleControl, Schedules } from './schedules.ts';
@@ -12,11 +12,11 @@ import type { ScheduleControl, Schedules } from './schedules.ts';
 export class TestContext extends Context {
   /** The latest session's lease. All locks and ephemeral keys are attached to it. */
   lease: LeaseId | undefined;
-  readonly #parts: ContextParts;
+  readonly #parts: ContextDependencies;
   readonly #node: FunkNode;
   readonly #schedules: Schedules;
 
-  constructor(parts: ContextParts, node: FunkNode, schedules: Schedules) {
+  constructor(parts: ContextDependencies, node: FunkNode, schedules: Schedules) {
     super(parts);
     this.#parts = parts;
     this.#node = node;
@@ -29,12 +29,12 @@ export class TestContext extends Context {
     return session;
   }
 
-  override prepareSchedule(parts: ScheduleParts, timezone: string | undefined): [Context, ScheduleParts] {
+  override prepareSchedule(parts: ScheduleDefinition, timezone: string | undefined): [Context, ScheduleDefinition] {
     const { name, times, job } = parts;
     const timetable = new Timetable(typeof times === 'string' ? new CronExpression(times, timezone) : times);
     const control = this.#schedules.register({ name, namespace: this.#parts.namespace }, timetable);
     const { clocks, timers } = this;
-    const shifted: ContextParts = {
+    const shifted: ContextDependencies = {
       ...this.#parts,
       // Both clocks move together, so the schedule does not report a clock step.
       clocks: { monotonic: () => clocks.monotonic() + control.shiftMs, wall: () => clocks.wall() + control.shiftMs },
@@ -51,7 +51,7 @@ export class TestContext extends Context {
 class ScheduleContext extends Context {
   readonly #parent: Context;
 
-  constructor(parts: ContextParts, parent: Context) {
+  constructor(parts: ContextDependencies, parent: Context) {
     super(parts);
     this.#parent = parent;
   }

@@ -4,7 +4,7 @@ import { DecodeError } from '../base/errors.ts';
 const ID_BYTES_MAX = 128;
 
 /** Runs a decoder and returns its result or its {@link DecodeError}. Any other error is a bug and is rethrown. */
-export function decoded<T>(decode: () => T): T | DecodeError {
+export function tryDecode<T>(decode: () => T): T | DecodeError {
   try {
     return decode();
   } catch (error) {

@@ -34,7 +34,7 @@ class Lines implements Log {
     throw new Error('the narrator sets no level');
   }
 
-  nameNode(): void {
+  setNodeId(): void {
     throw new Error('the narrator names nobody');
   }
 }

@@ -36,9 +36,9 @@ function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[]) {
   })) as unknown as ClusterMember[];
   const map = shardMapMessage(shardMap, { parts: 'owners' });
   const top = new TopState();
-  top.take({ kind: 'status', status: statusOf(view) }, 0);
-  top.take({ kind: 'members', members }, 0);
-  top.take({ kind: 'shardMap', shardMap: map } as WatchChange, 0);
+  top.applyChange({ kind: 'status', status: statusOf(view) }, 0);
+  top.applyChange({ kind: 'members', members }, 0);
+  top.applyChange({ kind: 'shardMap', shardMap: map } as WatchChange, 0);
   const readings = members
     .filter(({ serfState }) => serfState === 'alive')
     .map(({ name, tags }) => {

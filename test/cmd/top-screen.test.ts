@@ -52,7 +52,7 @@ function stateAfter(...changes: readonly WatchChange[]): TopState {
     { kind: 'members', members },
     { kind: 'shardMap', shardMap },
   ] as const;
-  for (const change of [...first, { kind: 'synced' }, ...changes]) state.take(change as WatchChange, AT);
+  for (const change of [...first, { kind: 'synced' }, ...changes]) state.applyChange(change as WatchChange, AT);
   return state;
 }
 

@@ -138,7 +138,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
         access: {
           ...OPEN_ACCESS,
           isEnforced: true,
-          standingOf: (caller) => ({ ...OPEN_ACCESS.standingOf(caller), rights: ['read', 'operate', 'admin'] }),
+          principalOf: (caller) => ({ ...OPEN_ACCESS.principalOf(caller), rights: ['read', 'operate', 'admin'] }),
         },
         ask: ({ method }) => {
           if (method.endsWith('/RevokeTokens')) tokens = tokens.slice(1);

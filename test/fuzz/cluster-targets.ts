@@ -28,7 +28,7 @@ import { decodeRecords, encodeRecords, toLogRecords } from '../../src/wire/raft/
 import { decodeRaftMessage } from '../../src/wire/raft/rpc.ts';
 import { decodeSegmentHeader, encodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../../src/wire/raft/segment.ts';
 import { decodeSnapshotFile, encodeSnapshotFile } from '../../src/wire/raft/snapshot-file.ts';
-import { readSnapshot, wholeSnapshot } from '../../src/wire/serf/snapshot-file.ts';
+import { readSnapshot, formatSnapshot } from '../../src/wire/serf/snapshot-file.ts';
 import {
   decodeLeaseBatch,
   decodeLeaseMessage,
@@ -166,7 +166,7 @@ export function clusterTargets(): readonly FuzzTarget[] {
     createdAt: 1_750_000_000_000,
   });
   const members = new Map(['a', 'b c', 'd'].map((name, at) => [name, { host: `10.0.0.${at}`, port: 7946 }]));
-  const gossipSnapshot = utf8(wholeSnapshot(members, { member: 3, event: 4, query: 5 }));
+  const gossipSnapshot = utf8(formatSnapshot(members, { member: 3, event: 4, query: 5 }));
   const keyring = utf8('["HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8=", "vbitCcJNwNP4aEWHgofjMg=="]');
   const backups = snapshots
     .slice(0, 4)

@@ -14,7 +14,7 @@ import { type Machine, Simulation } from '../sim/simulation.ts';
 import { Trace } from '../sim/trace.ts';
 import { AwkwardValues, fuzzSeconds, fuzzSeeds } from './awkward-values.ts';
 import { kindOf, PeerLies } from './services/peer-lies.ts';
-import { decoded } from '../../src/wire/decoded.ts';
+import { tryDecode } from '../../src/wire/decoded.ts';
 import { DecodeError } from '../../src/base/errors.ts';
 
 const LIES_PER_SEED = 250;
@@ -33,7 +33,7 @@ class LiedToSimulation extends Simulation {
   }
 
   override onEffect(_process: SimulatedProcess, effect: ClusterEffect): void {
-    const frame = effect.kind === 'sendPeer' ? decoded(() => decodePeerFrame(effect.bytes)) : undefined;
+    const frame = effect.kind === 'sendPeer' ? tryDecode(() => decodePeerFrame(effect.bytes)) : undefined;
     if (frame === undefined || frame instanceof DecodeError) return;
     const kind = kindOf(frame.message);
     this.recent.set(kind, [...(this.recent.get(kind) ?? []), frame].slice(-RECENT_MAX));

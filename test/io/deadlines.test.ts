@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { deadlineIn, earlierDeadline, leftMsUntil } from '../../src/io/deadlines.ts';
+import { deadlineIn, earlierDeadline, remainingMsUntil } from '../../src/io/deadlines.ts';
 
 // Each test file runs in its own process, so this affects no other test.
 process.env['TZ'] = 'Europe/Berlin';
@@ -10,14 +10,14 @@ describe('gRPC deadlines', () => {
     for (const time of ['2026-10-25T00:59:59Z', '2026-10-25T01:30:00Z']) {
       const now = t.mock.method(Date, 'now', () => Date.parse(time));
       assert.equal(deadlineIn(5_000).getTime(), Date.parse(time) + 5_000);
-      assert.equal(leftMsUntil(deadlineIn(5_000)), 5_000);
+      assert.equal(remainingMsUntil(deadlineIn(5_000)), 5_000);
       now.mock.restore();
     }
   });
 
   it('leave no time once they have passed, and unlimited time if there is none', () => {
-    assert.equal(leftMsUntil(new Date(0)), 0);
-    assert.equal(leftMsUntil(Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);
+    assert.equal(remainingMsUntil(new Date(0)), 0);
+    assert.equal(remainingMsUntil(Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);
   });
 
   it('are compared by time', () => {

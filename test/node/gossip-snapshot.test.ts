@@ -9,7 +9,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Member } from '../../src/model/member.ts';
 import { GossipSnapshot } from '../../src/node/gossip-snapshot.ts';
-import { readSnapshot, snapshotLine, wholeSnapshot } from '../../src/wire/serf/snapshot-file.ts';
+import { readSnapshot, snapshotLine, formatSnapshot } from '../../src/wire/serf/snapshot-file.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { reportVectors, vectors } from '../vectors.ts';
@@ -64,7 +64,7 @@ describe('a snapshot file', () => {
 
   it('has the same content in fewer lines after it is rewritten', () => {
     const { members, times } = readSnapshot(captured, keep);
-    const text = wholeSnapshot(members, times);
+    const text = formatSnapshot(members, times);
     assert.deepEqual(readSnapshot(text, keep), { members, times, skipped: 0 });
     assert.ok(text.length < captured.length);
   });
@@ -96,7 +96,7 @@ describe('the snapshot of a running node', () => {
       'alive: n1 127.0.0.1:7946\nalive: n2 127.0.0.1:7946\nalive: n3 127.0.0.1:7946\nalive: n3 127.0.0.1:9000\nnot-alive: n2\nevent-clock: 4\n',
     );
     const again = await opened('plain');
-    assert.deepEqual(again.othersThan('n1'), [{ host: '127.0.0.1', port: 9000 }]);
+    assert.deepEqual(again.otherMemberAddresses('n1'), [{ host: '127.0.0.1', port: 9000 }]);
     assert.equal(again.before.times.event, 4);
     await again.close();
   });
@@ -122,7 +122,7 @@ describe('the snapshot of a running node', () => {
       handle.emit({ kind: 'memberFailed', member: member('n2') });
       await snapshot.close();
       const again = await opened(`leave-${rejoins}`, rejoins);
-      assert.equal(again.othersThan('n1').length, rejoins ? 1 : 0);
+      assert.equal(again.otherMemberAddresses('n1').length, rejoins ? 1 : 0);
       await again.close();
     }
   });
@@ -136,7 +136,7 @@ describe('the snapshot of a running node', () => {
     handle.emit({ kind: 'memberJoined', member: member('n3') });
     await snapshot.close();
     const text = readFileSync(path, 'utf8');
-    assert.equal(text, wholeSnapshot(new Map([['n3', member('n3').address]]), { member: 0, event: 0, query: 0 }));
+    assert.equal(text, formatSnapshot(new Map([['n3', member('n3').address]]), { member: 0, event: 0, query: 0 }));
     assert.equal(snapshotLine({ kind: 'leave' }), 'leave\n');
   });
 });

@@ -30,7 +30,7 @@ describe('watches in the node’s thread', () => {
     const first = watches.watch(REQUEST, () => undefined);
     watches.watch({ ...REQUEST, startRevision: 3 }, () => undefined);
     first.pause();
-    watches.onTurnBegun();
+    watches.onTurnStart();
     first.resume();
     first.close();
     first.close();
@@ -49,14 +49,14 @@ describe('watches in the node’s thread', () => {
     const seen: number[] = [];
     const late = watches.watch(REQUEST, () => undefined);
     const early = watches.watch(REQUEST, () => seen.push(early.progress, late.progress));
-    watches.onTurnBegun();
+    watches.onTurnStart();
     core.cluster.revision = 9;
     watches.deliver([
       { watches: [2], outcome: EVENTS(8) },
       { watches: [1], outcome: EVENTS(9) },
     ]);
     assert.deepEqual(seen, [8, 7]);
-    watches.onTurnOver();
+    watches.onTurnEnd();
     assert.deepEqual([early.progress, late.progress], [9, 9]);
   });
 

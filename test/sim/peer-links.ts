@@ -35,7 +35,7 @@ interface Link {
   unansweredSince: number | undefined;
   isWatched: boolean;
   echoedAt: number;
-  isEchoOwed: boolean;
+  isEchoPending: boolean;
 }
 
 export class SimulatedPeerLinks {
@@ -95,7 +95,7 @@ export class SimulatedPeerLinks {
       unansweredSince: undefined,
       isWatched: false,
       echoedAt: Number.NEGATIVE_INFINITY,
-      isEchoOwed: false,
+      isEchoPending: false,
     };
     this.#links.set(to, link);
     return link;
@@ -124,15 +124,15 @@ export class SimulatedPeerLinks {
 
   /** Sends an echo once the receiver's loop has the frame, at most every 100 ms. */
   #onHeard(link: Link, target: SimulatedProcess): void {
-    if (link.isEchoOwed) return;
+    if (link.isEchoPending) return;
     const since = this.#host.now - link.echoedAt;
     if (since >= ECHO_MS) {
       this.#echo(link, target);
       return;
     }
-    link.isEchoOwed = true;
+    link.isEchoPending = true;
     this.#host.at(this.#host.now + this.#chance.between(ECHO_MS, SWEEP_MS), () => {
-      link.isEchoOwed = false;
+      link.isEchoPending = false;
       if (target.isUp) this.#echo(link, target);
     });
   }

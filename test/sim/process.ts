@@ -281,7 +281,7 @@ export class SimulatedProcess {
     const effects = this.#heldEffects;
     this.#heldEffects = [];
     for (const effect of effects) this.#perform(effect);
-    this.watches.onTurnOver();
+    this.watches.onTurnEnd();
     const timers = this.#heldTimers.splice(0);
     for (const act of timers) if (this.#isUp) act();
     if (this.#armedAt <= this.clock.monotonic() && afterMs <= LATE_MS) this.#turn();
@@ -319,7 +319,7 @@ export class SimulatedProcess {
     const effects: ClusterEffect[] = [];
     const jump = this.#watch.take();
     const inputs = this.#inbox.splice(0);
-    this.watches.onTurnBegun();
+    this.watches.onTurnStart();
     const now = this.clock.monotonic();
     if (jump > 0) inputs.unshift({ kind: 'clockJumped', byMs: jump });
     this.#nextDeadline = this.cluster.turn(inputs, now, effects);
@@ -334,7 +334,7 @@ export class SimulatedProcess {
       return;
     }
     for (const effect of effects) this.#perform(effect);
-    this.watches.onTurnOver();
+    this.watches.onTurnEnd();
     if (!this.#isUp) return;
     this.#host.afterTurn(this);
     this.#arm();

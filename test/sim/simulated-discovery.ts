@@ -66,7 +66,7 @@ export class SimulatedDiscovery {
   }
 
   #onQuery(searcher: Searcher): void {
-    searcher.schedule.heardQuery(this.#host.now);
+    searcher.schedule.onDuplicateQuery(this.#host.now);
     searcher.schedule.answer(this.#host.now);
     this.#wake(searcher);
   }

@@ -15,7 +15,7 @@ import {
 import { GuardedStream } from '../../src/wire/memberlist/guarded-stream.ts';
 import { encodeNack } from '../../src/wire/memberlist/messages.ts';
 import { decodePacket } from '../../src/wire/memberlist/packet.ts';
-import { drawNonce, keyProblem, open, seal, sealedBytes } from '../../src/wire/memberlist/sealing.ts';
+import { generateNonce, keyProblem, open, seal, sealedBytes } from '../../src/wire/memberlist/sealing.ts';
 import { encodeStreamUser } from '../../src/wire/memberlist/stream.ts';
 import { fromHex, hex, scenarioGuard, reportVectors, vectors } from '../vectors.ts';
 
@@ -85,7 +85,7 @@ describe('an encrypted message', () => {
 
   it('never reuses a nonce', () => {
     const random = new SeededRandom(1);
-    const seen = new Set(Array.from({ length: 5_000 }, () => hex(drawNonce(random))));
+    const seen = new Set(Array.from({ length: 5_000 }, () => hex(generateNonce(random))));
     assert.equal(seen.size, 5_000);
   });
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterId, MemberId } from '../../src/model/ids.ts';
-import { decoded } from '../../src/wire/decoded.ts';
+import { tryDecode } from '../../src/wire/decoded.ts';
 import { FrameCodec } from '../../src/wire/peer/frame-codec.ts';
 import { decodePeerFrame, encodePeerFrame, type PeerFrame } from '../../src/wire/peer/peer-message.ts';
 
@@ -34,8 +34,8 @@ describe('a frame codec that caches envelopes', () => {
       for (const bytes of [whole.slice(0, at), whole.with(at, byte ^ 1), whole.with(at, 0x20)]) {
         codec.decode(whole);
         assert.deepEqual(
-          decoded(() => codec.decode(bytes)),
-          decoded(() => decodePeerFrame(bytes)),
+          tryDecode(() => codec.decode(bytes)),
+          tryDecode(() => decodePeerFrame(bytes)),
         );
       }
   });

@@ -72,11 +72,11 @@ async function readNode(
       ...(credentials && { credentials }),
     };
     using node = await connectManagement(managementAddress, connectOptions);
-    const askedAt = Date.now();
+    const requestedAt = Date.now();
     const { status } = await node.status();
-    const roundTripMs = Date.now() - askedAt;
-    const nowMs = status.nowMs === 0 ? askedAt : status.nowMs;
-    return { status, roundTripMs, aheadMs: nowMs - askedAt - roundTripMs / 2 };
+    const roundTripMs = Date.now() - requestedAt;
+    const nowMs = status.nowMs === 0 ? requestedAt : status.nowMs;
+    return { status, roundTripMs, aheadMs: nowMs - requestedAt - roundTripMs / 2 };
   } catch {
     return undefined;
   }

@@ -8,10 +8,10 @@ const DIAG_MS = 5_000;
 export async function diagnose(options: GlobalOptions): Promise<void> {
   const forMs = Math.min(DIAG_MS, options.timeoutMs);
   const found = await searchMdns(options, { forMs, wanted: 'everything', until: 'timeout' });
-  const ofCluster = found.filter(
+  const inCluster = found.filter(
     ({ instance }) => options.clusterName === undefined || instance.startsWith(`${options.clusterName}_`),
   );
-  const services = ofCluster.map(({ instance, hostName, port, ipv4, ipv6 }) => ({
+  const services = inCluster.map(({ instance, hostName, port, ipv4, ipv6 }) => ({
     instance,
     hostName,
     port,

@@ -7,11 +7,11 @@ import { printable, printJson, printLine, printTable } from '../output.ts';
 
 const KINDS: readonly string[] = ['member', 'leader', 'map', 'command', 'refusal', 'voters', 'node', 'warning'];
 
-export async function showEvents(question: EventFilter, options: GlobalOptions): Promise<void> {
-  const unknownKind = question.kinds?.find((kind) => !KINDS.includes(kind));
+export async function showEvents(eventFilter: EventFilter, options: GlobalOptions): Promise<void> {
+  const unknownKind = eventFilter.kinds?.find((kind) => !KINDS.includes(kind));
   if (unknownKind !== undefined)
     throw new ExitError(EXIT_USAGE, `--kind ${unknownKind}: expected one of ${KINDS.join(', ')}`);
-  const answer = await withNode(options, (client) => client.operations.events(question));
+  const answer = await withNode(options, (client) => client.operations.events(eventFilter));
   if (options.json) return printJson(answer);
   if (answer.events.length === 0) return printLine(`Node ${printable(answer.nodeId)} has no matching events`);
   const rows = answer.events.map(({ atMs, kind, text, by }) => [

@@ -39,9 +39,9 @@ export async function manageKeys(
 function describeProblem({ members, responses, failures }: KeysAnswer, silent: readonly string[]): string | undefined {
   if (responses >= members) return failures === 0 ? undefined : `${failures} of ${members} nodes reported failure`;
   const failed = failures === 0 ? '' : `, ${failures} of them with an error`;
-  const whom = silent.length === 0 ? '' : `; no response from ${silent.map(printable).join(', ')}`;
+  const noResponseNote = silent.length === 0 ? '' : `; no response from ${silent.map(printable).join(', ')}`;
   const advice = 'Repeat this command when all nodes are back, and keep the old key until then';
-  return `${responses} of ${members} nodes responded${failed}${whom}. ${advice}`;
+  return `${responses} of ${members} nodes responded${failed}${noResponseNote}. ${advice}`;
 }
 
 /**

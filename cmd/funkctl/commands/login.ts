@@ -77,8 +77,10 @@ async function requestCredential(token: string, options: GlobalOptions): Promise
 async function* nodesNearby(options: GlobalOptions): AsyncGenerator<Endpoint> {
   for (const host of ownAddresses(options.interface)) yield { host, port: MANAGEMENT_PORT };
   if (!options.zeroconf) return;
-  const { searchMdns: look } = await import('../mdns.ts');
-  const found = await look(options, { forMs: MDNS_SEARCH_MS, wanted: 'everything', until: 'timeout' }).catch(() => []);
+  const { searchMdns: searchForNodes } = await import('../mdns.ts');
+  const found = await searchForNodes(options, { forMs: MDNS_SEARCH_MS, wanted: 'everything', until: 'timeout' }).catch(
+    () => [],
+  );
   // Instance names have the form `<cluster>_<kind>_<id>`.
   const nodes = found.filter(({ instance }) => instance.includes('_mgmt_'));
   for (const { endpoint } of nodes.slice(0, NODES_MAX)) yield endpoint;

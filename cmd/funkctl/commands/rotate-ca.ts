@@ -35,18 +35,18 @@ const NEXT_STEPS: readonly string[] = [
 ];
 
 /** Rotates the CA. Each step opens a new connection, which also renews the current user's credential. */
-export async function rotateAuthority(dropsFormer: boolean, options: GlobalOptions): Promise<void> {
+export async function rotateAuthority(dropOldCa: boolean, options: GlobalOptions): Promise<void> {
   const say = (text: string): void => {
     if (!options.json) printLine(text);
   };
   let answer = await step({}, options);
-  for (let since = Date.now(); !isComplete(answer, dropsFormer); ) {
+  for (let since = Date.now(); !isComplete(answer, dropOldCa); ) {
     const { phase, exchange, waitingFor } = answer;
     if (waitingFor.length > 0 && Date.now() - since > PHASE_TIMEOUT_MS) throw notReady(answer);
     if (waitingFor.length > 0) await sleep(POLL_INTERVAL_MS);
     // The user's credential must be reissued by the new CA before the old CA is dropped.
     else if (phase === 'signing') await withNode(options, (client) => client.whoAmI());
-    const next = await step({ exchange, dropsFormer: dropsFormer && phase === 'signing' }, options);
+    const next = await step({ exchange, dropsFormer: dropOldCa && phase === 'signing' }, options);
     if (next.phase !== phase) {
       say(DONE[phase] ?? phase);
       since = Date.now();
@@ -59,8 +59,8 @@ export async function rotateAuthority(dropsFormer: boolean, options: GlobalOptio
   if (answer.phase === 'signing') for (const line of NEXT_STEPS) say(line);
 }
 
-function isComplete({ phase, waitingFor }: Answer, dropsFormer: boolean): boolean {
-  return waitingFor.length === 0 && phase === (dropsFormer ? 'ended' : 'signing');
+function isComplete({ phase, waitingFor }: Answer, dropOldCa: boolean): boolean {
+  return waitingFor.length === 0 && phase === (dropOldCa ? 'ended' : 'signing');
 }
 
 /** Performs one step, and retries while the cluster elects a leader. This is safe because steps are idempotent. */

@@ -16,9 +16,9 @@ export async function showSettings(options: GlobalOptions): Promise<void> {
 
 export async function configureShards(change: ShardSettingsChange, options: GlobalOptions): Promise<void> {
   const { leaderId, settings, unknown } = await withNode(options, async (client) => {
-    const agreed = await client.configureShards(change);
-    const here = new Set((await client.members()).members.map(({ name }) => name));
-    return { ...agreed, unknown: nodesIn(change).filter((node) => !here.has(node)) };
+    const applied = await client.configureShards(change);
+    const memberNames = new Set((await client.members()).members.map(({ name }) => name));
+    return { ...applied, unknown: nodesIn(change).filter((node) => !memberNames.has(node)) };
   });
   // Settings may name nodes that will join later, so a mistyped name is not an error.
   for (const node of unknown)

@@ -111,8 +111,8 @@ function drainedPairs({ drainedNodes, nodeId }: NodeStatus): [string, string][] 
 }
 
 function shardsText(status: NodeStatus): string {
-  const isOver = status.waiting?.reason === 'conflict' && !status.holdsLease;
-  if (status.shardCount === 0) return isOver ? 'none: this cluster has stopped' : 'no shard map yet';
+  const hasClusterStopped = status.waiting?.reason === 'conflict' && !status.holdsLease;
+  if (status.shardCount === 0) return hasClusterStopped ? 'none: this cluster has stopped' : 'no shard map yet';
   const lease = status.holdsLease ? '' : ', not served: this node has no lease';
   return `${status.shardCount}, ${status.shardsOwned} here${status.shardsOwned === 0 ? '' : lease}`;
 }
@@ -133,11 +133,11 @@ function permitText({ holder, nodeId }: NonNullable<NodeStatus['restartPermit']>
 }
 
 function waitingPair({ isRemoved }: NodeStatus, waiting: NonNullable<NodeStatus['waiting']>): [string, string] {
-  return isRemoved ? ['Removed', printable(waiting.advice)] : ['Waiting for', waitedFor(waiting)];
+  return isRemoved ? ['Removed', printable(waiting.advice)] : ['Waiting for', waitingReasonText(waiting)];
 }
 
 /** Returns the text that the node logs, without the prefix that the row's label already provides. */
-function waitedFor(waiting: NonNullable<NodeStatus['waiting']>): string {
+function waitingReasonText(waiting: NonNullable<NodeStatus['waiting']>): string {
   const text = waitingText(waiting, waiting.forMs);
   return printable(text.replace(/^waiting for /, '').replace(/^waiting /, 'members '));
 }

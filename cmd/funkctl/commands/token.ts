@@ -23,11 +23,11 @@ export interface TokenFlags {
 const HOUR_MS = 3_600_000;
 /** The longest duration that is shown in hours. Longer durations are shown in days. */
 const HOURS_SHOWN_MAX = 72;
-const FOR_VOTERS: TokenFlags = { role: [], once: false };
+const VOTER_TOKEN_FLAGS: TokenFlags = { role: [], once: false };
 
 export async function createToken(flags: TokenFlags, options: GlobalOptions): Promise<void> {
-  const question = toTokenRequest(flags);
-  const issued = await withNode(options, (client) => issueToken(client, question));
+  const tokenRequest = toTokenRequest(flags);
+  const issued = await withNode(options, (client) => issueToken(client, tokenRequest));
   print(issued, options);
 }
 
@@ -55,7 +55,7 @@ export async function revokeToken(idOrToken: string, options: GlobalOptions): Pr
 export async function rotateTokens(options: GlobalOptions): Promise<void> {
   const issued = await withNode(options, async (client) => {
     await client.revokeAllTokens();
-    return await issueToken(client, toTokenRequest(FOR_VOTERS));
+    return await issueToken(client, toTokenRequest(VOTER_TOKEN_FLAGS));
   });
   print(issued, options);
 }
@@ -66,8 +66,8 @@ interface IssuedToken {
   readonly status: NodeStatus | undefined;
 }
 
-async function issueToken(client: ManagementClient, question: CreateTokenOptions): Promise<IssuedToken> {
-  const created = await client.createToken(question);
+async function issueToken(client: ManagementClient, tokenRequest: CreateTokenOptions): Promise<IssuedToken> {
+  const created = await client.createToken(tokenRequest);
   // The token is shown only once, so print it even if the node's address cannot be fetched.
   const answer = await client.status().catch(() => undefined);
   return { created, status: answer?.status };

@@ -27,7 +27,7 @@ export async function showTop(options: GlobalOptions): Promise<void> {
   const state = new TopState();
   await withNode(options, async (client) => {
     for await (const change of client.watch()) {
-      state.take(change, Date.now());
+      state.applyChange(change, Date.now());
       if (change.kind === 'synced') return;
     }
   });
@@ -102,7 +102,7 @@ class TopScreen {
       for await (const change of client.watch({ signal: this.#aborter.signal })) {
         onAnswer();
         this.#problem = undefined;
-        this.#state.take(change, Date.now());
+        this.#state.applyChange(change, Date.now());
         this.#drawTimer ??= setTimeout(() => this.#draw(), DRAW_DEBOUNCE_MS);
       }
     });

@@ -98,7 +98,7 @@ export async function runForceNewCluster(folder: string, flags: ForceOptions): P
       : { peers: readPeers(peers), backup: await verifyBackup(from) };
   if (yes !== true) {
     for (const line of inspectionLines(inspectDirectory(folder))) printLine(line);
-    return refuseWithoutYes(shared === undefined ? WARNING_ALONE : warningTogether(shared));
+    return refuseWithoutYes(shared === undefined ? SINGLE_NODE_WARNING : jointRecoveryWarning(shared));
   }
   const outcome = await forceNewCluster(folder, shared, { tokenFloor });
   for (const line of outcomeLines(outcome, folder)) printLine(line);
@@ -114,10 +114,10 @@ function parseTokenFloor(text: string | undefined): Date | undefined {
   return new Date(text);
 }
 
-const WARNING_ALONE =
+const SINGLE_NODE_WARNING =
   'This node will be the only voter of a NEW cluster with this state, including entries that may not be committed. Do this on one node only: the one whose last entry has the highest term (break ties by the highest index). Stop every other node of the old cluster first, and start it again only after `funknode recover rejoin`: a node that keeps running may still serve shards.';
 
-function warningTogether({ peers, backup }: JointRecoveryOptions): string {
+function jointRecoveryWarning({ peers, backup }: JointRecoveryOptions): string {
   return `This node will create a NEW cluster with ${peers.join(', ')}, from the state of the backup (up to index ${backup.meta.lastLog.index}) and not from the data above. Run this once on each of them, with the same list and the same backup. Stop every other node of the old cluster first, and start it again only after \`funknode recover rejoin\`: a node that keeps running may still serve shards.`;
 }
 

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ConfigError } from '../../../src/config/config-error.ts';
 
-export const WHERE_DATA_IS =
+export const DATA_DIRECTORY_HINT =
   'a node prints its data directory at startup, as "data"; the system service uses /var/lib/funknode/data';
 
 /**
@@ -19,7 +19,7 @@ export function onlyVoterDirectory(stateHome: string): string {
     only === undefined
       ? `${base} does not contain data for a voter in a secured cluster`
       : `several voters have their data in ${base}: ${found.join(', ')}`;
-  throw new ConfigError([`${what}; specify a voter's data directory: ${WHERE_DATA_IS}`]);
+  throw new ConfigError([`${what}; specify a voter's data directory: ${DATA_DIRECTORY_HINT}`]);
 }
 
 /** Returns the data directories of all clusters under `stateHome`. See also {@link onlyVoterDirectory}. */

@@ -32,7 +32,7 @@ import {
   refuseWithoutYes,
   TOKEN_FLOOR_FLAG,
 } from './backup-restore.ts';
-import { onlyVoterDirectory, WHERE_DATA_IS } from './default-directories.ts';
+import { onlyVoterDirectory, DATA_DIRECTORY_HINT } from './default-directories.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { printJson, printLine, printNotice, printProblem } from '../../terminal.ts';
 
@@ -106,7 +106,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
     .description('issue a new root credential for a secured cluster; the node may be running')
     .addHelpText(
       'after',
-      `\nThe data directory can be omitted if there is only one default data directory. To find it:\n${WHERE_DATA_IS.replace('; ', ';\n')}.`,
+      `\nThe data directory can be omitted if there is only one default data directory. To find it:\n${DATA_DIRECTORY_HINT.replace('; ', ';\n')}.`,
     )
     .option('--output <file>', 'write the credential to this file (default: in ~/.config/funkctl)');
   admin.action(act<AdminOptions, string | undefined>(makeAdminCredential));
@@ -126,7 +126,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
   } catch (error) {
     if (error instanceof CommanderError) {
       if (error.code === 'commander.missingArgument' && error.message.includes('data-dir'))
-        printNotice(`${WHERE_DATA_IS}`);
+        printNotice(`${DATA_DIRECTORY_HINT}`);
       return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE;
     }
     const problems = error instanceof ConfigError ? error.problems : [errorMessage(error)];
@@ -166,7 +166,7 @@ function dumpWal(folder: string, asJson: boolean): number {
           'line',
         );
   } else for (const segment of segments) for (const line of segmentLines(segment)) printLine(line);
-  return conclude(verdict instanceof StorageError ? verdict : undefined, folder);
+  return reportVerdict(verdict instanceof StorageError ? verdict : undefined, folder);
 }
 
 function* segmentLines({ file, size, header, batches }: SegmentDump): Generator<string> {
@@ -203,15 +203,15 @@ function verifyWal(folder: string): number {
   const { segments, verdict } = walDump(folder);
   const batches = segments.reduce((sum, segment) => sum + segment.batches.length, 0);
   printLine(`${folder}: ${segments.length} segments, ${batches} batches`);
-  return conclude(verdict instanceof StorageError ? verdict : undefined, folder);
+  return reportVerdict(verdict instanceof StorageError ? verdict : undefined, folder);
 }
 
-function conclude(trouble: StorageError | undefined, folder: string): number {
-  if (trouble === undefined) {
+function reportVerdict(storageError: StorageError | undefined, folder: string): number {
+  if (storageError === undefined) {
     printLine(`${folder} is valid: a node can start with it`);
     return EXIT_DONE;
   }
-  printProblem(`funknode: ${trouble.message}`);
+  printProblem(`funknode: ${storageError.message}`);
   return EXIT_DAMAGED;
 }
 

@@ -18,7 +18,7 @@ export type StartProgramTasks = (node: FunkNode, log: Log) => () => void;
 export async function runWithProgramTasks(
   settings: Settings,
   config: NodeConfig,
-  run: (beside: StartProgramTasks) => Promise<number>,
+  run: (startTasks: StartProgramTasks) => Promise<number>,
 ): Promise<number> {
   if (programOption(settings, 'signalUpgrade')) {
     const { requestUpgrade: askForUpgrade } = await import('./upgrade.ts');
@@ -50,7 +50,10 @@ async function prepareObjects(settings: Settings): Promise<Task | undefined> {
   const paths = programOption(settings, 'initialObjectConfigFiles');
   const dumpEveryMs = programOption(settings, 'objectsDumpInterval');
   if (paths.length === 0 && dumpEveryMs === undefined) return undefined;
-  const [{ readObjects }, { keepObjects }] = await Promise.all([import('../object-files.ts'), import('../objects.ts')]);
+  const [{ readObjects }, { manageObjects: keepObjects }] = await Promise.all([
+    import('../object-files.ts'),
+    import('../objects.ts'),
+  ]);
   const lines: Parameters<Log['say']>[] = [];
   const initial = readObjects(paths, { say: (...line) => void lines.push(line) });
   const folder = programOption(settings, 'homeDir') ?? '.';

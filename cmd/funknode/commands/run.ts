@@ -79,7 +79,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     if (typeof first === 'number') await started;
     if (first === undefined) {
       await waitForEndpoints(node);
-      log.nameNode(node.id);
+      log.setNodeId(node.id);
       // The node's address is not final until this point.
       const isSecured = isSecuredNode(node);
       for (const warning of configWarnings(node.config, { isSecured })) log.say('warn', 'warning', warning);

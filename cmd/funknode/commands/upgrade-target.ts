@@ -11,7 +11,7 @@ export type UpgradeTarget = { readonly pid: number } | { readonly problem: strin
 
 /** Matches the symlink that npm installs, or the file that it points to. */
 const PROGRAM = /(?:^|\/)funknode(?:\/(?:start|main)\.js)?$/;
-const ELSEWHERE =
+const PROCESS_NOT_VISIBLE =
   'its process is not visible from here: run this command in the same container as the node, and as the same user';
 
 /** Finds the process that holds `lockFile`, which must be locked. `recordedPid` is the PID stored in that file. */
@@ -22,11 +22,11 @@ export function findUpgradeTarget(lockFile: string, recordedPid: number): Upgrad
     return programProblem(recordedPid, command.trim().split(' ')) ?? { pid: recordedPid };
   }
   // If /proc was mounted from an outer namespace, its PIDs differ from the ones that this process uses.
-  if (readNamespacePids('self').join() !== String(process.pid)) return { problem: ELSEWHERE };
+  if (readNamespacePids('self').join() !== String(process.pid)) return { problem: PROCESS_NOT_VISIBLE };
   const pid = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .find((name) => readNamespacePids(name).at(-1) === recordedPid && hasOpen(name, lockFile));
-  if (pid === undefined) return { problem: ELSEWHERE };
+  if (pid === undefined) return { problem: PROCESS_NOT_VISIBLE };
   return (
     programProblem(Number(pid), readProc(pid, 'cmdline').split('\0')) ?? handlerProblem(pid) ?? { pid: Number(pid) }
   );

@@ -19,7 +19,7 @@ export interface AccessControl {
    * Returns the user that the caller is authenticated as, or undefined if the caller is unauthenticated or is a node.
    */
   userOf(caller: Caller): string | undefined;
-  standingOf(caller: Caller): Principal;
+  principalOf(caller: Caller): Principal;
   /**
    * Writes a record to the audit log. `method` has the form `service/method`, and `refusal` is undefined if the request
    * was allowed.
@@ -31,7 +31,7 @@ export interface AccessControl {
    * Returns a caller for a long-lived stream. This caller remains authenticated after its token expires, as long as the
    * user exists and the password has not changed.
    */
-  lasting(caller: Caller): Caller;
+  forStream(caller: Caller): Caller;
   /**
    * Hashes a password for storage, or rejects with BusyError. This function is undefined if passwords are not
    * supported.
@@ -85,10 +85,10 @@ export const OPEN_ACCESS: AccessControl = {
   refusal: () => undefined,
   settle: () => Promise.resolve(),
   userOf: () => undefined,
-  standingOf: () => ANONYMOUS,
+  principalOf: () => ANONYMOUS,
   record: () => undefined,
   audit: () => [],
-  lasting: (caller) => caller,
+  forStream: (caller) => caller,
   onChange: () => () => undefined,
 };
 

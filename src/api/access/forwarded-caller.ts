@@ -10,11 +10,11 @@ import type { Caller, Peer } from '../../model/access.ts';
  */
 const USER_KEY = 'funk-user';
 
-/** Identifies the caller. `sent` returns the first value of the given metadata key or header. */
-export function callerOf(peer: Peer, sent: (name: string) => string | undefined): Caller {
+/** Identifies the caller. `getHeader` returns the first value of the given metadata key or header. */
+export function callerOf(peer: Peer, getHeader: (name: string) => string | undefined): Caller {
   const { identity } = peer;
-  const token = (sent('authorization') ?? sent('token'))?.replace(/^bearer /i, '');
-  const user = sent(USER_KEY);
+  const token = (getHeader('authorization') ?? getHeader('token'))?.replace(/^bearer /i, '');
+  const user = getHeader(USER_KEY);
   // Trust only voters, because other peers could impersonate any user.
   if (user === undefined || identity?.kind !== 'node' || identity.role !== 'voter') return { ...peer, token };
   const [name = '', since] = user.split('.');

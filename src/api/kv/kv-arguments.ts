@@ -18,7 +18,7 @@ import {
   optional,
   signal,
   textOrBytes,
-  yesOrNo,
+  booleanValue,
 } from '../../base/arguments.ts';
 import { count } from '../shared-checks.ts';
 import { EMPTY_BYTES, toOwnBytes } from '../../base/bytes.ts';
@@ -81,7 +81,7 @@ interface KvChecks {
  * Creates the checks. `part` validates keys and values, and `rest` wraps the check for each field that has a default.
  */
 function createKvChecks(part: Check, rest: (check: Check) => Check): KvChecks {
-  const flag = rest(yesOrNo);
+  const flag = rest(booleanValue);
   const range = { key: part, rangeEnd: rest(part) };
   const query = { ...range, limit: rest(count), keysOnly: flag, countOnly: flag };
   const put = fields({ key: part, value: part, prevKv: flag });
@@ -139,7 +139,10 @@ export const KV_ARGUMENTS: Readonly<
 > = {
   put: { key: textOrBytes, value: textOrBytes, options },
   get: { key: textOrBytes, options: optional(fields(readOptions)) },
-  range: { keys, options: optional(fields({ ...readOptions, limit: optional(count), keysOnly: optional(yesOrNo) })) },
+  range: {
+    keys,
+    options: optional(fields({ ...readOptions, limit: optional(count), keysOnly: optional(booleanValue) })),
+  },
   delete: { keys, options },
   compareAndSet: { key: textOrBytes, expected, value: textOrBytes, options },
   txn: { compares: given.compares, success: given.operations, failure: optional(given.operations), options },

@@ -64,8 +64,8 @@ export function askHandle(handle: () => NodeHandle): KvAsk {
   return async (request, { timeoutMs, leaderWaitMs, signal }) => {
     const node = handle();
     const answer = node.ask('kv', { request, leaderWaitMs }, signal && { signal });
-    const late = (): Error => new OutcomeUnknownError('the node did not respond in time');
-    return await withTimeLimit(answer, timeoutMs, late, undefined, timersOf(node));
+    const createTimeoutError = (): Error => new OutcomeUnknownError('the node did not respond in time');
+    return await withTimeLimit(answer, timeoutMs, createTimeoutError, undefined, timersOf(node));
   };
 }
 
@@ -124,12 +124,13 @@ const DEFINITIVE_CODES: ReadonlySet<string> = new Set([
   'FUNK_SESSION_MISUSED',
   'FUNK_REPLY_GONE',
 ]);
-const UNKNOWN = 'the write may have taken effect, or may still take effect: read the key before writing again';
+const OUTCOME_UNKNOWN_ADVICE =
+  'the write may have taken effect, or may still take effect: read the key before writing again';
 const TIMEOUT_MS = 10_000;
 /** The timeout for a single attempt. It is longer than the time that a node waits for a leader. */
 const ATTEMPT_TIMEOUT_MS = 5_000;
 /** The timeout for closing a session. A session that stays open expires automatically. */
-const CLOSE_MS = 1_000;
+const CLOSE_TIMEOUT_MS = 1_000;
 const TIMER_STEP_MS = 50;
 /**
  * The fraction of an attempt's timeout that the node may spend waiting for a leader. The remainder leaves time for its
@@ -254,7 +255,7 @@ export class KvClient implements AsyncDisposable {
     for (const lane of this.#sessions.all) {
       const session = await lane.opened();
       if (session === undefined) continue;
-      await this.#ask({ kind: 'closeSession', session }, tryWithin(CLOSE_MS)).catch(() => undefined);
+      await this.#ask({ kind: 'closeSession', session }, attemptTimeouts(CLOSE_TIMEOUT_MS)).catch(() => undefined);
     }
     this.#end();
   }
@@ -268,7 +269,7 @@ export class KvClient implements AsyncDisposable {
     const taken = this.#sessions.take();
     const ticket = taken instanceof Promise ? await this.#waitFor(taken, deadline) : taken;
     try {
-      return await this.#mutateIn(ticket, mutation, deadline);
+      return await this.#mutateInSession(ticket, mutation, deadline);
     } finally {
       this.#sessions.release(ticket);
     }
@@ -286,18 +287,20 @@ export class KvClient implements AsyncDisposable {
     }
   }
 
-  async #mutateIn(ticket: Ticket, mutation: KvMutation, deadline: Deadline): Promise<KvDone> {
+  async #mutateInSession(ticket: Ticket, mutation: KvMutation, deadline: Deadline): Promise<KvDone> {
     // Whether an earlier attempt may have taken effect.
     let isUncertain = false;
     for (let retries = 0; ; retries++) {
-      const tried = await this.#tryIn(ticket, mutation, deadline);
+      const tried = await this.#attemptInSession(ticket, mutation, deadline);
       if (tried.kind === 'done') return tried.done;
       const { error } = tried;
       if (tried.kind === 'failed') {
         if (!isUncertain || DEFINITIVE_CODES.has(codeOf(error))) throw error;
         deadline.signal?.throwIfAborted();
         const refusal = errorMessage(error);
-        throw new OutcomeUnknownError(`the retry was refused (${refusal}); ${UNKNOWN}`, { cause: error });
+        throw new OutcomeUnknownError(`the retry was refused (${refusal}); ${OUTCOME_UNKNOWN_ADVICE}`, {
+          cause: error,
+        });
       }
       if (tried.kind === 'expired' && isUncertain)
         throw new OutcomeUnknownError('the session ended before it was known whether the write took effect', {
@@ -308,7 +311,7 @@ export class KvClient implements AsyncDisposable {
     }
   }
 
-  async #tryIn({ lane, seq }: Ticket, mutation: KvMutation, deadline: Deadline): Promise<AttemptResult> {
+  async #attemptInSession({ lane, seq }: Ticket, mutation: KvMutation, deadline: Deadline): Promise<AttemptResult> {
     let session: number;
     try {
       session = lane.known ?? (await this.#openSession(lane, deadline));
@@ -353,7 +356,10 @@ export class KvClient implements AsyncDisposable {
 
   #try(request: KvRequest, deadline: Deadline): Promise<KvDone> {
     deadline.signal?.throwIfAborted();
-    return this.#ask(request, { ...tryWithin(deadline.tryMs), ...(deadline.signal && { signal: deadline.signal }) });
+    return this.#ask(request, {
+      ...attemptTimeouts(deadline.tryMs),
+      ...(deadline.signal && { signal: deadline.signal }),
+    });
   }
 
   /** Waits before a retry. Throws if there is no time left for another attempt. */
@@ -361,7 +367,7 @@ export class KvClient implements AsyncDisposable {
     deadline.signal?.throwIfAborted();
     const pauseMs = backoffMs(retries, BACKOFF_MIN_MS, BACKOFF_MAX_MS) * (0.5 + this.#random.next());
     if (deadline.leftMs <= pauseMs) {
-      if (isUncertain) throw new OutcomeUnknownError(`timed out; ${UNKNOWN}`, { cause });
+      if (isUncertain) throw new OutcomeUnknownError(`timed out; ${OUTCOME_UNKNOWN_ADVICE}`, { cause });
       throw cause;
     }
     await abortable<void>(deadline.signal, (resolve) => {
@@ -376,7 +382,7 @@ export class KvClient implements AsyncDisposable {
    */
   async #openSession(lane: Lane, deadline: Deadline): Promise<number> {
     const opening = lane.session(async () => {
-      const { result } = await this.#ask({ kind: 'openSession' }, tryWithin(deadline.tryMs));
+      const { result } = await this.#ask({ kind: 'openSession' }, attemptTimeouts(deadline.tryMs));
       assert(result.kind === 'session', 'opening a session must return a session result');
       return result.session;
     });
@@ -396,7 +402,7 @@ type AttemptResult =
   | { readonly kind: 'notDone' | 'expired' | 'uncertain' | 'failed'; readonly error: unknown };
 
 /** Returns the timeouts for one attempt, such that the node responds before the client gives up. */
-function tryWithin(timeoutMs: number): Pick<KvTryOptions, 'timeoutMs' | 'leaderWaitMs'> {
+function attemptTimeouts(timeoutMs: number): Pick<KvTryOptions, 'timeoutMs' | 'leaderWaitMs'> {
   return { timeoutMs, leaderWaitMs: Math.floor(timeoutMs * LEADER_WAIT_FRACTION) };
 }
 
@@ -424,11 +430,17 @@ class Deadline {
   }
 
   /**
-   * Waits for `work`. Rejects with `late()` if the deadline passes first, or with the signal's reason if it is aborted.
-   * The work is not canceled.
+   * Waits for `work`. Rejects with `createTimeoutError()` if the deadline passes first, or with the signal's reason if
+   * it is aborted. The work is not canceled.
    */
-  within<T>(work: Promise<T>, late: () => Error): Promise<T> {
-    return withTimeLimit(work, Math.min(TIMER_MS_MAX, Math.max(0, this.leftMs)), late, this.signal, this.#timers);
+  within<T>(work: Promise<T>, createTimeoutError: () => Error): Promise<T> {
+    return withTimeLimit(
+      work,
+      Math.min(TIMER_MS_MAX, Math.max(0, this.leftMs)),
+      createTimeoutError,
+      this.signal,
+      this.#timers,
+    );
   }
 }
 

@@ -24,7 +24,7 @@ export class Lane {
     return this.#known;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#nextSeq - this.ackedBelow < WINDOW;
   }
 
@@ -114,7 +114,7 @@ export class Lanes {
   }
 
   #takeFree(): Ticket | undefined {
-    let lane = this.#lanes.find((one) => one.hasRoom);
+    let lane = this.#lanes.find((one) => one.hasCapacity);
     if (lane === undefined && this.#lanes.length < LANES_MAX) {
       lane = new Lane();
       this.#lanes.push(lane);

@@ -19,11 +19,11 @@ const DELTA = fields({ sinceVersion: wholeNumber(), removedOwners: list, addedOw
  * the full map must be sent.
  */
 export function shardMapDelta(map: ShardMap, before: ShardMap): ShardMapDelta | undefined {
-  const isAlike =
+  const isSameShape =
     map.nextShardCount === before.nextShardCount &&
     map.standbys?.length === before.standbys?.length &&
     sharedShards(before, map).length === (map.nextShardCount === undefined ? 1 : 2);
-  if (!isAlike) return undefined;
+  if (!isSameShape) return undefined;
   const indexByOwner = new Map(map.owners.map((owner, at) => [`${owner.node} ${owner.boot} ${owner.workerId}`, at]));
   const numbers = before.owners.map((owner) => indexByOwner.get(`${owner.node} ${owner.boot} ${owner.workerId}`) ?? -1);
   const kept = new Set(numbers);

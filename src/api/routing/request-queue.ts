@@ -9,8 +9,8 @@ export interface RequestQueueLimits {
   readonly bytesMax?: number;
 }
 
-/** Retries a request. `isLate` is true if the retry was triggered by the timer rather than by a cluster change. */
-type Retry = (isLate: boolean) => void;
+/** Retries a request. `isTimedOut` is true if the retry was triggered by the timer rather than by a cluster change. */
+type Retry = (isTimedOut: boolean) => void;
 
 export class RequestQueue {
   readonly #limits: RequestQueueLimits;
@@ -47,9 +47,9 @@ export class RequestQueue {
       this.#unsubscribe?.();
       this.#unsubscribe = undefined;
     };
-    const retryOnce = (isLate: boolean): void => {
+    const retryOnce = (isTimedOut: boolean): void => {
       remove();
-      retry(isLate);
+      retry(isTimedOut);
     };
     const timer = setTimeout(() => retryOnce(true), ms);
     this.#waiting.add(retryOnce);

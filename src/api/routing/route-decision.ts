@@ -130,7 +130,7 @@ function computeShard(question: RouteQuestion, shardCount: number): ShardId | Ro
  * Throws if a shard function returned a promise. It also suppresses a rejection of that promise, which would otherwise
  * be unhandled and terminate the process.
  */
-export function synchronous<Shard>(result: Shard): Shard {
+export function requireSynchronous<Shard>(result: Shard): Shard {
   if (!(result instanceof Promise)) return result;
   result.catch(() => undefined);
   throw new TypeError('the shard function returned a promise; it must be synchronous');

@@ -9,12 +9,12 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
  * The connection timeout. A live host responds within milliseconds, and a dead host's shards are reassigned within a
  * second or two.
  */
-const CONNECT_MS = 1_000;
+const CONNECT_TIMEOUT_MS = 1_000;
 /**
  * How long to skip the check after a response from the address. `fetch` keeps the connection open for four seconds
  * after a response, so it does not need to reconnect during that time.
  */
-const HELD_MS = 3_000;
+const SKIP_CHECK_MS = 3_000;
 const ADDRESSES_MAX = 10_000;
 
 export class ListeningCheck {
@@ -25,7 +25,7 @@ export class ListeningCheck {
   /** Resolves with true if a server is listening, and never rejects. Concurrent calls share one check. */
   isListening(endpoint: Endpoint): Promise<boolean> {
     const address = formatEndpoint(endpoint);
-    if (performance.now() - (this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY) < HELD_MS)
+    if (performance.now() - (this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY) < SKIP_CHECK_MS)
       return Promise.resolve(true);
     const asked =
       this.#pendingChecks.get(address) ?? canConnect(endpoint).finally(() => this.#pendingChecks.delete(address));
@@ -42,12 +42,12 @@ export class ListeningCheck {
 function canConnect({ host, port }: Endpoint): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
-    const end = (isThere: boolean): void => {
+    const end = (isConnected: boolean): void => {
       clearTimeout(limit);
       socket.destroy();
-      resolve(isThere);
+      resolve(isConnected);
     };
-    const limit = setTimeout(() => end(false), CONNECT_MS);
+    const limit = setTimeout(() => end(false), CONNECT_TIMEOUT_MS);
     socket.once('connect', () => end(true));
     socket.once('error', () => end(false));
   });

@@ -13,7 +13,7 @@ const CROSS_ZONE_MARGIN = 8;
  * How long a node is deprioritized after it fails to respond or rejects a request. This is long enough for gossip to
  * detect a dead node, or for the node to withdraw its endpoint.
  */
-const SHUNNED_MS = 5_000;
+const DEPRIORITIZED_MS = 5_000;
 
 export interface NearNode {
   readonly node: string;
@@ -22,7 +22,7 @@ export interface NearNode {
 
 export class NearestNode {
   readonly #inFlightByNode: Map<string, number> = new Map();
-  readonly #shunnedAt: Map<string, number> = new Map();
+  readonly #deprioritizedAt: Map<string, number> = new Map();
   #turn = 0;
 
   /** Records that a request was sent to the node. Call the returned function once when the request finishes. */
@@ -40,9 +40,10 @@ export class NearestNode {
   }
 
   /** Deprioritizes the node for a while. `now` is a monotonic time in milliseconds. */
-  shun(node: string, now: number): void {
-    for (const [other, at] of this.#shunnedAt) if (now - at >= SHUNNED_MS) this.#shunnedAt.delete(other);
-    this.#shunnedAt.set(node, now);
+  deprioritize(node: string, now: number): void {
+    for (const [other, at] of this.#deprioritizedAt)
+      if (now - at >= DEPRIORITIZED_MS) this.#deprioritizedAt.delete(other);
+    this.#deprioritizedAt.set(node, now);
   }
 
   /** Returns the node with the lowest cost, rotating among ties, or undefined if there are no nodes. */
@@ -57,8 +58,8 @@ export class NearestNode {
   }
 
   #costOf({ node, isNear }: NearNode, now: number): number {
-    const shunned = now - (this.#shunnedAt.get(node) ?? Number.NEGATIVE_INFINITY) < SHUNNED_MS ? 1e9 : 0;
-    const underWay = this.inFlight(node);
-    return shunned + (isNear ? underWay : 2 * underWay + CROSS_ZONE_MARGIN + 1);
+    const penalty = now - (this.#deprioritizedAt.get(node) ?? Number.NEGATIVE_INFINITY) < DEPRIORITIZED_MS ? 1e9 : 0;
+    const inFlightCount = this.inFlight(node);
+    return penalty + (isNear ? inFlightCount : 2 * inFlightCount + CROSS_ZONE_MARGIN + 1);
   }
 }

@@ -4,7 +4,7 @@ import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoi
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { TAG_ZONE } from '../../model/tags.ts';
-import { synchronous } from '../../api/routing/route-decision.ts';
+import { requireSynchronous } from '../../api/routing/route-decision.ts';
 import type { RouteAnswer } from '../../api/routing/route-headers.ts';
 
 import { type NearNode, NearestNode } from './nearest-node.ts';
@@ -100,7 +100,7 @@ export class OwnerCache {
     const map = this.#clusterState?.shardMap;
     if (shardOf === undefined) return this.#chooseAny(endpoints, map);
     if (map === undefined) return { why: 'no shard map is known yet', reason: 'no-owner' };
-    const shard = synchronous(shardOf(map.shardCount)) as ShardId;
+    const shard = requireSynchronous(shardOf(map.shardCount)) as ShardId;
     const index = map.ownerOf[shard];
     if (index === undefined) throw new RangeError(`shard ${shard} does not exist: there are ${map.shardCount} shards`);
     const hint = this.#hintFor(shard, map);
@@ -147,8 +147,8 @@ export class OwnerCache {
    * Deprioritizes a node that failed to respond or rejected a request. Requests that any node can serve then go to
    * other nodes first.
    */
-  shun({ node }: Target): void {
-    if (this.#zone !== undefined) this.#nearest.shun(node, performance.now());
+  deprioritizeTarget({ node }: Target): void {
+    if (this.#zone !== undefined) this.#nearest.deprioritize(node, performance.now());
   }
 
   #chooseAny(endpoints: ReadonlyMap<string, Endpoint>, map: ShardMap | undefined): Target | NoTarget {

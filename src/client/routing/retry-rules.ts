@@ -24,7 +24,7 @@ const BACKOFF_MS_MAX = 500;
  * The router rejections that are safe and useful to retry. This excludes `broken`, because the owner may have started
  * processing the request, and rejections that every node would return.
  */
-const UNSEEN: ReadonlySet<RouteReason> = new Set<RouteReason>([
+const RETRYABLE_REASONS: ReadonlySet<RouteReason> = new Set<RouteReason>([
   'moved',
   'queue-full',
   'moving',
@@ -35,13 +35,13 @@ const UNSEEN: ReadonlySet<RouteReason> = new Set<RouteReason>([
   'stopping',
 ]);
 
-export function isUnseen(reason: RouteReason | undefined): reason is RouteReason {
-  return reason !== undefined && UNSEEN.has(reason);
+export function isRetryableReason(reason: RouteReason | undefined): reason is RouteReason {
+  return reason !== undefined && RETRYABLE_REASONS.has(reason);
 }
 
 /** Returns the back-off after `failures` failed attempts. A change in the cluster ends the back-off early. */
-export function retryBackoffMs(failures: number, chance: number): number {
-  return backoffMs(failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX) * (0.5 + chance / 2);
+export function retryBackoffMs(failures: number, jitter: number): number {
+  return backoffMs(failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX) * (0.5 + jitter / 2);
 }
 
 export function queueFor(options: { readonly source: ClusterSource; readonly queuedMax?: number }): RequestQueue {

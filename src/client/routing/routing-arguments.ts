@@ -8,7 +8,7 @@ import {
   optional,
   recordOf,
   text,
-  yesOrNo,
+  booleanValue,
 } from '../../base/arguments.ts';
 import { count } from '../../api/shared-checks.ts';
 
@@ -17,7 +17,7 @@ const clientOptions: ArgumentChecks = {
   source,
   endpoint: text,
   zone: optional(text),
-  redirect: optional(yesOrNo),
+  redirect: optional(booleanValue),
   queuedMax: optional(count),
   waitTimeoutMs: optional(finiteMilliseconds),
   patienceMs: optional(finiteMilliseconds),

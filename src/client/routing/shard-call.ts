@@ -31,11 +31,11 @@ import {
   type RouteReason,
 } from '../../api/routing/route-headers.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
-import { leftMsUntil } from '../../io/deadlines.ts';
+import { remainingMsUntil } from '../../io/deadlines.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { NoTarget, OwnerCache, ShardOf, Target } from './owner-cache.ts';
 import type { OwnerChannels } from './owner-channels.ts';
-import { isUnseen, retryBackoffMs, IMMEDIATE_REDIRECTS_MAX } from './retry-rules.ts';
+import { isRetryableReason, retryBackoffMs, IMMEDIATE_REDIRECTS_MAX } from './retry-rules.ts';
 import type { RequestQueue } from '../../api/routing/request-queue.ts';
 
 export type Call = ReturnType<ChannelInterface['createCall']>;
@@ -80,9 +80,9 @@ interface Message {
 }
 
 /** The maximum number of bytes buffered for a retry. A call that has sent more is not retried. */
-const HELD_BYTES_MAX = 1024 * 1024;
+const BUFFERED_BYTES_MAX = 1024 * 1024;
 /** The maximum time to wait for a channel to connect. A change in the cluster ends the wait early. */
-const CONNECT_MS = 3_000;
+const CONNECT_TIMEOUT_MS = 3_000;
 
 export class ShardCall implements Call {
   readonly #host: ShardCallHost;
@@ -102,7 +102,7 @@ export class ShardCall implements Call {
    * retried.
    */
   #messages: Message[] | undefined = [];
-  #heldBytes = 0;
+  #bufferedBytes = 0;
   /** The number of `#messages` that were sent in the current attempt. */
   #sentCount = 0;
   /** Whether a message is being sent, in which case the next one must wait. */
@@ -151,11 +151,11 @@ export class ShardCall implements Call {
       return;
     }
     this.#messages.push({ bytes, context });
-    this.#heldBytes += bytes.length;
+    this.#bufferedBytes += bytes.length;
     if (this.#awaitsKey) this.#onKey();
     else this.#sendNext();
     const isAllSent = this.#inner !== undefined && this.#sentCount === this.#messages?.length;
-    if (this.#heldBytes > HELD_BYTES_MAX && isAllSent) this.#messages = undefined;
+    if (this.#bufferedBytes > BUFFERED_BYTES_MAX && isAllSent) this.#messages = undefined;
   }
 
   halfClose(): void {
@@ -244,10 +244,10 @@ export class ShardCall implements Call {
       this.#endWait();
       if (isReady) return this.#choose();
       this.#host.owners.forget(target);
-      this.#host.owners.shun(target);
+      this.#host.owners.deprioritizeTarget(target);
       this.#wait(why, 'unreachable');
     });
-    if (this.#enqueue(CONNECT_MS, why, 'connecting')) {
+    if (this.#enqueue(CONNECT_TIMEOUT_MS, why, 'connecting')) {
       const leave = this.#endWait;
       this.#endWait = () => {
         endConnect();
@@ -295,7 +295,7 @@ export class ShardCall implements Call {
   }
 
   #leftMs(): number {
-    return leftMsUntil(this.#request.deadline);
+    return remainingMsUntil(this.#request.deadline);
   }
 
   #send(target: Target, channel: ChannelInterface): void {
@@ -378,7 +378,7 @@ export class ShardCall implements Call {
         const why = this.#retryReason(status, answer);
         if (why !== undefined && !hasDelivered && this.#messages !== undefined) {
           this.#trace?.isRefused(why, { owner: target.node });
-          this.#host.owners.shun(target);
+          this.#host.owners.deprioritizeTarget(target);
           return this.#retry(why, hasNewOwner);
         }
         for (const part of held) part();
@@ -389,7 +389,7 @@ export class ShardCall implements Call {
 
   /** Returns the reason to retry the call, or undefined if it must not be retried. */
   #retryReason({ code }: StatusObject, { reason }: RouteAnswer): RouteReason | undefined {
-    if (isUnseen(reason)) return reason;
+    if (isRetryableReason(reason)) return reason;
     // A server that is shutting down cancels its calls.
     const isCancelledByServer = code === Status.CANCELLED && !this.#isCancelled;
     const isLost =

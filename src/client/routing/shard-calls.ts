@@ -16,7 +16,7 @@ import {
 } from '@grpc/grpc-js';
 import type { Random } from '../../base/random.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
-import { leftMsUntil } from '../../io/deadlines.ts';
+import { remainingMsUntil } from '../../io/deadlines.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { OwnerChannels } from './owner-channels.ts';
@@ -206,7 +206,7 @@ class ShardChannel implements ChannelInterface {
   }
 
   watchConnectivityState(current: connectivityState, deadline: Date | number, settled: (error?: Error) => void): void {
-    const untilMs = Math.min(leftMsUntil(deadline), TIMER_MS_MAX);
+    const untilMs = Math.min(remainingMsUntil(deadline), TIMER_MS_MAX);
     const end = (error?: Error): void => {
       clearTimeout(timer);
       clearImmediate(first);

@@ -13,7 +13,13 @@ import {
 } from '../../api/routing/route-headers.ts';
 import { ListeningCheck } from './listening-check.ts';
 import { OwnerCache, type ShardOf, type Target } from './owner-cache.ts';
-import { isUnseen, OWNER_WAIT_TIMEOUT_MS, retryBackoffMs, queueFor, IMMEDIATE_REDIRECTS_MAX } from './retry-rules.ts';
+import {
+  isRetryableReason,
+  OWNER_WAIT_TIMEOUT_MS,
+  retryBackoffMs,
+  queueFor,
+  IMMEDIATE_REDIRECTS_MAX,
+} from './retry-rules.ts';
 import type { RequestQueue } from '../../api/routing/request-queue.ts';
 
 /** No owner could be reached in time, or too many requests were waiting. No application has seen the request. */
@@ -112,7 +118,7 @@ export class ShardFetch {
    */
   async fetch(path: string, request: ShardRequest = {}): Promise<Response> {
     const trace = RequestTrace.of(
-      () => this.#traced(path, request),
+      () => this.#describeRequest(path, request),
       (name) => new Headers(request.headers).get(name) ?? undefined,
     );
     if (trace === undefined) return this.#fetch(path, request, trace);
@@ -198,12 +204,12 @@ export class ShardFetch {
     // another response.
     const reason = response.status >= 400 ? answer.reason : undefined;
     const isLost = reason === 'broken' && how.isIdempotent;
-    if (!how.canRepeat || !(isUnseen(reason) || isLost)) {
+    if (!how.canRepeat || !(isRetryableReason(reason) || isLost)) {
       trace?.isAnsweredBy(answer);
       return response;
     }
     trace?.isRefused(reason, { owner: target.node });
-    this.#owners.shun(target);
+    this.#owners.deprioritizeTarget(target);
     // Discard the body, because an unread body would block the connection. Ignore errors, so that a truncated body does
     // not fail the request.
     await response.body?.cancel().catch(() => undefined);
@@ -212,11 +218,11 @@ export class ShardFetch {
 
   #markUnreachable(target: Target): Failure {
     this.#owners.forget(target);
-    this.#owners.shun(target);
+    this.#owners.deprioritizeTarget(target);
     return { why: `${target.node} is not responding at ${target.address}`, reason: 'unreachable', isNews: false };
   }
 
-  #traced(path: string, { method = 'GET' }: ShardRequest): TracedRequest {
+  #describeRequest(path: string, { method = 'GET' }: ShardRequest): TracedRequest {
     const attributes = { 'http.request.method': method, 'url.path': pathOf(path) };
     return { name: method, service: this.#owners.service, hops: 0, attributes };
   }

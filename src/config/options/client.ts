@@ -5,7 +5,7 @@
 import type { Endpoint } from '../../model/endpoint.ts';
 import { KV_BYTES_MAX } from '../../wire/kv/limits.ts';
 import type { NodeConfig } from '../node-config.ts';
-import { advertisedEndpoint, bindEndpoint, whole } from '../option-values.ts';
+import { advertisedEndpoint, bindEndpoint, integerInRange } from '../option-values.ts';
 import {
   durationOption,
   type DurationOption,
@@ -61,7 +61,7 @@ export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
     fallback: 'the listen address',
     alias: 'advertise-client-urls',
   }),
-  quotaBackendBytes: option(whole(0, Number.MAX_SAFE_INTEGER).default(0), {
+  quotaBackendBytes: option(integerInRange(0, Number.MAX_SAFE_INTEGER).default(0), {
     group: 'Data',
     text: "maximum total size of keys and values; use the same value on all nodes. Writes that exceed it are rejected until keys are deleted; 0 means the store's limit of 512 MiB",
     expected: 'a whole number of bytes',

@@ -4,7 +4,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { NodeKind } from '../../model/node-state.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
-import { choice, matching, whole } from '../option-values.ts';
+import { choice, matching, integerInRange } from '../option-values.ts';
 import { option, type OptionTable, switchOption } from '../option.ts';
 import type { Schema } from '../schema.ts';
 import { idPrefixOf } from '../service-node.ts';
@@ -146,7 +146,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
     text: 'promote joining nodes to voters as needed, and replace stopped voters with spare nodes',
   }),
   voters: option(
-    whole(1, 7)
+    integerInRange(1, 7)
       .refine((count) => count % 2 === 1)
       .default(5),
     {
@@ -157,7 +157,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
       fallback: '5',
     },
   ),
-  leaderPriority: option(whole(-100, 100).default(0), {
+  leaderPriority: option(integerInRange(-100, 100).default(0), {
     group: 'Cluster',
     text: 'leadership priority of this node; a healthy voter with a higher priority takes over as leader',
     expected: 'a whole number from -100 to 100',

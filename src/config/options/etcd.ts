@@ -106,8 +106,10 @@ export function etcdProblems(
   if (etcd === undefined) {
     // A non-member does not use etcd, but may share its settings with the cluster's other nodes.
     if (values.etcdEndpoints.length > 0) return [];
-    const idle = (['etcdPrefix', 'etcdCaFile', 'etcdCertFile', 'etcdKeyFile'] as const).filter((key) => values[key]);
-    return idle.map((key) => `${placeOf(key)}: requires ${endpoints}`);
+    const etcdOnlyOptions = (['etcdPrefix', 'etcdCaFile', 'etcdCertFile', 'etcdKeyFile'] as const).filter(
+      (key) => values[key],
+    );
+    return etcdOnlyOptions.map((key) => `${placeOf(key)}: requires ${endpoints}`);
   }
   const problems = (['bootstrap', 'bootstrapExpect', 'minVoters', 'leaseReads'] as const)
     .filter((key) => values[key])

@@ -6,7 +6,7 @@ import { type Endpoint, isLoopback, parseEndpoint } from '../../model/endpoint.t
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { NodeOptions, OptionKey, OptionValues } from '../option-table.ts';
-import { choice, joinAddresses, namedUrls, whole } from '../option-values.ts';
+import { choice, joinAddresses, namedUrls, integerInRange } from '../option-values.ts';
 import { option, type OptionTable, switchOption } from '../option.ts';
 
 export interface FoundingValues {
@@ -104,7 +104,7 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
     fallback: 'new',
     aliases: [{ name: 'state-flag' }],
   }),
-  minVoters: option(whole(1, VOTERS_MAX).optional(), {
+  minVoters: option(integerInRange(1, VOTERS_MAX).optional(), {
     group: 'Cluster',
     text: 'minimum number of voters: stopping nodes never shrinks the cluster below it, only `funkctl node rm` does. The highest value set on any voter applies and is stored in the log; to lower it, set the lower value on every voter',
     expected: `a whole number from 1 to ${VOTERS_MAX}`,
@@ -121,7 +121,7 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
     text: 'create a new cluster. Use it only for the first start of one node, then remove it: if the node lost its disk, it would create a second cluster',
     aliases: [{ name: 'raft-bootstrap' }],
   }),
-  bootstrapExpect: option(whole(1, 1000).optional(), {
+  bootstrapExpect: option(integerInRange(1, 1000).optional(), {
     group: 'Discovery',
     text: 'create a new cluster once this many nodes without a cluster see each other. Set it to the total number of voters, no fewer, on every node',
     expected: 'a whole number from 1 to 1000',
@@ -134,7 +134,7 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
  * Adjusts the other options based on the cluster creation options. `given` holds the options as the user set them,
  * without defaults.
  */
-export function withFounders(values: OptionValues, given: NodeOptions): OptionValues {
+export function applyFoundingOptions(values: OptionValues, given: NodeOptions): OptionValues {
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
     // With a standalone etcd, every Easegress node is a secondary. Treat them as voters, because funknode needs one
     // node to be the leader, and a non-voter cannot lead.

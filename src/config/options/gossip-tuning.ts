@@ -6,7 +6,7 @@ import { serfConfig, type SerfConfig } from '../../core/serf/config.ts';
 import type { SwimConfig, SwimProfile } from '../../core/swim/config.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 import { TAG_SET_BYTES_MAX } from '../../wire/serf/tag-set.ts';
-import { choice, duration, whole } from '../option-values.ts';
+import { choice, duration, integerInRange } from '../option-values.ts';
 import {
   countsText,
   type DurationOption,
@@ -469,7 +469,7 @@ function numeric(tunable: Tunable): Option<number | undefined> {
   const isTime = unit === 'ms';
   const schema = isTime
     ? duration(low, high).refine(Number.isSafeInteger, 'it must be a whole number of milliseconds')
-    : whole(low, high);
+    : integerInRange(low, high);
   return option(schema.optional(), {
     group: 'Gossip',
     isAdvanced: true,

@@ -252,8 +252,8 @@ export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => 
   const { host } = advertise;
   // If the interface has no address yet, the node waits for one that is allowed.
   const isOpen = follows?.advertise === true && config.interface === PENDING_INTERFACE;
-  const isForeign = parseIpAddress(host) !== undefined && !isHostIn(host, config.networksAllowed);
-  if (config.networksAllowed.length > 0 && !isOpen && isForeign)
+  const isOutsideAllowedNetworks = parseIpAddress(host) !== undefined && !isHostIn(host, config.networksAllowed);
+  if (config.networksAllowed.length > 0 && !isOpen && isOutsideAllowedNetworks)
     problems.push(`${placeOf('cidrsAllowed')}: ${host}, this node's gossip address, is not in any of these networks`);
   return problems;
 }

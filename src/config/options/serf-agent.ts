@@ -118,8 +118,8 @@ export function serfRpcProblems(
   placeOf: (key: OptionKey) => string,
 ): string[] {
   if (serfRpc === undefined) {
-    const idle = (['serfRpcAuth', 'serfRpcOpen'] as const).filter((key) => values[key]);
-    return idle.map((key) => `${placeOf(key)}: requires ${placeOf('serfRpcAddr')}`);
+    const rpcOnlyOptions = (['serfRpcAuth', 'serfRpcOpen'] as const).filter((key) => values[key]);
+    return rpcOnlyOptions.map((key) => `${placeOf(key)}: requires ${placeOf('serfRpcAddr')}`);
   }
   if (isLoopback(serfRpc.bind.host) || serfRpc.authKey !== undefined || values.serfRpcOpen) return [];
   const [addr, auth, open] = [placeOf('serfRpcAddr'), placeOf('serfRpcAuth'), placeOf('serfRpcOpen')];

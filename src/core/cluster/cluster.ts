@@ -454,7 +454,7 @@ export class Cluster {
     const { config, gracefulLeave, startCheck, nodeState, ownMember } = this.#context;
     const { replica, self } = ownMember;
     if (
-      (config.kind === 'non-member' && !ownMember.watches.wasAsked) ||
+      (config.kind === 'non-member' && !ownMember.watches.hasOpenedWatch) ||
       gracefulLeave.hasReleased ||
       startCheck.isWaiting
     )

@@ -58,7 +58,7 @@ export class Requests {
   /** The leadership transfers in progress. */
   readonly #transfers: Set<RequestId> = new Set();
   /** The changes to shard settings that are in progress, each with its log index once it is committed. */
-  readonly #configures: Map<RequestId, LogIndex | undefined> = new Map();
+  readonly #settingsChanges: Map<RequestId, LogIndex | undefined> = new Map();
 
   constructor(context: ClusterContext) {
     this.#context = context;
@@ -138,7 +138,7 @@ export class Requests {
   }
 
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, effects: ClusterEffect[]): void {
-    if (this.#configures.has(requestId)) {
+    if (this.#settingsChanges.has(requestId)) {
       this.#onConfigured(requestId, outcome, effects);
       return;
     }
@@ -202,18 +202,18 @@ export class Requests {
       reply(requestId, refusal('REFUSED', reason), effects);
       return;
     }
-    this.#configures.set(requestId, undefined);
+    this.#settingsChanges.set(requestId, undefined);
     const bytes = encodeCommand({ kind: 'shard', bytes: encodeShardCommand(command) });
     replica.step({ kind: 'propose', requestId, items: [bytes] }, now, effects);
   }
 
   /** Replies to requests to change the shard settings, once this node has applied the committed change. */
   onApplied(effects: ClusterEffect[]): void {
-    if (this.#configures.size === 0) return;
+    if (this.#settingsChanges.size === 0) return;
     const { replica, shardingDriver } = this.#context.ownMember;
-    for (const [requestId, index] of this.#configures) {
+    for (const [requestId, index] of this.#settingsChanges) {
       if (index === undefined || index > replica.state.appliedIndex) continue;
-      this.#configures.delete(requestId);
+      this.#settingsChanges.delete(requestId);
       const { settings } = shardingDriver.sharding;
       // If two changes are based on the same settings, only the first takes effect.
       const isOurs = settings.version >= index;
@@ -226,11 +226,11 @@ export class Requests {
 
   #onConfigured(requestId: RequestId, outcome: RaftOutcome, effects: ClusterEffect[]): void {
     if (outcome.kind === 'committed') {
-      this.#configures.set(requestId, outcome.indexes[0]);
+      this.#settingsChanges.set(requestId, outcome.indexes[0]);
       this.onApplied(effects);
       return;
     }
-    this.#configures.delete(requestId);
+    this.#settingsChanges.delete(requestId);
     reply(requestId, toFailedOutcome(outcome), effects);
   }
 

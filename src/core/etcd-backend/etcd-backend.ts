@@ -70,14 +70,14 @@ export class EtcdLog implements RaftStatusView {
   readonly #leaderAddress: LeaderAddress;
   #clusterId: ClusterId | undefined;
   /** The ID of the cluster that this node is trying to create. The cluster exists once etcd has stored the ID. */
-  #creates: ClusterId | undefined;
+  #newClusterId: ClusterId | undefined;
   #term: Term = NO_TERM;
   /** The node named in the leadership key. It is valid only while etcd is responding. */
   #namedLeader: MemberId | undefined;
   #leader: MemberId | undefined;
   #leadership: Leadership | undefined;
   /** The term in which this node last stepped down. The key for that term may still exist. */
-  #abandoned: Term = NO_TERM;
+  #abandonedTerm: Term = NO_TERM;
   #commitIndex: LogIndex = NO_INDEX;
   #transfers: Transfer[] = [];
   #isReachable = false;
@@ -180,7 +180,7 @@ export class EtcdLog implements RaftStatusView {
 
   /** Whether this node is a ready leader and is not already writing an image. */
   get takesImage(): boolean {
-    return this.#leadership?.isReady === true && !this.#leadership.writer.keepsImage;
+    return this.#leadership?.isReady === true && !this.#leadership.writer.isWritingImage;
   }
 
   get stats(): RaftStats {
@@ -247,9 +247,9 @@ export class EtcdLog implements RaftStatusView {
     if (input.kind === 'etcdAnswer') this.#requests.onAnswer(input.id, input.answer, now, effects);
     else if (input.kind === 'etcdEvents') this.#tail.onEvents(input, now, effects);
     else this.#tail.onWatchEnded(input, now);
-    const { rollbackReason: wentBack } = this.#requests;
-    if (wentBack !== undefined)
-      this.#stopWithError(`${wentBack}: it was restored from older data or replaced`, effects);
+    const { rollbackReason: rollback } = this.#requests;
+    if (rollback !== undefined)
+      this.#stopWithError(`${rollback}: it was restored from older data or replaced`, effects);
     this.tick(now, effects);
   }
 
@@ -308,7 +308,7 @@ export class EtcdLog implements RaftStatusView {
       return;
     }
     this.#clusterId = clusterId;
-    effects.push({ kind: 'belongs', clusterId, isCreator: clusterId === this.#creates });
+    effects.push({ kind: 'belongs', clusterId, isCreator: clusterId === this.#newClusterId });
   }
 
   #onImage(lastLog: LogId, bytes: Uint8Array, effects: EtcdLogEffect[]): void {
@@ -348,7 +348,7 @@ export class EtcdLog implements RaftStatusView {
       this.#stepDown('the leadership key in etcd is gone', now, effects);
     this.#term = term;
     this.#namedLeader = name;
-    const isNew = this.#leadership === undefined && term !== this.#abandoned;
+    const isNew = this.#leadership === undefined && term !== this.#abandonedTerm;
     if (leader !== undefined && isNew && this.#election.isOurs(leader)) {
       if (now < this.#election.until) this.#lead(term, now, effects);
       // The event arrived too late for this node to take over as the leader. Delete the key so that it does not block
@@ -371,7 +371,7 @@ export class EtcdLog implements RaftStatusView {
         onDeposed: (at, out) => this.#stepDown('another node is the leader', at, out),
       },
     );
-    this.#creates = creates;
+    this.#newClusterId = creates;
     if (creation !== undefined) writer.append('command', creation.command, undefined, now);
     writer.append('noop', new Uint8Array(0), undefined, now);
     const noopIndex = writer.lastIndex;
@@ -386,7 +386,7 @@ export class EtcdLog implements RaftStatusView {
   }
 
   #settleLeader(effects: EtcdLogEffect[]): void {
-    const isLed = this.#isReachable && this.#term !== this.#abandoned;
+    const isLed = this.#isReachable && this.#term !== this.#abandonedTerm;
     const leader = this.#leadership === undefined ? (isLed ? this.#namedLeader : undefined) : this.#self;
     // After a restart, the key may still name this node even though it is not the leader. The leader is then unknown.
     const known = leader === this.#self && this.#leadership === undefined ? undefined : leader;
@@ -454,13 +454,13 @@ export class EtcdLog implements RaftStatusView {
     const leadership = this.#leadership;
     if (leadership === undefined) return;
     this.#leadership = undefined;
-    this.#abandoned = leadership.term;
+    this.#abandonedTerm = leadership.term;
     this.#counters.stepDowns += 1;
     for (const { requestId, mayBeWritten } of leadership.writer.end()) {
       if (mayBeWritten) this.#reply(requestId, { kind: 'unknown', reason }, effects);
       else this.#refuse(requestId, 'NOT_LEADER', reason, effects);
     }
-    if (leadership.writer.keepsImage) effects.push({ kind: 'imageGivenUp' });
+    if (leadership.writer.isWritingImage) effects.push({ kind: 'imageGivenUp' });
     const { term } = leadership;
     effects.push(
       { kind: 'notify', event: { kind: 'steppedDown', term, reason } },

@@ -17,7 +17,7 @@ export class LeaderAddress {
   readonly #requests: EtcdRequests;
   readonly #onFound: (address: string, now: MonotonicMs) => void;
   /** The member whose address is known or being looked up. */
-  #sought: MemberId | undefined;
+  #lookupTarget: MemberId | undefined;
   #retryAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
   constructor(layout: KeyLayout, requests: EtcdRequests, onFound: (address: string, now: MonotonicMs) => void) {
@@ -33,12 +33,12 @@ export class LeaderAddress {
   /** `leader` is undefined if the leader is unknown or is this node. */
   tick(leader: MemberId | undefined, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     if (leader === undefined) this.#retryAt = Number.POSITIVE_INFINITY;
-    if (leader === undefined || (leader === this.#sought && now < this.#retryAt)) return;
-    this.#sought = leader;
+    if (leader === undefined || (leader === this.#lookupTarget && now < this.#retryAt)) return;
+    this.#lookupTarget = leader;
     this.#retryAt = Number.POSITIVE_INFINITY;
     const from = this.#layout.address(nodeIdOf(leader));
     const onAnswer = (answer: EtcdAnswer, at: MonotonicMs): void => {
-      if (this.#sought !== leader) return;
+      if (this.#lookupTarget !== leader) return;
       const value = answer.kind === 'range' ? answer.kvs[0]?.value : undefined;
       const address = value && tryDecode(() => fromUtf8(value));
       if (address === undefined) this.#retryAt = at + RETRY_MS;

@@ -164,9 +164,9 @@ export class LogTail {
       }
       this.#keysPerPage = Math.min(KEYS_PER_PAGE, this.#keysPerPage * 2);
       const kvs = [...before, ...answer.kvs];
-      const as = revision ?? answer.revision;
-      if (answer.more) this.#read(as, kvs, out);
-      else this.#onRead({ revision: as, kvs }, now, out);
+      const readRevision = revision ?? answer.revision;
+      if (answer.more) this.#read(readRevision, kvs, out);
+      else this.#onRead({ revision: readRevision, kvs }, now, out);
     };
     this.#requests.send(request, onAnswer, effects);
   }

@@ -71,7 +71,7 @@ export class LogWriter {
   #image: PendingImage | undefined;
   #imageAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** The ID of a new cluster, which is written together with the first entry. */
-  #creates: ClusterId | undefined;
+  #newClusterId: ClusterId | undefined;
   #isOver = false;
 
   constructor(
@@ -87,7 +87,7 @@ export class LogWriter {
     this.#sentThrough = lastIndex;
     this.#writtenThrough = lastIndex;
     this.#end = lastIndex;
-    this.#creates = creates;
+    this.#newClusterId = creates;
     this.#layout = parts.layout;
     this.#requests = parts.requests;
     this.#onDeposed = parts.onDeposed;
@@ -102,7 +102,7 @@ export class LogWriter {
     return this.#pending.length >= PENDING_MAX;
   }
 
-  get keepsImage(): boolean {
+  get isWritingImage(): boolean {
     return this.#image !== undefined;
   }
 
@@ -191,7 +191,7 @@ export class LogWriter {
     }
     if (puts.length === 0) return;
     // The cluster ID must precede the entries, because watches report a transaction's writes in order.
-    if (this.#creates !== undefined) puts.unshift({ key: this.#layout.cluster, value: utf8(this.#creates) });
+    if (this.#newClusterId !== undefined) puts.unshift({ key: this.#layout.cluster, value: utf8(this.#newClusterId) });
     puts.push({ key: this.#layout.end, value: encodeIndex(through) });
     if (through > this.#sentThrough) this.#sentThrough = through;
     this.#isWaiting = true;
@@ -224,7 +224,7 @@ export class LogWriter {
       }
       this.#end = index;
       if (index > this.#writtenThrough) this.#writtenThrough = index;
-      if (index !== NO_INDEX) this.#creates = undefined;
+      if (index !== NO_INDEX) this.#newClusterId = undefined;
     };
     this.#requests.send({ kind: 'range', range: head, limit: HEAD_KEYS }, onAnswer, effects);
   }
@@ -235,7 +235,7 @@ export class LogWriter {
       this.#sendAt = now + retryMs(answer);
       return;
     }
-    this.#creates = undefined;
+    this.#newClusterId = undefined;
     this.#writtenThrough = through;
     this.#end = through;
     if (this.#lastIndex > through) this.#sendAt = now;

@@ -18,16 +18,16 @@ import type {
 } from '../../model/auth.ts';
 import type { KeyRange } from '../../model/kv.ts';
 import {
-  readExchange,
+  readCaRotation,
   readLoginKey,
   readPermission,
-  readShutOut,
+  readRevokedNode,
   readToken,
   writeAuthChange,
-  writeExchange,
+  writeCaRotation,
   writeLoginKey,
   writePermission,
-  writeShutOut,
+  writeRevokedNode,
   writeToken,
 } from '../../wire/kv/auth-change.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
@@ -141,9 +141,9 @@ export class Auth {
     for (const token of this.#tokensById()) writeToken(out, token);
     out.varint(this.#loginKeys.length);
     for (const key of this.#loginKeys) writeLoginKey(out, key);
-    writeExchange(out, this.#exchange);
+    writeCaRotation(out, this.#exchange);
     out.varint(this.#shutOut.length);
-    for (const node of this.#shutOut) writeShutOut(out, node);
+    for (const node of this.#shutOut) writeRevokedNode(out, node);
   }
 
   /** Decodes the auth state. Throws `DecodeError` if the data is malformed. */
@@ -163,8 +163,8 @@ export class Auth {
     }
     for (const token of readList(reader, () => readToken(reader))) auth.#tokens.set(token.id, token);
     auth.#loginKeys = readList(reader, () => readLoginKey(reader));
-    auth.#exchange = readExchange(reader);
-    auth.#shutOut = readList(reader, () => readShutOut(reader));
+    auth.#exchange = readCaRotation(reader);
+    auth.#shutOut = readList(reader, () => readRevokedNode(reader));
     reader.end();
     auth.#measure();
     return auth;
@@ -181,7 +181,7 @@ export class Auth {
       case 'grantRole':
         return this.#grantRole(change);
       case 'revokeRole':
-        if (change.role === ROOT && this.#isNeeded(change.user)) return AUTH_ERRORS.rootIsNeeded;
+        if (change.role === ROOT && this.#isRequiredUser(change.user)) return AUTH_ERRORS.rootIsNeeded;
         return this.#changeUser(change.user, (user) => withoutRole(user, change.role) ?? AUTH_ERRORS.roleNotGranted);
       case 'addRole':
         return this.#addRole(change.role);
@@ -223,14 +223,14 @@ export class Auth {
         return undefined;
       case 'shutOutNode':
       case 'letInNode':
-        this.#shutOutOrLetIn(change);
+        this.#updateBlockedNodes(change);
         return undefined;
       default:
         return unreachable(change);
     }
   }
 
-  #shutOutOrLetIn(change: Extract<AuthChange, { kind: 'shutOutNode' | 'letInNode' }>): void {
+  #updateBlockedNodes(change: Extract<AuthChange, { kind: 'shutOutNode' | 'letInNode' }>): void {
     const { kind, node } = change;
     const others = this.#shutOut.filter((one) => one.node !== node);
     const all = kind === 'letInNode' ? others : [...others, { node, before: this.#revision + 1, by: change.by }];
@@ -246,7 +246,7 @@ export class Auth {
   }
 
   /** Returns true for the root user while authentication is enabled, because users cannot be managed without it. */
-  #isNeeded(user: string): boolean {
+  #isRequiredUser(user: string): boolean {
     return this.#isEnabled && user === ROOT;
   }
 
@@ -262,7 +262,7 @@ export class Auth {
   }
 
   #deleteUser(name: string): string | undefined {
-    if (this.#isNeeded(name)) return AUTH_ERRORS.rootIsNeeded;
+    if (this.#isRequiredUser(name)) return AUTH_ERRORS.rootIsNeeded;
     if (!this.#users.delete(name)) return AUTH_ERRORS.userNotFound;
     for (const { id, use } of this.#tokens.values())
       if (use.kind === 'login' && use.user === name) this.#tokens.delete(id);

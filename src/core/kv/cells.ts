@@ -39,7 +39,7 @@ interface CellPage extends Page {
 /** The pages that share one cell size. */
 interface SizeClass {
   bytes: number;
-  readonly withRoom: CellPage[];
+  readonly pagesWithSpace: CellPage[];
 }
 
 export class Cells {
@@ -58,13 +58,13 @@ export class Cells {
   allocate(bytes: number): CellAddress {
     const cellBytes = cellBytesFor(bytes);
     const sizeClass = this.#classOf(cellBytes);
-    const page = sizeClass.withRoom.at(-1) ?? this.#addPage(sizeClass, cellBytes);
+    const page = sizeClass.pagesWithSpace.at(-1) ?? this.#addPage(sizeClass, cellBytes);
     page.used += 1;
-    if (page.used === page.capacity) sizeClass.withRoom.pop();
+    if (page.used === page.capacity) sizeClass.pagesWithSpace.pop();
     if (page.freed === NO_CELL) {
-      const place = (page.fresh * cellBytes) / 8;
+      const cellOffset = (page.fresh * cellBytes) / 8;
       page.fresh += 1;
-      return page.number * (OFFSET_MASK + 1) + place;
+      return page.number * (OFFSET_MASK + 1) + cellOffset;
     }
     const address = page.freed;
     page.freed = page.words[offsetInPage(address) * 2] as number;
@@ -74,7 +74,7 @@ export class Cells {
   free(address: CellAddress): void {
     const page = this.pageOf(address) as CellPage;
     const sizeClass = this.#classOf(page.cellBytes);
-    if (page.used === page.capacity) sizeClass.withRoom.push(page);
+    if (page.used === page.capacity) sizeClass.pagesWithSpace.push(page);
     page.used -= 1;
     page.words[offsetInPage(address) * 2] = page.freed;
     page.freed = address;
@@ -90,7 +90,7 @@ export class Cells {
   #classOf(cellBytes: number): SizeClass {
     let sizeClass = this.#classes.get(cellBytes);
     if (sizeClass === undefined) {
-      sizeClass = { bytes: 0, withRoom: [] };
+      sizeClass = { bytes: 0, pagesWithSpace: [] };
       this.#classes.set(cellBytes, sizeClass);
     }
     return sizeClass;
@@ -116,12 +116,12 @@ export class Cells {
     this.#pages[number] = page;
     sizeClass.bytes += buffer.byteLength;
     this.#bytes += buffer.byteLength;
-    sizeClass.withRoom.push(page);
+    sizeClass.pagesWithSpace.push(page);
     return page;
   }
 
   #dropPage(sizeClass: SizeClass, page: CellPage): void {
-    sizeClass.withRoom.splice(sizeClass.withRoom.indexOf(page), 1);
+    sizeClass.pagesWithSpace.splice(sizeClass.pagesWithSpace.indexOf(page), 1);
     sizeClass.bytes -= page.bytes.length;
     this.#bytes -= page.bytes.length;
     this.#pages[page.number] = undefined;
@@ -134,7 +134,7 @@ export class Cells {
  * it again. If it is the only page in its size class, it is not kept, because a small page is cheap to create.
  */
 function isWorthKeeping({ bytes, capacity }: CellPage, sizeClass: SizeClass): boolean {
-  return capacity > 1 && sizeClass.withRoom.length === 1 && sizeClass.bytes > bytes.length;
+  return capacity > 1 && sizeClass.pagesWithSpace.length === 1 && sizeClass.bytes > bytes.length;
 }
 
 /** Returns the cell's offset within its page, in units of 8 bytes. */

@@ -179,11 +179,11 @@ function* readKeys(
   { revision, count, stepMax }: { readonly revision: Revision; readonly count: number; readonly stepMax: number },
 ): Steps<History> {
   const keys = new Keyspace(revision, revision, revision + 1);
-  const pace = new StepCounter(stepMax);
+  const stepCounter = new StepCounter(stepMax);
   for (let i = 0; i < count; i++) {
     const kv = readKeyValue(reader);
     keys.load(kv);
-    if (pace.isStepOver(kv.value.length)) yield;
+    if (stepCounter.isStepOver(kv.value.length)) yield;
   }
   return { keys, retention: new Retention() };
 }
@@ -213,11 +213,11 @@ function* readHistory(reader: ByteReader, revision: Revision, stepMax: number): 
     if (kind !== LEASE) throw new DecodeError(`unknown lease record type ${kind}`);
     keys.leases.grant({ id: readLease(reader), ttlSeconds: reader.varint(), remainingMs: reader.varint() });
   }
-  const pace = new StepCounter(stepMax);
+  const stepCounter = new StepCounter(stepMax);
   for (let kind = reader.u8(); kind !== END; kind = reader.u8()) {
     const kv = readKey(reader, kind);
     keys.load(kv);
-    if (pace.isStepOver(kv.value.length)) yield;
+    if (stepCounter.isStepOver(kv.value.length)) yield;
   }
   let last = from;
   for (let kind = reader.u8(); kind !== END; kind = reader.u8()) {
@@ -229,7 +229,7 @@ function* readHistory(reader: ByteReader, revision: Revision, stepMax: number): 
       throw new DecodeError('the history in the image is out of order');
     last = event.modRevision;
     keys.replay(event);
-    if (pace.isStepOver(event.kind === 'put' ? event.value.length : 0)) yield;
+    if (stepCounter.isStepOver(event.kind === 'put' ? event.value.length : 0)) yield;
   }
   keys.written = written;
   return { keys, retention: new Retention(limits, marks) };

@@ -137,7 +137,7 @@ export class Keyspace {
     const position = this.#index.find(put.key);
     const held = this.#at(position.newest);
     const isNew = held === NO_CELL;
-    const prev = put.prevKv && !isNew && budget.add(1, this.#weightOf(held)) ? records.read(held) : undefined;
+    const prev = put.prevKv && !isNew && budget.add(1, this.#chargedSize(held)) ? records.read(held) : undefined;
     this.#write(position, {
       key: put.key,
       value: put.ignoreValue === true ? records.valueView(held) : put.value,
@@ -193,7 +193,7 @@ export class Keyspace {
         this.#records.setSuperseded(previous, false);
         this.#count(previous, 1);
       }
-      this.#written -= this.#weightOf(address);
+      this.#written -= this.#chargedSize(address);
       this.#events.pop();
       this.#records.free(address);
     }
@@ -368,7 +368,7 @@ export class Keyspace {
     if (!budget.add(found.length, 0)) return false;
     let bytes = 0;
     for (const address of found)
-      bytes += this.#weightOf(address) - (query?.keysOnly === true ? this.#records.valueLength(address) : 0);
+      bytes += this.#chargedSize(address) - (query?.keysOnly === true ? this.#records.valueLength(address) : 0);
     return budget.add(0, bytes);
   }
 
@@ -422,7 +422,7 @@ export class Keyspace {
     }
     this.#count(address, 1);
     this.#events.push(address);
-    this.#written += this.#weightOf(address);
+    this.#written += this.#chargedSize(address);
     this.#recordsSinceFreed += 1;
   }
 
@@ -430,7 +430,7 @@ export class Keyspace {
   #count(address: CellAddress, sign: 1 | -1): void {
     const records = this.#records;
     if (records.isDeletion(address)) return;
-    this.#bytes += sign * this.#weightOf(address);
+    this.#bytes += sign * this.#chargedSize(address);
     this.#sum = (this.#sum + sign * records.hash(address)) >>> 0;
     const lease = records.lease(address);
     if (lease === NO_LEASE) return;
@@ -438,7 +438,7 @@ export class Keyspace {
     else this.leases.detach(lease, records.keyView(address));
   }
 
-  #weightOf(address: CellAddress): number {
+  #chargedSize(address: CellAddress): number {
     return this.#records.length(address) + KEY_OVERHEAD_BYTES;
   }
 }

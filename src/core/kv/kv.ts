@@ -94,16 +94,16 @@ export class Kv {
   #retention: Retention = new Retention();
   #auth: Auth = new Auth();
   readonly #sessions: Sessions = new Sessions();
-  readonly #ownBytesMax: number | undefined;
+  readonly #quotaOverride: number | undefined;
   #timeMs = 0;
 
   /** Tests can pass `bytesMax` to override the cluster's quota. */
   constructor(bytesMax?: number) {
-    this.#ownBytesMax = bytesMax;
+    this.#quotaOverride = bytesMax;
   }
 
   get #bytesMax(): number {
-    return this.#ownBytesMax ?? (this.#retention.isOn ? KV_BYTES_MAX : BYTES_MAX_WITHOUT_HISTORY);
+    return this.#quotaOverride ?? (this.#retention.isOn ? KV_BYTES_MAX : BYTES_MAX_WITHOUT_HISTORY);
   }
 
   get revision(): Revision {

@@ -23,7 +23,7 @@ const SUPERSEDED = 0x8000_0000;
 const LENGTH_MASK = 0x7fff_ffff;
 const SHARED_COPIES_BYTES = 8 * 1024;
 /** The maximum number of records that are copied into one shared buffer. */
-const COPIED_TOGETHER = 1_024;
+const RECORDS_PER_COPY_BUFFER = 1_024;
 /** At this size and above, a native copy is faster than a loop. */
 const LONG_COPY_BYTES = 512;
 
@@ -59,11 +59,11 @@ export class Records {
     const { key, value, lease } = record;
     const address = this.#cells.allocate(HEADER_BYTES + key.length + value.length);
     const { bytes, words, numbers } = this.#cells.pageOf(address);
-    const place = offsetInPage(address);
-    numbers[place] = record.modRevision;
-    numbers[place + 1] = record.createRevision;
-    numbers[place + 2] = record.version;
-    const word = place * 2;
+    const cellOffset = offsetInPage(address);
+    numbers[cellOffset] = record.modRevision;
+    numbers[cellOffset + 1] = record.createRevision;
+    numbers[cellOffset + 2] = record.version;
+    const word = cellOffset * 2;
     words[word + PREVIOUS] = previous;
     words[word + KEY_LENGTH] = key.length;
     words[word + VALUE_LENGTH] = value.length;
@@ -71,7 +71,7 @@ export class Records {
     const [high, low] = lease === NO_LEASE ? NO_LEASE_WORDS : leaseWords(lease);
     words[word + LEASE] = high;
     words[word + LEASE + 1] = low;
-    const start = place * 8 + HEADER_BYTES;
+    const start = cellOffset * 8 + HEADER_BYTES;
     bytes.set(key, start);
     bytes.set(value, start + key.length);
     return address;
@@ -145,9 +145,9 @@ export class Records {
    */
   compareKey(address: CellAddress, key: Uint8Array, equal = 0): number {
     const { bytes, words } = this.#cells.pageOf(address);
-    const place = offsetInPage(address);
-    const length = (words[place * 2 + KEY_LENGTH] as number) & LENGTH_MASK;
-    const start = place * 8 + HEADER_BYTES;
+    const cellOffset = offsetInPage(address);
+    const length = (words[cellOffset * 2 + KEY_LENGTH] as number) & LENGTH_MASK;
+    const start = cellOffset * 8 + HEADER_BYTES;
     const shorter = Math.min(length, key.length);
     let i = equal;
     while (i < shorter && bytes[start + i] === key[i]) i += 1;
@@ -157,9 +157,9 @@ export class Records {
 
   hasKey(address: CellAddress, key: Uint8Array): boolean {
     const { bytes, words } = this.#cells.pageOf(address);
-    const place = offsetInPage(address);
-    if (((words[place * 2 + KEY_LENGTH] as number) & LENGTH_MASK) !== key.length) return false;
-    const start = place * 8 + HEADER_BYTES;
+    const cellOffset = offsetInPage(address);
+    if (((words[cellOffset * 2 + KEY_LENGTH] as number) & LENGTH_MASK) !== key.length) return false;
+    const start = cellOffset * 8 + HEADER_BYTES;
     for (let i = key.length - 1; i >= 0; i--) if (bytes[start + i] !== key[i]) return false;
     return true;
   }
@@ -187,8 +187,8 @@ export class Records {
    */
   readAll(addresses: readonly CellAddress[], isKeyOnly = false): KeyValue[] {
     const kvs: KeyValue[] = [];
-    for (let from = 0; from < addresses.length; from += COPIED_TOGETHER)
-      this.#readSome(addresses, from, Math.min(addresses.length, from + COPIED_TOGETHER), isKeyOnly, kvs);
+    for (let from = 0; from < addresses.length; from += RECORDS_PER_COPY_BUFFER)
+      this.#readSome(addresses, from, Math.min(addresses.length, from + RECORDS_PER_COPY_BUFFER), isKeyOnly, kvs);
     return kvs;
   }
 
@@ -247,13 +247,13 @@ function hashRecord({ key, value, createRevision, modRevision, version, lease }:
 }
 
 function toKeyValue({ words, numbers }: Page, word: number, key: Uint8Array, value: Uint8Array): KeyValue {
-  const place = word / 2;
+  const cellOffset = word / 2;
   const kv = {
     key,
     value,
-    createRevision: compactNumber(numbers[place + 1] as number),
-    modRevision: compactNumber(numbers[place] as number),
-    version: compactNumber(numbers[place + 2] as number),
+    createRevision: compactNumber(numbers[cellOffset + 1] as number),
+    modRevision: compactNumber(numbers[cellOffset] as number),
+    version: compactNumber(numbers[cellOffset + 2] as number),
   };
   if (words[word + LEASE] === 0 && words[word + LEASE + 1] === 0) return kv;
   return { ...kv, lease: leaseOfWords(words[word + LEASE] as number, words[word + LEASE + 1] as number) };

@@ -93,7 +93,7 @@ export class WatchGroups {
     if (low >= high) return '';
     const middle = (low + high) >>> 1;
     const { end } = this.#ranges[middle] as WatchGroup;
-    const last = later(end, later(this.#findEnds(low, middle), this.#findEnds(middle + 1, high)));
+    const last = maxEnd(end, maxEnd(this.#findEnds(low, middle), this.#findEnds(middle + 1, high)));
     this.#ends[middle] = last;
     return last;
   }
@@ -114,7 +114,7 @@ function isBefore(key: string, end: string | undefined): boolean {
   return end === undefined || key < end;
 }
 
-function later(a: string | undefined, b: string | undefined): string | undefined {
+function maxEnd(a: string | undefined, b: string | undefined): string | undefined {
   if (a === undefined || b === undefined) return undefined;
   return a > b ? a : b;
 }

@@ -170,10 +170,10 @@ export class Watchers {
     const from = this.#startOfStep(keys);
     if (from === undefined) return;
     const due = [...this.#behind].filter((watch) => watch.next >= from);
-    const takers = new Map<WatchGroup, number>();
-    for (const { group } of due) takers.set(group, (takers.get(group) ?? 0) + 1);
-    const costOf = (group: WatchGroup): number => (takers.get(group) ?? 0) * DELIVERY_COST;
-    const { collected, overflowed, next } = this.#collect(from, countMax, (group) => takers.has(group), costOf);
+    const watchCounts = new Map<WatchGroup, number>();
+    for (const { group } of due) watchCounts.set(group, (watchCounts.get(group) ?? 0) + 1);
+    const costOf = (group: WatchGroup): number => (watchCounts.get(group) ?? 0) * DELIVERY_COST;
+    const { collected, overflowed, next } = this.#collect(from, countMax, (group) => watchCounts.has(group), costOf);
     this.#cursor = next;
     const given = due.filter((watch) => watch.next < next);
     this.#deliverRemaining(given, collected, next - 1);
@@ -253,15 +253,15 @@ export class Watchers {
     const sharing = new Map<WatchGroup, Map<Revision, WatchId[]>>();
     for (const { id, group, next } of watches) {
       if (!collected.has(group)) continue;
-      const ofGroup = sharing.get(group) ?? new Map<Revision, WatchId[]>();
-      sharing.set(group, ofGroup);
-      const ids = ofGroup.get(next);
-      if (ids === undefined) ofGroup.set(next, [id]);
+      const idsByRevision = sharing.get(group) ?? new Map<Revision, WatchId[]>();
+      sharing.set(group, idsByRevision);
+      const ids = idsByRevision.get(next);
+      if (ids === undefined) idsByRevision.set(next, [id]);
       else ids.push(id);
     }
-    for (const [group, ofGroup] of sharing) {
+    for (const [group, idsByRevision] of sharing) {
       const all = collected.get(group) ?? [];
-      for (const [next, ids] of ofGroup) {
+      for (const [next, ids] of idsByRevision) {
         const events =
           next <= (all[0] as KvEvent).kv.modRevision ? all : all.filter(({ kv }) => kv.modRevision >= next);
         if (events.length > 0) this.#output.push({ watches: ids, outcome: { kind: 'events', revision, events } });

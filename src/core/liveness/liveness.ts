@@ -21,7 +21,7 @@ import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import { formatEndpoint, sameEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { LivenessStats } from '../../model/node-stats.ts';
-import { echoOf, isWholeEcho, makeProbe, SHORT_ECHO_BYTES } from '../../wire/liveness/packet.ts';
+import { echoOf, isFullEcho, makeProbe, SHORT_ECHO_BYTES } from '../../wire/liveness/packet.ts';
 import type { LivenessConfig } from './config.ts';
 import { EchoLimiter } from './echo-limiter.ts';
 import type { LivenessEffect, LivenessInput } from './messages.ts';
@@ -126,9 +126,9 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     const known = this.#peers.get(id);
     if (known !== undefined) {
       if (sameEndpoint(known.endpoint, endpoint)) return;
-      this.#leaveAddress(known);
+      this.#removeFromAddressIndex(known);
       known.move(endpoint, now);
-      this.#enterAddress(known);
+      this.#addToAddressIndex(known);
       this.#deadlines.set(id, known.wakeAt);
       return;
     }
@@ -138,7 +138,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     }
     const peer = new WatchedPeer(id, endpoint, this.#config, now);
     this.#peers.set(id, peer);
-    this.#enterAddress(peer);
+    this.#addToAddressIndex(peer);
     this.#deadlines.set(id, peer.wakeAt);
     this.#stats.watched += 1;
     this.#stats.alive += 1;
@@ -148,7 +148,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
     this.#peers.delete(id);
-    this.#leaveAddress(peer);
+    this.#removeFromAddressIndex(peer);
     this.#deadlines.delete(id);
     this.#stats.watched -= 1;
     if (peer.alive) this.#stats.alive -= 1;
@@ -170,7 +170,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       this.#deadlines.set(peer.id, peer.wakeAt);
       return;
     }
-    if (isWholeEcho(bytes)) {
+    if (isFullEcho(bytes)) {
       this.#drop(candidates === undefined ? 'an echo from an unknown address' : 'an echo without a probe', effects);
       return;
     }
@@ -228,14 +228,14 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     }
   }
 
-  #enterAddress(peer: WatchedPeer): void {
+  #addToAddressIndex(peer: WatchedPeer): void {
     const key = addressKey(peer.endpoint);
     const sharing = this.#byAddress.get(key) ?? new Set();
     sharing.add(peer);
     this.#byAddress.set(key, sharing);
   }
 
-  #leaveAddress(peer: WatchedPeer): void {
+  #removeFromAddressIndex(peer: WatchedPeer): void {
     const key = addressKey(peer.endpoint);
     const sharing = this.#byAddress.get(key);
     sharing?.delete(peer);

@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import { isEchoOf, isWholeEcho } from '../../wire/liveness/packet.ts';
+import { isEchoOf, isFullEcho } from '../../wire/liveness/packet.ts';
 import type { LivenessConfig } from './config.ts';
 
 interface Probe {
@@ -109,14 +109,14 @@ export class WatchedPeer {
 
   /** Returns undefined if `bytes` is not the echo of an outstanding probe. */
   onEcho(bytes: Uint8Array, now: MonotonicMs): Verdict | undefined {
-    const whole = isWholeEcho(bytes);
+    const whole = isFullEcho(bytes);
     if (!whole && this.#echoesWhole) return undefined;
     const position = this.#probes.findIndex((probe) => isEchoOf(bytes, probe.bytes));
     const probe = this.#probes[position];
     if (probe === undefined) return undefined;
     this.#probes.splice(position, 1);
     this.#echoesWhole ||= whole;
-    this.#learn(now - probe.sentAt);
+    this.#recordRoundTrip(now - probe.sentAt);
     const isLate = probe.missAt === Number.POSITIVE_INFINITY;
     this.#counter = Math.max(-this.#config.retries, this.#counter - (isLate ? 2 : 1));
     if (this.#alive) return 'unchanged';
@@ -162,7 +162,7 @@ export class WatchedPeer {
     return this.#counter === this.#config.retries;
   }
 
-  #learn(roundTripMs: number): void {
+  #recordRoundTrip(roundTripMs: number): void {
     const weight = this.#config.averageWeight;
     this.#averageMs =
       this.#averageMs === undefined ? roundTripMs : this.#averageMs * (1 - weight) + roundTripMs * weight;

@@ -109,7 +109,7 @@ export function onHeartbeat(state: RaftState, from: MemberId, message: Heartbeat
 }
 
 function isWaitingForDisk({ diskSpace, install, outbox, clock }: RaftState): boolean {
-  const since = outbox.waitsSince ?? clock.now;
+  const since = outbox.oldestPendingSince ?? clock.now;
   return diskSpace === 'full' || install !== undefined || clock.now - since >= SLOW_WRITE_MS;
 }
 

@@ -95,7 +95,7 @@ export class Leadership {
     this.#stall = new CommitStall(state, this);
     this.#selfMatch = state.outbox.durableIndex;
     this.#nextHeartbeatAt = state.clock.now + state.config.heartbeatMs;
-    this.#alignPeers();
+    this.#syncPeers();
     // Start the first round immediately, so that responses to the `noop` count toward it.
     this.rounds.begin(state.clock.now);
     this.noopIndex = this.#append('noop', EMPTY_BYTES);
@@ -194,7 +194,7 @@ export class Leadership {
   /** Appends a configuration, which takes effect immediately, whether or not it is committed (raft.md 9.1). */
   #configure(configuration: Configuration): LogIndex {
     const index = this.#append('config', encodeConfiguration(configuration));
-    this.#alignPeers();
+    this.#syncPeers();
     this.#state.announceConfiguration();
     return index;
   }
@@ -290,7 +290,7 @@ export class Leadership {
     this.transfer.advance();
     this.#leaveJoint();
     if (state.role !== this) return;
-    if (this.#peers.some((peer) => peer.isRemovalDone(healthyMs))) this.#alignPeers();
+    if (this.#peers.some((peer) => peer.isRemovalDone(healthyMs))) this.#syncPeers();
     for (const peer of this.#peers) {
       const isOverdue = peer.state.kind === 'snapshot' && now - peer.state.since >= state.config.snapshotTimeoutMs;
       if (isOverdue) peer.becomeProbe();
@@ -314,11 +314,11 @@ export class Leadership {
     const isNoticeDue = now >= this.#commitNoticeAt;
     // Do not delay entries during a read or a transfer, because the peer that is serving the read or the next leader is
     // waiting for them.
-    const mayGather = !isRead && !isNoticeDue && !this.transfer.isUnderWay;
+    const mayBatch = !isRead && !isNoticeDue && !this.transfer.isUnderWay;
     let isNoticeOwed = false;
     this.#batchedUntil = Number.POSITIVE_INFINITY;
     for (const peer of this.#peers) {
-      const until = mayGather ? batchDeadline(state, peer) : now;
+      const until = mayBatch ? batchDeadline(state, peer) : now;
       if (until > now) this.#batchedUntil = Math.min(this.#batchedUntil, until);
       else {
         replicateTo(state, this, peer, isNoticeDue);
@@ -355,7 +355,7 @@ export class Leadership {
     if (reached <= state.commitIndex || state.log.termAt(reached) !== state.term) return;
     state.commitTo(reached as LogIndex);
     this.#stall.onProgress();
-    for (const peer of this.#peers) peer.isOutrun = peer.match < reached;
+    for (const peer of this.#peers) peer.missedLastCommit = peer.match < reached;
     this.#leaveJoint();
     if (state.role !== this) return;
     const { latest } = state.log;
@@ -504,7 +504,7 @@ export class Leadership {
    * Maintains a `Progress` for each member of the latest configuration. A removed member's `Progress` is kept until it
    * has learned of its removal.
    */
-  #alignPeers(): void {
+  #syncPeers(): void {
     const { log, self, configuration, clock, config } = this.#state;
     const kept = this.#peers.filter((peer) => isMember(configuration, peer.id) || !peer.isRemovalDone(clock.healthyMs));
     for (const id of membersOf(configuration)) {

@@ -58,7 +58,7 @@ export class Outbox {
   }
 
   /** The time at which the oldest pending batch was passed to storage, or undefined if all batches are durable. */
-  get waitsSince(): MonotonicMs | undefined {
+  get oldestPendingSince(): MonotonicMs | undefined {
     return this.#inFlight[0]?.since;
   }
 

@@ -44,7 +44,7 @@ export class Progress {
   /** The latest round that the peer has acknowledged. */
   echoedRound = 0;
   /** Whether the last commit was made without this peer's acknowledgement. */
-  isOutrun = false;
+  missedLastCommit = false;
   /** The time at which entries were last sent. */
   sentAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The time at which the peer last reported that it was waiting for its disk, as measured by `HealthyClock`. */

@@ -49,7 +49,7 @@ type Request = Extract<RaftInput, { requestId: RequestId }>;
 export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   readonly #state: RaftState;
   readonly #forwarded: ForwardedReads;
-  readonly #caution: TornWriteGuard | undefined;
+  readonly #tornWriteGuard: TornWriteGuard | undefined;
   /** Whether any inputs have arrived since the last tick. */
   #isFlushDue = true;
 
@@ -60,7 +60,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   constructor(config: RaftConfig, self: MemberId, recovered: RecoveredLog, random: Random, now: MonotonicMs) {
     this.#state = new RaftState(config, self, recovered, random, now);
     this.#forwarded = new ForwardedReads(this.#state);
-    this.#caution = createTornWriteGuard(recovered.tornTail, config.electionMs);
+    this.#tornWriteGuard = createTornWriteGuard(recovered.tornTail, config.electionMs);
     // A sole voter campaigns immediately, because there is no other leader that it could disrupt.
     if (this.#state.isOnlyVoter) this.#state.timeoutMs = 0;
   }
@@ -108,7 +108,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
    * 12.4).
    */
   get unsyncedSince(): MonotonicMs | undefined {
-    return this.#state.outbox.waitsSince;
+    return this.#state.outbox.oldestPendingSince;
   }
 
   /** Whether this leader's `noop` for the current term has been committed and emitted in a `commit` effect. */
@@ -359,7 +359,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
       case 'heartbeat':
         return state.send(from, { kind: 'heartbeatResp', term, readSeq: 0, durableLast: state.outbox.durableIndex });
       case 'voteReq':
-        return onVoteReq(state, from, message, this.#caution);
+        return onVoteReq(state, from, message, this.#tornWriteGuard);
       case 'preVoteReq':
       case 'preVoteResp':
       case 'voteResp':
@@ -381,11 +381,11 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     const { role } = state;
     switch (message.kind) {
       case 'preVoteReq':
-        return onPreVoteReq(state, from, message, this.#caution);
+        return onPreVoteReq(state, from, message, this.#tornWriteGuard);
       case 'preVoteResp':
         return onPreVoteResp(state, from, message);
       case 'voteReq':
-        return onVoteReq(state, from, message, this.#caution);
+        return onVoteReq(state, from, message, this.#tornWriteGuard);
       case 'voteResp':
         return onVote(state, from, message.granted);
       case 'appendReq':
@@ -470,7 +470,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     this.#forwarded.tick();
     if (state.role.kind === 'leader') return state.role.tick();
     if (state.timerLeftMs > TIMER_GRAIN_MS || !state.mayCampaign) return;
-    if (this.#isCautious() && !state.isOnlyVoter) return;
+    if (this.#isTornWriteGuardActive() && !state.isOnlyVoter) return;
     this.#withLeaderChangeCheck(() => startPreVote(state));
   }
 
@@ -478,8 +478,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
    * Returns true for a limited time after a torn write. During that time, this node does not campaign, because it may
    * be missing entries that it has acknowledged.
    */
-  #isCautious(): boolean {
-    return this.#caution !== undefined && this.#state.clock.healthyMs < this.#caution.untilHealthyMs;
+  #isTornWriteGuardActive(): boolean {
+    return this.#tornWriteGuard !== undefined && this.#state.clock.healthyMs < this.#tornWriteGuard.untilHealthyMs;
   }
 
   /** Emits the work that has accumulated during the turn. */
@@ -512,9 +512,11 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   #timerDeadline(): MonotonicMs {
     const state = this.#state;
     if (!state.mayCampaign) return Number.POSITIVE_INFINITY;
-    const cautionLeftMs =
-      this.#isCautious() && !state.isOnlyVoter ? (this.#caution?.untilHealthyMs ?? 0) - state.clock.healthyMs : 0;
-    const leftMs = Math.max(state.timerLeftMs, cautionLeftMs);
+    const guardLeftMs =
+      this.#isTornWriteGuardActive() && !state.isOnlyVoter
+        ? (this.#tornWriteGuard?.untilHealthyMs ?? 0) - state.clock.healthyMs
+        : 0;
+    const leftMs = Math.max(state.timerLeftMs, guardLeftMs);
     return state.clock.now + state.clock.sleepFor(Math.max(0, leftMs), state.config.electionMs / 2);
   }
 }

@@ -22,7 +22,7 @@ export const BATCH_INTERVAL_MS = 10;
  */
 export function batchDeadline(state: RaftState, peer: Progress): MonotonicMs {
   const { log, commitIndex } = state;
-  const isSpare = peer.isOutrun && peer.state.kind === 'replicate' && log.latest.index <= commitIndex;
+  const isSpare = peer.missedLastCommit && peer.state.kind === 'replicate' && log.latest.index <= commitIndex;
   if (!isSpare || peer.next > log.lastIndex || !isVoter(state.configuration, peer.id)) return Number.NEGATIVE_INFINITY;
   return peer.sentAt + BATCH_INTERVAL_MS;
 }
@@ -90,8 +90,9 @@ export function onAppendRejected(
   if (progress.kind !== 'probe' || message.rejectedPrev !== peer.next - 1) return;
   const limit = Math.min(message.hint.index, message.rejectedPrev - 1);
   // Terms below the base of the log are unknown, so probing there results in a snapshot transfer.
-  const meeting = limit < state.log.baseIndex ? limit : state.log.lastWithTermAtMost(limit, message.hint.term);
-  peer.becomeProbe((meeting + 1) as LogIndex);
+  const lastMatchingIndex =
+    limit < state.log.baseIndex ? limit : state.log.lastWithTermAtMost(limit, message.hint.term);
+  peer.becomeProbe((lastMatchingIndex + 1) as LogIndex);
 }
 
 /** Handles a heartbeat response from the peer by resending messages that may have been lost. */

@@ -69,7 +69,7 @@ export class Transfer {
     if (target === undefined) return refuse('INVALID_CHANGE', 'no other voter is reachable');
     if (!state.configuration.voters.includes(target)) return refuse('INVALID_CHANGE', `${target} is not a voter`);
     const progress = this.#leadership.progressOf(target);
-    if (progress === undefined || !this.#wasHeard(progress))
+    if (progress === undefined || !this.#isRecentlyActive(progress))
       return refuse('INVALID_CHANGE', `${target} is not reachable`);
     if (this.#attempt?.target === target) {
       this.#attempt.requestIds.push(requestId);
@@ -126,13 +126,13 @@ export class Transfer {
     for (const id of this.#state.configuration.voters) {
       if (avoid.includes(id)) continue;
       const progress = this.#leadership.progressOf(id);
-      if (progress === undefined || !this.#wasHeard(progress)) continue;
+      if (progress === undefined || !this.#isRecentlyActive(progress)) continue;
       if (best === undefined || progress.match > best.match) best = progress;
     }
     return best?.id;
   }
 
-  #wasHeard(progress: Progress): boolean {
+  #isRecentlyActive(progress: Progress): boolean {
     return this.#state.clock.healthyMs - progress.lastHeardAt <= this.#state.config.electionMs;
   }
 }

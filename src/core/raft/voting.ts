@@ -12,7 +12,7 @@ type PreVoteReq = Extract<RaftMessage, { kind: 'preVoteReq' }>;
 type VoteReq = Extract<RaftMessage, { kind: 'voteReq' }>;
 
 /** The number of election timeouts for which voting is restricted after a torn write (raft.md 11.4). */
-const CAUTION_TIMEOUTS = 6;
+const TORN_WRITE_TIMEOUTS = 6;
 
 /**
  * A temporary restriction after a torn write, which may have removed acknowledged entries from the log. While it
@@ -24,7 +24,7 @@ export interface TornWriteGuard {
 }
 
 export function createTornWriteGuard(tornTail: LogId | undefined, electionMs: number): TornWriteGuard | undefined {
-  return tornTail === undefined ? undefined : { claimed: tornTail, untilHealthyMs: CAUTION_TIMEOUTS * electionMs };
+  return tornTail === undefined ? undefined : { claimed: tornTail, untilHealthyMs: TORN_WRITE_TIMEOUTS * electionMs };
 }
 
 /** Responds to a pre-vote request, which never changes this node's state. */
@@ -32,12 +32,12 @@ export function onPreVoteReq(
   state: RaftState,
   from: MemberId,
   message: PreVoteReq,
-  caution: TornWriteGuard | undefined,
+  tornWriteGuard: TornWriteGuard | undefined,
 ): void {
   const refusal =
     message.nextTerm <= state.term
       ? 'the term is not newer'
-      : (logRefusal(state, message.lastLog, caution) ?? stickinessRefusal(state));
+      : (logRefusal(state, message.lastLog, tornWriteGuard) ?? stickinessRefusal(state));
   state.sendDurably(from, {
     kind: 'preVoteResp',
     // A granted pre-vote carries the term of the upcoming election. Otherwise, a candidate with a higher term than this
@@ -62,9 +62,9 @@ export function onVoteReq(
   state: RaftState,
   from: MemberId,
   message: VoteReq,
-  caution: TornWriteGuard | undefined,
+  tornWriteGuard: TornWriteGuard | undefined,
 ): void {
-  const refusal = voteRefusal(state, from, message, caution);
+  const refusal = voteRefusal(state, from, message, tornWriteGuard);
   if (refusal === undefined) {
     state.adoptTerm(message.term, from);
     state.timeoutMs = state.randomElectionTimeout();
@@ -82,7 +82,7 @@ function voteRefusal(
   state: RaftState,
   from: MemberId,
   message: VoteReq,
-  caution: TornWriteGuard | undefined,
+  tornWriteGuard: TornWriteGuard | undefined,
 ): string | undefined {
   if (message.term < state.term) return 'the term is stale';
   if (state.vote !== null && state.vote !== from) return 'already voted in this term';
@@ -90,18 +90,18 @@ function voteRefusal(
   // Check this even if the terms are equal, because a delayed rejection may have raised this node's term while the
   // leader's lease was still valid (P-74).
   if (!isLiveTransfer(state, message) && state.isBoundToLeader) return 'recently heard from a leader';
-  return logRefusal(state, message.lastLog, caution);
+  return logRefusal(state, message.lastLog, tornWriteGuard);
 }
 
 function stickinessRefusal(state: RaftState): string | undefined {
   return state.isBoundToLeader ? 'recently heard from a leader' : undefined;
 }
 
-function logRefusal(state: RaftState, lastLog: LogId, caution: TornWriteGuard | undefined): string | undefined {
+function logRefusal(state: RaftState, lastLog: LogId, tornWriteGuard: TornWriteGuard | undefined): string | undefined {
   if (isRemoved(state)) return 'the voter was removed';
   if (!state.log.isMatchedBy(lastLog)) return 'the log is behind';
-  if (caution === undefined || state.clock.healthyMs >= caution.untilHealthyMs) return undefined;
-  const { claimed } = caution;
+  if (tornWriteGuard === undefined || state.clock.healthyMs >= tornWriteGuard.untilHealthyMs) return undefined;
+  const { claimed } = tornWriteGuard;
   const reaches = lastLog.term > claimed.term || (lastLog.term === claimed.term && lastLog.index >= claimed.index);
   return reaches ? undefined : 'the log is behind a torn tail';
 }

@@ -95,7 +95,7 @@ export class Coordinates {
    * the sample was rejected.
    */
   learn(name: string, peer: NetworkCoordinate, seconds: number): boolean {
-    if (!isCredible(peer) || !(seconds >= 0 && seconds <= ROUND_TRIP_SECONDS_MAX)) {
+    if (!isPlausibleCoordinate(peer) || !(seconds >= 0 && seconds <= ROUND_TRIP_SECONDS_MAX)) {
       this.#rejected += 1;
       return false;
     }
@@ -115,7 +115,7 @@ export class Coordinates {
   }
 
   #keep(name: string, peer: NetworkCoordinate): void {
-    if (isCredible(peer)) this.#cache.set(name, peer);
+    if (isPlausibleCoordinate(peer)) this.#cache.set(name, peer);
     else this.#rejected += 1;
   }
 
@@ -151,7 +151,7 @@ export class Coordinates {
   }
 }
 
-function isCredible(peer: NetworkCoordinate): boolean {
+function isPlausibleCoordinate(peer: NetworkCoordinate): boolean {
   if (peer.vec.length !== DIMENSIONS || !isFiniteCoordinate(peer)) return false;
   const isNear = [...peer.vec, peer.adjustment, peer.height].every((part) => Math.abs(part) <= COMPONENT_SECONDS_MAX);
   // A negative error would give the peer's coordinate more weight than this node's can ever have. The height only has

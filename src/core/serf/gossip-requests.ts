@@ -125,10 +125,10 @@ export class GossipRequests {
   }
 
   #sendEvent({ name, payload, coalesce }: Request & { readonly kind: 'userEvent' }): string | undefined {
-    const made = this.#host.userEvents.create(name, payload, coalesce);
-    if (typeof made === 'string') return made;
-    this.#host.broadcasts.add('event', made.bytes);
-    this.deliverEvent(made.event);
+    const created = this.#host.userEvents.create(name, payload, coalesce);
+    if (typeof created === 'string') return created;
+    this.#host.broadcasts.add('event', created.bytes);
+    this.deliverEvent(created.event);
     return undefined;
   }
 

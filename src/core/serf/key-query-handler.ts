@@ -44,11 +44,11 @@ export interface KeyQueryHandlerOptions {
 }
 
 /** Responds to one query. It may be called in a later turn. */
-export type AnswerKeys = (payload: Uint8Array) => void;
+export type KeyQueryResponder = (payload: Uint8Array) => void;
 
 export class KeyQueryHandler {
   readonly #options: KeyQueryHandlerOptions;
-  readonly #pending: Map<number, AnswerKeys> = new Map();
+  readonly #pending: Map<number, KeyQueryResponder> = new Map();
   #lastSave = 0;
 
   constructor(options: KeyQueryHandlerOptions) {
@@ -56,7 +56,7 @@ export class KeyQueryHandler {
   }
 
   /** Returns false if the query is not a key query. */
-  onQuery(query: Query, answer: AnswerKeys): boolean {
+  onQuery(query: Query, answer: KeyQueryResponder): boolean {
     const operation = OPERATIONS.get(query.name);
     if (operation === undefined) return false;
     if (operation === 'list') answer(this.#list(query));
@@ -82,7 +82,7 @@ export class KeyQueryHandler {
     );
   }
 
-  #change(operation: Change, payload: Uint8Array | undefined, answer: AnswerKeys): void {
+  #change(operation: Change, payload: Uint8Array | undefined, answer: KeyQueryResponder): void {
     const { config, notify, save } = this.#options;
     const problem = this.#apply(operation, payload);
     if (problem !== undefined) {

@@ -46,7 +46,7 @@ export interface NameClaimExchangeHost {
    * Returns true if one of the two processes must stop. It returns false if name conflict resolution is disabled and
    * each has its own data.
    */
-  givesWay(hasOurData: boolean): boolean;
+  mustResolve(hasOurData: boolean): boolean;
   /** Called if both processes are alive and keep running. */
   shared(theirs: Endpoint, now: MonotonicMs): void;
   /** Called if this process must stop. */
@@ -78,14 +78,14 @@ interface Claimant extends GossipedClaim {
   incarnation: number;
   hasOurData: boolean;
   /** Whether the claimant responds to pings addressed to this node's name. */
-  isNamedSo: boolean;
+  respondsToOurName: boolean;
 }
 
 /**
  * The connection timeout. A machine that is up accepts or refuses a connection much faster than this, no matter how
  * busy the process is.
  */
-const OPEN_MS = 500;
+const CONNECT_TIMEOUT_MS = 500;
 /**
  * How long to wait for a ping ack from a peer that closed the stream without responding. This is enough for two pings.
  */
@@ -94,7 +94,7 @@ const MUTE_MS = 1_500;
  * The minimum interval between requests to one address. Gossip delivers a claim repeatedly, even after its process has
  * exited.
  */
-const ASK_AGAIN_MS = 1_000;
+const REQUEST_INTERVAL_MS = 1_000;
 /** The maximum number of claimants to track, which limits the memory that forged claims can use. */
 const CLAIMANTS_MAX = 16;
 
@@ -138,11 +138,11 @@ export class NameClaimExchange {
    * Handles the result of pinging `theirs` under this node's name. Returns false if no funknode at that address is
    * known to claim the name.
    */
-  onPinged(theirs: Endpoint, isNamedSo: boolean, now: MonotonicMs): boolean {
+  onPinged(theirs: Endpoint, respondsToOurName: boolean, now: MonotonicMs): boolean {
     const claimant = this.#claimants.get(formatEndpoint(theirs));
     if (claimant === undefined) return false;
-    claimant.isNamedSo = isNamedSo;
-    if (claimant.state === 'mute' && isNamedSo) this.#onOlder(claimant, now);
+    claimant.respondsToOurName = respondsToOurName;
+    if (claimant.state === 'mute' && respondsToOurName) this.#onOlder(claimant, now);
     else if (claimant.state === 'mute') this.#onGone(claimant);
     return true;
   }
@@ -217,7 +217,14 @@ export class NameClaimExchange {
       this.#deadlines.delete(settled.key);
     }
     const claim = { theirs, incarnation: 0, hasOurData: false };
-    const claimant: Claimant = { ...claim, key, ours: undefined, run: undefined, state: 'new', isNamedSo: false };
+    const claimant: Claimant = {
+      ...claim,
+      key,
+      ours: undefined,
+      run: undefined,
+      state: 'new',
+      respondsToOurName: false,
+    };
     this.#claimants.set(key, claimant);
     return claimant;
   }
@@ -240,10 +247,10 @@ export class NameClaimExchange {
 
   #ask(claimant: Claimant, now: MonotonicMs): void {
     claimant.state = 'asking';
-    this.#deadlines.set(claimant.key, now + ASK_AGAIN_MS);
+    this.#deadlines.set(claimant.key, now + REQUEST_INTERVAL_MS);
     this.#host.request(claimant.theirs, {
       bytes: encodeNameClaim({ kind: 'nameClaim', claim: this.#claimSentTo(claimant), to: claimant.run ?? '' }),
-      deadline: now + OPEN_MS,
+      deadline: now + CONNECT_TIMEOUT_MS,
       isPatient: true,
       answerBytesMax: NAME_CLAIM_BYTES_MAX,
       client: {
@@ -270,13 +277,13 @@ export class NameClaimExchange {
     if (reason !== CLOSED_UNANSWERED) return this.#onGone(claimant);
     claimant.state = 'mute';
     this.#deadlines.set(claimant.key, now + MUTE_MS);
-    if (claimant.isNamedSo) this.#onOlder(claimant, now);
+    if (claimant.respondsToOurName) this.#onOlder(claimant, now);
   }
 
   #judge(claimant: Claimant, theirs: NameClaim, now: MonotonicMs): void {
     const ours = this.#claimSentTo(claimant);
     claimant.state = 'beaten';
-    if (!this.#host.givesWay(claimant.hasOurData)) return this.#host.shared(claimant.theirs, now);
+    if (!this.#host.mustResolve(claimant.hasOurData)) return this.#host.shared(claimant.theirs, now);
     if (!outranks(theirs, ours)) return;
     const why = theirs.stage > ours.stage ? 'was there first' : 'has newer data or a lower address';
     this.#lose(claimant, why);

@@ -60,7 +60,7 @@ export class NameConflicts {
       request: host.request,
       refuteAbove: host.refuteAbove,
       onOlder: (at, now) => this.#beginVote(at, false, now),
-      givesWay: (hasOurData) => hasOurData || host.config.resolvesNameConflicts,
+      mustResolve: (hasOurData) => hasOurData || host.config.resolvesNameConflicts,
       shared: (theirs, now) => this.#onShared(name, address(), theirs, now),
       lost: (loss) => host.notify({ kind: 'nameLost', ...loss }),
     });

@@ -150,9 +150,9 @@ export class PendingQueries {
     const open = key === undefined ? undefined : this.#open.get(key);
     if (open === undefined) return false;
     const isAck = (response.flags & QUERY_FLAG_ACK) !== 0;
-    const heard = isAck ? open.acks : open.responses;
-    if (heard.has(response.from) || heard.size >= open.answersMax) return false;
-    heard.add(response.from);
+    const responders = isAck ? open.acks : open.responses;
+    if (responders.has(response.from) || responders.size >= open.answersMax) return false;
+    responders.add(response.from);
     if (isAck) open.listener.onAck(response.from);
     else open.listener.onResponse(response.from, response.payload ?? EMPTY_BYTES);
     return true;

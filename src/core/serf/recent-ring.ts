@@ -10,7 +10,7 @@ export interface RecentSlot<Item> {
 }
 
 /** The result of `remember`. `full` means that there are too many items with the same Lamport time. */
-export type Novelty = 'new' | 'seen' | 'tooOld' | 'full';
+export type RememberResult = 'new' | 'seen' | 'tooOld' | 'full';
 
 export interface RecentRingLimits {
   readonly times: number;
@@ -36,7 +36,7 @@ export class RecentRing<Item> {
   }
 
   /** Remembers `item` if it is new. `clock` is the clock's time after it has witnessed `lamportTime`. */
-  remember(lamportTime: number, clock: number, item: Item): Novelty {
+  remember(lamportTime: number, clock: number, item: Item): RememberResult {
     if (lamportTime < this.#minTime) return 'tooOld';
     if (clock > this.#limits.times && lamportTime < clock - this.#limits.times) return 'tooOld';
     const at = lamportTime % this.#limits.times;

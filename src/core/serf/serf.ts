@@ -451,8 +451,8 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
 
   #onJoined(requestId: RequestId, outcome: SwimOutcome, now: MonotonicMs): void {
     assert(outcome.kind !== 'left', 'a join must not complete with a leave result');
-    const isIn = outcome.kind === 'joined' && outcome.count > 0;
-    if (isIn && !this.isLeaving) this.#messageHandler.announceJoin(now);
+    const hasJoinedAny = outcome.kind === 'joined' && outcome.count > 0;
+    if (hasJoinedAny && !this.isLeaving) this.#messageHandler.announceJoin(now);
     this.#reply(requestId, outcome);
   }
 

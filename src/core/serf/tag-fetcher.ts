@@ -85,7 +85,7 @@ export class TagFetcher {
   #open = 0;
   #nextStartAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #nextWarningAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  #unwarned = 0;
+  #suppressedWarnings = 0;
   /** The number of sets that were fetched and accepted. */
   fetched = 0;
   /** The number of failed requests. */
@@ -215,11 +215,11 @@ export class TagFetcher {
 
   #warn(node: string, reason: string, now: MonotonicMs): void {
     if (now < this.#nextWarningAt) {
-      this.#unwarned += 1;
+      this.#suppressedWarnings += 1;
       return;
     }
     this.#nextWarningAt = now + BETWEEN_WARNINGS_MS;
-    this.#host.notify({ kind: 'tagsMissing', node, reason, unwarned: this.#unwarned });
-    this.#unwarned = 0;
+    this.#host.notify({ kind: 'tagsMissing', node, reason, unwarned: this.#suppressedWarnings });
+    this.#suppressedWarnings = 0;
   }
 }

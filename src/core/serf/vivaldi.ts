@@ -60,9 +60,9 @@ export function updateVivaldi(
 ): NetworkCoordinate {
   const estimate = distance(own, peer);
   const measured = Math.max(seconds, ZERO_BELOW);
-  const wrongness = Math.abs(estimate - measured) / measured;
+  const relativeError = Math.abs(estimate - measured) / measured;
   const weight = own.error / Math.max(own.error + peer.error, ZERO_BELOW);
-  const error = ERROR_SHARE * weight * wrongness + own.error * (1 - ERROR_SHARE * weight);
+  const error = ERROR_SHARE * weight * relativeError + own.error * (1 - ERROR_SHARE * weight);
   const force = FORCE_SHARE * weight * (measured - estimate);
   return applyForce({ ...own, error: Math.min(error, ERROR_MAX) }, force, peer, random);
 }

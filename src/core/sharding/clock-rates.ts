@@ -39,10 +39,10 @@ export class ClockRates {
     drift: number,
   ): boolean {
     const { term, sentAt, receivedAt: at, leaderNow } = grant;
-    const most = (1 + drift) / (1 - drift);
+    const maxRateRatio = (1 + drift) / (1 - drift);
     // After a long gap between grants, one of the machines may have been suspended, so earlier measurements cannot be
     // used to compare the rates.
-    const silenceMs = ((most - 1) * APART_MS) / 2;
+    const silenceMs = ((maxRateRatio - 1) * APART_MS) / 2;
     if (term !== this.#term || at - this.#heardAt > silenceMs) this.forget();
     this.#term = term;
     this.#heardAt = at;
@@ -50,8 +50,8 @@ export class ClockRates {
     if (!isFull) return false;
     const [first, last] = [this.#buckets[0] as Bounds, this.#buckets[BUCKETS] as Bounds];
     const passed = last.at - first.at;
-    const isFast = passed + last.low - first.high > passed * most;
-    const isSlow = passed + last.high - first.low < passed / most;
+    const isFast = passed + last.low - first.high > passed * maxRateRatio;
+    const isSlow = passed + last.high - first.low < passed / maxRateRatio;
     const wasApart = this.#isApart;
     this.#isApart = isFast || isSlow;
     this.#buckets.shift();

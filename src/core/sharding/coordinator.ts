@@ -89,7 +89,7 @@ export class Coordinator {
   /** Whether the last call to `evaluate` found nothing left to plan. */
   #isPlanDone = false;
   /** Whether the last plan matched the active map, and no rolling update makes the next plan depend on the time. */
-  #isAtRest = false;
+  #isStable = false;
 
   constructor(
     settings: { readonly config: ShardingConfig; readonly rules: OwnershipRules; readonly stats: ShardingStats },
@@ -191,7 +191,7 @@ export class Coordinator {
   onApplied(command: ShardCommand, now: number): void {
     const appendedAt = this.#inFlight?.kind === command.kind ? this.#inFlight.at : undefined;
     this.#inFlight = undefined;
-    this.#isAtRest = false;
+    this.#isStable = false;
     if (command.kind === 'shardPropose') {
       this.#isInherited = command.term !== this.#leadership.term;
       this.#acksFrom = this.#isInherited ? this.#readyAt : (appendedAt ?? now);
@@ -219,26 +219,26 @@ export class Coordinator {
     if (this.#applications.spared !== spared)
       effects.push({ kind: 'notify', event: { kind: 'applicationsSpared', spared: this.#applications.spared } });
     // Most of these deadlines pass without any change, because the holders have renewed in the meantime.
-    const isAsBefore = !changed && this.#isAtRest && isSameCandidates(candidates, this.#candidates);
-    const restsAt = this.#updateRestsAt(candidates, now);
+    const isUnchanged = !changed && this.#isStable && isSameCandidates(candidates, this.#candidates);
+    const updateIdleAt = this.#rollingUpdateIdleAt(candidates, now);
     this.#candidates = candidates;
-    this.#candidatesChangeAt = Math.min(candidates.nextChangeAt, restsAt);
+    this.#candidatesChangeAt = Math.min(candidates.nextChangeAt, updateIdleAt);
     this.#wake(this.#candidatesChangeAt);
-    if (isAsBefore && restsAt === NEVER) return;
+    if (isUnchanged && updateIdleAt === NEVER) return;
     this.#isPlanDone = this.#plan(candidates, now, effects);
     if (!this.#isPlanDone) this.#grants.noteChange();
-    this.#isAtRest = restsAt === NEVER && this.#inFlight === undefined && this.#maps.pending === undefined;
+    this.#isStable = updateIdleAt === NEVER && this.#inFlight === undefined && this.#maps.pending === undefined;
   }
 
   /**
    * Returns the time at which shards may be moved off live nodes again, even if the rolling update has not finished.
    */
-  #updateRestsAt({ eligible }: Candidates, now: number): number {
+  #rollingUpdateIdleAt({ eligible }: Candidates, now: number): number {
     const atMs = this.#wallMs?.(now);
     if (atMs === undefined) return NEVER;
     this.#arrivals = arrivalsAmong(eligible, (pair) => now - this.#grants.heardSince(pair), atMs);
     const update = rollingUpdate(eligible, this.#traits, { atMs, arrivals: this.#arrivals });
-    return update === undefined ? NEVER : now + Math.max(1, update.restsAtMs - atMs);
+    return update === undefined ? NEVER : now + Math.max(1, update.idleAtMs - atMs);
   }
 
   /** Returns a human-readable reason why shards may move soon, or undefined if none is known. */

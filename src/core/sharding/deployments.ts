@@ -24,7 +24,7 @@ export interface RollingUpdate {
   /** The candidates that do not belong to the newest deployment. */
   readonly older: ReadonlySet<NodeId>;
   /** The time, in Unix milliseconds, at which shards may be moved off live nodes again. */
-  readonly restsAtMs: number;
+  readonly idleAtMs: number;
 }
 
 /**
@@ -63,27 +63,27 @@ export function rollingUpdate(
   { atMs, arrivals = NO_ARRIVALS }: { readonly atMs: number; readonly arrivals?: Arrivals | undefined },
 ): RollingUpdate | undefined {
   const since = new Map<string, number>();
-  let restsAtMs = Number.NEGATIVE_INFINITY;
+  let idleAtMs = Number.NEGATIVE_INFINITY;
   // A node without traits is a hypothetical node from an operator's what-if request.
   const known = candidates.flatMap(({ node }) => {
-    const its = traits.get(node);
-    return its === undefined || arrivals.has(node) ? [] : [{ node, ...(its.deployment ?? NONE) }];
+    const nodeTraits = traits.get(node);
+    return nodeTraits === undefined || arrivals.has(node) ? [] : [{ node, ...(nodeTraits.deployment ?? NONE) }];
   });
   for (const { name, startedMs } of known) {
     since.set(name, Math.min(since.get(name) ?? Number.POSITIVE_INFINITY, startedMs));
     // Ignore a start time far in the future. It must come from an incorrect clock, and would block rebalancing until
     // then.
-    if (startedMs < atMs + UPDATE_STEP_MS) restsAtMs = Math.max(restsAtMs, startedMs + UPDATE_STEP_MS);
+    if (startedMs < atMs + UPDATE_STEP_MS) idleAtMs = Math.max(idleAtMs, startedMs + UPDATE_STEP_MS);
   }
-  if (since.size < 2) restsAtMs = Number.NEGATIVE_INFINITY;
+  if (since.size < 2) idleAtMs = Number.NEGATIVE_INFINITY;
   if (arrivals.size > 0 && candidates.some(({ node }) => traits.get(node)?.deployment !== undefined))
-    restsAtMs = Math.max(restsAtMs, ...arrivals.values());
-  if (restsAtMs <= atMs) return undefined;
+    idleAtMs = Math.max(idleAtMs, ...arrivals.values());
+  if (idleAtMs <= atMs) return undefined;
   const byAge = [...since].toSorted(
     ([a, aSince], [b, bSince]) => parseDeploymentNumber(b) - parseDeploymentNumber(a) || bSince - aSince,
   );
   const newest = byAge[0]?.[0];
-  return { older: new Set(known.filter(({ name }) => name !== newest).map(({ node }) => node)), restsAtMs };
+  return { older: new Set(known.filter(({ name }) => name !== newest).map(({ node }) => node)), idleAtMs };
 }
 
 /** A node without a deployment is considered older than any node with one. */
@@ -106,20 +106,20 @@ export function sharesInUpdate(
 ): number[] {
   const shares = [...fair];
   // A target with zero weight gives up its shards, even during an update.
-  const takers = targets.flatMap(({ kind, weight }, at) => (kind === 'candidate' && weight > 0 ? [at] : []));
+  const recipients = targets.flatMap(({ kind, weight }, at) => (kind === 'candidate' && weight > 0 ? [at] : []));
   const has = (at: number): number => held[at] as number;
   const most = (at: number): number => Math.max(has(at), Math.ceil(fair[at] as number));
   const sum = (of: readonly number[], amount: (at: number) => number): number =>
     of.reduce((all, at) => all + amount(at), 0);
-  let left = sum(takers, (at) => fair[at] as number);
+  let left = sum(recipients, (at) => fair[at] as number);
   const fill = (group: readonly number[], total: number): void => {
     const weights = group.map((at) => targets[at]?.weight ?? 1);
     const filled = computeShares({ weights, floors: group.map(has), total });
     for (const [i, at] of group.entries()) shares[at] = filled[i] as number;
     left -= total;
   };
-  const older = takers.filter((at) => targets[at]?.isOlder === true);
-  const newer = takers.filter((at) => targets[at]?.isOlder !== true);
+  const older = recipients.filter((at) => targets[at]?.isOlder === true);
+  const newer = recipients.filter((at) => targets[at]?.isOlder !== true);
   if (newer.length > 0) fill(newer, older.length === 0 ? left : Math.min(sum(newer, most), left - sum(older, has)));
   if (older.length > 0) fill(older, left);
   return shares;

@@ -188,7 +188,7 @@ export class Grants {
       return;
     }
     const before = this.#holders.get(renew.node);
-    const wasWilling = before?.wantsShards;
+    const wantedShardsBefore = before?.wantsShards;
     const wasSilent = before === undefined || this.#isSilent(before, now);
     const heard = this.#holders.hear(renew, now);
     if (heard.kind === 'ignored') return;
@@ -197,7 +197,7 @@ export class Grants {
       this.#onClaim(holder, renew, now, effects);
       return;
     }
-    if (heard.isNew || wasSilent || wasWilling !== holder.wantsShards) this.#hasChanged = true;
+    if (heard.isNew || wasSilent || wantedShardsBefore !== holder.wantsShards) this.#hasChanged = true;
     this.#answer(holder, renew, now, effects);
   }
 
@@ -282,7 +282,7 @@ export class Grants {
         continue;
       }
       watch(holder);
-      if (!this.#mayWin(holder, isOwner, now)) continue;
+      if (!this.#mayReceiveShards(holder, isOwner, now)) continue;
       const heldUntil = isOwner ? now : this.#flapping.heldUntil(holder.node);
       if (heldUntil > now) nextChangeAt = Math.min(nextChangeAt, heldUntil);
       (heldUntil > now ? held : candidates).push({ node: holder.node, boot: holder.boot });
@@ -511,7 +511,7 @@ export class Grants {
    * Returns true if the holder may be assigned shards. It must be renewing its lease, accept shards, and have a grant,
    * which proves that it is keeping up with the maps.
    */
-  #mayWin(holder: Holder, isOwner: boolean, now: number): boolean {
+  #mayReceiveShards(holder: Holder, isOwner: boolean, now: number): boolean {
     if (isOwner) return this.#statusOf(holder, now) === 'candidate';
     if (!holder.wantsShards || this.#isSilent(holder, now)) return false;
     if (this.#leftOut.has(keyOf(holder))) return false;

@@ -32,7 +32,7 @@ const SERVING = 1;
 const DRAINING = 2;
 const DRAINED = 3;
 const LEFT = 4;
-const LOADER_OPTIONS = 5;
+const LOADING = 5;
 
 export interface MapView {
   readonly active: ShardMap | undefined;
@@ -60,7 +60,7 @@ export class OwnShards {
   #epochs: Float64Array = new Float64Array(0);
   #numbering: Numbering = { shardCount: 0 };
   /** Whether this process has never been assigned a shard. */
-  #isBlank = true;
+  #hasNeverOwned = true;
   #servingCount = 0;
   #loadingCount = 0;
   #edition: ServingEdition = { shardCount: 0 };
@@ -120,8 +120,8 @@ export class OwnShards {
     this.#loadingCount = 0;
     const [status, ownerOf] = [this.#status, active?.ownerOf];
     const mayServeOthers = [undefined, false, true].some((byPending) => this.#rules.mayServe(false, byPending));
-    const [first, end] = this.#isBlank && !mayServeOthers ? findSpan(ownerOf, mine) : [0, slots];
-    this.#isBlank &&= first === end;
+    const [first, end] = this.#hasNeverOwned && !mayServeOthers ? findSpan(ownerOf, mine) : [0, slots];
+    this.#hasNeverOwned &&= first === end;
     for (let shard = first; shard < end; shard++) {
       const byActive = ownerOf !== undefined && ownerOf[shard] === mine;
       const before = status[shard] as number;
@@ -156,7 +156,7 @@ export class OwnShards {
   /** Marks these shards as ready to serve. Shards that have since been lost or have a different epoch are skipped. */
   onAcquired(shards: readonly ShardId[], epoch: LogIndex): void {
     for (const shard of shards) {
-      if (this.#status[shard] !== LOADER_OPTIONS || this.#epochs[shard] !== epoch) continue;
+      if (this.#status[shard] !== LOADING || this.#epochs[shard] !== epoch) continue;
       this.#status[shard] = SERVING;
       this.#servingCount += 1;
       this.#loadingCount -= 1;
@@ -241,7 +241,7 @@ export class OwnShards {
   ): void {
     const was = this.#status[shard] as number;
     const isSame = this.#epochs[shard] === epoch;
-    const isRunning = isSame && (was === SERVING || was === LOADER_OPTIONS);
+    const isRunning = isSame && (was === SERVING || was === LOADING);
     if (!isRunning) {
       const isResumed = isSame && (was === DRAINING || was === DRAINED);
       const last = started[started.length - 1];
@@ -249,8 +249,8 @@ export class OwnShards {
       group.shards.push(shard);
       group.from.push(isResumed ? { node: this.#self.node, boot: this.#self.boot, epoch } : formerOwner(shard));
     }
-    const isLoading = isRunning ? was === LOADER_OPTIONS : this.#startsLoading;
-    this.#status[shard] = isLoading ? LOADER_OPTIONS : SERVING;
+    const isLoading = isRunning ? was === LOADING : this.#startsLoading;
+    this.#status[shard] = isLoading ? LOADING : SERVING;
     this.#epochs[shard] = epoch;
     if (isLoading) this.#loadingCount += 1;
     else this.#servingCount += 1;
@@ -280,7 +280,7 @@ export class OwnShards {
     }
     this.#numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
     this.#servingCount = countOf(this.#status, SERVING);
-    this.#loadingCount = countOf(this.#status, LOADER_OPTIONS);
+    this.#loadingCount = countOf(this.#status, LOADING);
     this.#edition = { shardCount: slotCount(numbering) };
   }
 
@@ -328,7 +328,7 @@ function slotsIn(map: Numbering | undefined, numbering: Numbering): (slot: numbe
 function afterLoss(before: number, byActive: boolean): number {
   switch (before) {
     case SERVING:
-    case LOADER_OPTIONS:
+    case LOADING:
       return byActive ? DRAINING : LEFT;
     case DRAINING:
       return byActive ? DRAINING : LEFT;
@@ -357,10 +357,10 @@ function formerOwners(
     const owner = ownerIn(map, slot);
     if (owner === undefined) return undefined;
     const epoch = map.epochs[slot] as LogIndex;
-    const ofOwner = known.get(owner) ?? new Map<number, FormerOwner>();
-    known.set(owner, ofOwner);
-    const former = ofOwner.get(epoch) ?? { node: owner.node, boot: owner.boot, epoch };
-    ofOwner.set(epoch, former);
+    const byEpoch = known.get(owner) ?? new Map<number, FormerOwner>();
+    known.set(owner, byEpoch);
+    const former = byEpoch.get(epoch) ?? { node: owner.node, boot: owner.boot, epoch };
+    byEpoch.set(epoch, former);
     return former;
   };
 }
@@ -377,5 +377,5 @@ function countOf(status: Uint8Array, wanted: number): number {
 }
 
 function resetLoading(status: Uint8Array): void {
-  for (let slot = 0; slot < status.length; slot++) if (status[slot] === LOADER_OPTIONS) status[slot] = NOT_MINE;
+  for (let slot = 0; slot < status.length; slot++) if (status[slot] === LOADING) status[slot] = NOT_MINE;
 }

@@ -53,26 +53,26 @@ export function explainPlan({ request, active }: ReportRequest): ShardPlanReport
       settings.moveCap === 0
         ? Number(moved > 0)
         : Math.min(STEPS_MAX, Math.ceil(Math.max(capped, Number(moved > 0)) / settings.moveCap)),
-    notes: notesOn(request, settings),
+    notes: buildPlanNotes(request, settings),
   };
 }
 
 /** Returns, for each slot of the plan, the same shard's slot in the active map, or -1 if there is none. */
 function previousSlots(active: ShardMap | undefined, request: PlanRequest): Int32Array {
-  const places = new Int32Array(slotCount(request)).fill(-1);
-  if (active === undefined) return places;
+  const previousSlotOf = new Int32Array(slotCount(request)).fill(-1);
+  if (active === undefined) return previousSlotOf;
   for (const { count, before, after } of sharedShards(active, request)) {
-    for (let i = 0; i < count; i++) places[after + i] = before + i;
+    for (let i = 0; i < count; i++) previousSlotOf[after + i] = before + i;
   }
-  return places;
+  return previousSlotOf;
 }
 
 function listMoves(plan: Plan, { request, active }: ReportRequest): PlannedMoves[] {
-  const places = previousSlots(active, request);
+  const previousSlotOf = previousSlots(active, request);
   const present = new Set(request.candidates.map(({ node }) => node));
   const groups = new Map<string, { -readonly [K in keyof PlannedMoves]: PlannedMoves[K] } & { examples: number[] }>();
-  for (let slot = 0; slot < places.length; slot++) {
-    const at = places[slot] as number;
+  for (let slot = 0; slot < previousSlotOf.length; slot++) {
+    const at = previousSlotOf[slot] as number;
     const owner = at < 0 ? NO_STANDBY : (active?.ownerOf[at] ?? NO_STANDBY);
     const from = active?.owners[owner]?.node ?? '';
     const to = plan.owners[plan.ownerOf[slot] as number]?.node as NodeId;
@@ -153,11 +153,11 @@ function standbyMoves(
 ): Pick<ShardPlanReport, 'standbysMoved' | 'standbysMovedForZones'> {
   let standbysMoved = 0;
   let standbysMovedForZones = 0;
-  const places = previousSlots(active, request);
+  const previousSlotOf = previousSlots(active, request);
   const zoneOf = (node: NodeId | undefined): string =>
     node === undefined ? '' : (request.traits?.get(node)?.zone ?? '');
-  for (let slot = 0; slot < places.length; slot++) {
-    const at = places[slot] as number;
+  for (let slot = 0; slot < previousSlotOf.length; slot++) {
+    const at = previousSlotOf[slot] as number;
     const old = new Set((active?.standbys ?? []).map((column) => active?.owners[column[at] ?? NO_STANDBY]?.node));
     const owner = plan.owners[plan.ownerOf[slot] as number]?.node;
     const fresh = (plan.standbys ?? []).filter((column) => {
@@ -181,7 +181,7 @@ function fewestMoves(plan: Plan, { request, active }: ReportRequest): number {
   const numberings = [{ base: 0, count: request.shardCount }];
   if (request.nextShardCount !== undefined)
     numberings.push({ base: request.shardCount, count: request.nextShardCount });
-  const places = previousSlots(active, request);
+  const previousSlotOf = previousSlots(active, request);
   const targets = new Map(plan.owners.map(({ node }, i) => [node, i]));
   let fewest = 0;
   for (const { base, count } of numberings) {
@@ -190,7 +190,7 @@ function fewestMoves(plan: Plan, { request, active }: ReportRequest): number {
     const rules = expandRules(count, { targets, request, settings: base === 0 ? settings : DEFAULT_SHARD_SETTINGS });
     let total = 0;
     for (let shard = 0; shard < count; shard++) {
-      const at = places[base + shard] as number;
+      const at = previousSlotOf[base + shard] as number;
       const cost = rules.costs[shard] as number;
       total += cost;
       const node = at < 0 ? undefined : active?.owners[active.ownerOf[at] as number]?.node;
@@ -223,10 +223,10 @@ function expandRules(
     if (present.has(node)) pinnedTo.fill(targets.get(node) ?? -1, from, to + 1);
   const barred = new Map<number, ShardRange[]>();
   for (const [node, target] of targets) {
-    const its = { node, tags: request.traits?.get(node)?.tags };
+    const selectorInput = { node, tags: request.traits?.get(node)?.tags };
     barred.set(
       target,
-      settings.avoided.filter((rule) => ruleAppliesTo(rule.node, its, 'owner')),
+      settings.avoided.filter((rule) => ruleAppliesTo(rule.node, selectorInput, 'owner')),
     );
   }
   const isBarred = (shard: number, target: number): boolean =>
@@ -273,28 +273,33 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((all, one) => all + one, 0);
 }
 
-function notesOn({ candidates, traits, atMs, arrivals, isPaused }: PlanRequest, settings: ShardSettings): string[] {
+function buildPlanNotes(
+  { candidates, traits, atMs, arrivals, isPaused }: PlanRequest,
+  settings: ShardSettings,
+): string[] {
   const notes: string[] = [];
   if (isPaused === true)
     notes.push('moves are paused: non-urgent moves resume when all pauses have ended; run funkctl pause to list them');
   const update = traits && atMs !== undefined ? rollingUpdate(candidates, traits, { atMs, arrivals }) : undefined;
   if (atMs !== undefined && update !== undefined) {
-    const seconds = Math.ceil((update.restsAtMs - atMs) / 1_000);
+    const seconds = Math.ceil((update.idleAtMs - atMs) / 1_000);
     notes.push(
       'a rolling update is in progress: new nodes take over the shards of nodes that stop, and ' +
         `receive their full share in ${formatExactDuration(seconds * 1_000)} unless another node starts first`,
     );
   }
   const excluded = new Set(settings.excluded);
-  const takers = candidates.filter(({ node }) => !excluded.has(node)).map(({ node }) => node);
-  const zones = new Set(takers.map((node) => traits?.get(node)?.zone ?? ''));
+  const recipients = candidates.filter(({ node }) => !excluded.has(node)).map(({ node }) => node);
+  const zones = new Set(recipients.map((node) => traits?.get(node)?.zone ?? ''));
   const copies = settings.replicas + 1;
-  if (takers.length < copies)
-    notes.push(`the settings require ${copies} copies of each shard, but only ${takers.length} nodes accept shards`);
+  if (recipients.length < copies)
+    notes.push(
+      `the settings require ${copies} copies of each shard, but only ${recipients.length} nodes accept shards`,
+    );
   else if (zones.size > 1 && zones.size < copies)
     notes.push(`there are ${copies} copies of each shard and only ${zones.size} zones: some copies share a zone`);
   for (const node of new Set(settings.pins.map((pin) => pin.node))) {
-    if (!takers.includes(node))
+    if (!recipients.includes(node))
       notes.push(
         `shards are pinned to ${node}, which currently accepts no shards: they are placed as if they were not pinned`,
       );

@@ -193,8 +193,8 @@ function spreadSection(section: Section, context: SpreadContext): Uint16Array {
   const { settings, request } = context;
   // During a resize, costs and rules apply only to the old set of shards.
   const hasRules = settings.shardCosts.length + settings.pins.length + settings.avoided.length > 0;
-  const isRuled = hasRules && section.base === 0 && section.count === request.shardCount;
-  return isRuled ? spreadWithRules(section, context) : spreadPlain(section, context);
+  const usesRules = hasRules && section.base === 0 && section.count === request.shardCount;
+  return usesRules ? spreadWithRules(section, context) : spreadPlain(section, context);
 }
 
 function spreadPlain(section: Section, { request, previous, targets, isUpdating }: SpreadContext): Uint16Array {

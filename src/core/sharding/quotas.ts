@@ -95,8 +95,8 @@ function rankForLeftovers(
   const first = shares[open[0] ?? 0];
   if (wanted === undefined && open.every((i) => shares[i] === first)) return open;
   const fraction = (i: number): number => (shares[i] as number) - (quotas[i] as number);
-  const lacks = (i: number): number => Math.max(0, (quotas[i] as number) - (held[i] as number));
-  const pull = (i: number): number => ((wanted?.[i] ?? 0) > lacks(i) ? 1 : 0);
+  const deficit = (i: number): number => Math.max(0, (quotas[i] as number) - (held[i] as number));
+  const pull = (i: number): number => ((wanted?.[i] ?? 0) > deficit(i) ? 1 : 0);
   return open.sort((a, b) => {
     const byFraction = fraction(b) - fraction(a);
     return pull(b) - pull(a) || (Math.abs(byFraction) > ROUNDING ? byFraction : a - b);

@@ -66,18 +66,20 @@ export function changedSettings(
 /** Returns an error message for the first value that is out of range. */
 function validateChange(change: ShardSettingsChange, map: Numbering | undefined): string | undefined {
   const { replicas = 0, moveCap = 0, workerQuarantineMs = 0 } = change;
-  if (!isWhole(replicas, 0, REPLICAS_MAX))
+  if (!isIntegerInRange(replicas, 0, REPLICAS_MAX))
     return `the number of standbys must be from 0 to ${REPLICAS_MAX}, not ${replicas}`;
-  if (!isWhole(moveCap, 0, MOVE_CAP_MAX))
+  if (!isIntegerInRange(moveCap, 0, MOVE_CAP_MAX))
     return `the move cap must be from 0 (no cap) to ${MOVE_CAP_MAX}, not ${moveCap}`;
-  if (!isWhole(workerQuarantineMs, 0, WORKER_QUARANTINE_MS_MAX)) return 'the worker id quarantine must be 7d or less';
+  if (!isIntegerInRange(workerQuarantineMs, 0, WORKER_QUARANTINE_MS_MAX))
+    return 'the worker id quarantine must be 7d or less';
   for (const [node, weight = 1] of change.nodeWeights ?? []) {
     if (!isNodeId(node)) return `"${node}" is not a node id`;
     if (!(weight >= NODE_WEIGHT_MIN && weight <= NODE_WEIGHT_MAX))
       return `a node's weight must be from ${NODE_WEIGHT_MIN} to ${NODE_WEIGHT_MAX}; to give it no shards, exclude it`;
   }
   for (const { cost } of change.shardCosts ?? []) {
-    if (!isWhole(cost, 1, SHARD_COST_MAX)) return `a shard's cost must be from 1 to ${SHARD_COST_MAX}, not ${cost}`;
+    if (!isIntegerInRange(cost, 1, SHARD_COST_MAX))
+      return `a shard's cost must be from 1 to ${SHARD_COST_MAX}, not ${cost}`;
   }
   const rules = [...(change.pin ?? []), ...(change.avoid ?? []), ...(change.unavoid ?? [])];
   const nodes = [...rules.map((rule) => rule.node), ...(change.exclude ?? []), ...(change.include ?? [])];
@@ -85,7 +87,7 @@ function validateChange(change: ShardSettingsChange, map: Numbering | undefined)
   if (invalidId !== undefined) return `"${invalidId}" is not a node id`;
   const ranges: ShardRange[] = [...rules, ...(change.shardCosts ?? []), ...(change.unpin ?? [])];
   const most = map?.shardCount ?? SHARD_COUNT_MAX;
-  const wrong = ranges.find(({ from, to }) => !isWhole(from, 0, to) || !isWhole(to, 0, most - 1));
+  const wrong = ranges.find(({ from, to }) => !isIntegerInRange(from, 0, to) || !isIntegerInRange(to, 0, most - 1));
   return wrong === undefined
     ? undefined
     : `shard range ${wrong.from} to ${wrong.to} is invalid: shards are numbered from 0 to ${most - 1}`;
@@ -106,7 +108,7 @@ function resizedSettings(
           `a change to ${nextShardCount ?? settings.nextShardCount} shards is ` +
           'in progress: finish it with --done or --abort'
         );
-      if (!isWhole(resize.to, 1, SHARD_COUNT_MAX - shardCount))
+      if (!isIntegerInRange(resize.to, 1, SHARD_COUNT_MAX - shardCount))
         return (
           `old and new shards coexist during the change, and their total must not exceed ${SHARD_COUNT_MAX}: ` +
           `with ${shardCount} existing shards, the new count can be at most ${SHARD_COUNT_MAX - shardCount}`
@@ -188,6 +190,6 @@ function without<T extends ShardRange>(before: readonly T[], cuts: readonly Shar
   return ranges;
 }
 
-function isWhole(value: number, least: number, most: number): boolean {
+function isIntegerInRange(value: number, least: number, most: number): boolean {
   return Number.isInteger(value) && value >= least && value <= most;
 }

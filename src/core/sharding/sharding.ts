@@ -239,7 +239,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   step(input: ShardingInput, now: MonotonicMs, effects: ShardingEffect[]): void {
     this.#now = now;
     if (input.kind === 'leaderHeard' && !this.#lease.onLeaderHeard(now)) return;
-    this.#take(input, now, effects);
+    this.#handleInput(input, now, effects);
     this.#finish(now, effects);
   }
 
@@ -265,7 +265,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     );
   }
 
-  #take(input: ShardingInput, now: number, effects: ShardingEffect[]): void {
+  #handleInput(input: ShardingInput, now: number, effects: ShardingEffect[]): void {
     switch (input.kind) {
       case 'leadership':
         return this.#onLeadership(input, now, effects);

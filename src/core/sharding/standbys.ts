@@ -37,23 +37,23 @@ export interface StandbyRequest {
 /** Places the standbys, and returns one array per rank, indexed by shard. */
 export function placeStandbys(request: StandbyRequest): Uint16Array[] {
   if (request.replicas === 0) return [];
-  const places = new StandbyPlacement(request);
-  places.keepExisting();
-  places.fill();
-  for (let pass = 0; pass < BALANCING_PASSES && places.balance(); pass++);
-  return places.columns;
+  const placement = new StandbyPlacement(request);
+  placement.keepExisting();
+  placement.fill();
+  for (let pass = 0; pass < BALANCING_PASSES && placement.balance(); pass++);
+  return placement.columns;
 }
 
 /** Returns the maximum number of copies of a shard per zone, which is one if there are enough zones. */
 export function copiesPerZone(targets: readonly Target[], replicas: number): number {
   const zones = new Set<string>();
-  let takers = 0;
+  let candidateCount = 0;
   for (const target of targets) {
     if (target.kind !== 'candidate') continue;
     zones.add(target.zone);
-    takers += 1;
+    candidateCount += 1;
   }
-  return Math.ceil(Math.min(replicas + 1, Math.max(1, takers)) / Math.max(1, zones.size));
+  return Math.ceil(Math.min(replicas + 1, Math.max(1, candidateCount)) / Math.max(1, zones.size));
 }
 
 class StandbyPlacement {
@@ -159,17 +159,18 @@ class StandbyPlacement {
   #isAllowed(shard: number, target: number, rank: number): boolean {
     const { targets, ownerOf, isForbidden } = this.#request;
     const owner = ownerOf[shard] as number;
-    const place = targets[target];
-    if (place === undefined || place.kind === 'leaving' || target === owner || isForbidden(shard, target)) return false;
+    const targetInfo = targets[target];
+    if (targetInfo === undefined || targetInfo.kind === 'leaving' || target === owner || isForbidden(shard, target))
+      return false;
     // A silent node keeps its standby assignments until it is considered gone or is heard from again.
-    if (place.kind === 'pinned')
+    if (targetInfo.kind === 'pinned')
       return this.#request.standbysOf(shard).includes(target) && !this.#has(shard, target, rank);
-    let inZone = targets[owner]?.zone === place.zone ? 1 : 0;
+    let inZone = targets[owner]?.zone === targetInfo.zone ? 1 : 0;
     for (let other = 0; other < this.columns.length; other++) {
       const taken = this.columns[other]?.[shard] ?? NO_STANDBY;
       if (other === rank || taken === NO_STANDBY) continue;
       if (taken === target) return false;
-      if (targets[taken]?.zone === place.zone) inZone += 1;
+      if (targets[taken]?.zone === targetInfo.zone) inZone += 1;
     }
     return inZone < this.#perZone;
   }

@@ -23,16 +23,16 @@ export function assignWorkerIds(
   targets: readonly Target[],
   ids: WorkerIds,
 ): { readonly targets: Target[]; readonly owners: Owner[] } {
-  const named = targets.map(({ pair, from }) => {
+  const assigned = targets.map(({ pair, from }) => {
     const same = ids.before[from];
     if (same?.boot === pair.boot) return same;
     return ids.promised.length === 0 ? undefined : ids.promised[indexOfOwner(ids.promised, pair)];
   });
-  const nameless = named.reduce((count, owner) => count + (owner === undefined ? 1 : 0), 0);
-  if (nameless === 0) return { targets: targets as Target[], owners: named as Owner[] };
-  const fresh = freshWorkerIds(nameless, ids);
+  const unassignedCount = assigned.reduce((count, owner) => count + (owner === undefined ? 1 : 0), 0);
+  if (unassignedCount === 0) return { targets: targets as Target[], owners: assigned as Owner[] };
+  const fresh = freshWorkerIds(unassignedCount, ids);
   let next = 0;
-  const owners = named.map((owner, i) => {
+  const owners = assigned.map((owner, i) => {
     const workerId = owner?.workerId ?? fresh[next++];
     const { node, boot } = (targets[i] as Target).pair;
     return workerId === undefined ? undefined : (owner ?? { node, boot, workerId });

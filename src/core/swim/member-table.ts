@@ -128,13 +128,13 @@ export class MemberTable {
   }
 
   /**
-   * Returns the next row in probing order that satisfies `isWanted`, or undefined if there is none. Calls `onTurn` when
-   * the order wraps around.
+   * Returns the next row in probing order that satisfies `isWanted`, or undefined if there is none. Calls
+   * `onWrapAround` when the order wraps around.
    */
-  nextInOrder(isWanted: (row: Row) => boolean, onTurn: () => void): Row | undefined {
+  nextInOrder(isWanted: (row: Row) => boolean, onWrapAround: () => void): Row | undefined {
     for (let checked = 0; checked < this.#order.length; checked++) {
       if (this.#cursor >= this.#order.length) {
-        onTurn();
+        onWrapAround();
         this.#cursor = 0;
       }
       const row = this.#order[this.#cursor];

@@ -39,24 +39,24 @@ export class Neighbours {
    */
   #avoided: { readonly name: string; readonly changedAt: MonotonicMs } | undefined;
   /** The streams from members that have chosen this node as their neighbor, keyed by name. */
-  readonly #before: Map<string, StreamId> = new Map();
+  readonly #incomingStreams: Map<string, StreamId> = new Map();
   /** The member table's change count when `#next` was last chosen. */
-  #chosenAt = 0;
+  #changesAtLastChoice = 0;
 
   constructor(context: SwimContext, streams: Streams, refusals: Refusals) {
     this.#context = context;
     this.#streams = streams;
     this.#refusals = refusals;
     refusals.onAnswered = () => {
-      this.#chosenAt = -1;
+      this.#changesAtLastChoice = -1;
     };
   }
 
   /** Updates the neighbor if the membership has changed. It must be called at the end of each turn. */
   settle(): void {
     const { changes } = this.#context.table;
-    if (changes === this.#chosenAt) return;
-    this.#chosenAt = changes;
+    if (changes === this.#changesAtLastChoice) return;
+    this.#changesAtLastChoice = changes;
     const name = this.#choose();
     if (name === this.#next?.name) return;
     if (this.#next !== undefined) this.#streams.end(this.#next.stream);
@@ -68,17 +68,17 @@ export class Neighbours {
    * undefined if too many streams are already open.
    */
   accept(name: string, stream: StreamId): HeldStream | undefined {
-    const older = this.#before.get(name);
+    const older = this.#incomingStreams.get(name);
     if (older !== undefined) {
-      this.#before.delete(name);
+      this.#incomingStreams.delete(name);
       this.#streams.end(older);
     }
-    if (this.#before.size >= ACCEPTED_MAX || this.#context.isLeaving) return undefined;
-    this.#before.set(name, stream);
+    if (this.#incomingStreams.size >= ACCEPTED_MAX || this.#context.isLeaving) return undefined;
+    this.#incomingStreams.set(name, stream);
     return {
       onClosed: () => {
-        if (this.#before.get(name) !== stream) return;
-        this.#before.delete(name);
+        if (this.#incomingStreams.get(name) !== stream) return;
+        this.#incomingStreams.delete(name);
         this.#refusals.doubt(name);
       },
     };
@@ -86,7 +86,7 @@ export class Neighbours {
 
   check(): void {
     assert(
-      this.#before.size <= ACCEPTED_MAX,
+      this.#incomingStreams.size <= ACCEPTED_MAX,
       'the number of members that have this node as a neighbor must not exceed its limit',
     );
     assert(this.#next === undefined || !this.#context.isSelf(this.#next.name), 'a node must not be its own neighbor');
@@ -104,7 +104,7 @@ export class Neighbours {
       if (name > config.name && (next === undefined || name < next)) next = name;
     }
     const chosen = next ?? first;
-    if (chosen === undefined || this.#refusals.isDoubted(chosen)) return undefined;
+    if (chosen === undefined || this.#refusals.isBeingChecked(chosen)) return undefined;
     const isAvoided = chosen === this.#avoided?.name && table.get(chosen)?.changedAt === this.#avoided.changedAt;
     return isAvoided ? undefined : chosen;
   }

@@ -28,11 +28,11 @@ const NACK_VERSION = 4;
 
 /**
  * While a ping is outstanding, the prober wakes up periodically to detect whether this process has been paused. The
- * first wake-up is after `WATCH_MS`, which is also the tolerated delay. Each later one is scheduled after an eighth of
- * the time that has elapsed since the ping. A measured round-trip time is therefore off by at most an eighth.
+ * first wake-up is after `PAUSE_CHECK_MS`, which is also the tolerated delay. Each later one is scheduled after an
+ * eighth of the time that has elapsed since the ping. A measured round-trip time is therefore off by at most an eighth.
  */
-const WATCH_MS = 5;
-const WATCH_PARTS = 8;
+const PAUSE_CHECK_MS = 5;
+const PAUSE_CHECK_DIVISOR = 8;
 
 interface Probe {
   readonly row: Row;
@@ -88,7 +88,7 @@ export class Prober {
   onAck(ack: Ack): boolean {
     const probe = this.#probe;
     if (probe === undefined || ack.sequence !== probe.ping.sequence) return false;
-    this.#watch(probe);
+    this.#checkForPause(probe);
     const isTimed = probe.phase === 'direct' && !probe.wasPaused;
     const roundTripMs = isTimed ? this.#context.now - probe.sentAt : undefined;
     if (roundTripMs !== undefined) this.#context.roundTrips.observe(roundTripMs);
@@ -108,7 +108,7 @@ export class Prober {
 
   tick(): void {
     const { config, now } = this.#context;
-    if (this.#probe?.phase === 'direct') this.#watch(this.#probe);
+    if (this.#probe?.phase === 'direct') this.#checkForPause(this.#probe);
     if (this.#probe !== undefined && this.#probe.phase === 'direct' && this.#probe.directUntil <= now) {
       this.#probeIndirectly(this.#probe);
     }
@@ -161,7 +161,7 @@ export class Prober {
       nacksExpected: 0,
       nacksReceived: 0,
       answeredByTcp: false,
-      watchAt: now + WATCH_MS,
+      watchAt: now + PAUSE_CHECK_MS,
       wasPaused: false,
     };
     stats.probes += 1;
@@ -214,11 +214,11 @@ export class Prober {
    * Detects whether this process has been paused. An ack may wait in the socket buffer during a pause, so the
    * round-trip time is not recorded in that case.
    */
-  #watch(probe: Probe): void {
+  #checkForPause(probe: Probe): void {
     const { now } = this.#context;
     if (now < probe.watchAt) return;
-    if (now - probe.watchAt > WATCH_MS) probe.wasPaused = true;
-    probe.watchAt = now + Math.max(WATCH_MS, (now - probe.sentAt) / WATCH_PARTS);
+    if (now - probe.watchAt > PAUSE_CHECK_MS) probe.wasPaused = true;
+    probe.watchAt = now + Math.max(PAUSE_CHECK_MS, (now - probe.sentAt) / PAUSE_CHECK_DIVISOR);
   }
 
   #judge(probe: Probe): void {

@@ -49,7 +49,7 @@ interface RefusalCheck {
   /** The member's address when the check started. A member that has moved is not probed at its old address. */
   readonly endpoint: Endpoint;
   /** Whether another member has already seen refusals for `refusalMs`, in which case a single refusal is enough. */
-  readonly isSecond: boolean;
+  readonly isConfirmation: boolean;
   /** The time at which the first refused probe was sent. */
   refusedSince: MonotonicMs | undefined;
   tries: number;
@@ -87,7 +87,7 @@ export class Refusals {
     this.#begin(name, false);
   }
 
-  isDoubted(name: string): boolean {
+  isBeingChecked(name: string): boolean {
     return this.#checks.has(name);
   }
 
@@ -96,7 +96,7 @@ export class Refusals {
    */
   confirm(name: string): void {
     const known = this.#checks.get(name);
-    if (known !== undefined && !known.isSecond) this.#end(known);
+    if (known !== undefined && !known.isConfirmation) this.#end(known);
     this.#begin(name, true);
   }
 
@@ -121,7 +121,7 @@ export class Refusals {
     else if (!isRefused) {
       if (open.tries < TRIES) this.#probePort(open);
       else this.#end(open);
-    } else if (open.isSecond) this.#declareDead(open);
+    } else if (open.isConfirmation) this.#declareDead(open);
     else if (open.refusedSince === undefined) {
       open.refusedSince = open.askedAt;
       this.#deadlines.set(open.row.name, open.askedAt + config.refusalMs);
@@ -152,7 +152,7 @@ export class Refusals {
     assert(this.#deadlines.size <= this.#checks.size, 'a deadline must not outlive its refusal check');
   }
 
-  #begin(name: string, isSecond: boolean): void {
+  #begin(name: string, isConfirmation: boolean): void {
     const { config, isLeaving, table } = this.#context;
     const row = table.get(name);
     if (row === undefined || !isPresent(row.state) || this.#context.isSelf(name) || isLeaving) return;
@@ -161,7 +161,7 @@ export class Refusals {
     const fresh: RefusalCheck = {
       row,
       endpoint,
-      isSecond,
+      isConfirmation,
       refusedSince: undefined,
       tries: 0,
       rounds: 0,

@@ -33,7 +33,7 @@ import type { Streams } from './streams.ts';
  */
 const PINGS = 3;
 /** The minimum interval between checks for the same name. Gossip may repeat a stale claim in every packet. */
-const SILENT_MS = 1_000;
+const RECHECK_INTERVAL_MS = 1_000;
 
 interface Tombstone {
   readonly name: string;
@@ -115,9 +115,9 @@ export class Tombstones {
     const stone = this.#tombstones.get(claim.name);
     if (stone === undefined || claim.incarnation > stone.incarnation || now - stone.since > config.tombstoneMs)
       return false;
-    if (now - stone.silentAt < SILENT_MS || isLeaving) return true;
-    const underWay = this.#checks.get(claim.name);
-    if (underWay === undefined || !sameAddress(underWay.claim, claim)) this.#startCheck(claim, from);
+    if (now - stone.silentAt < RECHECK_INTERVAL_MS || isLeaving) return true;
+    const pendingCheck = this.#checks.get(claim.name);
+    if (pendingCheck === undefined || !sameAddress(pendingCheck.claim, claim)) this.#startCheck(claim, from);
     return true;
   }
 
@@ -184,10 +184,10 @@ export class Tombstones {
     const { config, now } = this.#context;
     const { name } = check.claim;
     const { incarnation } = present(this.#tombstones.get(name), 'an address check must refer to a tombstone');
-    const doubt = encodeSuspect({ kind: 'suspect', incarnation, node: name, from: config.name });
+    const suspectMessage = encodeSuspect({ kind: 'suspect', incarnation, node: name, from: config.name });
     check.pings += 1;
     this.#deadlines.set(name, now + config.probeTimeoutMs);
-    this.#dependencies.outbox.send(check.endpoint, doubt, check.ping);
+    this.#dependencies.outbox.send(check.endpoint, suspectMessage, check.ping);
   }
 
   #pingByTcp(check: AddressCheck): void {

@@ -41,7 +41,7 @@ export class EtcdCertificates {
   #debounceTimer: NodeJS.Timeout | undefined;
   readonly #onTouched = (): void => {
     clearTimeout(this.#debounceTimer);
-    this.#debounceTimer = setTimeout(() => void this.#readAgain(), DEBOUNCE_MS).unref();
+    this.#debounceTimer = setTimeout(() => void this.#reload(), DEBOUNCE_MS).unref();
   };
 
   /** Loads the certificates. Rejects if a file is unreadable or does not match the other files. */
@@ -81,7 +81,7 @@ export class EtcdCertificates {
     return [caFile, certFile, keyFile].filter((path) => path !== undefined);
   }
 
-  async #readAgain(): Promise<void> {
+  async #reload(): Promise<void> {
     try {
       const loaded = await load(this.#files, { isReload: true });
       if (loaded.content === this.#loaded.content) return;

@@ -41,7 +41,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   readonly deadline: number;
   isOver = false;
   /** Whether the client has finished sending. */
-  isInputOver = false;
+  isInputClosed = false;
 
   onMessage: ((message: Uint8Array) => void) | undefined = undefined;
   onEnd: (() => void) | undefined = undefined;
@@ -103,9 +103,9 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   /** Handles a DATA frame of `size` bytes, whose payload without padding extends from `from` to `to`. */
   receive(bytes: Buffer, from: number, to: number, size: number, isEnd: boolean): void {
     this.receiveWindow -= size;
-    if (this.isInputOver) return this.#host.resetCall(this, ERROR.streamClosed);
+    if (this.isInputClosed) return this.#host.resetCall(this, ERROR.streamClosed);
     if (this.receiveWindow < 0) return this.#host.resetCall(this, ERROR.flowControl);
-    this.isInputOver = isEnd;
+    this.isInputClosed = isEnd;
     if (this.isOver) return;
     if (isEnd && this.#reader === undefined && this.#isWhole(bytes, from, to)) {
       this.#start(bytes.subarray(from + PREFIX_BYTES, to));
@@ -119,8 +119,8 @@ export class Call implements GrpcCall, Incoming, Outgoing {
 
   /** Handles the end of the client's stream when its last frame is a HEADERS frame. */
   receiveEnd(): void {
-    if (this.isInputOver) return this.#host.resetCall(this, ERROR.streamClosed);
-    this.isInputOver = true;
+    if (this.isInputClosed) return this.#host.resetCall(this, ERROR.streamClosed);
+    this.isInputClosed = true;
     if (!this.isOver) this.#deliver();
   }
 
@@ -217,7 +217,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
 
   /** Whether a message is partially received, or a unary request has not arrived yet. */
   get #isAwaitingInput(): boolean {
-    if (this.isInputOver || this.#isPaused) return false;
+    if (this.isInputClosed || this.#isPaused) return false;
     return this.#method.kind === 'unary' || (this.#reader?.unread ?? 0) > 0;
   }
 
@@ -249,7 +249,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     if (reader?.problem !== undefined) return this.cancel(reader.problem);
     reader?.keep();
     if (this.#isPaused) return;
-    if (!this.isInputOver) this.#host.windows.refill(this, reader?.missing ?? 0);
+    if (!this.isInputClosed) this.#host.windows.refill(this, reader?.missing ?? 0);
     else if ((reader?.unread ?? 0) > 0) this.#refuse('the last message is truncated');
     else this.#finishInput();
   }

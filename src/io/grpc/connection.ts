@@ -215,7 +215,7 @@ export class Connection implements CallHost, FrameSink {
 
   closeCall(call: Call): void {
     this.#forget(call);
-    if (!call.isInputOver) this.#writeNumbers(FRAME.rstStream, call.id, ERROR.none);
+    if (!call.isInputClosed) this.#writeNumbers(FRAME.rstStream, call.id, ERROR.none);
   }
 
   resetCall(call: Call, errorCode: number): void {

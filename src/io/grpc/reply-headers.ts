@@ -139,10 +139,10 @@ function field(kind: number, name: string, value: string): Buffer {
 
 /** Encodes an integer (RFC 7541 5.1). */
 function integer(kind: number, prefixBits: number, value: number): Buffer {
-  const most = (1 << prefixBits) - 1;
-  if (value < most) return Buffer.from([kind | value]);
-  const bytes = [kind | most];
-  let rest = value - most;
+  const prefixMax = (1 << prefixBits) - 1;
+  if (value < prefixMax) return Buffer.from([kind | value]);
+  const bytes = [kind | prefixMax];
+  let rest = value - prefixMax;
   for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes.push((rest & 0x7f) | 0x80);
   return Buffer.from([...bytes, rest]);
 }

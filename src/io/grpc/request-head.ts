@@ -41,7 +41,7 @@ export function readRequestHead(fields: readonly HeaderField[]): RequestHead | u
     refusal:
       timeoutMs === undefined
         ? { code: STATUS.internal, message: `malformed grpc-timeout: ${timeout}` }
-        : refusalOfEncoding(metadata.get('grpc-encoding')),
+        : validateEncoding(metadata.get('grpc-encoding')),
   };
 }
 
@@ -83,7 +83,7 @@ function parseTimeout(text: string | undefined): number | undefined {
   return amount === undefined ? undefined : Number(amount) * (UNIT_MS[unit] as number);
 }
 
-function refusalOfEncoding(encoding: string | undefined): GrpcStatus | undefined {
+function validateEncoding(encoding: string | undefined): GrpcStatus | undefined {
   if (encoding === undefined || encoding === 'identity') return undefined;
   return {
     code: STATUS.unimplemented,

@@ -38,7 +38,7 @@ export interface ChosenFloor {
 }
 
 /** The inputs for choosing the floor. Numeric times are in Unix milliseconds. */
-export interface FloorFacts {
+export interface FloorInputs {
   readonly nowMs: number;
   /** The time that the operator specified, if any. */
   readonly stated: Date | undefined;
@@ -47,7 +47,7 @@ export interface FloorFacts {
 }
 
 /** @throws {TokenFloorError} */
-export function chooseFloor({ nowMs, stated, takenAtMs }: FloorFacts): ChosenFloor {
+export function chooseFloor({ nowMs, stated, takenAtMs }: FloorInputs): ChosenFloor {
   if (stated !== undefined) {
     const timeMs = stated.getTime();
     if (isInRange(timeMs)) return { timeMs, isStated: true };

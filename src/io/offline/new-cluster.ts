@@ -20,7 +20,7 @@ import { EMPTY_CONFIGURATION, type SnapshotMeta } from '../../model/log.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
 import type { BackupFile } from '../../wire/raft/backup-file.ts';
 import { type ChosenFloor, checkFloor } from './floor-time.ts';
-import { putFreshData } from './new-directory.ts';
+import { installFreshData } from './new-directory.ts';
 import { randomHex } from '../storage/node-storage.ts';
 import { SystemRandom } from '../system-random.ts';
 
@@ -117,10 +117,10 @@ export interface NewClusterOptions {
 export function initializeNewCluster(
   disk: DiskPort,
   folder: string,
-  beginning: NewClusterOptions,
+  clusterOptions: NewClusterOptions,
   aside: string | undefined,
 ): RecoveredCluster {
-  const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, segmentBytes } = beginning;
+  const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, segmentBytes } = clusterOptions;
   const dataId = names.voters.get(nodeId);
   const voters = [...names.voters.keys()];
   if (dataId === undefined)
@@ -138,7 +138,7 @@ export function initializeNewCluster(
     configuration: { ...EMPTY_CONFIGURATION, voters: members, ...joint },
     configurationIndex: base.index,
   };
-  putFreshData(disk, folder, { identity: { nodeId, dataId, createdAt: now }, meta, image, segmentBytes }, aside);
+  installFreshData(disk, folder, { identity: { nodeId, dataId, createdAt: now }, meta, image, segmentBytes }, aside);
   return {
     nodeId,
     clusterId: names.clusterId,

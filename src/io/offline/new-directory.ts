@@ -25,7 +25,12 @@ export interface FreshContents {
  * Installs the new data and moves the old data to `quarantine/<aside>`. `aside` is undefined if there is no old data.
  * If this throws `DiskFailedError`, either the directory is unchanged or the next start completes the operation.
  */
-export function putFreshData(disk: DiskPort, folder: string, contents: FreshContents, aside: string | undefined): void {
+export function installFreshData(
+  disk: DiskPort,
+  folder: string,
+  contents: FreshContents,
+  aside: string | undefined,
+): void {
   const incoming = `${folder}/${INCOMING}`;
   for (const path of [incoming, `${incoming}/wal`, `${incoming}/snap`]) disk.makeFolder(path);
   writeFileDurably(disk, incoming, 'IDENTITY', encodeIdentity(contents.identity));

@@ -10,13 +10,13 @@ import { copyOfLog, type RecoveredState, recoveredState } from '../../core/clust
 import type { Backup } from '../../model/backup.ts';
 import type { ClusterId, LogIndex, NodeId, DataId, Term } from '../../model/ids.ts';
 import type { BackupFile } from '../../wire/raft/backup-file.ts';
-import { finishMovingAside, isMoveUnderWay } from '../storage/quarantine.ts';
+import { finishMovingAside, isMoveInProgress } from '../storage/quarantine.ts';
 import {
   lockFolder,
   makeFolder,
   peekDirectory,
   quarantineName,
-  holdsNode,
+  containsNodeData,
   readDirectory,
   type SetAside,
   setDirectoryAside,
@@ -75,7 +75,7 @@ export interface Inspection extends RecoveredState {
 /** Reads a data directory without modifying or locking it. Throws the same errors as starting the node would. */
 export function inspectDirectory(folder: string): Inspection {
   checkCall({ folder: text }, folder);
-  if (isMoveUnderWay(new SystemDisk(), folder)) {
+  if (isMoveInProgress(new SystemDisk(), folder)) {
     const what = `a command that moves the data in ${folder} was interrupted`;
     throw new NothingToRecoverError(`${what}: to complete it, run it again or start the node`);
   }
@@ -90,7 +90,7 @@ export function inspectDirectory(folder: string): Inspection {
 /** Throws {@link NothingToRecoverError} if the directory contains no node data, whether intact or damaged. */
 export function requireNodeData(folder: string): void {
   checkCall({ folder: text }, folder);
-  if (!holdsNode(folder)) throw new NothingToRecoverError(`${folder} contains no node data`);
+  if (!containsNodeData(folder)) throw new NothingToRecoverError(`${folder} contains no node data`);
 }
 
 /** @deprecated Use {@link requireNodeData}. */
@@ -187,8 +187,8 @@ export async function forceNewCluster(
     if (shared !== undefined && belongsToCluster(folder, names.clusterId))
       throw new NothingToRecoverError(`node ${nodeId} already belongs to the new cluster ${names.clusterId}: start it`);
     const earlierIndex = highestSnapshotIndex(folder);
-    const beginning = { nodeId, copy, names, replacesOld: true, now, floor, earlierIndex };
-    return { kind: 'begun', ...initializeNewCluster(disk, folder, beginning, quarantineName(now)) };
+    const clusterOptions = { nodeId, copy, names, replacesOld: true, now, floor, earlierIndex };
+    return { kind: 'begun', ...initializeNewCluster(disk, folder, clusterOptions, quarantineName(now)) };
   });
 }
 
@@ -220,7 +220,7 @@ export async function restoreBackup(
   );
   const { nodeId = backup.takenBy, peers, tokenFloor } = options;
   // Check this before creating any file in the directory, even the lock file.
-  if (!isMoveUnderWay(new SystemDisk(), folder)) requireNoData(folder);
+  if (!isMoveInProgress(new SystemDisk(), folder)) requireNoData(folder);
   makeFolder(folder);
   return await holdingLock(folder, () => {
     const disk = new SystemDisk();
@@ -230,8 +230,8 @@ export async function restoreBackup(
     const floor = chooseFloor({ nowMs: now, stated: tokenFloor, takenAtMs: backup.takenAt });
     const names = peers === undefined ? generateClusterIds(nodeId) : deriveClusterIds(backup, peers);
     const earlierIndex = highestSnapshotIndex(folder);
-    const beginning = { nodeId, copy: backup, names, replacesOld: false, now, floor, earlierIndex };
-    return { kind: 'begun', ...initializeNewCluster(disk, folder, beginning, undefined) };
+    const clusterOptions = { nodeId, copy: backup, names, replacesOld: false, now, floor, earlierIndex };
+    return { kind: 'begun', ...initializeNewCluster(disk, folder, clusterOptions, undefined) };
   });
 }
 

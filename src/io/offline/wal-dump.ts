@@ -41,10 +41,10 @@ export function walDump(folder: string): WalDump {
   const disk = new SystemDisk();
   const files = disk.exists(`${folder}/wal`) ? disk.list(`${folder}/wal`) : [];
   const segments = files.filter((name) => parseSegmentFileName(name) !== undefined);
-  return { segments: segments.map((name) => dumpSegment(disk, `${folder}/wal/${name}`)), verdict: verdictOn(folder) };
+  return { segments: segments.map((name) => dumpSegment(disk, `${folder}/wal/${name}`)), verdict: tryRecover(folder) };
 }
 
-function verdictOn(folder: string): WalDump['verdict'] {
+function tryRecover(folder: string): WalDump['verdict'] {
   try {
     return recoverDirectory(folder);
   } catch (error) {

@@ -48,7 +48,7 @@ import {
 } from './disk-errors.ts';
 import { readWholeFile, writeFileDurably } from './disk-files.ts';
 import { DiskLog } from './disk-log.ts';
-import type { LogOpening } from './disk-log-messages.ts';
+import type { LogOpenOptions } from './disk-log-messages.ts';
 import { recoverWal } from './disk-log-recovery.ts';
 import { makeDirectoryDurablySync } from './durable-files.ts';
 import { randomHex } from './node-storage.ts';
@@ -229,7 +229,7 @@ export function recoverDirectory(folder: string): RecoveredLog {
 }
 
 /** Returns true if the directory contains any node data, whether valid or damaged. */
-export function holdsNode(folder: string): boolean {
+export function containsNodeData(folder: string): boolean {
   const disk = new SystemDisk();
   return hasLog(disk, folder) || ['IDENTITY', 'CLUSTER'].some((name) => disk.exists(`${folder}/${name}`));
 }
@@ -297,7 +297,7 @@ export interface PreparedDirectory {
   readonly identity: Identity;
   /** Whether the directory contained no log. */
   readonly isNew: boolean;
-  readonly opening: LogOpening;
+  readonly opening: LogOpenOptions;
 }
 
 /** Creates any missing files. Throws the same errors as `openDataDirectory`. The caller must hold the lock. */
@@ -317,7 +317,7 @@ export function prepareDirectory(disk: DiskPort, folder: string, options: DataDi
   disk.syncFolder(folder);
   syncParent(disk, folder);
   const segmentBytes = Math.max(SEGMENT_BYTES_MIN, options.segmentBytes ?? SEGMENT_BYTES);
-  const opening: LogOpening = {
+  const opening: LogOpenOptions = {
     folder,
     clusterId,
     memberHash: memberHash(identity),
@@ -445,9 +445,9 @@ function readCluster(disk: DiskPort, folder: string): ClusterId | undefined {
  */
 export function readAbandonedClusters(disk: DiskPort, folder: string, self: MemberId): readonly AbandonedCluster[] {
   const found = readSmallFile(disk, `${folder}/${DISSOLVED}`, decodeAbandonedClusters) ?? [];
-  const happened = found.filter(({ member }) => member !== self);
-  if (happened.length < found.length) writeAbandonedClusters(disk, folder, happened);
-  return happened;
+  const completed = found.filter(({ member }) => member !== self);
+  if (completed.length < found.length) writeAbandonedClusters(disk, folder, completed);
+  return completed;
 }
 
 function writeAbandonedClusters(disk: DiskPort, folder: string, abandonedClusters: readonly AbandonedCluster[]): void {

@@ -10,7 +10,7 @@ import { decodeConfiguration } from '../../wire/raft/entry.ts';
 import { decodeShardCommand, type ShardCommand } from '../../wire/sharding/map-entry.ts';
 
 /** The maximum number of bytes to show for each value. */
-const VALUE_SHOWN = 48;
+const VALUE_PREVIEW_BYTES = 48;
 /** The largest timestamp that a `Date` can represent. */
 const DATE_MS_MAX = 8.64e15;
 
@@ -83,7 +83,7 @@ function describeOperation(operation: KvOperation): object {
 
 /** Formats bytes as text if they are printable, and as hexadecimal otherwise. */
 function formatTextOrHex(bytes: Uint8Array): string {
-  const head = bytes.subarray(0, VALUE_SHOWN);
+  const head = bytes.subarray(0, VALUE_PREVIEW_BYTES);
   const isText = head.every((byte) => byte >= 0x20 && byte < 0x7f);
   const shown = Buffer.from(head).toString(isText ? 'latin1' : 'hex');
   const all = isText ? shown : `0x${shown}`;

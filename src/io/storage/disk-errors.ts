@@ -105,7 +105,7 @@ export class StorageFullError extends StorageError {
  * Runs `work`, converting a disk-full error into `StorageFullError`. `work` must not leave any side effects when it
  * fails this way.
  */
-export function refusingFullDisk<T>(work: () => T): T {
+export function withStorageFullError<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {

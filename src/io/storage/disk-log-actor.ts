@@ -13,7 +13,7 @@ import { encodeClusterFile } from '../../wire/raft/identity.ts';
 import { StorageFullError, StoreRefusedError } from './disk-errors.ts';
 import { writeFileDurably } from './disk-files.ts';
 import { toLogFailure } from './disk-log-messages.ts';
-import type { LogFailure, LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
+import type { LogFailure, LogOpenOptions, LogReply, LogRequest } from './disk-log-messages.ts';
 import { Wal } from './disk-log-wal.ts';
 import { DiskSpaceBackoff } from './disk-space-backoff.ts';
 
@@ -38,7 +38,7 @@ interface Job {
 
 export class LogActor {
   readonly #disk: DiskPort;
-  readonly #opening: LogOpening;
+  readonly #opening: LogOpenOptions;
   readonly #host: LogHost;
   readonly #wal: Wal;
   /** The queue's length is bounded by the core's limit on uncommitted entries (raft.md 15). */
@@ -49,14 +49,14 @@ export class LogActor {
   #failure: LogFailure | undefined;
   #closed = false;
   /** Whether the first queued batch is blocked because the last check found no space for it. */
-  #isHeld = false;
+  #isBlocked = false;
   #reportedDiskSpace: DiskSpace = 'enough';
   /** The size of a local snapshot that was rejected for lack of space. */
   #refusedBytes: number | undefined;
-  readonly #tries: DiskSpaceBackoff = new DiskSpaceBackoff();
+  readonly #spaceBackoff: DiskSpaceBackoff = new DiskSpaceBackoff();
 
   /** Recovers the log, and throws if it is damaged. The directories must exist. */
-  constructor(disk: DiskPort, opening: LogOpening, host: LogHost) {
+  constructor(disk: DiskPort, opening: LogOpenOptions, host: LogHost) {
     this.#disk = disk;
     this.#opening = opening;
     this.#host = host;
@@ -90,9 +90,9 @@ export class LogActor {
   checkFreeSpace(): void {
     if (this.#failure !== undefined || this.#closed) return;
     this.#wal.pollFreeSpace();
-    this.#isHeld = false;
+    this.#isBlocked = false;
     if (this.#reportedDiskSpace === 'enough' || this.#refusedBytes === undefined) return;
-    if (!this.#wal.hasRoomForSnapshot(this.#refusedBytes) || !this.#tries.isDue()) return;
+    if (!this.#wal.hasRoomForSnapshot(this.#refusedBytes) || !this.#spaceBackoff.isDue()) return;
     // Reporting the disk space again prompts the node to take another snapshot.
     this.#refusedBytes = undefined;
     this.#host.reply({ kind: 'room', room: this.#reportedDiskSpace });
@@ -118,7 +118,7 @@ export class LogActor {
     if (this.#failure !== undefined || this.#closed || !this.#wal.wantsSpare) return false;
     return this.#guard(() => {
       this.#wal.workOnSpare();
-      this.#isHeld = false;
+      this.#isBlocked = false;
     });
   }
 
@@ -156,12 +156,12 @@ export class LogActor {
     }
     const head = this.#queue[0];
     if (head === undefined) return this.#advanceSaves();
-    if (this.#isHeld) return this.#workWhileHeld();
+    if (this.#isBlocked) return this.#workWhileBlocked();
     switch (head.kind) {
       case 'persist':
         if (!this.#persist()) {
-          this.#isHeld = true;
-          return this.#workWhileHeld();
+          this.#isBlocked = true;
+          return this.#workWhileBlocked();
         }
         // Background work that frees space must run even if batches keep arriving.
         if (this.#wal.needsSpare) this.#wal.workOnSpare();
@@ -180,10 +180,10 @@ export class LogActor {
    * Does the work that is possible while batches wait for space. Snapshots may free space for them, and closing the
    * store does not wait for space.
    */
-  #workWhileHeld(): boolean {
+  #workWhileBlocked(): boolean {
     const closing = this.#queue.find(({ kind }) => kind === 'close');
     if (closing !== undefined) {
-      this.#isHeld = false;
+      this.#isBlocked = false;
       for (const request of this.#queue.splice(0)) if (request !== closing) this.#refuseLate(request);
       this.#queue.push(closing);
       return true;
@@ -255,7 +255,7 @@ export class LogActor {
     if (job === undefined || this.#failure !== undefined) return false;
     if (this.#advance(job)) {
       this.#saves.shift();
-      this.#isHeld = false;
+      this.#isBlocked = false;
     }
     return true;
   }
@@ -266,7 +266,7 @@ export class LogActor {
       if (slices.next().done !== true) return false;
       this.#host.reply({ kind: 'done', ids: [request.id], bytes: request.bytes.length, syncMs: undefined });
       this.#refusedBytes = undefined;
-      this.#tries.reset();
+      this.#spaceBackoff.reset();
       return true;
     } catch (error) {
       if (!(error instanceof StoreRefusedError || error instanceof StorageFullError)) throw error;

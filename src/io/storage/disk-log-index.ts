@@ -36,14 +36,14 @@ export class DiskLogIndex {
   }
 
   /** Returns the reason why the entry cannot be appended, or undefined if it can. */
-  refusalOf(index: number, term: number): string | undefined {
+  validateAppend(index: number, term: number): string | undefined {
     if (index !== this.#next) return `entry ${index} follows entry ${this.#next - 1}`;
     if (term < this.tail.term) return `entry ${index} with term ${term} follows an entry with term ${this.tail.term}`;
     return undefined;
   }
 
   append(index: number, term: Term): void {
-    const refusal = this.refusalOf(index, term);
+    const refusal = this.validateAppend(index, term);
     assert(refusal === undefined, refusal ?? 'an entry must directly follow the previous one');
     const run = this.#runs[this.#runs.length - 1];
     if (run === undefined || run.term !== term) this.#runs.push({ term, first: index });

@@ -15,7 +15,7 @@ import type { StorageError } from './disk-errors.ts';
 import type { EncodedBatch } from './disk-log-wal.ts';
 
 /** The data that the thread receives when it starts. */
-export interface LogOpening {
+export interface LogOpenOptions {
   readonly folder: string;
   readonly clusterId: ClusterId | undefined;
   readonly memberHash: Uint8Array;

@@ -56,19 +56,19 @@ const PACK_BYTES: number = 256 * 1024;
 const NO_RETENTION: Retention = { snapshots: [], keepFrom: 1 as LogIndex, oldestSegment: 1 };
 
 /** Reads the log without modifying it. Throws {@link DamagedLogError} or {@link IdentityMismatchError}. */
-export function recoverWal(disk: DiskPort, place: WalLocation): RecoveredWal {
-  const names = listSegments(disk, place);
+export function recoverWal(disk: DiskPort, location: WalLocation): RecoveredWal {
+  const names = listSegments(disk, location);
   const newest = names[names.length - 1];
   if (newest === undefined) return emptyWal();
-  const last = readSegment(disk, place, newest, 'last');
+  const last = readSegment(disk, location, newest, 'last');
   const oldestSegment = retentionOf(last).oldestSegment;
   const leftovers = names.filter(({ segment }) => segment < oldestSegment);
   const kept = names.slice(leftovers.length);
-  checkNoGaps(disk, place, kept, oldestSegment, last);
-  const segments = [...kept.slice(0, -1).map((name) => readSegment(disk, place, name, 'inner')), last];
+  checkNoGaps(disk, location, kept, oldestSegment, last);
+  const segments = [...kept.slice(0, -1).map((name) => readSegment(disk, location, name, 'inner')), last];
   checkSegmentChain(segments);
   const replay = replaySegments(segments);
-  return { ...finish(disk, place, replay, last), segments, leftovers };
+  return { ...finish(disk, location, replay, last), segments, leftovers };
 }
 
 interface Replay {
@@ -92,9 +92,9 @@ function emptyWal(): RecoveredWal {
   return { log, segments: [], leftovers: [], retention: NO_RETENTION, shape: new DiskLogIndex(1) };
 }
 
-function listSegments(disk: DiskPort, place: WalLocation): SegmentName[] {
+function listSegments(disk: DiskPort, location: WalLocation): SegmentName[] {
   return disk
-    .list(place.walFolder)
+    .list(location.walFolder)
     .flatMap((name) => {
       const parsed = parseSegmentFileName(name);
       return parsed === undefined ? [] : [{ name, ...parsed }];
@@ -102,8 +102,13 @@ function listSegments(disk: DiskPort, place: WalLocation): SegmentName[] {
     .sort((a, b) => a.segment - b.segment);
 }
 
-function readSegment(disk: DiskPort, place: WalLocation, name: SegmentName, position: 'last' | 'inner'): ReadSegment {
-  const path = `${place.walFolder}/${name.name}`;
+function readSegment(
+  disk: DiskPort,
+  location: WalLocation,
+  name: SegmentName,
+  position: 'last' | 'inner',
+): ReadSegment {
+  const path = `${location.walFolder}/${name.name}`;
   const bytes = readOrDamage(disk, path);
   if (bytes instanceof DamagedLogError) throw bytes;
   const header = decodeSegmentHeader(bytes);
@@ -112,11 +117,11 @@ function readSegment(disk: DiskPort, place: WalLocation, name: SegmentName, posi
   if (header.segment !== name.segment || header.firstIndex !== name.firstIndex) {
     throw new DamagedLogError(path, 0, 'the header belongs to a segment with a different name');
   }
-  if (!equalBytes(header.memberHash, place.memberHash))
+  if (!equalBytes(header.memberHash, location.memberHash))
     throw new IdentityMismatchError(`${path} was written by another node`);
-  if (header.clusterId !== undefined && header.clusterId !== place.clusterId) {
+  if (header.clusterId !== undefined && header.clusterId !== location.clusterId) {
     throw new IdentityMismatchError(
-      `${path} belongs to cluster ${header.clusterId}, but the directory belongs to ${place.clusterId ?? 'none'}`,
+      `${path} belongs to cluster ${header.clusterId}, but the directory belongs to ${location.clusterId ?? 'none'}`,
     );
   }
   return { ...name, path, bytes, header, scan: scanSegment(path, bytes, header, position) };
@@ -132,21 +137,21 @@ function retentionOf(last: ReadSegment): Retention {
 
 function checkNoGaps(
   disk: DiskPort,
-  place: WalLocation,
+  location: WalLocation,
   kept: readonly SegmentName[],
   oldestSegment: number,
   last: ReadSegment,
 ): void {
   let expected = oldestSegment;
   for (const { name, segment } of kept) {
-    const path = `${place.walFolder}/${name}`;
+    const path = `${location.walFolder}/${name}`;
     if (segment !== expected)
       throw new DamagedLogError(path, 0, `the preceding segment ${expected} is missing or duplicated`);
     expected += 1;
   }
   // The next segment is made durable before the current one is closed, so either the next segment or its temporary file
   // always exists.
-  const draft = `${place.walFolder}/${segmentDraftName(expected)}`;
+  const draft = `${location.walFolder}/${segmentDraftName(expected)}`;
   if (last.scan.ended && !disk.exists(draft)) {
     throw new DamagedLogError(last.path, last.scan.end, `the log continues in segment ${expected}, which is missing`);
   }
@@ -200,7 +205,7 @@ function replayRecord(replay: Replay, record: LogRecord): string | undefined {
     case 'entry': {
       const { entry } = record;
       if (entry.index < replay.shape.next) truncateReplay(replay, entry.index); // Later entries replace earlier ones.
-      const refusal = replay.shape.refusalOf(entry.index, entry.term);
+      const refusal = replay.shape.validateAppend(entry.index, entry.term);
       if (refusal !== undefined) return refusal;
       replay.shape.append(entry.index, entry.term);
       replay.entries.push(entry);
@@ -229,7 +234,7 @@ function truncateReplay(replay: Replay, from: number): void {
 
 function finish(
   disk: DiskPort,
-  place: WalLocation,
+  location: WalLocation,
   replay: Replay,
   last: ReadSegment,
 ): Pick<RecoveredWal, 'log' | 'retention' | 'shape'> {
@@ -238,7 +243,7 @@ function finish(
   const first = replay.first + Math.min(drop, replay.entries.length);
   const damage = (what: string): DamagedLogError => new DamagedLogError(last.path, last.scan.end, what);
   const { next } = replay.shape;
-  const snapshot = chooseSnapshot(disk, place, replay.retention.snapshots, first);
+  const snapshot = chooseSnapshot(disk, location, replay.retention.snapshots, first);
   if (snapshot instanceof DamagedLogError) throw snapshot;
   if (snapshot === undefined && first > 1)
     throw damage(`the log starts at entry ${first}, and no snapshot covers the earlier entries`);

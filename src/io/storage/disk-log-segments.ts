@@ -80,7 +80,7 @@ export class SegmentFiles {
   #isLowOnSpace = false;
   /** Whether space appears to be available again, so that creating a spare segment can be retried. */
   #mayTry = false;
-  readonly #tries: DiskSpaceBackoff = new DiskSpaceBackoff();
+  readonly #spaceBackoff: DiskSpaceBackoff = new DiskSpaceBackoff();
 
   constructor(
     disk: DiskPort,
@@ -151,8 +151,8 @@ export class SegmentFiles {
    * the cause `freed` when the log has released space.
    */
   recheckFreeSpace(cause: 'time' | 'freed'): void {
-    if (cause === 'freed') this.#tries.reset();
-    if (this.#isLowOnSpace && this.#mayGrowBy(this.#smallBytes) && this.#tries.isDue()) this.#mayTry = true;
+    if (cause === 'freed') this.#spaceBackoff.reset();
+    if (this.#isLowOnSpace && this.#mayGrowBy(this.#smallBytes) && this.#spaceBackoff.isDue()) this.#mayTry = true;
   }
 
   /** Whether there is space for optional data that only adds redundancy, such as a second snapshot. */
@@ -187,8 +187,8 @@ export class SegmentFiles {
     const fileSize = Math.max(roundUp(spareBytes), wanted);
     this.#requireFreeSpace(fileSize, isGrowth);
     // A batch is waiting for the segment, so all slices run back to back.
-    const wholly = { size: fileSize, sync: 'once' } as const;
-    this.#keepSpare(finishJob(draftSegment(this.#disk, this.#folder, this.segment + 1, wholly)));
+    const draftOptions = { size: fileSize, sync: 'once' } as const;
+    this.#keepSpare(finishJob(draftSegment(this.#disk, this.#folder, this.segment + 1, draftOptions)));
   }
 
   /**
@@ -269,7 +269,7 @@ export class SegmentFiles {
     this.#spareJob = undefined;
     this.#isLowOnSpace = false;
     this.#mayTry = false;
-    this.#tries.reset();
+    this.#spaceBackoff.reset();
   }
 
   /** Records that space is low, and removes the incomplete spare segment. */

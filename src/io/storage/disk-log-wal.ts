@@ -88,7 +88,7 @@ export class Wal {
   #hardState: HardState;
   #commitHint: LogIndex;
   #retention: Retention;
-  #shape: DiskLogIndex;
+  #logIndex: DiskLogIndex;
   /** Whether the last data batch is followed by another batch, which proves that it is durable. */
   #sealed: boolean;
   #scratch: Uint8Array = new Uint8Array(64 * 1024);
@@ -103,10 +103,10 @@ export class Wal {
     this.#hardState = found.log.hardState;
     this.#commitHint = found.log.commitHint;
     this.#retention = found.retention;
-    this.#shape = found.shape;
+    this.#logIndex = found.shape;
     this.#segments = found.segments.map(({ name, segment, firstIndex }) => ({ name, segment, firstIndex }));
     this.#files = new SegmentFiles(disk, settings.walFolder, settings);
-    this.#hasSnapshotsOnSameDevice = disk.isOneDevice(settings.walFolder, settings.snapFolder);
+    this.#hasSnapshotsOnSameDevice = disk.isSameDevice(settings.walFolder, settings.snapFolder);
     this.#expectSnapshot(sizeOfState(found.log));
     this.#files.count = this.#segments.length;
     const last = found.segments[found.segments.length - 1];
@@ -203,7 +203,7 @@ export class Wal {
   *saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Generator<void> {
     const { index } = meta.lastLog;
     const newest = this.#retention.snapshots[0];
-    if (index >= this.#shape.next)
+    if (index >= this.#logIndex.next)
       throw new StoreRefusedError(`the snapshot at index ${index} is past the end of the log`);
     if (newest !== undefined && index < newest.lastLog.index) {
       throw new StoreRefusedError(`the snapshot at index ${index} is older than the one at ${newest.lastLog.index}`);
@@ -215,12 +215,12 @@ export class Wal {
       const written = yield* writeSnapshot(this.#disk, this.#settings.snapFolder, meta, bytes);
       snapshots = [written, ...snapshots].slice(0, 2);
     }
-    if (!this.#files.admits(ALIGN_BYTES, 'freeing')) throw this.#giveUpSnapshot(meta);
+    if (!this.#files.admits(ALIGN_BYTES, 'freeing')) throw this.#discardSnapshot(meta);
     const kept = Math.max(this.#retention.keepFrom, Math.min(keepFrom, index + 1)) as LogIndex;
     if (!this.#files.mayKeepMore) snapshots = snapshots.slice(0, 1);
     const oldestSegment = this.#oldestSegmentFor(kept);
     this.#retention = { snapshots, keepFrom: kept, oldestSegment };
-    this.#shape.forgetBefore(kept);
+    this.#logIndex.forgetBefore(kept);
     this.#writeRetention();
     this.#expectSnapshot(bytes.length + this.#stateBytes - stateBytes);
     this.#removeObsoleteFiles();
@@ -242,10 +242,10 @@ export class Wal {
     if (newest !== undefined && newest.lastLog.index === lastLog.index && newest.lastLog.term === lastLog.term)
       reference = newest;
     else reference = yield* writeSnapshot(this.#disk, this.#settings.snapFolder, meta, bytes);
-    if (!this.#files.tryPrepareSpare(0, true)) throw this.#giveUpSnapshot(meta);
+    if (!this.#files.tryPrepareSpare(0, true)) throw this.#discardSnapshot(meta);
     this.#writeRecord({ kind: 'segmentEnd' });
     const keepFrom = (lastLog.index + 1) as LogIndex;
-    this.#shape = new DiskLogIndex(keepFrom, lastLog);
+    this.#logIndex = new DiskLogIndex(keepFrom, lastLog);
     // This member has not voted in the snapshot's term.
     if (lastLog.term > this.#hardState.term) this.#hardState = { term: lastLog.term, vote: null };
     this.#commitHint = Math.max(this.#commitHint, lastLog.index) as LogIndex;
@@ -290,7 +290,7 @@ export class Wal {
    * Removes a new snapshot that the log does not reference yet, because its space is needed. Returns the error to
    * throw.
    */
-  #giveUpSnapshot({ lastLog }: SnapshotMeta): StorageFullError {
+  #discardSnapshot({ lastLog }: SnapshotMeta): StorageFullError {
     this.#removeUnreferenced();
     return new StorageFullError(`${this.#settings.snapFolder}/${snapshotFileName(lastLog)}`);
   }
@@ -308,14 +308,14 @@ export class Wal {
         batch.truncateFrom >= this.#retention.keepFrom,
         'truncation must not reach into the compacted part of the log',
       );
-      this.#shape.truncate(batch.truncateFrom);
+      this.#logIndex.truncate(batch.truncateFrom);
     }
     for (const { first, count, term } of batch.runs) {
-      this.#shape.truncate(first);
-      for (let i = 0; i < count; i++) this.#shape.append(first + i, term);
+      this.#logIndex.truncate(first);
+      for (let i = 0; i < count; i++) this.#logIndex.append(first + i, term);
     }
-    assert(this.#shape.tail.term <= this.#hardState.term, "an entry's term must not exceed the node's current term");
-    const hint = Math.min(batch.commitHint ?? 0, this.#shape.next - 1);
+    assert(this.#logIndex.tail.term <= this.#hardState.term, "an entry's term must not exceed the node's current term");
+    const hint = Math.min(batch.commitHint ?? 0, this.#logIndex.next - 1);
     this.#commitHint = Math.max(this.#commitHint, hint) as LogIndex;
   }
 
@@ -330,7 +330,7 @@ export class Wal {
     if (this.#scratch.length < size) this.#scratch = new Uint8Array(size);
     const bytes = this.#scratch.subarray(0, size);
     const { segment } = this.#files;
-    const { tail } = this.#shape;
+    const { tail } = this.#logIndex;
     const fields = { sequence: this.#sequence, segment, prevChain: this.#chain, tail, truncatedFrom, recordCount };
     const chain = encodeBatch(bytes, fields, payloads);
     this.#files.append(bytes);
@@ -353,7 +353,7 @@ export class Wal {
       segment: this.#files.segment + 1,
       firstSequence: this.#sequence,
       prevChain: this.#chain,
-      firstIndex: this.#shape.next,
+      firstIndex: this.#logIndex.next,
       hardState: this.#hardState,
       commitHint: this.#commitHint,
       retention: this.#retention,

@@ -14,7 +14,7 @@ import type { DiskSpace } from '../../model/disk-space.ts';
 import type { LogStore } from '../../model/ports/log-store.ts';
 import { StoreBrokenError, StoreClosedError } from './disk-errors.ts';
 import { toStorageError } from './disk-log-messages.ts';
-import type { LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
+import type { LogOpenOptions, LogReply, LogRequest } from './disk-log-messages.ts';
 import { encodePersistBatch } from './disk-log-wal.ts';
 import { LogMailbox, PAYLOAD_BYTES_MAX, type PackedReply } from './log-mailbox.ts';
 import { emptyStorageStats, recordSync } from './storage-stats.ts';
@@ -66,7 +66,7 @@ export class DiskLog implements LogStore {
    * Starts the thread and recovers the log. Rejects with {@link DamagedLogError} or another storage error, leaving
    * nothing open.
    */
-  static async open(opening: LogOpening): Promise<DiskLog> {
+  static async open(opening: LogOpenOptions): Promise<DiskLog> {
     return DiskLog.openWith(workerLink(opening), opening.clusterId);
   }
 
@@ -232,7 +232,7 @@ export class DiskLog implements LogStore {
   }
 }
 
-function workerLink(opening: LogOpening): LogLink {
+function workerLink(opening: LogOpenOptions): LogLink {
   const mailbox = new LogMailbox();
   // Use a separate channel, because Deno cannot read the thread's own port synchronously.
   const { port1: requests, port2 } = new MessageChannel();

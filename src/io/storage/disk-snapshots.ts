@@ -16,7 +16,7 @@ import {
   DamagedLogError,
   IdentityMismatchError,
   isDiskFull,
-  refusingFullDisk,
+  withStorageFullError,
   StorageFullError,
 } from './disk-errors.ts';
 import { readOrDamage, writeDraft } from './disk-files.ts';
@@ -38,7 +38,7 @@ export function* writeSnapshot(
 ): Generator<void, SnapshotReference> {
   const name = snapshotFileName(meta.lastLog);
   const draft = `${folder}/${name}.tmp`;
-  const file = refusingFullDisk(() => disk.create(draft));
+  const file = withStorageFullError(() => disk.create(draft));
   const pieces = encodeSnapshotFile(meta, bytes);
   let at = 0;
   let written = 0;
@@ -81,24 +81,24 @@ export function chooseSnapshot(
   references: readonly SnapshotReference[],
   first: number,
 ): ChosenSnapshot | DamagedLogError | undefined {
-  let worst: DamagedLogError | undefined;
+  let firstError: DamagedLogError | undefined;
   for (const [i, reference] of references.entries()) {
     const path = `${place.snapFolder}/${snapshotFileName(reference.lastLog)}`;
     const found = readSnapshot(disk, path, reference);
-    if (found instanceof DamagedLogError) worst ??= found;
+    if (found instanceof DamagedLogError) firstError ??= found;
     else if (found.meta.clusterId !== place.clusterId) {
       throw new IdentityMismatchError(
         `${path} belongs to cluster ${found.meta.clusterId}, but the directory belongs to ${place.clusterId ?? 'none'}`,
       );
     } else if (first > reference.lastLog.index + 1) {
-      worst ??= new DamagedLogError(
+      firstError ??= new DamagedLogError(
         path,
         0,
         `it ends at entry ${reference.lastLog.index}, but the log starts at ${first}`,
       );
     } else return { meta: found.meta, bytes: found.bytes, usable: references.slice(i) };
   }
-  return worst;
+  return firstError;
 }
 
 /** Lists all snapshot files, whether or not they are valid. */
@@ -116,8 +116,8 @@ function readSnapshot(disk: DiskPort, path: string, reference: SnapshotReference
   const file = decodeSnapshotFile(bytes);
   if (file instanceof FormatFault) return new DamagedLogError(path, file.offset, file.reason);
   const { term, index } = file.meta.lastLog;
-  const isReferred = equalBytes(file.sha256, reference.sha256);
-  if (!isReferred || term !== reference.lastLog.term || index !== reference.lastLog.index) {
+  const hashMatches = equalBytes(file.sha256, reference.sha256);
+  if (!hashMatches || term !== reference.lastLog.term || index !== reference.lastLog.index) {
     return new DamagedLogError(path, 0, 'the log refers to a different snapshot with this name');
   }
   return file;

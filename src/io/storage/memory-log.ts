@@ -36,7 +36,7 @@ class MemoryLog implements LogStore {
   onFailure(_listener: (error: Error) => void): void {}
 
   async identify(clusterId: ClusterId): Promise<void> {
-    this.#refuseClosed();
+    this.#throwIfClosed();
     if (this.#clusterId !== undefined && this.#clusterId !== clusterId) {
       throw new StoreRefusedError(`the log permanently belongs to cluster ${this.#clusterId}`);
     }
@@ -44,17 +44,17 @@ class MemoryLog implements LogStore {
   }
 
   async persist(_batch: PersistBatch): Promise<void> {
-    this.#refuseClosed();
+    this.#throwIfClosed();
     this.#stats.batches += 1;
   }
 
   async saveSnapshot(_meta: SnapshotMeta, _bytes: Uint8Array, _keepFrom: number): Promise<void> {
-    this.#refuseClosed();
+    this.#throwIfClosed();
     this.#stats.snapshots += 1;
   }
 
   async installSnapshot(_meta: SnapshotMeta, _bytes: Uint8Array): Promise<void> {
-    this.#refuseClosed();
+    this.#throwIfClosed();
     this.#stats.snapshots += 1;
   }
 
@@ -62,7 +62,7 @@ class MemoryLog implements LogStore {
     this.#isClosed = true;
   }
 
-  #refuseClosed(): void {
+  #throwIfClosed(): void {
     if (this.#isClosed) throw new StoreClosedError();
   }
 }

@@ -50,7 +50,7 @@ export function placeData(disk: DiskPort, folder: string): void {
 }
 
 /** Returns true if an interrupted move must be completed before the directory is read. */
-export function isMoveUnderWay(disk: DiskPort, folder: string): boolean {
+export function isMoveInProgress(disk: DiskPort, folder: string): boolean {
   return disk.exists(`${folder}/${NOTE}`);
 }
 

@@ -67,7 +67,7 @@ export class SystemDisk implements DiskPort {
     }
   }
 
-  isOneDevice(folder: string, other: string): boolean {
+  isSameDevice(folder: string, other: string): boolean {
     const [one, two] = [folder, other].map((path) => fs.statSync(path, { throwIfNoEntry: false })?.dev);
     return one === two;
   }

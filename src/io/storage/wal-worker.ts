@@ -8,7 +8,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
 import { LogActor } from './disk-log-actor.ts';
 import { toLogFailure } from './disk-log-messages.ts';
-import type { LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
+import type { LogOpenOptions, LogReply, LogRequest } from './disk-log-messages.ts';
 import { LogMailbox } from './log-mailbox.ts';
 import { SystemDisk } from './system-disk.ts';
 
@@ -28,14 +28,14 @@ const YIELD_MS = 1_000;
 const KEEP_ALIVE_MS = 3_600_000;
 
 const { opening, memory, requests } = workerData as {
-  readonly opening: LogOpening;
+  readonly opening: LogOpenOptions;
   readonly memory: SharedArrayBuffer;
   readonly requests: MessagePort;
 };
 void run(present(parentPort, 'this module must run in a worker thread'), new LogMailbox(memory));
 
 async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
-  const host = { reply: (reply: LogReply) => port.postMessage(mailbox.pack(reply), transfersOf(reply)), now };
+  const host = { reply: (reply: LogReply) => port.postMessage(mailbox.pack(reply), transferListFor(reply)), now };
   let actor: LogActor;
   try {
     actor = new LogActor(new SystemDisk(), opening, host);
@@ -67,8 +67,8 @@ async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRe
   };
   for (work(); !actor.isClosed; work()) {
     const at = now();
-    const isShort = actor.room !== 'enough';
-    if (!isShort) spaceCheckAt = at + SPACE_CHECK_INTERVAL_MS;
+    const isLowOnSpace = actor.room !== 'enough';
+    if (!isLowOnSpace) spaceCheckAt = at + SPACE_CHECK_INTERVAL_MS;
     if (at >= yieldAt) {
       yieldAt = at + YIELD_MS;
       await new Promise((resolve) => setImmediate(resolve));
@@ -83,7 +83,7 @@ async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRe
       actor.seal();
       isQuiet = true;
       isMakingSpare = true;
-    } else if (isShort) mailbox.wait(spaceCheckAt - at);
+    } else if (isLowOnSpace) mailbox.wait(spaceCheckAt - at);
     else if (!mailbox.wait(YIELD_MS)) await mailbox.posted();
   }
 }
@@ -93,7 +93,7 @@ function now(): number {
 }
 
 /** Returns the buffers to transfer with a reply, so that the recovered log is not copied. */
-function transfersOf(reply: LogReply): ArrayBuffer[] | undefined {
+function transferListFor(reply: LogReply): ArrayBuffer[] | undefined {
   if (reply.kind !== 'opened') return undefined;
   const buffers = new Set<ArrayBufferLike>(reply.recovered.entries.map(({ data }) => data.buffer));
   if (reply.recovered.snapshot !== undefined) buffers.add(reply.recovered.snapshot.bytes.buffer);

@@ -33,7 +33,7 @@ export class AuthorityKeys {
   }
 
   /** Makes `authority` the signing CA. Throws `IdentityFolderError`. */
-  signBy(authority: Authority): void {
+  setSigningAuthority(authority: Authority): void {
     this.#folder?.saveAuthority(authority);
     this.#signing = authority;
     this.#next = undefined;
@@ -43,9 +43,9 @@ export class AuthorityKeys {
    * Drops the bridge certificates, which chain this CA to the old one. They are unnecessary once no node trusts the old
    * CA. Throws `IdentityFolderError`.
    */
-  endBridge(): void {
+  dropBridge(): void {
     if (this.#signing?.bridge === undefined) return;
     const { certificate, key } = this.#signing;
-    this.signBy({ certificate, key });
+    this.setSigningAuthority({ certificate, key });
   }
 }

@@ -29,7 +29,7 @@ export class CurrentIdentity implements TlsIdentity {
     this.#listeners.call();
   }
 
-  treatPlain(plain: PlainConnections): void {
+  setPlaintextMode(plain: PlainConnections): void {
     if (plain === this.#plain) return;
     this.#plain = plain;
     this.#listeners.call();

@@ -76,14 +76,14 @@ export class OwnCertificates implements Disposable {
    * Reloads the files immediately, instead of waiting a few seconds for the watcher. Resolves with the reason why the
    * files were rejected, or with undefined if they are in use.
    */
-  readAgain(): Promise<string | undefined> {
+  reloadFiles(): Promise<string | undefined> {
     // Reloads run one at a time, so that older files cannot replace newer ones.
     this.#reading = this.#reading.then(() => this.#read());
     return this.#reading;
   }
 
   async #onChanged(): Promise<void> {
-    if ((await this.readAgain()) !== undefined) this.#options.onReloadFailed?.();
+    if ((await this.reloadFiles()) !== undefined) this.#options.onReloadFailed?.();
   }
 
   async #read(): Promise<string | undefined> {

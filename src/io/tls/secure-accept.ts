@@ -24,7 +24,7 @@ export const SPEAKS_TLS = 'this port speaks TLS';
  * The delay before a removed node's connection is closed, so that a node that requested its own removal still receives
  * the response.
  */
-const LAST_ANSWER_MS = 500;
+const REMOVAL_GRACE_MS = 500;
 /** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
 const TIMER_MS_MAX = 3_600_000;
 /** The response to browsers and `curl` when they use `http://`. */
@@ -53,7 +53,7 @@ export interface SecureAcceptOptions {
   readonly onRefused?: (from: string, reason: string) => void;
 }
 
-const GIVEN_UP: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ERR_TLS_HANDSHAKE_TIMEOUT']);
+const PEER_ABORT_CODES: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ERR_TLS_HANDSHAKE_TIMEOUT']);
 
 export class SecureAccept implements Disposable {
   readonly #options: SecureAcceptOptions;
@@ -97,7 +97,7 @@ export class SecureAccept implements Disposable {
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
       socket.destroy();
       // The peer gave up, or one side is overloaded. Between nodes, that is not a protocol error.
-      if (GIVEN_UP.has(error.code ?? '')) return;
+      if (PEER_ABORT_CODES.has(error.code ?? '')) return;
       options.onRefused?.(peerOf(socket, undefined).address, `the TLS handshake failed: ${error.message}`);
     });
     this.#unsubscribe = identity.onChange(() => {
@@ -119,7 +119,7 @@ export class SecureAccept implements Disposable {
       const certificate = hasDroppedAuthority ? socket.getPeerX509Certificate() : undefined;
       if (certificate !== undefined && signerOf(certificate, authorities) === undefined) socket.destroy();
       else if (peerOf(socket, identity).removed !== undefined) {
-        const timer = setTimeout(() => socket.destroy(), LAST_ANSWER_MS).unref();
+        const timer = setTimeout(() => socket.destroy(), REMOVAL_GRACE_MS).unref();
         socket.once('close', () => clearTimeout(timer));
       }
     }
@@ -132,16 +132,16 @@ export class SecureAccept implements Disposable {
       acceptPlain(socket);
       return;
     }
-    const ends = connectionKey(socket);
+    const socketKey = connectionKey(socket);
     const onError = (): void => void socket.destroy();
     const timer = setTimeout(onError, HANDSHAKE_MS);
     const onClose = (): void => {
       clearTimeout(timer);
-      if (this.#waiting.get(ends) === socket) this.#waiting.delete(ends);
+      if (this.#waiting.get(socketKey) === socket) this.#waiting.delete(socketKey);
     };
-    this.#waiting.set(ends, socket);
+    this.#waiting.set(socketKey, socket);
     socket.on('error', onError).once('close', onClose);
-    atFirstBytes(socket, (bytes) => {
+    peekFirstBytes(socket, (bytes) => {
       clearTimeout(timer);
       if (isHandshake(bytes)) {
         socket.pause();
@@ -149,7 +149,7 @@ export class SecureAccept implements Disposable {
         return;
       }
       socket.off('error', onError).off('close', onClose);
-      this.#waiting.delete(ends);
+      this.#waiting.delete(socketKey);
       if (identity.plain === 'refused') {
         this.#refuse(socket, bytes);
         return;
@@ -179,7 +179,7 @@ export class SecureAccept implements Disposable {
  * Calls `seen` with the first bytes as soon as they arrive, in the same event loop turn. The bytes remain on the socket
  * for the next reader.
  */
-export function atFirstBytes(socket: Socket, seen: (bytes: Buffer) => void): void {
+export function peekFirstBytes(socket: Socket, seen: (bytes: Buffer) => void): void {
   socket.once('data', (bytes: Buffer) => {
     socket.unshift(bytes);
     seen(bytes);

@@ -9,7 +9,7 @@ import { UdpSocket } from './udp-socket.ts';
 import { isPortUnavailable } from '../platform/ports.ts';
 
 /** The maximum number of attempts to find a port that is free for both UDP and TCP. */
-const PAIR_TRIES = 20;
+const PAIR_ATTEMPTS_MAX = 20;
 
 export interface WantedEndpoint {
   readonly bind: Endpoint;
@@ -74,7 +74,7 @@ async function pairAt<T>(at: Endpoint, open: (at: Endpoint) => Promise<T>): Prom
     try {
       return await open(at);
     } catch (error) {
-      if (at.port !== 0 || tries >= PAIR_TRIES || !isPortUnavailable(error)) throw error;
+      if (at.port !== 0 || tries >= PAIR_ATTEMPTS_MAX || !isPortUnavailable(error)) throw error;
     }
   }
 }

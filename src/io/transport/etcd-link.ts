@@ -20,7 +20,7 @@ const WRITE: HedgeTimeouts = { hedgeMs: 400, limitMs: 1_500 };
 const PAGE: HedgeTimeouts = { hedgeMs: 2_000, limitMs: 10_000 };
 /** The timeout for members to report their cluster ID at startup. */
 const CLUSTER_CHECK_TIMEOUT_MS = 2_000;
-const ADMIT_EVERY_MS = 2_000;
+const MEMBER_RECHECK_INTERVAL_MS = 2_000;
 /** A watch that fails after running for at least this long is restarted immediately. */
 const STABLE_WATCH_MS = 1_000;
 
@@ -152,7 +152,7 @@ export class EtcdLink {
         this.#admitLater(range, ours);
       });
     };
-    setTimeout(again, ADMIT_EVERY_MS).unref();
+    setTimeout(again, MEMBER_RECHECK_INTERVAL_MS).unref();
   }
 
   #reportForeignMember({ url }: EtcdMember): void {

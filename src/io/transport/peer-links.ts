@@ -27,19 +27,19 @@ import type { AdmitConnection } from '../../model/connection-budget.ts';
  * A link is considered dead, regardless of its TCP state, if the peer does not send an echo within this time after a
  * frame. The value is two election timeouts (2 E in raft.md).
  */
-const SILENT_MS = 500;
+const ECHO_TIMEOUT_MS = 500;
 /** The minimum interval between reconnection attempts. */
 const REDIAL_MS = 1_000;
 /** Unused links are closed after this time. */
 const UNUSED_MS = 30_000;
 const SWEEP_MS = 250;
-/** The minimum interval between echoes from the receiver. It is well below `SILENT_MS`. */
+/** The minimum interval between echoes from the receiver. It is well below `ECHO_TIMEOUT_MS`. */
 const ECHO_MS = 250;
 /** The maximum number of bytes queued per link. Further frames are dropped. */
 const QUEUED_BYTES_MAX = 8 * 1024 * 1024;
 const LINKS_MAX = 4_096;
 /** The maximum time that a deferred frame waits for another frame to the same peer before it is sent. */
-const WAIT_MS = 2;
+const DEFER_MS = 2;
 /** The maximum size of a batched frame. Larger frames are sent separately, because batching would copy them. */
 const GATHERED_FRAME_BYTES_MAX = 4_096;
 /**
@@ -69,7 +69,7 @@ interface Link {
 interface Incoming {
   readonly call: GrpcCall;
   echoedAt: number;
-  isEchoOwed: boolean;
+  isEchoPending: boolean;
 }
 
 export interface PeerLinkEvents {
@@ -102,7 +102,7 @@ export class PeerLinks implements AsyncDisposable {
   #due: Link[] = [];
   #sweeper: NodeJS.Timeout | undefined;
   /** The timer that runs while deferred frames are waiting. */
-  #waiter: NodeJS.Timeout | undefined;
+  #deferTimer: NodeJS.Timeout | undefined;
   #isClosed = false;
   readonly #stats: PeerStats = {
     links: 0,
@@ -217,7 +217,7 @@ export class PeerLinks implements AsyncDisposable {
     if (!isSmall || link.gathered.length >= BATCH_FRAMES_MAX) this.#flushLink(link);
     link.gathered.push(bytes);
     if (!isSmall) this.#flushLink(link);
-    else if (when === 'soon') this.#waiter ??= setTimeout(this.#sendWaiting, WAIT_MS);
+    else if (when === 'soon') this.#deferTimer ??= setTimeout(this.#sendWaiting, DEFER_MS);
     else if (!link.isFlushDue) {
       link.isFlushDue = true;
       this.#due.push(link);
@@ -248,7 +248,7 @@ export class PeerLinks implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     clearInterval(this.#sweeper);
-    clearTimeout(this.#waiter);
+    clearTimeout(this.#deferTimer);
     this.#unsubscribe?.();
     this.#isClosed = true;
     for (const [peer, link] of this.#links) this.#drop(peer, link);
@@ -265,7 +265,7 @@ export class PeerLinks implements AsyncDisposable {
   }
 
   readonly #sendWaiting = (): void => {
-    this.#waiter = undefined;
+    this.#deferTimer = undefined;
     for (const link of this.#links.values()) this.#flushLink(link);
   };
 
@@ -300,7 +300,7 @@ export class PeerLinks implements AsyncDisposable {
         }
         this.#flushLink(link);
         this.#links.set(peer, next);
-        setTimeout(() => link.stream.close(), SILENT_MS).unref();
+        setTimeout(() => link.stream.close(), ECHO_TIMEOUT_MS).unref();
       });
     }
   }
@@ -356,7 +356,7 @@ export class PeerLinks implements AsyncDisposable {
       return;
     }
     for (const [peer, link] of this.#links) {
-      const isSilent = link.unansweredSince !== undefined && now - link.unansweredSince > SILENT_MS;
+      const isSilent = link.unansweredSince !== undefined && now - link.unansweredSince > ECHO_TIMEOUT_MS;
       if (isSilent && !link.isBroken) {
         this.#events.unreachable(peer);
         this.#drop(peer, link);
@@ -364,7 +364,7 @@ export class PeerLinks implements AsyncDisposable {
     }
     for (const [peer, { at }] of this.#dialled)
       if (now - at > UNUSED_MS && !this.#links.has(peer)) this.#dialled.delete(peer);
-    for (const incoming of this.#incoming) if (incoming.isEchoOwed) this.#echo(incoming, now);
+    for (const incoming of this.#incoming) if (incoming.isEchoPending) this.#echo(incoming, now);
   }
 
   #onExchange(call: GrpcCall): void {
@@ -374,7 +374,7 @@ export class PeerLinks implements AsyncDisposable {
       call.end({ code: STATUS.unauthenticated, message });
       return;
     }
-    const incoming: Incoming = { call, echoedAt: 0, isEchoOwed: false };
+    const incoming: Incoming = { call, echoedAt: 0, isEchoPending: false };
     this.#incoming.add(incoming);
     this.#keepSweeping();
     call.onMessage = (bytes) => {
@@ -382,7 +382,7 @@ export class PeerLinks implements AsyncDisposable {
       this.#stats.messagesReceived += frames.length;
       this.#stats.bytesReceived += bytes.length;
       const now = this.#now();
-      incoming.isEchoOwed = true;
+      incoming.isEchoPending = true;
       if (now - incoming.echoedAt >= ECHO_MS) this.#echo(incoming, now);
       for (const frame of frames) this.#events.frame(frame, sender);
     };
@@ -401,7 +401,7 @@ export class PeerLinks implements AsyncDisposable {
   }
 
   #echo(incoming: Incoming, now: number): void {
-    incoming.isEchoOwed = false;
+    incoming.isEchoPending = false;
     incoming.echoedAt = now;
     incoming.call.send(ECHO);
   }

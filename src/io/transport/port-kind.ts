@@ -81,12 +81,12 @@ function grpcStatus(session: ClientHttp2Session, path: string): Promise<number |
       te: 'trailers',
     });
     const timer = setTimeout(() => call.close(), PROBE_TIMEOUT_MS);
-    const look = (headers: Readonly<Record<string, unknown>>): void => {
+    const onHeaders = (headers: Readonly<Record<string, unknown>>): void => {
       const status = headers['grpc-status'];
       if (status !== undefined) resolve(Number(status));
     };
-    call.on('response', look);
-    call.on('trailers', look);
+    call.on('response', onHeaders);
+    call.on('trailers', onHeaders);
     call.on('error', () => undefined);
     call.once('close', () => {
       clearTimeout(timer);

@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os';
 import { plainBytes } from '../../base/bytes.ts';
 import { type Endpoint, isLoopback } from '../../model/endpoint.ts';
 import type { StreamId } from '../../model/ids.ts';
-import { atFirstBytes, isHandshake } from '../tls/secure-accept.ts';
+import { peekFirstBytes, isHandshake } from '../tls/secure-accept.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { PORT_NAMES, portKindAt } from './port-kind.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
@@ -35,7 +35,7 @@ export interface StreamOptions {
   /** Limits the number of connections. By default, all are accepted. */
   readonly admit?: AdmitConnection | undefined;
   /** Returns the advertised host. Default: the listen address. */
-  readonly toldHost?: (() => string) | undefined;
+  readonly getAdvertisedHost?: (() => string) | undefined;
   /**
    * Handles connections that start with a TLS handshake. A secured node also accepts requests from joining nodes on
    * this port.
@@ -57,7 +57,7 @@ export class TcpStreams implements AsyncDisposable {
   readonly #onSecured: StreamOptions['onSecured'];
 
   private constructor(events: StreamEvents, options: StreamOptions) {
-    this.#advertisedHost = options.toldHost ?? (() => this.#listener.local.host);
+    this.#advertisedHost = options.getAdvertisedHost ?? (() => this.#listener.local.host);
     this.#onSecured = options.onSecured;
     this.#events = events;
     this.#listener = new TcpListener({ admit: options.admit, accept: (socket) => this.#onConnection(socket) });
@@ -144,7 +144,7 @@ export class TcpStreams implements AsyncDisposable {
     socket.setTimeout(IDLE_MS, destroySocket).on('error', destroySocket);
     this.#undecided.add(socket);
     socket.once('close', () => this.#undecided.delete(socket));
-    atFirstBytes(socket, (bytes) => {
+    peekFirstBytes(socket, (bytes) => {
       this.#undecided.delete(socket);
       socket.setTimeout(0).off('timeout', destroySocket).off('error', destroySocket);
       if (!isHandshake(bytes)) {

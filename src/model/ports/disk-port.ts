@@ -23,7 +23,7 @@ export interface DiskPort {
   /** Returns the free space on the directory's device, or undefined if it is unknown. Never throws. */
   freeBytes(folder: string): number | undefined;
   /** Returns true if both directories are on the same device. Never throws. */
-  isOneDevice(folder: string, other: string): boolean;
+  isSameDevice(folder: string, other: string): boolean;
   /** Syncs the directory, so that file creations, renames and removals in it are durable. */
   syncFolder(path: string): void;
 }

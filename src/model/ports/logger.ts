@@ -7,5 +7,5 @@ export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
 export interface Logger {
   log(level: LogLevel, event: string, fields: Readonly<Record<string, unknown>>): void;
   /** Returns a logger that labels each line with the given component name. */
-  child(room: string): Logger;
+  child(component: string): Logger;
 }

@@ -2,15 +2,15 @@
 
 /** Returns the message of an error, or the string form of any other value. */
 export function errorMessage(error: unknown): string {
-  return textOf(error, 'message');
+  return readErrorField(error, 'message');
 }
 
 /** Returns the stack trace of an error, or its message if it has none. */
 export function errorStack(error: unknown): string {
-  return textOf(error, 'stack');
+  return readErrorField(error, 'stack');
 }
 
-function textOf(error: unknown, field: 'message' | 'stack'): string {
+function readErrorField(error: unknown, field: 'message' | 'stack'): string {
   try {
     // Avoid `instanceof Error`, because under Jest, Node.js's own errors come from another realm.
     const fields = error as Partial<Error> | null | undefined;

@@ -17,17 +17,17 @@ export function waitingText({ reason, nodes, advice }: Wait, forMs?: number): st
 }
 
 function describeReason(reason: string, nodes: readonly string[]): string {
-  const whom = nodes.length === 0 ? '' : `: ${nodes.join(', ')}`;
+  const nodeList = nodes.length === 0 ? '' : `: ${nodes.join(', ')}`;
   switch (reason) {
     case 'conflict':
       return 'another cluster has the same name, which requires manual intervention';
     case 'quorum':
       // Missing voters are always named, so an empty list means that the node is waiting for etcd.
-      return nodes.length === 0 ? 'waiting for etcd' : `waiting for a quorum of voters${whom}`;
+      return nodes.length === 0 ? 'waiting for etcd' : `waiting for a quorum of voters${nodeList}`;
     case 'members':
       return 'waiting';
     case 'leader':
-      return `waiting for a leader${whom}`;
+      return `waiting for a leader${nodeList}`;
     default:
       // A newer node may report other reasons.
       return `waiting for ${reason}`;

@@ -393,7 +393,7 @@ export class FunkNode implements AsyncDisposable {
       this.#stopRequested.signal.throwIfAborted();
       this.#opening = this.#makeRunner();
       this.#runner = await this.#opening;
-      isStarted = await this.#startsOnAddress(this.#runner);
+      isStarted = await this.#tryStart(this.#runner);
     }
   }
 
@@ -401,7 +401,7 @@ export class FunkNode implements AsyncDisposable {
    * Starts the runner. Returns false if the machine has lost the chosen address in the meantime, in which case the node
    * waits for another one.
    */
-  async #startsOnAddress(runner: NodeRunner): Promise<boolean> {
+  async #tryStart(runner: NodeRunner): Promise<boolean> {
     try {
       await runner.start();
       return true;
@@ -424,7 +424,7 @@ export class FunkNode implements AsyncDisposable {
     const hooks: NodeRunnerHooks = {
       ...(logger !== undefined && { logger: guardLogger(logger) }),
       ...hookCalls(this.#hooks),
-      onReloadAsked: () => this.reload(),
+      onReloadRequested: () => this.reload(),
       onEvent: (event) => {
         for (const listener of this.#listeners) callListener(listener, event);
       },

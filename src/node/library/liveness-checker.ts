@@ -23,7 +23,7 @@ export interface LivenessCheckerOptions {
 }
 
 /** A placeholder for a host name that has not been resolved yet. Such a peer counts as not responding. */
-const NOWHERE: Endpoint = { host: '0.0.0.0', port: 0 };
+const UNRESOLVED_ENDPOINT: Endpoint = { host: '0.0.0.0', port: 0 };
 
 /**
  * Probes peers with short UDP packets, several times per second. A peer is considered alive when it is added. `onDead`
@@ -143,7 +143,7 @@ export class LivenessChecker implements AsyncDisposable {
       },
       () => {
         if (!isWanted()) return;
-        this.#runtime.step({ kind: 'watch', id, endpoint: NOWHERE });
+        this.#runtime.step({ kind: 'watch', id, endpoint: UNRESOLVED_ENDPOINT });
         this.#retries.set(
           id,
           setTimeout(() => this.#resolve(id, at), this.#config.deadIntervalMs),

@@ -10,7 +10,7 @@ import {
   recordOf,
   signal,
   text,
-  yesOrNo,
+  booleanValue,
 } from '../../base/arguments.ts';
 import type { MethodChecks } from '../../api/checked-methods.ts';
 import { endpointName } from '../../api/shared-checks.ts';
@@ -32,7 +32,7 @@ export const HOOKS: Check = fields({
   onReload: optional(callback),
   onRelease: optional(callback),
   onAcquire: optional(callback),
-  servesBeforeAcquired: optional(yesOrNo),
+  servesBeforeAcquired: optional(booleanValue),
 });
 
 /** The argument checks for each `FunkNode` method. */

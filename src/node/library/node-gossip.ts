@@ -1,5 +1,5 @@
 /** Gives applications access to Serf's user events and queries (serf-wire.md 15, 16). */
-import { callback, fields, optional, signal, text, textOrBytes, yesOrNo } from '../../base/arguments.ts';
+import { callback, fields, optional, signal, text, textOrBytes, booleanValue } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { toOwnBytes } from '../../base/bytes.ts';
 import type { GossipEvent, NetworkCoordinate, QueryParameters } from '../../model/gossip-request.ts';
@@ -18,7 +18,7 @@ export type UserEvent = Omit<Extract<GossipEvent, { kind: 'userEvent' }>, 'kind'
 
 export type QueryOptions = Omit<QueryParameters, 'name' | 'payload'> & CallOptions;
 
-const asking = optional(fields({ signal: optional(signal), ...queryParameters }));
+const queryOptionsCheck = optional(fields({ signal: optional(signal), ...queryParameters }));
 
 export class NodeGossip {
   static {
@@ -27,14 +27,14 @@ export class NodeGossip {
         userEvent: {
           name: text,
           payload: optional(textOrBytes),
-          options: optional(fields({ coalesce: optional(yesOrNo) })),
+          options: optional(fields({ coalesce: optional(booleanValue) })),
         },
         roundTripMs: { from: text, to: optional(text) },
         coordinate: { node: text },
-        forceLeave: { node: text, options: optional(fields({ prune: optional(yesOrNo) })) },
+        forceLeave: { node: text, options: optional(fields({ prune: optional(booleanValue) })) },
       },
       throwing: {
-        query: { name: text, payload: optional(textOrBytes), options: asking },
+        query: { name: text, payload: optional(textOrBytes), options: queryOptionsCheck },
         onEvent: { listener: callback },
         onQuery: { listener: callback },
         userEvents: { options: signalOptions },

@@ -38,7 +38,7 @@ class NonMemberSource implements ClusterSource {
   readonly #own: NodeSource;
   readonly #watch: ClusterWatch;
   #parts: readonly [ClusterState, ClusterState | undefined] | undefined;
-  #picture: ClusterState | undefined;
+  #combinedState: ClusterState | undefined;
 
   constructor(own: NodeSource, credentials: () => ClusterCredentials | undefined) {
     this.#own = own;
@@ -57,18 +57,18 @@ class NonMemberSource implements ClusterSource {
 
   picture(): ClusterState {
     const [own, seen] = [this.#own.picture(), this.#watch.picture()];
-    if (this.#picture === undefined || this.#parts?.[0] !== own || this.#parts[1] !== seen) {
+    if (this.#combinedState === undefined || this.#parts?.[0] !== own || this.#parts[1] !== seen) {
       const { clusterId, leader, shardMap } = seen ?? own;
-      this.#picture = { ...own, clusterId, leader, shardMap };
+      this.#combinedState = { ...own, clusterId, leader, shardMap };
       this.#parts = [own, seen];
     }
-    return this.#picture;
+    return this.#combinedState;
   }
 
   subscribe(listener: () => void): () => void {
-    const ends = [this.#own.subscribe(listener), this.#watch.subscribe(listener)];
+    const unsubscribers = [this.#own.subscribe(listener), this.#watch.subscribe(listener)];
     return () => {
-      for (const end of ends) end();
+      for (const end of unsubscribers) end();
     };
   }
 

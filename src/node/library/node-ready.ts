@@ -37,7 +37,7 @@ export async function whenReady(
   signal?.throwIfAborted();
   let handle: NodeHandle | undefined;
   let unsubscribe: (() => void) | undefined;
-  let again: Timer | undefined;
+  let pollTimer: Timer | undefined;
   let limit: NodeJS.Timeout | undefined;
   let onAbort: (() => void) | undefined;
   let warning: NodeJS.Timeout | undefined;
@@ -61,10 +61,10 @@ export async function whenReady(
         reject(new NotReadyError(`not ready after ${formatExactDuration(timeoutMs ?? 0)}: ${describeWait(handle)}`));
       if (timeoutMs !== undefined) limit = setTimeout(onLate, timeoutMs);
       const check = (node: NodeHandle): void => {
-        again?.cancel();
+        pollTimer?.cancel();
         if (node.view().state !== 'Operational') return;
         if (node.stats().sharding.shardsLoading === 0) resolve();
-        else again = timersOf(node).after(LOADING_POLL_MS, () => check(node));
+        else pollTimer = timersOf(node).after(LOADING_POLL_MS, () => check(node));
       };
       starting.then((node) => {
         handle = node;
@@ -76,7 +76,7 @@ export async function whenReady(
       }, reject);
     });
   } finally {
-    again?.cancel();
+    pollTimer?.cancel();
     clearTimeout(limit);
     clearTimeout(warning);
     unsubscribe?.();

@@ -29,7 +29,7 @@ export function hookCalls({ onRelease, onAcquire, servesBeforeAcquired }: ShardH
   return {
     ...(onRelease !== undefined && {
       onRelease: async (call: ReleaseCall) => {
-        const states = new HandedStates(call.shards);
+        const states = new HandOverBuffer(call.shards);
         const handOver = (shard: ShardId, state: Uint8Array): void => states.put(shard, state);
         const shards = call.shards.map(({ shard }) => shard);
         await onRelease(shards, call.deadlineMs, { ...call, handOver });
@@ -42,7 +42,7 @@ export function hookCalls({ onRelease, onAcquire, servesBeforeAcquired }: ShardH
 }
 
 /** Collects the shard states that one release hands over, and enforces their size limits. */
-class HandedStates {
+class HandOverBuffer {
   readonly #shards: ReadonlySet<ShardId>;
   readonly #states: Map<ShardId, Uint8Array> = new Map();
   #size = 0;

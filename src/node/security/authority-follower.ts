@@ -16,7 +16,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_AUTHORITY } from '../../model/tags.ts';
-import { certificateByVoter } from './certificate-by-voter.ts';
+import { requestCertificateFromVoter } from './certificate-by-voter.ts';
 import type { CertificateRenewal } from './certificate-renewal.ts';
 import { findRejectionCause } from './rejection-cause.ts';
 import { type GossipKeys, findKeyByHash } from './gossip-keys.ts';
@@ -134,7 +134,7 @@ export class AuthorityFollower implements Disposable {
     const signer = signerOf(certificate, exchange === undefined ? authorities : [exchange.former, exchange.next]);
     // The store may have been restored from a backup of a cluster with different CAs.
     if (exchange === undefined || signer === undefined) await this.#settle(signer);
-    else await this.#exchange(exchange, signer);
+    else await this.#applyRotation(exchange, signer);
   }
 
   /**
@@ -144,7 +144,7 @@ export class AuthorityFollower implements Disposable {
   async #settle(signer: string | undefined): Promise<void> {
     const { security, logger, gossipKeys } = this.#deps;
     if (signer !== undefined && security.identity.material.authorities.length > 1) {
-      security.keys.endBridge();
+      security.keys.dropBridge();
       const { identity, folder } = security;
       const [own = ''] = certificatesIn(identity.material.certificate);
       identity.replace({ ...identity.material, certificate: own + signer });
@@ -159,7 +159,7 @@ export class AuthorityFollower implements Disposable {
     await this.#publishProgress(undefined);
   }
 
-  async #exchange(exchange: AuthorityExchange, signer: string): Promise<void> {
+  async #applyRotation(exchange: AuthorityExchange, signer: string): Promise<void> {
     const { security, renewal, config, gossipKeys } = this.#deps;
     this.#gossipKey = exchange.gossipKey;
     const { former, next, phase } = exchange;
@@ -170,7 +170,7 @@ export class AuthorityFollower implements Disposable {
     const hasKey = !isVoter || keys.signing?.certificate === next || keys.next?.certificate === next;
     if (!hasKey || !this.#hasGossipKey(exchange)) await this.#fetchKeys(exchange, hasKey);
     if (phase === 'signing') {
-      if (isVoter && keys.next?.certificate === next) keys.signBy(keys.next);
+      if (isVoter && keys.next?.certificate === next) keys.setSigningAuthority(keys.next);
       await gossipKeys?.use(exchange.gossipKey);
     }
     // The renewal has already logged why it failed.
@@ -189,7 +189,7 @@ export class AuthorityFollower implements Disposable {
     const lacksGossipKey = !this.#hasGossipKey(exchange);
     const authorityIn = ({ authority, nextAuthority }: IssuedCertificate): Authority | undefined =>
       [authority, nextAuthority].find((one) => one?.certificate === exchange.next);
-    const issued = await certificateByVoter(
+    const issued = await requestCertificateFromVoter(
       { ...this.#deps, signal: this.#stop.signal },
       (one) =>
         (hasAuthorityKey || authorityIn(one) !== undefined) &&

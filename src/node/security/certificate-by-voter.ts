@@ -21,7 +21,7 @@ export interface VoterRequestOptions {
  * Resolves with the first response that `isWanted` accepts. Rejects with an error that lists each voter's reason, or
  * with the signal's abort reason.
  */
-export async function certificateByVoter(
+export async function requestCertificateFromVoter(
   { security, handle, config, now, signal }: VoterRequestOptions,
   isWanted: (issued: IssuedCertificate) => boolean,
 ): Promise<IssuedCertificate> {

@@ -11,7 +11,7 @@ import { signerOf } from '../../io/tls/authority-exchange.ts';
 import { parseCertificateIdentity } from '../../io/tls/identity-folder.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { certificateByVoter } from './certificate-by-voter.ts';
+import { requestCertificateFromVoter } from './certificate-by-voter.ts';
 import { type NodeSecurity, ownCertificate } from './open-security.ts';
 
 /** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
@@ -40,7 +40,7 @@ export class CertificateRenewal implements Disposable {
   #logged = '';
   /** The CA that must sign the certificate. It is specified because a lagging voter would sign with the previous CA. */
   #signer: string | undefined;
-  #underWay: Promise<boolean> = Promise.resolve(true);
+  #pendingRenewal: Promise<boolean> = Promise.resolve(true);
 
   constructor(parts: RenewalDependencies) {
     this.#deps = parts;
@@ -59,8 +59,8 @@ export class CertificateRenewal implements Disposable {
   renew(signer?: string): Promise<boolean> {
     this.#signer = signer ?? this.#signer;
     // Serialize renewals, because if two ran concurrently, the older certificate could be installed last.
-    this.#underWay = this.#underWay.then(() => this.#renew());
-    return this.#underWay;
+    this.#pendingRenewal = this.#pendingRenewal.then(() => this.#renew());
+    return this.#pendingRenewal;
   }
 
   async #renew(): Promise<boolean> {
@@ -122,7 +122,7 @@ export class CertificateRenewal implements Disposable {
       return ownCertificate(authority, identity, { config: config(), now: now(), lifeMs });
     const isWanted = ({ material }: IssuedCertificate): boolean =>
       signer === undefined || signerOf(material.certificate, [signer]) !== undefined;
-    const { material } = await certificateByVoter({ ...this.#deps, signal: this.#stop.signal }, isWanted);
+    const { material } = await requestCertificateFromVoter({ ...this.#deps, signal: this.#stop.signal }, isWanted);
     return material;
   }
 }

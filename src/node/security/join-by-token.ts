@@ -40,13 +40,13 @@ export interface TokenJoin {
  * Obtains a certificate with the token. Rejects with a {@link ConfigError} that explains why the cluster refused, or
  * with the signal's abort reason.
  */
-export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate> {
-  const { config, logger, signal } = wanted;
+export async function joinByToken(joinOptions: TokenJoin): Promise<IssuedCertificate> {
+  const { config, logger, signal } = joinOptions;
   let logged = '';
   let isThorough = false;
   for (let retries = 0; ; retries++) {
     const { endpoints, failures } = await findJoinAddresses(config, isThorough, signal);
-    const outcome = await askAll([...endpoints, ...wanted.peers], wanted);
+    const outcome = await requestFromEach([...endpoints, ...joinOptions.peers], joinOptions);
     if ('issued' in outcome) return outcome.issued;
     const reasons = [...failures, ...outcome.reasons.map(({ message }) => message)];
     const areAllWrong = reasons.length > 0 && outcome.reasons.length === reasons.length;
@@ -70,7 +70,7 @@ function isFinal(reason: Error): boolean {
   return reason instanceof WrongAuthorityError && !reason.isByClock;
 }
 
-async function askAll(
+async function requestFromEach(
   endpoints: readonly Endpoint[],
   { token, subject, now, signal }: TokenJoin,
 ): Promise<{ readonly issued: IssuedCertificate } | { readonly reasons: readonly Error[] }> {

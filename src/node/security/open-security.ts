@@ -84,7 +84,7 @@ export interface NodeSecurity {
    * Returns the gossip encryption settings for a given round of the procedure that secures a running cluster. Returns
    * undefined if the user manages the gossip keys, in which case the settings do not change.
    */
-  readonly checksOf: (plain: PlainConnections) => GossipChecks | undefined;
+  readonly gossipChecksForRound: (plain: PlainConnections) => GossipChecks | undefined;
   /** The user-supplied certificates, if they are in use. */
   readonly own?: OwnCertificates;
 }
@@ -108,12 +108,12 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     await waitUntilValid(folder, kept, start);
     // Either the cluster rotated its CA while this node was down, or the token is for a different cluster.
     if (token !== undefined && !matchesTrustedAuthority(token, kept)) return await rejoin(start, folder, token, kept);
-    const ended = useProblem(kept, start);
-    const usable = ended === undefined ? kept : kept.authority && renewed(kept.authority, folder, kept, start);
+    const unusableReason = findCertificateProblem(kept, start);
+    const usable = unusableReason === undefined ? kept : kept.authority && renewed(kept.authority, folder, kept, start);
     if (usable !== undefined)
       return secured({ ...start, plain: await fetchSecuringRound(start, usable.material) }, folder, usable, undefined);
     if (token === undefined)
-      throw new ConfigError([`${ended}: start the node once with a --token from "funkctl token create"`]);
+      throw new ConfigError([`${unusableReason}: start the node once with a --token from "funkctl token create"`]);
   }
   if (token !== undefined) return await join(start, folder, token);
   if (!config.secure) {
@@ -173,8 +173,8 @@ async function checkNoSecuredSibling({ clusterName, nodeId }: NodeConfig, siblin
  */
 async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): Promise<PlainConnections> {
   const { config, dataDir } = start;
-  const begun = readSavedRound(dataDir) ?? config.plainConnections;
-  if (begun === 'refused') return begun;
+  const savedRound = readSavedRound(dataDir) ?? config.plainConnections;
+  if (savedRound === 'refused') return savedRound;
   const [{ findJoinAddresses: addressesOf }, { connectManagement }, { parsePlainConnections: plainConnectionsOf }] =
     await Promise.all([
       import('./join-by-token.ts'),
@@ -191,7 +191,7 @@ async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): 
     return plainConnectionsOf(await client.whoAmI().finally(() => client.close()));
   });
   const answers = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-  const plain = answers.reduce(laterRound, begun);
+  const plain = answers.reduce(laterRound, savedRound);
   saveRound(dataDir, plain);
   return plain;
 }
@@ -236,7 +236,7 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
   try {
     const certificates = await OwnCertificates.open(files, { logger, now, onReloadFailed });
     const { identity } = certificates;
-    identity.treatPlain(await fetchSecuringRound(start, identity.material));
+    identity.setPlaintextMode(await fetchSecuringRound(start, identity.material));
     const parts = {
       identity,
       keys: new AuthorityKeys(undefined, undefined),
@@ -244,7 +244,7 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
       gossipKeys: undefined,
       isUnfinished: false,
     };
-    return { ...parts, config: start.config, checksOf: () => undefined, own: certificates };
+    return { ...parts, config: start.config, gossipChecksForRound: () => undefined, own: certificates };
   } catch (error) {
     if (error instanceof OwnCertificateError) throw new ConfigError([error.message]);
     throw error;
@@ -314,7 +314,10 @@ async function waitUntilValid(
 }
 
 /** Returns the reason why this node's certificate can no longer be used, if there is one. */
-function useProblem({ material, identity }: StoredIdentity, { config, now }: SecurityStart): string | undefined {
+function findCertificateProblem(
+  { material, identity }: StoredIdentity,
+  { config, now }: SecurityStart,
+): string | undefined {
   const role = identity.kind === 'node' ? identity.role : 'non-member';
   if (!allowsRole(role, config.kind)) return `this node's certificate is for a ${role}, but its role is ${config.kind}`;
   const { validFrom, validTo: endsAt } = new X509Certificate(material.certificate);
@@ -339,9 +342,9 @@ async function checkNoExistingCluster({ config, signal }: SecurityStart): Promis
 }
 
 /** The startup options, together with the mode for plaintext connections. */
-type DecidedStart = SecurityStart & { readonly plain: PlainConnections };
+type ResolvedSecurityStart = SecurityStart & { readonly plain: PlainConnections };
 
-function createSecuredCluster(start: DecidedStart, folder: IdentityFolder | undefined): NodeSecurity {
+function createSecuredCluster(start: ResolvedSecurityStart, folder: IdentityFolder | undefined): NodeSecurity {
   const { config, nodeId, now } = start;
   const domain = newDomain();
   const authority = createAuthority(domain, now());
@@ -406,7 +409,7 @@ async function join(
   const identity = parseCertificateIdentity(material.certificate);
   if (identity === undefined)
     throw new ConfigError(['token: the certificate issued by the cluster contains no identity']);
-  warnOfClock(logger, clockAheadMs);
+  warnOfClockSkew(logger, clockAheadMs);
   saveRound(start.dataDir, plain);
   folder?.create({ material, authority }, gossipKeys);
   if (nextAuthority !== undefined) folder?.saveNextAuthority(nextAuthority);
@@ -417,7 +420,7 @@ async function join(
   return secured({ ...start, plain }, folder, { identity, material, authority, nextAuthority }, gossipKeys);
 }
 
-function warnOfClock(logger: Logger, aheadMs: number): void {
+function warnOfClockSkew(logger: Logger, aheadMs: number): void {
   if (Math.abs(aheadMs) <= CLOCK_TOLERANCE_MS) return;
   const text =
     `${clockText(aheadMs)} the cluster's clock: correct it, because ` +
@@ -426,7 +429,7 @@ function warnOfClock(logger: Logger, aheadMs: number): void {
 }
 
 function secured(
-  { config, clusterId, plain }: DecidedStart,
+  { config, clusterId, plain }: ResolvedSecurityStart,
   folder: IdentityFolder | undefined,
   { material, authority, nextAuthority }: StoredIdentity,
   gossipKeys: readonly Uint8Array[] | undefined,
@@ -440,7 +443,7 @@ function secured(
     keys: new AuthorityKeys(folder, authority, nextAuthority),
     folder,
     isUnfinished: folder?.isUnfinished === true,
-    checksOf: (round) => (hasOwnKeys ? undefined : gossipChecks(round)),
+    gossipChecksForRound: (round) => (hasOwnKeys ? undefined : gossipChecks(round)),
     // A node whose first start was interrupted creates the cluster at its next start.
     config: {
       ...config,

@@ -23,10 +23,10 @@ export async function findRejectionCause(
   signal: AbortSignal,
 ): Promise<string | undefined> {
   for (const at of gossip.slice(0, CONTACTED_NODES_MAX)) {
-    const shown = await fetchPresentedNode(at, signal).catch(() => undefined);
+    const presented = await fetchPresentedNode(at, signal).catch(() => undefined);
     signal.throwIfAborted();
-    if (shown === undefined || shown.domain !== material.domain) continue;
-    const why = isFromUnknownAuthority(shown.chain, material)
+    if (presented === undefined || presented.domain !== material.domain) continue;
+    const why = isFromUnknownAuthority(presented.chain, material)
       ? rotationMessage(at)
       : await refusalAt(at, material, signal);
     if (why !== undefined) return why;

@@ -34,7 +34,7 @@ export interface SecuredCluster {
 export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
   const { handle, logger } = cluster;
   const { identity } = cluster.security;
-  let isUnderWay = false;
+  let isInProgress = false;
   /**
    * Whether the `root` user has been created. Authentication is not enforced until plaintext connections are rejected.
    */
@@ -46,19 +46,19 @@ export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
     const { leader, id } = handle.view();
     // With user-supplied certificates, every voter runs this code, so restrict the work to the leader.
     const isWanted = cluster.security.isUnfinished ? leader !== undefined : leader === id;
-    if (isUnderWay || isStopped || !isWanted || (isPrepared && identity.plain !== 'refused')) return;
-    isUnderWay = true;
+    if (isInProgress || isStopped || !isWanted || (isPrepared && identity.plain !== 'refused')) return;
+    isInProgress = true;
     const isLast = identity.plain === 'refused';
     const work = async (): Promise<void> => {
       if (!isPrepared) credential = await prepare(cluster);
       isPrepared = true;
       if (isLast) await enforce(cluster, credential);
-      isUnderWay = false;
+      isInProgress = false;
       if (isLast) end();
       else check();
     };
     work().catch((error: unknown) => {
-      isUnderWay = false;
+      isInProgress = false;
       if (isStopped) return;
       logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
       timer = setTimeout(check, RETRY_MS).unref();

@@ -46,7 +46,7 @@ export class SecureRounds implements Securing, Disposable {
   #node: RunningNode | undefined;
   #unsubscribe: () => void = () => undefined;
   #isWanted = false;
-  #isMoving = false;
+  #isAdvancing = false;
   #text = '';
   #reportTimer: NodeJS.Timeout | undefined;
   /** The callbacks to invoke when all nodes have finished. */
@@ -100,7 +100,7 @@ export class SecureRounds implements Securing, Disposable {
     }
     const [node, { identity }] = [this.#node, this.#options];
     const { plain } = identity;
-    if (node === undefined || this.#isMoving || plain === 'refused') return;
+    if (node === undefined || this.#isAdvancing || plain === 'refused') return;
     const view = node.handle.view();
     const notReady = lagging(view, plain);
     const isAnotherAhead = view.members.some((one) => isUp(one) && roundOf(one) > ROUNDS.indexOf(plain));
@@ -111,10 +111,10 @@ export class SecureRounds implements Securing, Disposable {
 
   async #enter(node: RunningNode, round: PlainConnections): Promise<void> {
     const { identity, dataDir, logger } = this.#options;
-    this.#isMoving = true;
+    this.#isAdvancing = true;
     try {
       await node.onRound(round);
-      identity.treatPlain(round);
+      identity.setPlaintextMode(round);
       saveRound(dataDir, round);
       await node.handle.setTags(new Map([[TAG_PLAIN, round]]));
       if (round === 'refused') {
@@ -125,7 +125,7 @@ export class SecureRounds implements Securing, Disposable {
     } catch (error) {
       logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
     }
-    this.#isMoving = false;
+    this.#isAdvancing = false;
     this.#check();
   }
 
@@ -182,24 +182,24 @@ function lagging({ id, members, configuration }: NodeView, round: PlainConnectio
   const silent = [...configuration.voters, ...configuration.learners].map(nodeIdOf).filter((name) => !known.has(name));
   const found = members
     .filter(({ name, status }) => name !== id && status !== 'left' && status !== 'leaving')
-    .map((one) => [one.name, needOf(one, round)] as const);
-  const all = [...found, ...silent.map((name) => [name, NEEDS.silent] as const)];
-  return Object.values(NEEDS).flatMap(([what, remedy]) => {
+    .map((one) => [one.name, findBlocker(one, round)] as const);
+  const all = [...found, ...silent.map((name) => [name, BLOCKERS.silent] as const)];
+  return Object.values(BLOCKERS).flatMap(([what, remedy]) => {
     const names = all.filter(([, need]) => need?.[0] === what).map(([name]) => name);
     return names.length === 0 ? [] : [`${what}: ${names.sort().join(', ')} (${remedy})`];
   });
 }
 
-function needOf(member: MemberView, round: PlainConnections): readonly [string, string] | undefined {
+function findBlocker(member: MemberView, round: PlainConnections): readonly [string, string] | undefined {
   const at = roundOf(member);
   if (at >= ROUNDS.indexOf(round) || (at >= 0 && !isUp(member))) return undefined;
-  if (at >= 0) return NEEDS.late;
-  if (!member.tags.has(TAG_ROLE)) return NEEDS.agent;
-  return isUp(member) ? NEEDS.certificate : NEEDS.down;
+  if (at >= 0) return BLOCKERS.late;
+  if (!member.tags.has(TAG_ROLE)) return BLOCKERS.agent;
+  return isUp(member) ? BLOCKERS.certificate : BLOCKERS.down;
 }
 
 /** The reasons why a node is not ready, each with its remedy. */
-const NEEDS = {
+const BLOCKERS = {
   certificate: ['without a certificate', 'restart with a --token from "funkctl token create"'],
   down: ['down, and without a certificate', 'start with --token, or remove with "funkctl node rm"'],
   silent: ['not reachable', 'start with --token, or remove with "funkctl node rm"'],

@@ -112,14 +112,14 @@ export class SecuredNode implements Disposable {
 
   /** Returns the gossip key manager, or undefined if the user manages the gossip keys. */
   #gossipKeysOf(loop: NodeLoop): GossipKeys | undefined {
-    const { checksOf, folder } = this.#security;
-    return checksOf('refused') === undefined ? undefined : new GossipKeys(loop, folder);
+    const { gossipChecksForRound, folder } = this.#security;
+    return gossipChecksForRound('refused') === undefined ? undefined : new GossipKeys(loop, folder);
   }
 
   /** Starts the background tasks. It is called once the node has joined gossip. */
   run({ handle, loop, access, config }: RunningDependencies): void {
     const parts = { security: this.#security, handle, logger: this.#logger, now: this.#now };
-    const { identity, isUnfinished, own, checksOf } = this.#security;
+    const { identity, isUnfinished, own, gossipChecksForRound } = this.#security;
     // A node that was removed while it was down never receives the removal entry, or any later changes to users.
     let refusal: string | undefined;
     const onRefused = (reason: string | undefined): void => {
@@ -142,7 +142,7 @@ export class SecuredNode implements Disposable {
       handle,
       onRound: (round) =>
         new Promise((resolve) => {
-          const checks = checksOf(round);
+          const checks = gossipChecksForRound(round);
           if (checks === undefined) resolve();
           else loop.request({ kind: 'checkGossip', ...checks }, () => resolve());
         }),
@@ -174,8 +174,8 @@ export class SecuredNode implements Disposable {
    * Reloads the user-supplied certificates. Resolves with the reason why the files were rejected, or with undefined if
    * they were accepted or none are configured.
    */
-  async readAgain(): Promise<string | undefined> {
-    return await this.#security.own?.readAgain();
+  async reloadCertificates(): Promise<string | undefined> {
+    return await this.#security.own?.reloadFiles();
   }
 
   [Symbol.dispose](): void {

@@ -15,7 +15,7 @@ const SHARDS_MAX = 65_535;
 /** The offsets are in 32-bit words. A floating-point number takes two words. */
 const SEQUENCE = 0;
 /** A flag that is set to 1 when the application calls `owns`, and is cleared at the end of that event loop turn. */
-const ASKING = 1;
+const OWNS_CALLED = 1;
 const UNTIL = 2;
 const AHEAD = 4;
 const EPOCHS = 6;
@@ -75,8 +75,8 @@ export class OwnershipWriter {
    * Whether the application may still be acting on an `owns` result that `publish` has just revoked. Read it after
    * `publish`, because any later call to `owns` sees the published state.
    */
-  get isAsking(): boolean {
-    return Atomics.load(this.#words, ASKING) === 1;
+  get hasRecentOwnsCall(): boolean {
+    return Atomics.load(this.#words, OWNS_CALLED) === 1;
   }
 
   #writeEpochs(edition: ServingEdition | undefined, cluster: OwnershipSource['cluster']): void {
@@ -96,7 +96,7 @@ export class OwnershipReader {
   readonly #words: Int32Array;
   readonly #clock: ReadableClock;
   readonly #number: NumberInWords = new NumberInWords();
-  #isAsking = false;
+  #isCallFlagSet = false;
 
   /** The monotonic time of `clock` must not be behind the writer's. See `ThreadClock`. */
   constructor(memory: SharedArrayBuffer, clock: ReadableClock) {
@@ -107,7 +107,7 @@ export class OwnershipReader {
   /** Checks whether the node is currently serving `shard` (O-1, O-2). */
   owns(shard: ShardId): Ownership | undefined {
     if (!Number.isInteger(shard) || shard < 0 || shard >= SHARDS_MAX) return undefined;
-    if (!this.#isAsking) this.#beginAsking();
+    if (!this.#isCallFlagSet) this.#setCallFlag();
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       const sequence = Atomics.load(this.#words, SEQUENCE);
       if (sequence % 2 !== 0) {
@@ -127,15 +127,15 @@ export class OwnershipReader {
   }
 
   /**
-   * Sets the `ASKING` flag until the next `setImmediate` callback, which runs after all synchronous work that follows
-   * the call.
+   * Sets the `OWNS_CALLED` flag until the next `setImmediate` callback, which runs after all synchronous work that
+   * follows the call.
    */
-  #beginAsking(): void {
-    this.#isAsking = true;
-    Atomics.store(this.#words, ASKING, 1);
+  #setCallFlag(): void {
+    this.#isCallFlagSet = true;
+    Atomics.store(this.#words, OWNS_CALLED, 1);
     setImmediate(() => {
-      this.#isAsking = false;
-      Atomics.store(this.#words, ASKING, 0);
+      this.#isCallFlagSet = false;
+      Atomics.store(this.#words, OWNS_CALLED, 0);
     }).unref();
   }
 }

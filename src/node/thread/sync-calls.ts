@@ -32,11 +32,11 @@ export class SyncCalls {
    * Sends a request and blocks until the response arrives. Returns undefined if the node does not respond in time,
    * because it has exited or its thread is blocked.
    */
-  ask(question: SyncRequest): SyncResponse | undefined {
+  ask(syncRequest: SyncRequest): SyncResponse | undefined {
     this.#receive();
     const timeoutMs = this.#lastAnswered === this.#lastNumber ? TIMEOUT_MS : 0;
     this.#lastNumber += 1;
-    this.#port.postMessage({ number: this.#lastNumber, content: question } satisfies Numbered<SyncRequest>);
+    this.#port.postMessage({ number: this.#lastNumber, content: syncRequest } satisfies Numbered<SyncRequest>);
     const deadline = performance.now() + timeoutMs;
     for (;;) {
       // Read the counter before the port, so that a response that arrives in between ends the wait immediately.
@@ -67,7 +67,7 @@ export class SyncCalls {
 export function serveSyncCalls(
   port: MessagePort,
   words: SharedArrayBuffer,
-  answer: (question: SyncRequest) => SyncResponse,
+  answer: (syncRequest: SyncRequest) => SyncResponse,
 ): void {
   const counts = new Int32Array(words);
   port.on('message', ({ number, content }: Numbered<SyncRequest>) => {

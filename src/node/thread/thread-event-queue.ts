@@ -58,12 +58,12 @@ export class ThreadEventQueue {
   }
 
   /** Removes messages that are no longer needed from the queue, and returns them. */
-  withdraw(isUseless: (notice: FromThread) => boolean): FromThread[] {
-    const useless = this.#waiting.filter(isUseless);
-    if (useless.length === 0) return useless;
-    this.#waiting = this.#waiting.filter((notice) => !useless.includes(notice));
-    for (const notice of useless) this.#waitingWeight -= weightOf(notice);
-    return useless;
+  withdraw(isObsolete: (notice: FromThread) => boolean): FromThread[] {
+    const obsolete = this.#waiting.filter(isObsolete);
+    if (obsolete.length === 0) return obsolete;
+    this.#waiting = this.#waiting.filter((notice) => !obsolete.includes(notice));
+    for (const notice of obsolete) this.#waitingWeight -= weightOf(notice);
+    return obsolete;
   }
 
   /** Sends queued messages once the application has caught up. */

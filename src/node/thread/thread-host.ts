@@ -14,7 +14,7 @@ import type { RequestInput } from '../../api/node-requests.ts';
 import type { NodeRunner } from '../node-runner.ts';
 import { hookEndOf } from '../library/shard-hooks.ts';
 import { toThreadFailure } from './thread-failures.ts';
-import type { SyncResponse, FromThread, LastReadings, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
+import type { SyncResponse, FromThread, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
 import { ThreadEventQueue } from './thread-event-queue.ts';
 import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
@@ -57,7 +57,7 @@ export class ThreadHost {
   run(handle: NodeHandle, node: Pick<NodeRunner, 'dataDir' | 'material' | 'reload' | 'heartbeat'>): void {
     this.#handle = handle;
     this.#node = node;
-    serveSyncCalls(this.#ports.questions, this.#ports.memory.words, (question) => this.#answer(handle, question));
+    serveSyncCalls(this.#ports.questions, this.#ports.memory.words, (syncRequest) => this.#answer(handle, syncRequest));
     this.#queue.send({ kind: 'running', ...this.#readings(handle), dataDir: node.dataDir, nowMs: handle.now() });
   }
 
@@ -136,7 +136,7 @@ export class ThreadHost {
     this.#queue.send({ kind: 'ended', last: handle === undefined ? undefined : this.#readings(handle) });
   }
 
-  #readings(handle: NodeHandle): LastReadings {
+  #readings(handle: NodeHandle): ViewAndStats {
     return { view: this.#views.answer(handle.view(), 0), stats: handle.stats() };
   }
 
@@ -202,10 +202,10 @@ export class ThreadHost {
     );
   }
 
-  #answer(handle: NodeHandle, question: SyncRequest): SyncResponse {
-    switch (question.kind) {
+  #answer(handle: NodeHandle, syncRequest: SyncRequest): SyncResponse {
+    switch (syncRequest.kind) {
       case 'view':
-        return { kind: 'view', seq: this.#queue.seq, view: this.#views.answer(handle.view(), question.basis) };
+        return { kind: 'view', seq: this.#queue.seq, view: this.#views.answer(handle.view(), syncRequest.basis) };
       case 'stats':
         return { kind: 'stats', stats: handle.stats() };
       case 'clock':
@@ -213,7 +213,7 @@ export class ThreadHost {
       case 'material':
         return { kind: 'material', material: this.#node?.material };
       case 'confirmShardMap':
-        return { kind: 'confirmShardMap', ...handle.confirmShardMap(question.node, question.version) };
+        return { kind: 'confirmShardMap', ...handle.confirmShardMap(syncRequest.node, syncRequest.version) };
     }
   }
 }

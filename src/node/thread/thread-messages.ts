@@ -12,7 +12,7 @@ import type { Discovered } from '../../api/node-handle.ts';
 import type { RequestName } from '../../api/node-requests.ts';
 import type { AcquireCall, HookEnd, ReleaseCall } from '../../model/ports/shard-hooks.ts';
 import type { ThreadFailure } from './thread-failures.ts';
-import type { ViewAnswer } from './thread-view.ts';
+import type { ViewDelta } from './thread-view.ts';
 
 /** The memory that both threads share. */
 export interface ThreadMemory {
@@ -62,7 +62,7 @@ export type FromThread =
   /** The core has been created. This message precedes all events. */
   | {
       readonly kind: 'running';
-      readonly view: ViewAnswer;
+      readonly view: ViewDelta;
       readonly stats: NodeStats;
       readonly dataDir: string | undefined;
       /** The current monotonic time in the node's thread. */
@@ -92,10 +92,10 @@ export type FromThread =
    * The final message, sent when everything has been closed. It carries the last view and statistics, if the core was
    * ever created.
    */
-  | { readonly kind: 'ended'; readonly last: LastReadings | undefined };
+  | { readonly kind: 'ended'; readonly last: ViewAndStats | undefined };
 
-export interface LastReadings {
-  readonly view: ViewAnswer;
+export interface ViewAndStats {
+  readonly view: ViewDelta;
   readonly stats: NodeStats;
 }
 
@@ -111,7 +111,7 @@ export type SyncRequest =
 
 export type SyncResponse =
   /** `seq` is the sequence number of the latest event that the view reflects. */
-  | { readonly kind: 'view'; readonly seq: number; readonly view: ViewAnswer }
+  | { readonly kind: 'view'; readonly seq: number; readonly view: ViewDelta }
   | { readonly kind: 'stats'; readonly stats: NodeStats }
   | { readonly kind: 'clock'; readonly nowMs: number }
   | { readonly kind: 'material'; readonly material: TlsMaterial | undefined }

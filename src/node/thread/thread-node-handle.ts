@@ -21,7 +21,7 @@ import { checkedInput, type RequestAnswer, type RequestInput, type RequestName }
 import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
-import type { SyncResponse, LastReadings, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
+import type { SyncResponse, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
 import { ViewReceiver } from './thread-view.ts';
 
 export interface ThreadLink {
@@ -30,7 +30,7 @@ export interface ThreadLink {
   readonly clock: ReadableClock;
   post(message: ToThread): void;
   /** Blocks until the thread responds. Returns undefined if it does not. */
-  read(question: SyncRequest): SyncResponse | undefined;
+  read(syncRequest: SyncRequest): SyncResponse | undefined;
 }
 
 interface PendingRequest {
@@ -68,7 +68,7 @@ export class ThreadNodeHandle extends NodeHandle {
   #isOver = false;
   #lastEvent: NodeEvent | undefined;
 
-  constructor(link: ThreadLink, { view, stats }: LastReadings) {
+  constructor(link: ThreadLink, { view, stats }: ViewAndStats) {
     super();
     this.#link = link;
     this.#clock = link.clock;
@@ -176,7 +176,7 @@ export class ThreadNodeHandle extends NodeHandle {
    * Handles the thread's exit. If the thread did not send a final view and statistics, the latest known ones are kept,
    * and the lease is marked as lost.
    */
-  end(last: LastReadings | undefined): void {
+  end(last: ViewAndStats | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
     if (last !== undefined) {
@@ -194,8 +194,8 @@ export class ThreadNodeHandle extends NodeHandle {
     if (!this.#isOver) this.#link.post(message);
   }
 
-  #read(question: SyncRequest): SyncResponse | undefined {
-    return this.#isOver ? undefined : this.#link.read(question);
+  #read(syncRequest: SyncRequest): SyncResponse | undefined {
+    return this.#isOver ? undefined : this.#link.read(syncRequest);
   }
 }
 

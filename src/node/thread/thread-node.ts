@@ -62,10 +62,10 @@ export class ThreadNode implements NodeRunner {
   #stopping: Promise<void> | undefined;
   #started: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
   #hasEnded = false;
-  #onGone: () => void = () => undefined;
+  #onExited: () => void = () => undefined;
   /** Resolves when the thread has exited. */
-  readonly #gone: Promise<void> = new Promise((resolve) => {
-    this.#onGone = resolve;
+  readonly #exited: Promise<void> = new Promise((resolve) => {
+    this.#onExited = resolve;
   });
 
   /** `body` is the module that the thread runs. */
@@ -115,7 +115,7 @@ export class ThreadNode implements NodeRunner {
     try {
       await settled;
     } catch (error) {
-      await this.#gone;
+      await this.#exited;
       throw error;
     }
   }
@@ -138,7 +138,7 @@ export class ThreadNode implements NodeRunner {
       worker = startWorker(this.#body, { workerData: data, transferList: [questions.port2], name: 'funknode' });
     } catch (cause) {
       questions.port1.close();
-      this.#onGone();
+      this.#onExited();
       throw unclonable(this.#config) ?? threadError(this.#body, cause);
     }
     this.#worker = worker;
@@ -151,7 +151,7 @@ export class ThreadNode implements NodeRunner {
     worker.on('exit', (code) => {
       this.#onCrash(threadError(this.#body, `it exited with code ${code}`));
       this.#syncCalls?.close();
-      this.#onGone();
+      this.#onExited();
     });
   }
 
@@ -160,7 +160,7 @@ export class ThreadNode implements NodeRunner {
     if (this.#worker === undefined) return;
     this.#post({ kind: 'stop' });
     const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS);
-    await this.#gone;
+    await this.#exited;
     clearTimeout(limit);
   }
 
@@ -230,7 +230,7 @@ export class ThreadNode implements NodeRunner {
       memory: this.#memory,
       clock: new ThreadClock(this.#clock, readNodeClock, sample, runtimeName()),
       post: (message: ToThread): void => this.#post(message),
-      read: (question: SyncRequest) => this.#syncCalls?.ask(question),
+      read: (syncRequest: SyncRequest) => this.#syncCalls?.ask(syncRequest),
     };
     this.#handle = new ThreadNodeHandle(link, notice);
     this.#dataDir = notice.dataDir;
@@ -256,7 +256,7 @@ export class ThreadNode implements NodeRunner {
 
   async #onReloadRequested(id: number): Promise<void> {
     try {
-      const report = await this.#hooks.onReloadAsked?.();
+      const report = await this.#hooks.onReloadRequested?.();
       this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(report && { report }) });
     } catch (error) {
       this.#post({ kind: 'hookEnded', id, failure: String(error), states: [] });
@@ -269,9 +269,9 @@ export class ThreadNode implements NodeRunner {
     const key = components.join('/');
     const known = this.#loggers.get(key);
     if (known !== undefined) return known;
-    const made = this.#loggerOf(rest.toReversed())?.child(component);
-    if (made !== undefined) this.#loggers.set(key, made);
-    return made;
+    const childLogger = this.#loggerOf(rest.toReversed())?.child(component);
+    if (childLogger !== undefined) this.#loggers.set(key, childLogger);
+    return childLogger;
   }
 
   /** Handles a thread that exited without sending its final `ended` message. */

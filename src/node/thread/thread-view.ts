@@ -6,7 +6,7 @@ import { present } from '../../base/assert.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 
-export interface ViewAnswer {
+export interface ViewDelta {
   /**
    * The version number of the view after this response is applied. The reader sends it back as `basis` in its next
    * request.
@@ -15,10 +15,10 @@ export interface ViewAnswer {
   readonly rest: Omit<NodeView, 'members' | 'shardMap'>;
   /** The new shard map, or undefined if it has not changed. */
   readonly shardMap: { readonly value: ShardMap | undefined } | undefined;
-  readonly members: MembersAnswer;
+  readonly members: MembersDelta;
 }
 
-type MembersAnswer =
+type MembersDelta =
   | { readonly kind: 'all'; readonly members: readonly MemberView[] }
   /** The list has the same members in the same order. */
   | {
@@ -34,7 +34,7 @@ export class ViewSender {
   #sent: NodeView | undefined;
 
   /** Returns the delta for a view. `basis` is the version number of the reader's view, or 0 if it has none. */
-  answer(view: NodeView, basis: number): ViewAnswer {
+  answer(view: NodeView, basis: number): ViewDelta {
     const before = basis === this.#edition ? this.#sent : undefined;
     this.#edition += 1;
     this.#sent = view;
@@ -43,7 +43,7 @@ export class ViewSender {
       edition: this.#edition,
       rest,
       shardMap: before !== undefined && before.shardMap === shardMap ? undefined : { value: shardMap },
-      members: membersAnswer(members, before?.members),
+      members: diffMembers(members, before?.members),
     };
   }
 }
@@ -67,7 +67,7 @@ export class ViewReceiver {
     if (this.#view !== undefined) this.#view = { ...this.#view, holdsLease: false };
   }
 
-  take({ edition, rest, shardMap, members }: ViewAnswer): NodeView {
+  take({ edition, rest, shardMap, members }: ViewDelta): NodeView {
     this.#edition = edition;
     this.#view = {
       ...rest,
@@ -78,7 +78,7 @@ export class ViewReceiver {
   }
 }
 
-function membersAnswer(members: readonly MemberView[], before: readonly MemberView[] | undefined): MembersAnswer {
+function diffMembers(members: readonly MemberView[], before: readonly MemberView[] | undefined): MembersDelta {
   const isSameList =
     before?.length === members.length && members.every((member, index) => member.name === before[index]?.name);
   if (before === undefined || !isSameList) return { kind: 'all', members };
@@ -108,7 +108,7 @@ function isSame(a: MemberView, b: MemberView): boolean {
 
 function changedMembers(
   before: readonly MemberView[],
-  { changed, lastHeard }: Extract<MembersAnswer, { kind: 'changes' }>,
+  { changed, lastHeard }: Extract<MembersDelta, { kind: 'changes' }>,
 ): MemberView[] {
   const members = [...before];
   for (const [index, member] of changed) members[index] = member;

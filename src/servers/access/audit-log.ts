@@ -9,7 +9,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { AuditRecord } from '../../api/access/access-control.ts';
 
-const KEPT = 1_000;
+const RECORDS_MAX = 1_000;
 /**
  * The maximum rate of log lines, because a rejected caller can retry immediately. Excess lines are counted but not
  * written.
@@ -55,7 +55,7 @@ export class AuditLog {
     const outcome = refusal?.reason ?? 'allowed';
     const record = { at: wall(), address, ...who, method, outcome, logIndex: appliedIndex() };
     this.#newest.push(record);
-    if (this.#newest.length > KEPT) this.#newest.shift();
+    if (this.#newest.length > RECORDS_MAX) this.#newest.shift();
     this.#write(record);
     if (refusal !== undefined) this.#options.onRefused?.(record);
   }

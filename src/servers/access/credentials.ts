@@ -47,10 +47,10 @@ class LastingCaller implements Caller {
   }
 }
 
-const ROOT_BEFORE_OTHERS = { kind: 'user', user: { name: ROOT, roles: [ROOT], passwordHash: '', since: 0 } } as const;
+const BOOTSTRAP_ROOT = { kind: 'user', user: { name: ROOT, roles: [ROOT], passwordHash: '', since: 0 } } as const;
 
 /** The maximum number of tokens whose verification result is cached. */
-const KNOWN_MAX = 10_000;
+const CACHE_ENTRIES_MAX = 10_000;
 
 export class Credentials {
   readonly #passwords: Passwords;
@@ -98,8 +98,7 @@ export class Credentials {
     if (identity === undefined) return undefined;
     // A node that has not had a leader since it started has not loaded any users, but an operator needs access to
     // diagnose the problem. It is safe to admit `root`, because that user cannot be deleted.
-    if (isBlank(view) && identity.user === ROOT)
-      return { ...ROOT_BEFORE_OTHERS, shown: 'certificate', endsAt: undefined };
+    if (isBlank(view) && identity.user === ROOT) return { ...BOOTSTRAP_ROOT, shown: 'certificate', endsAt: undefined };
     const found = asUser(view, identity.user, 'certificate', undefined);
     return found?.kind === 'user' && belongsToUser(identity, found.user) ? found : undefined;
   }
@@ -113,7 +112,7 @@ export class Credentials {
     const { name } = login;
     const { passwordHash = '' } = view.users.find((user) => user.name === name) ?? {};
     if (!(await this.#passwords.verify(login.password, passwordHash).catch(() => false))) return;
-    if (this.#logins.size >= KNOWN_MAX) this.#logins.clear();
+    if (this.#logins.size >= CACHE_ENTRIES_MAX) this.#logins.clear();
     this.#logins.set(token, { name, passwordHash });
   }
 
@@ -140,7 +139,7 @@ export class Credentials {
   #read(token: string, view: AuthView): Credential | undefined {
     const credential = readToken(token, view);
     if (credential === undefined) return undefined;
-    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
+    if (this.#known.size >= CACHE_ENTRIES_MAX) this.#known.clear();
     this.#known.set(token, credential);
     return credential;
   }

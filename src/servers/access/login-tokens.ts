@@ -14,7 +14,7 @@ const SIGNING_MS: number = 24 * 3_600_000;
  * The grace period in which a client may still use an expired token to reopen its watches and renew its leases. The
  * `etcd3` npm package reconnects with its old token, and would otherwise wait for events forever.
  */
-const STREAMS_MS: number = 6 * 24 * 3_600_000;
+const STREAM_GRACE_MS: number = 6 * 24 * 3_600_000;
 /** The number of leading characters of a public key that identify it in a token. */
 const KEY_NAME_LENGTH = 8;
 const PASSWORD_MARK_LENGTH = 12;
@@ -43,13 +43,13 @@ export class TokenSigner {
     this.#tokenMs = tokenMs;
     this.key = {
       publicKey: String(publicKey.export({ format: 'jwk' }).x),
-      endsAt: now + SIGNING_MS + tokenMs + STREAMS_MS,
+      endsAt: now + SIGNING_MS + tokenMs + STREAM_GRACE_MS,
     };
   }
 
   /** Returns true if a token signed now would outlive the key. */
-  isSpent(now: number): boolean {
-    return now + this.#tokenMs + STREAMS_MS > this.key.endsAt;
+  needsRotation(now: number): boolean {
+    return now + this.#tokenMs + STREAM_GRACE_MS > this.key.endsAt;
   }
 
   sign(user: AuthUser, now: number): string {

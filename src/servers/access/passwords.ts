@@ -22,8 +22,8 @@ const HASH_BYTES = 32;
  */
 const WAITING_MAX = 100;
 /** The maximum number of verified passwords to cache. A cached password is accepted without being hashed again. */
-const KNOWN_MAX = 1_000;
-const FORM = /^\$scrypt\$ln=(\d+),r=(\d+),p=(\d+)\$([\w+/]+)\$([\w+/]+)$/;
+const CACHE_ENTRIES_MAX = 1_000;
+const HASH_PATTERN = /^\$scrypt\$ln=(\d+),r=(\d+),p=(\d+)\$([\w+/]+)\$([\w+/]+)$/;
 
 const derive: (password: string, salt: Uint8Array, bytes: number, options: object) => Promise<unknown> =
   promisify(scrypt);
@@ -59,14 +59,14 @@ export class Passwords {
     if (password === '') return false;
     const mark = createHmac('sha256', this.#secret).update(`${storedHash}\0${password}`).digest('base64');
     if (this.#known.has(mark)) return true;
-    const [, log2, blockSize, parallelization, salt = '', hash = ''] = FORM.exec(storedHash) ?? [];
+    const [, log2, blockSize, parallelization, salt = '', hash = ''] = HASH_PATTERN.exec(storedHash) ?? [];
     const cost = { log2: Number(log2), blockSize: Number(blockSize), parallelization: Number(parallelization) };
     const computed = await this.#enqueue(() =>
       deriveHash(password, Buffer.from(salt, 'base64'), hash === '' ? COST : cost),
     );
     const wanted = Buffer.from(hash, 'base64');
     if (computed.length !== wanted.length || !timingSafeEqual(computed, wanted)) return false;
-    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
+    if (this.#known.size >= CACHE_ENTRIES_MAX) this.#known.clear();
     this.#known.add(mark);
     return true;
   }

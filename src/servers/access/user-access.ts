@@ -109,7 +109,7 @@ export class UserAccess implements AccessControl, Logins {
     }
     if (credential.kind === 'node') {
       const isOwnKeyAccess = credential.identity.nodeId === this.#options.ownId && need.kind !== 'manage';
-      return isOwnKeyAccess && this.#options.followsStore ? undefined : refusalOfNode(credential.identity, need);
+      return isOwnKeyAccess && this.#options.followsStore ? undefined : authorizeNode(credential.identity, need);
     }
     // A node that does not replicate the store is not notified when a token is revoked or a user is deleted.
     if (!this.#options.followsStore && !this.#isConfirmed) void this.#refresh();
@@ -128,7 +128,7 @@ export class UserAccess implements AccessControl, Logins {
     return credential?.kind === 'user' ? credential.user.name : undefined;
   }
 
-  standingOf(caller: Caller): Principal {
+  principalOf(caller: Caller): Principal {
     const principal = this.#resolvePrincipal(caller);
     // In an unsecured cluster, reading does not require a credential, so every caller has the read permission.
     return this.#options.isSecured || principal.rights.length > 0 ? principal : { ...principal, rights: ['read'] };
@@ -148,7 +148,7 @@ export class UserAccess implements AccessControl, Logins {
   }
 
   record(caller: Caller, method: string, refusal: Refusal | undefined): void {
-    const { user, node } = this.standingOf(caller);
+    const { user, node } = this.principalOf(caller);
     this.#options.audit?.add(caller, { user, node }, method, refusal);
   }
 
@@ -156,7 +156,7 @@ export class UserAccess implements AccessControl, Logins {
     return this.#options.audit?.read(limit) ?? [];
   }
 
-  lasting(caller: Caller): Caller {
+  forStream(caller: Caller): Caller {
     return this.#credentials.lasting(caller, this.#view);
   }
 
@@ -168,8 +168,8 @@ export class UserAccess implements AccessControl, Logins {
     if (this.#options.signsLogins === false) throw new NotLeaderError(undefined);
     await this.#refresh();
     const user = this.#view.users.find((one) => one.name === name);
-    const isRight = await this.#passwords.verify(password, user?.passwordHash ?? '');
-    return isRight && user !== undefined ? (await this.#currentSigner()).sign(user, this.#options.wall()) : undefined;
+    const isCorrect = await this.#passwords.verify(password, user?.passwordHash ?? '');
+    return isCorrect && user !== undefined ? (await this.#currentSigner()).sign(user, this.#options.wall()) : undefined;
   }
 
   get #isEnabled(): boolean {
@@ -229,8 +229,8 @@ export class UserAccess implements AccessControl, Logins {
     const { store, wall, tokenMs } = this.#options;
     const now = wall();
     const present = this.#signer;
-    const isKept = this.#view.loginKeys.some(({ publicKey }) => publicKey === present?.key.publicKey);
-    if (present !== undefined && isKept && !present.isSpent(now)) return present;
+    const isKeyStored = this.#view.loginKeys.some(({ publicKey }) => publicKey === present?.key.publicKey);
+    if (present !== undefined && isKeyStored && !present.needsRotation(now)) return present;
     const signer = new TokenSigner(now, tokenMs);
     await changeAuth(store, { kind: 'addLoginKey', key: signer.key, now });
     this.#signer = signer;
@@ -255,7 +255,7 @@ function isServedWithoutLeader(need: AccessRequirement): boolean {
  * Authorizes a request from another node. Nodes forward requests that they cannot serve themselves, after they have
  * authorized the original caller.
  */
-function refusalOfNode(
+function authorizeNode(
   { nodeId, role }: Extract<Identity, { kind: 'node' }>,
   need: AccessRequirement,
 ): Refusal | undefined {

@@ -321,20 +321,20 @@ export class Console {
   }
 
   #sendFile(request: IncomingMessage, response: ServerResponse, file: PageFile): number {
-    const isKnown = request.headers['if-none-match'] === file.tag;
+    const isNotModified = request.headers['if-none-match'] === file.tag;
     const acceptsGzip = request.headers['accept-encoding']?.includes('gzip') === true;
     const body = acceptsGzip ? file.packed : file.plain();
-    response.writeHead(isKnown ? 304 : 200, {
+    response.writeHead(isNotModified ? 304 : 200, {
       ...SAFE_HEADERS,
       'Content-Security-Policy': this.#policy(),
       'Content-Type': file.type,
       'Cache-Control': 'no-cache',
       ETag: file.tag,
       Vary: 'Accept, Accept-Encoding',
-      ...(isKnown ? {} : { 'Content-Length': body.length, ...(acceptsGzip && { 'Content-Encoding': 'gzip' }) }),
+      ...(isNotModified ? {} : { 'Content-Length': body.length, ...(acceptsGzip && { 'Content-Encoding': 'gzip' }) }),
     });
-    response.end(isKnown || request.method === 'HEAD' ? undefined : body);
-    return isKnown ? 304 : 200;
+    response.end(isNotModified || request.method === 'HEAD' ? undefined : body);
+    return isNotModified ? 304 : 200;
   }
 
   /**

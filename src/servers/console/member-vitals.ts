@@ -17,7 +17,7 @@ const STATUS_COST = 4;
 const FRESH_MS = 4_000;
 const TURN_MS = 900;
 /** Responses older than this are discarded. */
-const KEPT_MS = 120_000;
+const CACHE_TTL_MS = 120_000;
 /** The maximum number of concurrent requests, so that TLS handshakes do not stall the node. */
 const CONCURRENCY_MAX = 6;
 /** The time limit for one round of queries. Any remaining members are queried on the page's next request. */
@@ -51,7 +51,7 @@ export class MemberVitals {
     this.#refillAndExpire(now);
     const wanted = new Set(names.slice(0, VITALS_NAMES_MAX));
     const members = handle.view().members.filter(({ name }) => wanted.has(name));
-    const ageOf = ({ name }: Member): number => now - (this.#known.get(name)?.at ?? now - KEPT_MS);
+    const ageOf = ({ name }: Member): number => now - (this.#known.get(name)?.at ?? now - CACHE_TTL_MS);
     const queue = members.filter(canReportVitals).sort((a, b) => ageOf(b) - ageOf(a));
     const freshMs = Math.max(FRESH_MS, queue.length * TURN_MS);
     const askInTurn = async (): Promise<void> => {
@@ -75,7 +75,7 @@ export class MemberVitals {
   #refillAndExpire(now: number): void {
     this.#budget = Math.min(BUDGET_MAX, this.#budget + ((now - this.#budgetAt) / 1_000) * REQUESTS_PER_SECOND);
     this.#budgetAt = now;
-    for (const [name, { at }] of this.#known) if (now - at >= KEPT_MS) this.#known.delete(name);
+    for (const [name, { at }] of this.#known) if (now - at >= CACHE_TTL_MS) this.#known.delete(name);
   }
 
   async #ask(member: Member, askStatus: AskStatus): Promise<Vitals | null> {

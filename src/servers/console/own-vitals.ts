@@ -7,7 +7,7 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 
 /** The timeout for the disk check, so that the other vitals are reported even if the disk hangs. */
-const DISK_MS = 300;
+const DISK_TIMEOUT_MS = 300;
 
 export interface VitalsSources {
   readonly handle: NodeHandle;
@@ -36,7 +36,7 @@ export class OwnVitals {
 
   async read(): Promise<Vitals> {
     const { handle, version, wall, dataDir, identity } = this.#sources;
-    if (dataDir !== undefined) this.#reading ??= settledWithin(this.#readDisk(dataDir), DISK_MS);
+    if (dataDir !== undefined) this.#reading ??= settledWithin(this.#readDisk(dataDir), DISK_TIMEOUT_MS);
     const freeBytes = (await this.#reading) === true ? this.#freeBytes : undefined;
     const { holdsLease, kind } = handle.view();
     const { loop, sharding } = handle.stats();

@@ -93,7 +93,7 @@ export class PageCalls {
   #identify(request: IncomingMessage, peer: Peer): LocalCaller {
     const asker = toManagementCaller(request, peer);
     const token = accessTokenIn(request.headers.authorization ?? '');
-    if (token === undefined || this.#access.standingOf(callerOf(peer, asker.sent)).shown !== 'token') return asker;
+    if (token === undefined || this.#access.principalOf(callerOf(peer, asker.sent)).shown !== 'token') return asker;
     return { ...asker, sent: (name) => (name === 'authorization' ? `Bearer ${token}` : asker.sent(name)) };
   }
 
@@ -104,7 +104,7 @@ export class PageCalls {
   async #resolvePrincipal(request: IncomingMessage, peer: Peer): Promise<Principal> {
     const caller = callerOf(peer, headerReader(request));
     if (this.#access.isEnforced) await this.#access.settle(caller);
-    return this.#access.standingOf(caller);
+    return this.#access.principalOf(caller);
   }
 }
 

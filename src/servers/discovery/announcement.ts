@@ -83,27 +83,27 @@ export class Announcement {
     const answers = new Set<DnsRecord>();
     const details = new Set<DnsRecord>();
     const ttls = new Map(known.map((record) => [keyOfRecord(record), record.ttl]));
-    const isNews = (record: DnsRecord): boolean => (ttls.get(keyOfRecord(record)) ?? 0) < record.ttl / 2;
+    const isUnknownToSender = (record: DnsRecord): boolean => (ttls.get(keyOfRecord(record)) ?? 0) < record.ttl / 2;
     for (const { name, type } of questions) {
       const asked = name.toLowerCase();
       const wants = (other: string): boolean => type === other || type === 'ANY';
-      if (asked === ALL_SERVICE_TYPES && wants('PTR') && !this.isEmpty && isNews(SERVICE_TYPE_POINTER)) {
+      if (asked === ALL_SERVICE_TYPES && wants('PTR') && !this.isEmpty && isUnknownToSender(SERVICE_TYPE_POINTER)) {
         answers.add(SERVICE_TYPE_POINTER);
       }
       for (const service of this.#services) {
-        if (asked === SERVICE_TYPE && wants('PTR') && isNews(service.pointer)) {
+        if (asked === SERVICE_TYPE && wants('PTR') && isUnknownToSender(service.pointer)) {
           answers.add(service.pointer);
           for (const detail of this.#detailsOf([service])) details.add(detail);
         }
         for (const record of this.#detailsOf([service])) {
-          if (record.name.toLowerCase() !== asked || !wants(record.type) || !isNews(record)) continue;
+          if (record.name.toLowerCase() !== asked || !wants(record.type) || !isUnknownToSender(record)) continue;
           answers.add(record);
           if (record.type === 'SRV' && service.address !== undefined) details.add(service.address);
         }
       }
     }
     if (answers.size === 0) return undefined;
-    const additionals = [...details].filter((record) => !answers.has(record) && isNews(record));
+    const additionals = [...details].filter((record) => !answers.has(record) && isUnknownToSender(record));
     return { answers: [...answers], additionals };
   }
 

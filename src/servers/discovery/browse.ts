@@ -51,14 +51,14 @@ export async function browse(options: BrowseOptions): Promise<FoundService[]> {
   });
   try {
     const signals = [enough.signal, ...(options.signal === undefined ? [] : [options.signal])];
-    await askUntil(links, table, () => schedule, options.forMs, signals);
+    await queryUntil(links, table, () => schedule, options.forMs, signals);
     return found();
   } finally {
     await links.close();
   }
 }
 
-async function askUntil(
+async function queryUntil(
   links: MdnsLinks,
   table: ServiceTable,
   scheduleNow: () => Schedule,

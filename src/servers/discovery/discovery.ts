@@ -289,7 +289,7 @@ export class Discovery implements AsyncDisposable {
       return;
     }
     const isOfOurType = questions.some(({ name }) => name.toLowerCase() === SERVICE_TYPE);
-    if (isOfOurType && this.#knowsAll(known, now)) schedule.heardQuery(now);
+    if (isOfOurType && this.#knowsAll(known, now)) schedule.onDuplicateQuery(now);
     const reply = this.#announcement.answer(questions, known);
     if (reply === undefined) return;
     if (from.port !== MDNS_PORT) {
@@ -308,7 +308,7 @@ export class Discovery implements AsyncDisposable {
         ? { ...asked, known: [...asked.known, ...known] }
         : asked,
     );
-    if (!this.#knowsAll(known, now)) this.#schedule?.missedSomething(now);
+    if (!this.#knowsAll(known, now)) this.#schedule?.scheduleCatchUpQuery(now);
   }
 
   /**
@@ -348,13 +348,13 @@ export class Discovery implements AsyncDisposable {
     if (!link.isOurs || this.#schedule === undefined) return;
     // Another process has withdrawn our records, so all caches will drop them within a second (RFC 6762 §10.1).
     // Announce them again.
-    if (this.#isOurGoodbye(records) && this.#reannouncements.take(now)) this.#schedule.announce(now);
+    if (this.#withdrawsOurRecords(records) && this.#reannouncements.take(now)) this.#schedule.announce(now);
     this.#apply(this.#table.take(records, now), link);
     this.#sleep();
   }
 
   /** Returns whether these records withdraw any of ours. */
-  #isOurGoodbye(records: readonly DnsRecord[]): boolean {
+  #withdrawsOurRecords(records: readonly DnsRecord[]): boolean {
     const taken = records.filter(({ ttl }) => ttl === 0).map(keyOfRecord);
     return (
       taken.length > 0 && this.#announcement.everything().answers.some((record) => taken.includes(keyOfRecord(record)))
@@ -363,7 +363,7 @@ export class Discovery implements AsyncDisposable {
 
   /** Reports unreachable nodes, but not during the first search, when this node may still move to their interface. */
   #reportStranded(): void {
-    if (this.#searched) for (const node of this.#stranded.takeNews()) this.#options.onStranded?.(node);
+    if (this.#searched) for (const node of this.#stranded.takeNewNodes()) this.#options.onStranded?.(node);
   }
 
   #apply(changes: TableChanges, link?: MdnsLink): void {
@@ -413,7 +413,7 @@ export class Discovery implements AsyncDisposable {
   }
 
   async #declareSearched(): Promise<void> {
-    const stranded = this.#nodes.size === 0 && !this.#searched ? this.#stranded.takeNews() : [];
+    const stranded = this.#nodes.size === 0 && !this.#searched ? this.#stranded.takeNewNodes() : [];
     for (const { reachedFrom } of stranded)
       if (reachedFrom !== undefined && (await this.#options.goTo?.(reachedFrom)) === true) return;
     if (this.#isStopping()) return;

@@ -12,7 +12,7 @@ import { resolveJoin } from './resolve-join.ts';
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 15_000;
 /** Events that may indicate that the node has lost contact with its cluster. */
-const LOSSES: ReadonlySet<NodeEvent['kind']> = new Set(['memberLeft', 'memberFailed', 'leaderLost']);
+const CONTACT_LOSS_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set(['memberLeft', 'memberFailed', 'leaderLost']);
 
 export class JoinSeeker {
   readonly #handle: NodeHandle;
@@ -45,7 +45,7 @@ export class JoinSeeker {
     const named = this.#names.map((name) => ({ name, addresses: [] }));
     this.#handle.discovered({ gossip: [], searched: false, named });
     this.#unsubscribe = this.#handle.subscribe(({ kind }) => {
-      if (LOSSES.has(kind)) this.#onLoss();
+      if (CONTACT_LOSS_EVENTS.has(kind)) this.#onLoss();
     });
     void this.#seek();
   }

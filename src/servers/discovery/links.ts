@@ -52,7 +52,7 @@ export const LOOPBACK = 'loopback';
 const FOREIGN_LINKS_MAX = 16;
 
 export function machineInterfaces(): MachineInterfaces {
-  return { interfaces: networkInterfaces(), unsettled: unsettledAddresses(readTextOrEmpty('/proc/net/if_inet6')) };
+  return { interfaces: networkInterfaces(), unsettled: parseTentativeAddresses(readTextOrEmpty('/proc/net/if_inet6')) };
 }
 
 export function keyOfLink({ name, family }: MdnsLink): string {
@@ -72,11 +72,11 @@ export function findMdnsLinks(on: MdnsInterface, machine: MachineInterfaces, rea
       ? []
       : [{ name, entries, holds: entries.some(({ address }) => address === on.address) }];
   });
-  const isThere = usable.some(({ holds }) => holds);
+  const isAddressAssigned = usable.some(({ holds }) => holds);
   const links = usable
     .filter(({ holds }) => holds || reach === 'every interface')
     .flatMap(({ name, entries, holds }) => {
-      const isOurs = isThere && (holds || contains(neighboursOf(entries), on.address));
+      const isOurs = isAddressAssigned && (holds || contains(toSubnetList(entries), on.address));
       return (['IPv4', 'IPv6'] as const).flatMap((family) => linkOf(name, family, entries, { on, isOurs }));
     });
   const foreign = links.filter(({ isOurs }) => !isOurs);
@@ -93,7 +93,7 @@ export function addressTowards(peer: string, name: string, { interfaces }: Machi
  * Parses `/proc/net/if_inet6` and returns the tentative and failed addresses. The columns are the address, index,
  * prefix length, scope and flags in hexadecimal, followed by the name.
  */
-export function unsettledAddresses(table: string): Set<string> {
+export function parseTentativeAddresses(table: string): Set<string> {
   const [TENTATIVE, FAILED] = [0x40, 0x08];
   const unsettled = table
     .split('\n')
@@ -122,7 +122,7 @@ function linkOf(
   const entries = all.filter((entry) => entry.family === family);
   const [first] = entries;
   if (first === undefined) return [];
-  const shared = { name, family, isOurs, neighbours: neighboursOf(entries) };
+  const shared = { name, family, isOurs, neighbours: toSubnetList(entries) };
   // A zone is an interface name, or an interface index on Windows.
   if (family === 'IPv6') {
     const index = Math.max(...entries.map((entry) => (entry.family === 'IPv6' ? entry.scopeid : 0)));
@@ -135,7 +135,7 @@ function linkOf(
   return [{ ...shared, interface: address, identity: `${address} ${first.mac}` }];
 }
 
-function neighboursOf(entries: readonly NetworkInterfaceInfo[]): BlockList {
+function toSubnetList(entries: readonly NetworkInterfaceInfo[]): BlockList {
   const neighbours = new BlockList();
   for (const { address, cidr, family } of entries) {
     const type = family === 'IPv6' ? 'ipv6' : 'ipv4';

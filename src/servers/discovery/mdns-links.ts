@@ -57,7 +57,7 @@ export class MdnsLinks implements AsyncDisposable {
   /** The sockets, keyed by link. */
   readonly #sockets: Map<string, MdnsSocket> = new Map();
   /** The links whose socket still did not receive its own packets after it was replaced. */
-  readonly #mute: Set<string> = new Set();
+  readonly #linksWithoutEcho: Set<string> = new Set();
   readonly #warned: Set<string> = new Set();
   #timer: NodeJS.Timeout | undefined;
   #checking: Promise<void> = Promise.resolve();
@@ -185,12 +185,12 @@ export class MdnsLinks implements AsyncDisposable {
    */
   #isWorking(key: string, socket: MdnsSocket, link: MdnsLink): boolean {
     if (socket.link.identity !== link.identity || !socket.isInGroup()) return false;
-    if (!socket.isDeaf()) {
-      if (socket.hasHeard) this.#mute.delete(key);
+    if (!socket.isMissingOwnPackets()) {
+      if (socket.hasHeard) this.#linksWithoutEcho.delete(key);
       return true;
     }
-    if (!this.#mute.has(key)) {
-      this.#mute.add(key);
+    if (!this.#linksWithoutEcho.has(key)) {
+      this.#linksWithoutEcho.add(key);
       return false;
     }
     if (link.isOurs)

@@ -21,7 +21,7 @@ const QUESTIONS_MAX = 64;
 const NAME_BYTES_MAX = 255;
 const TEXT_LINES_MAX = 32;
 /** The mask for the opcode and the response code in a packet's flags. */
-const NOT_PLAIN = 0x780f;
+const OPCODE_AND_RCODE_MASK = 0x780f;
 const TRUNCATED = 0x200;
 const KNOWN_PER_PACKET = 10;
 
@@ -178,7 +178,7 @@ export class MdnsSocket implements AsyncDisposable {
    * Returns whether the socket has failed to receive the packets that it sent, for example after its interface was
    * moved to another network namespace and back. It is called once a second.
    */
-  isDeaf(): boolean {
+  isMissingOwnPackets(): boolean {
     if (!this.#isEchoDue) return false;
     this.#checksWithoutEcho += 1;
     return this.#checksWithoutEcho > 2;
@@ -253,7 +253,7 @@ export class MdnsSocket implements AsyncDisposable {
     const { questions = [], answers = [] } = packet;
     const { flags, id } = packet as { readonly flags?: number; readonly id?: number };
     // RFC 6762 §18.3, §18.11: ignore other opcodes and error codes.
-    if ((Number(flags) & NOT_PLAIN) !== 0) {
+    if ((Number(flags) & OPCODE_AND_RCODE_MASK) !== 0) {
       this.#drops.garbled++;
       return;
     }

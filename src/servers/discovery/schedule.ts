@@ -7,7 +7,7 @@ import { type Random, randomBetween } from '../../base/random.ts';
  */
 export const FIRST_QUERIES_MS: readonly number[] = [0, 100, 300, 550, 1500];
 const BACKOFF_FACTOR = 2;
-const FIRST_PAUSE_MS = 800;
+const INITIAL_INTERVAL_MS = 800;
 const PAUSE_MIN_MS = 10_000;
 const PAUSE_MAX_MS = 30_000;
 /** The delay before the second announcement (RFC 6762 §8.3). */
@@ -20,7 +20,7 @@ const CONTINUED_DELAY_MS: readonly [number, number] = [400, 500];
  * The minimum interval between two answers. RFC 6762 §6 specifies one second, but a lost answer must be resent before
  * nodes that start together conclude that they are alone.
  */
-const ANSWER_PAUSE_MS = 250;
+const ANSWER_INTERVAL_MIN_MS = 250;
 /**
  * The duration of the first search. If no answers arrive in this time, the node assumes that there are no other nodes.
  */
@@ -38,7 +38,7 @@ export class Schedule {
   #queryCount = 0;
   #lastQueryAt = Number.NEGATIVE_INFINITY;
   #nextQuery: number;
-  #pause = FIRST_PAUSE_MS;
+  #pause = INITIAL_INTERVAL_MS;
   #announceAt: number[] = [];
   #answerAt = Number.POSITIVE_INFINITY;
   #lastResponseAt = Number.NEGATIVE_INFINITY;
@@ -65,20 +65,23 @@ export class Schedule {
   answer(now: number, isContinued = false): void {
     const [low, high] = isContinued ? CONTINUED_DELAY_MS : ANSWER_DELAY_MS;
     const at = now + randomBetween(this.#random, low, high);
-    this.#answerAt = Math.min(this.#answerAt, Math.max(at, this.#lastResponseAt + ANSWER_PAUSE_MS));
+    this.#answerAt = Math.min(this.#answerAt, Math.max(at, this.#lastResponseAt + ANSWER_INTERVAL_MIN_MS));
   }
 
   /**
    * Postpones our query when another node has sent the same one, because we receive its answers too (RFC 6762 §7.3).
    * This does not apply during the first search.
    */
-  heardQuery(now: number): void {
+  onDuplicateQuery(now: number): void {
     if (this.#queryCount > FIRST_QUERIES_MS.length) this.#postponeQuery(now);
   }
 
   /** Schedules a query soon, because another node knows records that we do not have. */
-  missedSomething(now: number): void {
-    this.#nextQuery = Math.min(this.#nextQuery, now + randomBetween(this.#random, FIRST_PAUSE_MS, 2 * FIRST_PAUSE_MS));
+  scheduleCatchUpQuery(now: number): void {
+    this.#nextQuery = Math.min(
+      this.#nextQuery,
+      now + randomBetween(this.#random, INITIAL_INTERVAL_MS, 2 * INITIAL_INTERVAL_MS),
+    );
   }
 
   /** Returns whether to send a query now. The interval between queries increases over time. */

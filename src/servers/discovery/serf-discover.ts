@@ -134,8 +134,8 @@ export class SerfDiscover implements AsyncDisposable {
       const at = formatEndpoint(peer);
       // Records may contain both IPv4 and IPv6 addresses, but only those that match our own IP version are reachable.
       const isReachable = isIP(peer.host) === (isIP(endpoint.host) || isIP(peer.host));
-      const isNews = at !== formatEndpoint(endpoint) && isReachable && !isMember(peer);
-      if (isNews && this.#found.size < FOUND_MAX) this.#found.set(at, peer);
+      const isNewPeer = at !== formatEndpoint(endpoint) && isReachable && !isMember(peer);
+      if (isNewPeer && this.#found.size < FOUND_MAX) this.#found.set(at, peer);
     }
     if (this.#found.size === 0) return;
     clearTimeout(this.#quiet);

@@ -35,9 +35,9 @@ const STRANDED_MAX = 256;
 export class Stranded {
   readonly #identity: Identity;
   /** The records received on interfaces that do not have our address, keyed by interface. */
-  readonly #elsewhere: Map<string, ServiceTable> = new Map();
+  readonly #foreignTables: Map<string, ServiceTable> = new Map();
   readonly #seen: Set<string> = new Set();
-  #news: StrandedNode[] = [];
+  #unreported: StrandedNode[] = [];
 
   constructor(identity: Identity) {
     this.#identity = identity;
@@ -45,8 +45,8 @@ export class Stranded {
 
   /** Processes records from a link that does not have our address. */
   hear(records: readonly DnsRecord[], { name }: MdnsLink, now: number): void {
-    const table = this.#elsewhere.get(name) ?? new ServiceTable(isRoutable);
-    this.#elsewhere.set(name, table);
+    const table = this.#foreignTables.get(name) ?? new ServiceTable(isRoutable);
+    this.#foreignTables.set(name, table);
     for (const service of table.take(records, now).found) this.add(service, name);
   }
 
@@ -58,11 +58,11 @@ export class Stranded {
       return;
     this.#seen.add(key);
     const reachedFrom = addressTowards(service.endpoint.host, on, machineInterfaces());
-    this.#news.push({ ...owner, endpoint: service.endpoint, on, reachedFrom });
+    this.#unreported.push({ ...owner, endpoint: service.endpoint, on, reachedFrom });
   }
 
   /** Returns the nodes found since the last call. Each combination of node and interface is returned only once. */
-  takeNews(): readonly StrandedNode[] {
-    return this.#news.splice(0);
+  takeNewNodes(): readonly StrandedNode[] {
+    return this.#unreported.splice(0);
   }
 }

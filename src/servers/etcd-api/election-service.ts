@@ -36,7 +36,7 @@ export function electionService({ store, header }: ServiceContext): Service {
         const { revision, kv } = await queue.first();
         if (kv !== undefined) send(revision, kv);
         const range = kv === undefined ? queue.range : { key: kv.key, rangeEnd: EMPTY_BYTES };
-        await queue.untilEvent(call, [range], revision + 1, (event) => {
+        await queue.waitForEvent(call, [range], revision + 1, (event) => {
           if (kv === undefined || event.kind === 'delete') return true;
           try {
             send(event.kv.modRevision, event.kv);
@@ -57,7 +57,7 @@ export function electionService({ store, header }: ServiceContext): Service {
       const joined = await queue.join(lease, value);
       const { place, before, revision } = joined;
       if (before !== undefined && Buffer.compare(before.value, value) !== 0) await proclaim(queue, place, value);
-      await queue.untilFirst(call, joined);
+      await queue.waitUntilFirst(call, joined);
       const { key, createRevision: rev } = place;
       return { header: header.at(revision), leader: { name, key, rev, lease: place.lease } };
     }),

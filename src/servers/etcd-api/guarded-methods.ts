@@ -84,7 +84,7 @@ const LONG_RUNNING: readonly string[] = [
   '/v3electionpb.Election/Campaign',
   '/v3electionpb.Election/Observe',
 ];
-const UNCHECKED_KEPT = 1_000;
+const SWEEP_THRESHOLD_MIN = 1_000;
 /** The maximum number of callers whose guarded methods are cached for reuse. */
 const CALLERS_MAX = 1_000;
 
@@ -109,7 +109,7 @@ export function guardedMethods(
   let methodsByCaller: Map<string, GrpcMethods> = new Map();
   const methodsFor = (caller: Caller): GrpcMethods =>
     methodsOf({ ...context, store: new GuardedStore(context.store, access, caller, grants) });
-  const keptMethodsFor = (caller: Caller): GrpcMethods => {
+  const cachedMethodsFor = (caller: Caller): GrpcMethods => {
     const name = nameOf(caller);
     const methods = methodsByCaller.get(name) ?? methodsFor(caller);
     if (methodsByCaller.size >= CALLERS_MAX) methodsByCaller = new Map();
@@ -124,14 +124,14 @@ export function guardedMethods(
   const guard = (path: string, call: GrpcCall, request: Uint8Array, allowed: (method: GrpcMethod) => void): void => {
     const isStream = plain.get(path)?.kind === 'stream';
     const sent = callerOf(call.peer, (name) => call.metadata.get(name));
-    const caller = isStream ? access.lasting(sent) : sent;
+    const caller = isStream ? access.forStream(sent) : sent;
     const go = (): void => {
       if (path === WATCH && access.isEnforced) {
         storesOfStreams.set(call, new GuardedStore(context.store, access, caller, grants));
         return allowed(plain.get(path) as GrpcMethod);
       }
       const methods =
-        need === undefined || !access.isEnforced ? plain : isStream ? methodsFor(caller) : keptMethodsFor(caller);
+        need === undefined || !access.isEnforced ? plain : isStream ? methodsFor(caller) : cachedMethodsFor(caller);
       allowed(methods.get(path) as GrpcMethod);
     };
     let need: AccessRequirement | undefined;
@@ -202,7 +202,7 @@ class UncheckedCalls {
    * The set size that triggers a sweep of finished calls. A sweep is needed because calls do not report when they
    * finish.
    */
-  #sizeMax: number = UNCHECKED_KEPT;
+  #sizeMax: number = SWEEP_THRESHOLD_MIN;
 
   constructor(access: AccessControl) {
     access.onChange(() => {
@@ -214,7 +214,7 @@ class UncheckedCalls {
     this.#calls.add(call);
     if (this.#calls.size <= this.#sizeMax) return;
     for (const one of this.#calls) if (one.isOver) this.#calls.delete(one);
-    this.#sizeMax = 2 * this.#calls.size + UNCHECKED_KEPT;
+    this.#sizeMax = 2 * this.#calls.size + SWEEP_THRESHOLD_MIN;
   }
 
   #endAll(): void {
@@ -248,7 +248,7 @@ function requiredPermission(
 }
 
 function isAboutSelf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): boolean {
-  const { user, roles } = access.standingOf(caller);
+  const { user, roles } = access.principalOf(caller);
   // Do not decode requests from unauthenticated callers.
   if (user === undefined) return false;
   if (path === '/etcdserverpb.Auth/UserGet')

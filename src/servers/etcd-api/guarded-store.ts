@@ -79,12 +79,12 @@ export class GuardedStore implements StoreAccess {
     }
     const watch = this.#store.watch(request, listener);
     const forget = this.#access.onChange(() => {
-      const since = refused();
-      if (since === undefined) return;
+      const currentRefusal = refused();
+      if (currentRefusal === undefined) return;
       close();
       // If the credentials have become invalid, end the whole stream, which prompts the client to log in again.
-      if (since.kind === 'unknown') listener({ kind: 'ended', reason: since.reason });
-      else listener({ kind: 'refused', reason: toEtcdMessage(since, this.#caller) });
+      if (currentRefusal.kind === 'unknown') listener({ kind: 'ended', reason: currentRefusal.reason });
+      else listener({ kind: 'refused', reason: toEtcdMessage(currentRefusal, this.#caller) });
     });
     const close = (): void => {
       forget();
@@ -110,12 +110,12 @@ export class GuardedStore implements StoreAccess {
   }
 
   async #askChecked(request: StoreRequest): Promise<StoreAnswer | Refused> {
-    const needs = needsOfRequest(request);
+    const needs = requirementsForRequest(request);
     const isStale = request.kind === 'store' && request.consistency === 'stale';
     const refusal = isStale ? firstRefusal(this.#access, this.#caller, needs) : await this.#decide(needs);
     if (refusal !== undefined && !(isStale && refusal.kind === 'unready')) return { refusal };
     for (const lease of leasesWritten(request)) {
-      const refused = await this.#refusalOfLease(lease);
+      const refused = await this.#checkLeaseAccess(lease);
       if (refused !== undefined) return refused;
     }
     const answer = await this.#forward(request);
@@ -124,11 +124,11 @@ export class GuardedStore implements StoreAccess {
       if (user !== undefined) this.#grants.add(answer.result.id, user);
     }
     if (request.kind === 'readLease' && request.withKeys && answer.kind === 'done' && answer.result.kind === 'lease')
-      return (await this.#refusalOfKeys(answer.result.keys, 'readKeys')) ?? answer;
+      return (await this.#checkKeyAccess(answer.result.keys, 'readKeys')) ?? answer;
     // Check again, because a permission may have been revoked before the read started, and this node may have learned
     // about it only now.
-    const since = isRead(request) ? firstRefusal(this.#access, this.#caller, needs) : undefined;
-    return since === undefined || since.kind === 'unready' ? answer : { refusal: since };
+    const currentRefusal = isRead(request) ? firstRefusal(this.#access, this.#caller, needs) : undefined;
+    return currentRefusal === undefined || currentRefusal.kind === 'unready' ? answer : { refusal: currentRefusal };
   }
 
   #forward(request: StoreRequest): Promise<StoreAnswer> {
@@ -143,13 +143,13 @@ export class GuardedStore implements StoreAccess {
    * Checks access to a lease. As in etcd, revoking or renewing a lease, or attaching a key to it, requires write
    * permission for all its keys.
    */
-  async #refusalOfLease(id: LeaseId): Promise<StoreAnswer | Refused | undefined> {
+  async #checkLeaseAccess(id: LeaseId): Promise<StoreAnswer | Refused | undefined> {
     if (firstRefusal(this.#access, this.#caller, ADMIN) === undefined) return undefined;
     const answer = await this.#forward({ kind: 'readLease', id, withKeys: true });
     if (answer.kind !== 'done') return answer;
     const { result } = answer;
     if (result.kind !== 'lease' || result.remainingSeconds < 0) return undefined;
-    if (result.keys.length > 0) return await this.#refusalOfKeys(result.keys, 'writeKeys');
+    if (result.keys.length > 0) return await this.#checkKeyAccess(result.keys, 'writeKeys');
     const user = this.#userWithoutWrites();
     if (user === undefined || this.#grants.use(id, user)) return undefined;
     // The user may have just been granted a permission through another node.
@@ -162,11 +162,11 @@ export class GuardedStore implements StoreAccess {
 
   /** Returns the caller's user name if that user does not have write permission for any key. */
   #userWithoutWrites(): string | undefined {
-    const { user, rights, permissions } = this.#access.standingOf(this.#caller);
+    const { user, rights, permissions } = this.#access.principalOf(this.#caller);
     return rights.includes('admin') || permissions.some(({ allows }) => allows !== 'read') ? undefined : user;
   }
 
-  async #refusalOfKeys(keys: readonly Uint8Array[], kind: 'readKeys' | 'writeKeys'): Promise<Refused | undefined> {
+  async #checkKeyAccess(keys: readonly Uint8Array[], kind: 'readKeys' | 'writeKeys'): Promise<Refused | undefined> {
     const refusal = await this.#decide(keys.map((key) => ({ kind, range: { key, rangeEnd: EMPTY_BYTES } })));
     return refusal && { refusal };
   }
@@ -188,7 +188,7 @@ export function toEtcdMessage({ kind }: Refusal, { token, identity }: Caller): s
   return token === undefined && identity === undefined ? AUTH_ERRORS.userEmpty : AUTH_ERRORS.invalidToken;
 }
 
-function needsOfRequest(request: StoreRequest): readonly AccessRequirement[] {
+function requirementsForRequest(request: StoreRequest): readonly AccessRequirement[] {
   switch (request.kind) {
     case 'store':
       return request === FRESH_READ ? KNOWN : permissionsForOperation(request.operation);

@@ -40,11 +40,11 @@ export function leaseService(context: ServiceContext): Service {
 /** Renews a lease for each request on the stream. Replies are sent in request order, because clients rely on it. */
 function keepAlive(call: GrpcCall, context: ServiceContext): void {
   let inFlight = 0;
-  let isInputOver = false;
+  let isInputClosed = false;
   let last: Promise<void> = Promise.resolve();
   const settle = (): void => {
     inFlight -= 1;
-    if (inFlight === 0 && isInputOver) call.end();
+    if (inFlight === 0 && isInputClosed) call.end();
     else call.resume();
   };
   call.onMessage = (message) => {
@@ -60,7 +60,7 @@ function keepAlive(call: GrpcCall, context: ServiceContext): void {
       .catch((error: unknown) => endWithError(call, error));
   };
   call.onEnd = () => {
-    isInputOver = true;
+    isInputClosed = true;
     if (inFlight === 0) call.end();
   };
 }

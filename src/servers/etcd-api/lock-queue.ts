@@ -67,13 +67,13 @@ export class LockQueue {
    * Waits until this waiter is at the front of the queue, and resolves with a revision at which that was true. If the
    * call ends first, the waiter's key is deleted, provided that this call created it.
    */
-  async untilFirst(call: GrpcCall, { place, before }: Joined): Promise<Revision> {
+  async waitUntilFirst(call: GrpcCall, { place, before }: Joined): Promise<Revision> {
     try {
       for (;;) {
         const { revision, ahead } = await this.#findPredecessor(place);
         if (ahead === undefined) return revision;
         const keys = [ahead.key, place.key].map((key) => ({ key, rangeEnd: EMPTY_BYTES }));
-        await this.untilEvent(call, keys, revision + 1, ({ kind }) => kind === 'delete');
+        await this.waitForEvent(call, keys, revision + 1, ({ kind }) => kind === 'delete');
       }
     } finally {
       if (call.isOver && before === undefined) await this.leave(place);
@@ -102,7 +102,7 @@ export class LockQueue {
    * Waits for an event in these ranges that satisfies `isEnough`, starting at `startRevision`. It also resolves if
    * events may have been lost to compaction, so the caller must check the state again.
    */
-  untilEvent(
+  waitForEvent(
     call: GrpcCall,
     ranges: readonly KeyRange[],
     startRevision: Revision,

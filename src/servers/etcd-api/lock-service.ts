@@ -11,7 +11,7 @@ export function lockService({ store, header }: ServiceContext): Service {
     ...unary('/v3lockpb.Lock/Lock', async ({ name, lease }, call) => {
       const queue = new LockQueue(store, name);
       const joined = await queue.join(lease, EMPTY_BYTES);
-      const revision = await queue.untilFirst(call, joined);
+      const revision = await queue.waitUntilFirst(call, joined);
       return { header: header.at(revision), key: joined.place.key };
     }),
 

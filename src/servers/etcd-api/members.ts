@@ -18,7 +18,7 @@ export interface GroupMember extends Member {
 export function membersOf(view: NodeView, identity?: TlsIdentity): GroupMember[] {
   const { voters, learners } = view.configuration;
   const scheme = identity === undefined || identity.plain === 'sent' ? 'http' : 'https';
-  return [...listed(view, voters, scheme), ...listed(view, learners, scheme).map(asLearner)];
+  return [...toGroupMembers(view, voters, scheme), ...toGroupMembers(view, learners, scheme).map(asLearner)];
 }
 
 export function memberOf(view: NodeView, id: string, identity?: TlsIdentity): GroupMember | undefined {
@@ -31,7 +31,7 @@ export function nodeAt({ members }: NodeView, endpoints: readonly string[]): Nod
   return found !== undefined && isNodeId(found.name) ? found.name : undefined;
 }
 
-function listed(view: NodeView, members: readonly MemberId[], scheme: string): GroupMember[] {
+function toGroupMembers(view: NodeView, members: readonly MemberId[], scheme: string): GroupMember[] {
   return members
     .map(nodeIdOf)
     .toSorted()

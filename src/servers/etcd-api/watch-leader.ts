@@ -40,9 +40,9 @@ export class LeaderPresence {
     });
   }
 
-  #onLeader(isThere: boolean): void {
+  #onLeader(hasLeader: boolean): void {
     clearTimeout(this.#timer);
-    if (!isThere) this.#timer = setTimeout(() => this.#end(), NO_LEADER_TIMEOUT_MS).unref();
+    if (!hasLeader) this.#timer = setTimeout(() => this.#end(), NO_LEADER_TIMEOUT_MS).unref();
   }
 
   #end(): void {

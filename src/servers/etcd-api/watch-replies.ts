@@ -19,7 +19,7 @@ export interface Recipient {
   /** The encoded watch ID from {@link WatchReplies.idField}. */
   readonly idField: Uint8Array;
   /** Whether the client reassembles fragmented replies. */
-  readonly takesFragments: boolean;
+  readonly acceptsFragments: boolean;
 }
 
 /** A batch of events that consists of complete revisions. */
@@ -50,7 +50,7 @@ export class WatchReplies {
   forEach(outcome: WatchedEvents, to: Recipient, send: Send): void {
     if (this.#encoded?.outcome !== outcome) this.#encoded = { outcome, parts: this.#splitIntoParts(outcome) };
     for (const part of this.#encoded.parts) {
-      if (to.takesFragments && part.size >= FRAGMENT_BYTES && part.events.length > 1)
+      if (to.acceptsFragments && part.size >= FRAGMENT_BYTES && part.events.length > 1)
         this.#sendFragments(part, to, send);
       else send(this.#wholeReply(part), to.idField);
     }

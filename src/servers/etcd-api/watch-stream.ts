@@ -168,7 +168,7 @@ export class WatchStream {
 
   #open(request: WatchCreateRequest, startRevision: Revision): void {
     const key = request.key.length === 0 ? ZERO : request.key;
-    const { rangeEnd, prevKv, filters, progressNotify: wantsProgress, fragment: takesFragments } = request;
+    const { rangeEnd, prevKv, filters, progressNotify: wantsProgress, fragment: acceptsFragments } = request;
     const problem = this.#findProblem(key, request);
     if (problem !== undefined) {
       this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason: problem }, this.#revision);
@@ -188,7 +188,7 @@ export class WatchStream {
       return;
     }
     const idField = this.#replies.idField(watchId);
-    const open: OpenWatch = { watchId, idField, watch, startRevision, wantsProgress, takesFragments, isQuiet: true };
+    const open: OpenWatch = { watchId, idField, watch, startRevision, wantsProgress, acceptsFragments, isQuiet: true };
     this.#watches.set(watchId, open);
     if (this.#isPaused) watch.pause();
     // As in etcd, report the store's revision even if the watch starts at an earlier one. If the request has no start

@@ -213,10 +213,10 @@ function formatStdin(event: AgentEvent): string | Uint8Array {
 
 function memberLine({ name, address, tags }: Member): string {
   const pairs = [...tags].map(([tag, value]) => `${tag}=${value}`).join(',');
-  return `${clean(name)}\t${address.host}\t${clean(tags.get('role') ?? '')}\t${clean(pairs)}\n`;
+  return `${escapeField(name)}\t${address.host}\t${escapeField(tags.get('role') ?? '')}\t${escapeField(pairs)}\n`;
 }
 
 /** Escapes tabs and newlines, which separate fields and lines. */
-function clean(text: string): string {
+function escapeField(text: string): string {
   return text.replaceAll('\t', '\\t').replaceAll('\n', '\\n');
 }

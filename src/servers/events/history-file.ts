@@ -71,10 +71,10 @@ export class HistoryFile implements History {
 
   async read(): Promise<readonly HistoryRecord[]> {
     const { folder } = this.#options;
-    if (folder === undefined) return inOrder(this.#records);
+    if (folder === undefined) return orderRecords(this.#records);
     await this.written();
     const texts = await Promise.all([oldFile(folder), newFile(folder)].map(readTextOrEmpty));
-    return inOrder([...texts.flatMap(parseRecords), ...this.#records]);
+    return orderRecords([...texts.flatMap(parseRecords), ...this.#records]);
   }
 
   /** Resolves when all records so far have been written, or writing them has failed. */
@@ -132,7 +132,7 @@ export class HistoryFile implements History {
  * Inserts backdated shard move records at their chronological position. A full sort is avoided because it would
  * scramble the records if the clock had been set back.
  */
-function inOrder(records: readonly HistoryRecord[]): HistoryRecord[] {
+function orderRecords(records: readonly HistoryRecord[]): HistoryRecord[] {
   const ordered: HistoryRecord[] = [];
   for (const record of records) {
     const belongsAfter = ({ at }: HistoryRecord): boolean => at <= record.at || at > record.at + MINUTE_MS;

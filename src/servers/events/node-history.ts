@@ -14,11 +14,11 @@ type Note = Omit<HistoryRecord, 'at'>;
 /**
  * How long duplicate warnings are suppressed. Without this, every rejected retry would record the same warning again.
  */
-const REPEATED_MS = 60_000;
+const DUPLICATE_WINDOW_MS = 60_000;
 const WARNINGS_MAX = 256;
 
 /** Starts recording the history. Returns a function that stops it. */
-export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe'>, history: History): () => void {
+export function recordHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe'>, history: History): () => void {
   const start = handle.view();
   const moves = new ShardMoves(() => handle.view(), start);
   let hasMap = start.shardMap !== undefined;
@@ -41,7 +41,7 @@ export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe
     const last = warned.get(text);
     if (warned.size >= WARNINGS_MAX) warned.clear();
     warned.set(text, now);
-    return last !== undefined && now - last < REPEATED_MS;
+    return last !== undefined && now - last < DUPLICATE_WINDOW_MS;
   };
   const unsubscribe = handle.subscribe((event) => {
     if (event.kind === 'warning' && isRepeated(event.text)) return;

@@ -10,7 +10,7 @@ export class NodeSource implements ClusterSource {
   readonly #handle: NodeHandle;
   readonly #listeners: Listeners = new Listeners();
   readonly #unsubscribe: () => void;
-  #picture: ClusterState | undefined;
+  #clusterState: ClusterState | undefined;
   #soon: Timer | undefined;
   #hasStopped = false;
 
@@ -31,8 +31,8 @@ export class NodeSource implements ClusterSource {
 
   picture(): ClusterState {
     // Reading the view may involve another thread, so it is cached until the next change.
-    this.#picture ??= this.#read();
-    return this.#picture;
+    this.#clusterState ??= this.#read();
+    return this.#clusterState;
   }
 
   subscribe(listener: () => void): () => void {
@@ -53,7 +53,7 @@ export class NodeSource implements ClusterSource {
   #onEvent(event: NodeEvent): void {
     if (event.kind === 'stopped') this.#hasStopped = true;
     if (!changesClusterState(event)) return;
-    this.#picture = undefined;
+    this.#clusterState = undefined;
     // Send one notification for all events in a turn.
     this.#soon ??= this.timers.soon(() => {
       this.#soon = undefined;

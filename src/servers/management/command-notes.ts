@@ -5,7 +5,7 @@ import type { Caller } from '../../model/access.ts';
 import type { History } from '../../model/ports/history.ts';
 
 /** The request fields that identify the subject of a command. None of them contains a secret. */
-const NAMED = ['nodeId', 'name', 'operation', 'holder', 'reason', 'user'] as const;
+const SUBJECT_FIELDS = ['nodeId', 'name', 'operation', 'holder', 'reason', 'user'] as const;
 
 /** Records a command. `problem` is the reason why it failed, or undefined if it succeeded. */
 export function noteCommand(
@@ -17,7 +17,9 @@ export function noteCommand(
   if (history === undefined || !isCommand(method)) return;
   const name = method.slice(method.lastIndexOf('/') + 1);
   const fields = request as Readonly<Record<string, unknown>>;
-  const named = NAMED.map((field) => fields[field]).filter((value) => typeof value === 'string' && value !== '');
+  const named = SUBJECT_FIELDS.map((field) => fields[field]).filter(
+    (value) => typeof value === 'string' && value !== '',
+  );
   if (named[0] === 'list') return;
   const node = fields['nodeId'];
   const text = [methodToWords(name), ...new Set(named)].join(' ');
@@ -36,7 +38,7 @@ function isCommand(method: string): boolean {
 }
 
 function callerName(access: AccessControl, caller: Caller): string {
-  const { user, node } = access.standingOf(caller);
+  const { user, node } = access.principalOf(caller);
   return user ?? node ?? caller.address;
 }
 

@@ -36,7 +36,7 @@ async function askChecked(
   options: Parameters<NodeHandle['kv']>[1],
 ): Promise<KvDone> {
   const owner = (): SessionOwner => {
-    const { user, node = 'nobody' } = access.standingOf(caller);
+    const { user, node = 'nobody' } = access.principalOf(caller);
     const logIndex = Math.max(handle.view().appliedIndex, openedAt.get(handle) ?? 0);
     return { name: user === undefined ? `node ${node}` : `user ${user}`, keys: issuer?.gossipKeys ?? [], logIndex };
   };
@@ -55,12 +55,16 @@ async function askChecked(
   // Check again, because a permission may have been revoked before the read started, and this node may have learned
   // about it only now. Also, a request that reuses another request's session and sequence number receives that
   // request's stored reply.
-  const since = firstRefusal(access, caller, asked.kind === 'read' ? needs : permissionsForResult(done.result));
-  if (since !== undefined && since.kind !== 'unready') {
+  const currentRefusal = firstRefusal(
+    access,
+    caller,
+    asked.kind === 'read' ? needs : permissionsForResult(done.result),
+  );
+  if (currentRefusal !== undefined && currentRefusal.kind !== 'unready') {
     const hasLostPermission = asked.kind === 'mutate' && firstRefusal(access, caller, needs) !== undefined;
-    if (!hasLostPermission) throw toAccessError(since);
+    if (!hasLostPermission) throw toAccessError(currentRefusal);
     throw new ReplyGoneError(
-      `the request took effect at or before revision ${done.revision}, but its result is withheld: ${since.reason}`,
+      `the request took effect at or before revision ${done.revision}, but its result is withheld: ${currentRefusal.reason}`,
     );
   }
   if (asked.kind !== 'openSession' || done.result.kind !== 'session') return done;

@@ -31,7 +31,7 @@ export function addHealth(options: {
   const names: ReadonlySet<string> = new Set([WHOLE_SERVER, ...options.services]);
   const watches: Map<Watch, Status> = new Map();
   let state = handle.view().state;
-  const statusOf = (service: string): Status => (names.has(service) ? servingIn(state) : 'SERVICE_UNKNOWN');
+  const statusOf = (service: string): Status => (names.has(service) ? toServingStatus(state) : 'SERVICE_UNKNOWN');
   const notify = (watch: Watch): void => {
     const now = statusOf(watch.request.service);
     if (watches.get(watch) === now) return;
@@ -76,6 +76,6 @@ export function addHealth(options: {
   };
 }
 
-function servingIn(state: NodeState): 'SERVING' | 'NOT_SERVING' {
+function toServingStatus(state: NodeState): 'SERVING' | 'NOT_SERVING' {
   return state === 'Operational' ? 'SERVING' : 'NOT_SERVING';
 }

@@ -29,12 +29,12 @@ import { FUNK_CODE_KEY } from '../../api/management/status.ts';
 import { type CallableMethod, type UnaryCallOptions, callUnary } from '../../api/management/unary-call.ts';
 
 /** The connection timeout. */
-const CONNECT_BOUND_MS = 2_000;
+const CONNECT_TIMEOUT_MS = 2_000;
 /**
  * The timeout for a forwarded call. It is shorter than the default method timeout (`methods.ts`), so that the caller
  * receives the actual reason for the failure.
  */
-const FORWARD_BOUND_MS = 8_000;
+const FORWARD_TIMEOUT_MS = 8_000;
 /** The management endpoint tag used by early versions of clusterfunk. */
 const TAG_EP_MANAGEMENT_OLD = 'ep.management';
 
@@ -87,8 +87,8 @@ export class LeaderForwarder implements Disposable {
     if (call.hops > 0) throw new NotLeaderError(leader);
     const { client, address } = this.#channelTo(leader);
     const known = leader as NodeId;
-    const deadline = earlierDeadline(call.deadline, deadlineIn(FORWARD_BOUND_MS));
-    await connected(client, earlierDeadline(deadline, deadlineIn(CONNECT_BOUND_MS))).catch((error: unknown) => {
+    const deadline = earlierDeadline(call.deadline, deadlineIn(FORWARD_TIMEOUT_MS));
+    await connected(client, earlierDeadline(deadline, deadlineIn(CONNECT_TIMEOUT_MS))).catch((error: unknown) => {
       throw new LeaderUnreachableError(known, `its management endpoint ${address} is not responding`, { cause: error });
     });
     if (call.signal.aborted) throw call.signal.reason as Error;
@@ -112,13 +112,13 @@ export class LeaderForwarder implements Disposable {
     if (member === undefined) throw new UnknownNodeError(node, 'it is not a known gossip member');
     const endpoint = managementEndpoint(member.tags);
     if (endpoint === undefined) throw new NodeUnreachableError(node, 'it does not publish a management endpoint');
-    const closed = explainUnreachable(this.#handle.view(), member.tags);
-    if (closed !== undefined) throw new NodeUnreachableError(node, closed);
+    const unreachableReason = explainUnreachable(this.#handle.view(), member.tags);
+    if (unreachableReason !== undefined) throw new NodeUnreachableError(node, unreachableReason);
     const address = formatEndpoint(endpoint);
     const client = grpcClient(this.#connect, grpcTarget(endpoint), CHANNEL_OPTIONS);
     try {
       const deadline = earlierDeadline(call.deadline, deadlineIn(to.boundMs));
-      await connected(client, earlierDeadline(deadline, deadlineIn(CONNECT_BOUND_MS))).catch((error: unknown) => {
+      await connected(client, earlierDeadline(deadline, deadlineIn(CONNECT_TIMEOUT_MS))).catch((error: unknown) => {
         throw new NodeUnreachableError(node, `its management endpoint ${address} is not responding`, { cause: error });
       });
       if (call.signal.aborted) throw call.signal.reason as Error;
@@ -150,8 +150,8 @@ export class LeaderForwarder implements Disposable {
     const endpoint = tags === undefined ? undefined : managementEndpoint(tags);
     if (endpoint === undefined)
       throw new LeaderUnreachableError(leader, 'it does not publish a management endpoint, or is not a known member');
-    const closed = explainUnreachable(view, tags);
-    if (closed !== undefined) throw new LeaderUnreachableError(leader, closed);
+    const unreachableReason = explainUnreachable(view, tags);
+    if (unreachableReason !== undefined) throw new LeaderUnreachableError(leader, unreachableReason);
     const address = formatEndpoint(endpoint);
     const held = this.#channel;
     const { version } = this.#connect;

@@ -50,12 +50,12 @@ export function markedSession(session: number, { name, keys }: SessionOwner): nu
  * @throws {SessionExpiredError} if the session does not belong to the owner.
  */
 export function withOwnSession(request: KvRequest, owner: SessionOwner): KvRequest {
-  if (request.kind === 'closeSession') return { ...request, session: unmarked(request.session, owner) };
+  if (request.kind === 'closeSession') return { ...request, session: unmarkSession(request.session, owner) };
   if (request.kind !== 'mutate' || request.session === undefined) return request;
-  return { ...request, session: { ...request.session, session: unmarked(request.session.session, owner) } };
+  return { ...request, session: { ...request.session, session: unmarkSession(request.session.session, owner) } };
 }
 
-function unmarked(marked: number, { name, keys, logIndex }: SessionOwner): number {
+function unmarkSession(marked: number, { name, keys, logIndex }: SessionOwner): number {
   if (keys.length === 0) return marked;
   const era = Math.floor(logIndex / (SESSIONS / KV_BATCH_ITEMS_MAX));
   // Try the next era too, because this node may lag behind the one that opened the session.

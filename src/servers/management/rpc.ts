@@ -95,7 +95,7 @@ export function unary<Request, Response>(
 ): handleUnaryCall<Request, Response> {
   return (grpcCall, callback) => {
     const aborter = new AbortController();
-    const call = describe(grpcCall, context.identity, aborter.signal);
+    const call = toUnaryCall(grpcCall, context.identity, aborter.signal);
     const onCancelled = (): void => aborter.abort(new CallerGoneError('the caller cancelled the request'));
     grpcCall.on('cancelled', onCancelled);
     runUnary(context, rpc, call, aborter)
@@ -168,7 +168,7 @@ export function streaming<Request, Response>(
 ): handleServerStreamingCall<Request, Response> {
   return (call) => {
     const aborter = new AbortController();
-    const caller = context.access.lasting(callerOf(call, call.metadata, context.identity));
+    const caller = context.access.forStream(callerOf(call, call.metadata, context.identity));
     const leave = streams.enter({ end: () => aborter.abort(new StoppedError('the node is stopping')) });
     if (leave === undefined) {
       failStream(context, { method, call, error: streamLimit() });
@@ -252,7 +252,7 @@ export function identifyCaller({ address, certificate, sent }: LocalCaller, iden
   return callerFrom(peer, sent);
 }
 
-function describe<Request, Response>(
+function toUnaryCall<Request, Response>(
   call: ServerUnaryCall<Request, Response>,
   identity: TlsIdentity | undefined,
   signal: AbortSignal,

@@ -33,7 +33,7 @@ import { query } from './handlers/node/query.ts';
 import { giveRestartPermit, takeRestartPermit } from './handlers/node/restart-permit.ts';
 import { roundTrip } from './handlers/node/round-trip.ts';
 import { sendEvent } from './handlers/node/send-event.ts';
-import { stepDownFromLeading } from './handlers/node/step-down.ts';
+import { stepDownAsLeader } from './handlers/node/step-down.ts';
 import { type WatchLimits, watch } from './handlers/node/watch.ts';
 import { deleteKeys } from './handlers/kv/delete.ts';
 import { exchange } from './handlers/kv/exchange.ts';
@@ -114,7 +114,7 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
       ConfigureShards: configureShards,
       AddNode: changeMembers('AddNode'),
       RemoveNode: changeMembers('RemoveNode'),
-      StepDown: stepDownFromLeading,
+      StepDown: stepDownAsLeader,
       Drain: drain,
       Undrain: undrain,
       TakeRestartPermit: takeRestartPermit,

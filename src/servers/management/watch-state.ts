@@ -50,7 +50,7 @@ export class WatchState {
   }
 
   /** Returns the messages that bring the watcher up to date with `view`. The first call returns the full state. */
-  bringUpTo(view: NodeView, now: number): readonly WatchResponse[] {
+  updateTo(view: NodeView, now: number): readonly WatchResponse[] {
     const messages = [
       ...this.#statusChange(view, now),
       ...this.#memberChanges(view, now),

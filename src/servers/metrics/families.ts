@@ -28,14 +28,14 @@ export interface Reading {
   /** The Unix time in milliseconds. */
   readonly wallMs: number;
   readonly tally: EventTally;
-  readonly servers: ServerNumbers;
+  readonly servers: ServerReadings;
   readonly version: string;
   /** The certificate's validity, if the node is secured. */
   readonly certificate: CertificateTime | undefined;
 }
 
 /** Statistics for the node's servers. */
-export interface ServerNumbers {
+export interface ServerReadings {
   readonly management: ManagementReading | undefined;
   readonly discovery: DiscoveryReading | undefined;
   readonly http: HttpReading | undefined;
@@ -134,7 +134,7 @@ export class Families {
    * family name, which would then clash with the gauge's. In OpenMetrics output, these counters therefore use the type
    * `unknown`, which keeps the full name. The series are the same in both formats.
    */
-  countersBesideGauge(...[name, help, labelNames, samples]: Parameters<Families['counters']>): void {
+  countersSharingGaugeName(...[name, help, labelNames, samples]: Parameters<Families['counters']>): void {
     const contentType: string = this.#registry.contentType;
     if (contentType !== Registry.OPENMETRICS_CONTENT_TYPE) {
       this.counters(name, help, labelNames, samples);

@@ -12,7 +12,7 @@ export type HttpPath =
   | '/console'
   | 'other';
 
-export type GarbageReason =
+export type BadConnectionReason =
   | 'malformed'
   | 'header-overflow'
   | 'timeout'
@@ -24,7 +24,7 @@ export type GarbageReason =
 
 export class HttpCounts {
   readonly #requests: Map<string, { readonly path: HttpPath; readonly code: string; count: number }> = new Map();
-  readonly #garbage: Record<GarbageReason, number> = {
+  readonly #garbage: Record<BadConnectionReason, number> = {
     malformed: 0,
     'header-overflow': 0,
     timeout: 0,
@@ -42,7 +42,7 @@ export class HttpCounts {
     else row.count += 1;
   }
 
-  onGarbage(reason: GarbageReason): void {
+  onGarbage(reason: BadConnectionReason): void {
     this.#garbage[reason] += 1;
   }
 

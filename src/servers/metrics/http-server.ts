@@ -13,7 +13,7 @@ import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import { type AccessControl, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { AUTHENTICATE, maySeeAll, checkPageAccess } from '../../api/access/page-access.ts';
-import { type GarbageReason, HttpCounts, type HttpPath } from './http-counts.ts';
+import { type BadConnectionReason, HttpCounts, type HttpPath } from './http-counts.ts';
 import { knownPath, renderPage, type Page, type PageSources, minimalReadyPage } from './http-pages.ts';
 import { LeaseWatch } from './lease-watch.ts';
 import { LoopWatch } from './loop-watch.ts';
@@ -87,7 +87,7 @@ const CLOSE_GRACE_MS = 1_000;
  * The minimum interval between log lines about malformed requests. Each line reports how many occurred since the
  * previous one.
  */
-const GARBAGE_LOG_MS = 10_000;
+const MALFORMED_LOG_INTERVAL_MS = 10_000;
 
 /** Starts the HTTP server. Rejects with `EndpointUnusableError` if the endpoint cannot be bound. */
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
@@ -101,14 +101,14 @@ class RunningServer implements HttpServer {
   readonly #server: Server;
   readonly #listener: TcpListener;
   readonly #sources: PageSources;
-  readonly #garbage: GarbageLog;
+  readonly #garbage: MalformedRequestLog;
   readonly #counts: HttpCounts = new HttpCounts();
   readonly #unanswered: WeakMap<Duplex, number> = new WeakMap();
   #closing: Promise<void> | undefined;
 
   constructor(options: HttpServerOptions, scrapeList: ScrapeList) {
     this.#options = options;
-    this.#garbage = new GarbageLog(options.logger, options.handle);
+    this.#garbage = new MalformedRequestLog(options.logger, options.handle);
     const { handle, metrics, identity, leaselessMs = 0 } = options;
     const lease = new LeaseWatch(handle, leaselessMs);
     this.#sources = { handle, metrics, loop: new LoopWatch(handle), lease, scrapeList, identity };
@@ -232,7 +232,7 @@ class RunningServer implements HttpServer {
   }
 
   #onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
-    this.#onGarbage(garbageReason(error.code));
+    this.#onGarbage(classifyClientError(error.code));
     if (!socket.writable) {
       socket.destroy();
       return;
@@ -241,14 +241,14 @@ class RunningServer implements HttpServer {
     destroyLater(socket);
   }
 
-  #refuse(socket: Duplex, reason: GarbageReason): void {
+  #refuse(socket: Duplex, reason: BadConnectionReason): void {
     this.#onGarbage(reason);
     socket.on('error', () => socket.destroy());
     socket.end('HTTP/1.1 405 Method Not Allowed\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
     destroyLater(socket);
   }
 
-  #onGarbage(reason: GarbageReason): void {
+  #onGarbage(reason: BadConnectionReason): void {
     this.#counts.onGarbage(reason);
     // A connection that was reset is not logged as malformed.
     if (reason !== 'reset') this.#garbage.note(reason);
@@ -256,7 +256,7 @@ class RunningServer implements HttpServer {
 }
 
 /** Logs the first malformed request immediately, and then at most one line every ten seconds. */
-class GarbageLog {
+class MalformedRequestLog {
   readonly #logger: Logger;
   readonly #handle: NodeHandle;
   #silentUntil = Number.NEGATIVE_INFINITY;
@@ -271,7 +271,7 @@ class GarbageLog {
     this.#unlogged += 1;
     const now = this.#handle.now();
     if (now < this.#silentUntil) return;
-    this.#silentUntil = now + GARBAGE_LOG_MS;
+    this.#silentUntil = now + MALFORMED_LOG_INTERVAL_MS;
     this.#logger.log('warn', 'httpGarbage', { reason, count: this.#unlogged });
     this.#unlogged = 0;
   }
@@ -314,7 +314,7 @@ function hasBody(request: IncomingMessage): boolean {
   return request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length'] ?? 0) > 0;
 }
 
-function garbageReason(code: string | undefined): GarbageReason {
+function classifyClientError(code: string | undefined): BadConnectionReason {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
       return 'header-overflow';

@@ -38,7 +38,7 @@ export class MetricPages {
   }
 
   write(page: MetricsFormat | 'clusterfunk'): Promise<RenderedMetrics> {
-    return written(page === 'clusterfunk' ? this.#clusterfunk : this.#registryOf(page));
+    return renderRegistry(page === 'clusterfunk' ? this.#clusterfunk : this.#registryOf(page));
   }
 
   /** Describes all metrics at `/metrics`, in the order in which they appear. */
@@ -79,7 +79,7 @@ export class MetricPages {
   }
 }
 
-async function written(registry: Registry): Promise<RenderedMetrics> {
+async function renderRegistry(registry: Registry): Promise<RenderedMetrics> {
   return { contentType: registry.contentType, body: await registry.metrics() };
 }
 

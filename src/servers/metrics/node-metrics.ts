@@ -35,17 +35,17 @@ export class NodeMetrics implements MetricsSource {
   }
 
   render(format: MetricsFormat): Promise<RenderedMetrics> {
-    return this.#written(format);
+    return this.#renderPage(format);
   }
 
   renderClusterfunk(): Promise<RenderedMetrics> {
-    return this.#written('clusterfunk');
+    return this.#renderPage('clusterfunk');
   }
 
   /** Describes all metrics at `/metrics`, in the order in which they appear. */
   async describe(): Promise<FamilyDescription[]> {
     const pages = await this.#loaded();
-    this.#take();
+    this.#takeSnapshot();
     return await pages.describe();
   }
 
@@ -54,9 +54,9 @@ export class NodeMetrics implements MetricsSource {
     this.#tally.close();
   }
 
-  async #written(page: MetricsFormat | 'clusterfunk'): Promise<RenderedMetrics> {
+  async #renderPage(page: MetricsFormat | 'clusterfunk'): Promise<RenderedMetrics> {
     const pages = await this.#loaded();
-    this.#take();
+    this.#takeSnapshot();
     return await pages.write(page);
   }
 
@@ -68,7 +68,7 @@ export class NodeMetrics implements MetricsSource {
     return this.#pages;
   }
 
-  #take(): void {
+  #takeSnapshot(): void {
     const { handle, version, wall, servers, identity } = this.#options;
     const wallMs = wall();
     this.#reading = {

@@ -11,7 +11,7 @@ const SAVE_EVERY_MS = 5_000;
 /** How long a target is remembered. This matches how long gossip remembers failed members by default. */
 const REMEMBERED_MS = 86_400_000;
 
-interface Remembered {
+interface SavedTarget {
   readonly target: ScrapeTarget;
   /** The time at which the node was last seen alive, in Unix milliseconds. */
   readonly seenMs: number;
@@ -28,7 +28,7 @@ export class ScrapeList {
   readonly #handle: NodeHandle;
   readonly #memory: ScrapeMemory | undefined;
   /** The remembered targets, keyed by node. */
-  readonly #others: Map<string, Remembered>;
+  readonly #others: Map<string, SavedTarget>;
   /**
    * The members that gossip has seen since this node started. They are removed from the list when gossip removes them.
    */
@@ -43,7 +43,7 @@ export class ScrapeList {
     return new ScrapeList(handle, memory, parse(text));
   }
 
-  private constructor(handle: NodeHandle, memory: ScrapeMemory | undefined, remembered: readonly Remembered[]) {
+  private constructor(handle: NodeHandle, memory: ScrapeMemory | undefined, remembered: readonly SavedTarget[]) {
     this.#handle = handle;
     this.#memory = memory;
     this.#others = new Map(remembered.map((one) => [nodeOf(one.target), one]));
@@ -99,7 +99,7 @@ function nodeOf({ labels }: ScrapeTarget): string {
   return labels['node'] ?? '';
 }
 
-function parse(text: string): Remembered[] {
+function parse(text: string): SavedTarget[] {
   try {
     const read: unknown = JSON.parse(text);
     return Array.isArray(read) ? read.filter(isRemembered) : [];
@@ -109,8 +109,8 @@ function parse(text: string): Remembered[] {
   }
 }
 
-function isRemembered(value: unknown): value is Remembered {
-  const { target, seenMs } = (value ?? {}) as Partial<Remembered>;
+function isRemembered(value: unknown): value is SavedTarget {
+  const { target, seenMs } = (value ?? {}) as Partial<SavedTarget>;
   const isText = (one: unknown): boolean => typeof one === 'string';
   return (
     typeof seenMs === 'number' &&

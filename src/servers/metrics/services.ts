@@ -131,7 +131,7 @@ function registerManagement(families: Families): void {
     'Open connections to the management port.',
     ({ servers }) => servers.management?.connections,
   );
-  families.countersBesideGauge(
+  families.countersSharingGaugeName(
     'funknode_management_connections_total',
     'Connections to the management port, by outcome.',
     ['outcome'],

@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import type { ReadableStream as NodeReadableStream } from 'node:stream/web';
 import type { Ownership } from '../../model/shard-map.ts';
-import { addForwardedFor, endToEnd, flatHeaders, toHeaderPairs, reasonPhrase } from './http-headers.ts';
+import { addForwardedFor, endToEndHeaders, flatHeaders, toHeaderPairs, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
@@ -78,7 +78,7 @@ export async function serveFetch(
 function toRequestHead(call: FetchCall, shardOf: ShardOf<Request>): RequestHead {
   const { request } = call;
   const { pathname, search, host } = new URL(request.url);
-  const headers = endToEnd(request.headers);
+  const headers = endToEndHeaders(request.headers);
   headers['host'] ??= host;
   addForwardedFor(headers, callerAddress(call));
   const source = request.body;
@@ -127,7 +127,7 @@ function toFetchResponse(message: IncomingMessage, method: string): Response {
   try {
     const headers = new Headers();
     // A Response has no trailers.
-    for (const [name, value] of flatHeaders(endToEnd(toHeaderPairs(message.rawHeaders))))
+    for (const [name, value] of flatHeaders(endToEndHeaders(toHeaderPairs(message.rawHeaders))))
       if (name !== 'trailer') headers.append(name, value);
     const statusText = reasonPhrase(status, message.statusMessage);
     return new Response(isBodyless ? null : webStream(message), { status, statusText, headers });

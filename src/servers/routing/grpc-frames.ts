@@ -40,7 +40,7 @@ export class FrameReader {
   }
 
   /** Whether the data received so far ends in the middle of a message. */
-  get isInside(): boolean {
+  get hasPartialMessage(): boolean {
     return this.#held > 0;
   }
 

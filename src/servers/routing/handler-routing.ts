@@ -3,7 +3,7 @@ import type { IncomingMessage, InformationEvent, ServerResponse } from 'node:htt
 import type { Socket } from 'node:net';
 import { finished } from 'node:stream';
 import type { Ownership } from '../../model/shard-map.ts';
-import { endToEnd, flatHeaders, formatHead, toHeaderPairs, reasonPhrase } from './http-headers.ts';
+import { endToEndHeaders, flatHeaders, formatHead, toHeaderPairs, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';
 import { incomingHead } from './incoming-head.ts';
@@ -51,16 +51,19 @@ export async function serveRequest(
     earlierHeaders = response.getHeaderNames();
     // Handle errors such as a write after end, which would otherwise be uncaught exceptions.
     response.on('error', fail);
-    const { signal, whenOver } = watch(exchange);
+    const { signal, whenEnded } = watch(exchange);
     // Pause the body. If middleware is listening to it, it would otherwise be consumed while the owner is being looked
     // up.
     const wasFlowing = request.readableFlowing === true;
     if (wasFlowing) request.pause();
     const head = incomingHead(request, shardOf, { signal, withBody: true });
-    const routed = await bring({ ...head, onInformation: (information) => inform(exchange, information) });
+    const routed = await bring({
+      ...head,
+      onInformation: (information) => forwardInterimResponse(exchange, information),
+    });
     if (routed.kind === 'answered') return relay(routed.answer.message, exchange, fail);
     const ownership = routed.kind === 'here' ? routed.ownership : undefined;
-    if (routed.kind === 'here') whenOver(routed.end);
+    if (routed.kind === 'here') whenEnded(routed.end);
     for (const [name, value] of Object.entries(servedHeaders(router.self, ownership))) response.setHeader(name, value);
     if (wasFlowing) request.resume();
     isHandled = true;
@@ -72,9 +75,9 @@ export async function serveRequest(
 
 /**
  * Monitors a request. `signal` is aborted if the caller disconnects before the request and response are complete.
- * `whenOver` registers a callback that runs when the response has ended for any reason.
+ * `whenEnded` registers a callback that runs when the response has ended for any reason.
  */
-function watch({ request, response }: Exchange): { signal: AbortSignal; whenOver: (end: () => void) => void } {
+function watch({ request, response }: Exchange): { signal: AbortSignal; whenEnded: (end: () => void) => void } {
   const gone = new AbortController();
   let isOver = false;
   let onOver: (() => void) | undefined;
@@ -98,11 +101,11 @@ function watch({ request, response }: Exchange): { signal: AbortSignal; whenOver
       else request.once('end', unwatch);
     });
   }
-  const whenOver = (listener: () => void): void => {
+  const whenEnded = (listener: () => void): void => {
     if (isOver) listener();
     else onOver = listener;
   };
-  return { signal: gone.signal, whenOver };
+  return { signal: gone.signal, whenEnded };
 }
 
 function onClose(socket: Socket, listener: () => void): () => void {
@@ -122,16 +125,19 @@ function onClose(socket: Socket, listener: () => void): () => void {
  * earlier response, or if the client is not reading. `writeEarlyHints` is not used, because it rejects valid links and
  * repeated headers.
  */
-function inform({ request, response }: Exchange, { statusCode, statusMessage, rawHeaders }: InformationEvent): void {
+function forwardInterimResponse(
+  { request, response }: Exchange,
+  { statusCode, statusMessage, rawHeaders }: InformationEvent,
+): void {
   const { socket } = response;
   if (statusCode === 100 || request.httpVersion !== '1.1' || response.headersSent) return;
   if (socket === null || !socket.writable || socket.writableNeedDrain) return;
-  socket.write(formatHead(statusCode, statusMessage, flatHeaders(endToEnd(toHeaderPairs(rawHeaders)))));
+  socket.write(formatHead(statusCode, statusMessage, flatHeaders(endToEndHeaders(toHeaderPairs(rawHeaders)))));
 }
 
 function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (error: unknown) => void): void {
   const { statusCode = 502, statusMessage } = answer;
-  const headers = endToEnd(toHeaderPairs(answer.rawHeaders));
+  const headers = endToEndHeaders(toHeaderPairs(answer.rawHeaders));
   const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
   const coding = answer.headers['transfer-encoding'] ?? '';
   // Only a chunked body can have trailers, and Node.js throws if any other response has this header.

@@ -18,7 +18,7 @@ const HOP_BY_HOP: ReadonlySet<string> = new Set([
  * Returns the headers by lowercase name, with repeated headers as arrays. Hop-by-hop headers and those listed in
  * `Connection` are omitted. The object has no prototype, because `constructor` and `__proto__` are valid header names.
  */
-export function endToEnd(raw: Iterable<readonly [string, string]>): HeaderValues {
+export function endToEndHeaders(raw: Iterable<readonly [string, string]>): HeaderValues {
   const pairs = [...raw].map(([name, value]) => [name.toLowerCase(), value] as const);
   const named = pairs
     .filter(([name]) => name === 'connection')

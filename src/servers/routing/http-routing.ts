@@ -14,7 +14,7 @@ import type { HeaderValues } from './http-headers.ts';
 import { statusOfRefusal } from './http-refusal.ts';
 import { OwnerAgents } from './owner-agents.ts';
 import { askOwner, type OwnerAnswer, type OwnerRequest } from './owner-exchange.ts';
-import { type Away, synchronous } from '../../api/routing/route-decision.ts';
+import { type Away, requireSynchronous } from '../../api/routing/route-decision.ts';
 import { isForAnotherNode, RouteAbandonedError } from '../../api/routing/route-error.ts';
 import {
   HEADER_HOPS,
@@ -241,7 +241,7 @@ export class HttpRouting implements Disposable {
     return {
       // If the number of shards changes and the request no longer has a shard, return NaN so that it is rejected as a
       // bad key.
-      shardOf: (count) => synchronous(head.shardOf(count)) ?? Number.NaN,
+      shardOf: (count) => requireSynchronous(head.shardOf(count)) ?? Number.NaN,
       hops,
       map,
       wantsRedirect,
@@ -315,7 +315,7 @@ function routeAnswerOf(message: IncomingMessage): ReturnType<typeof readRouteAns
 
 function hasNoShard(head: RequestHead, shardCount: number): boolean {
   try {
-    return synchronous(head.shardOf(shardCount)) === undefined;
+    return requireSynchronous(head.shardOf(shardCount)) === undefined;
   } catch {
     // Either the key is invalid or there is no shard map yet. `place` reports the exact reason.
     return false;

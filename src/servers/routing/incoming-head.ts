@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
-import { addForwardedFor, endToEnd, toHeaderPairs } from './http-headers.ts';
+import { addForwardedFor, endToEndHeaders, toHeaderPairs } from './http-headers.ts';
 import type { RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
 import { encodeParsedBody } from './parsed-body.ts';
@@ -21,7 +21,7 @@ export function incomingHead(
   const { originalUrl } = request as { readonly originalUrl?: unknown };
   const coding = headers['transfer-encoding'];
   const hasBody = withBody && (coding !== undefined || Number(headers['content-length'] ?? 0) > 0);
-  const kept = endToEnd(toHeaderPairs(rawHeaders));
+  const kept = endToEndHeaders(toHeaderPairs(rawHeaders));
   addForwardedFor(kept, request.socket.remoteAddress);
   // Node.js removes only the chunked encoding. Any other transfer codings still apply to the body.
   if (hasBody && kept['content-length'] === undefined)

@@ -62,7 +62,7 @@ export class OwnerCall {
   #isOver = false;
   #isReset = false;
   /** The number of messages that the caller has not accepted yet. */
-  #untaken = 0;
+  #pendingMessages = 0;
   #trailers: IncomingHttpHeaders | undefined;
 
   constructor(session: ClientHttp2Session, request: OwnerCallRequest, events: OwnerCallEvents) {
@@ -73,11 +73,11 @@ export class OwnerCall {
     this.#stream.on('data', (chunk: Buffer) => this.#onData(chunk));
     this.#stream.on('trailers', (headers) => {
       this.#trailers = headers;
-      this.#endIfWhole();
+      this.#endIfComplete();
     });
     this.#stream.on('end', () => {
       this.#hasBody = true;
-      this.#endIfWhole();
+      this.#endIfComplete();
     });
     // A `close` event follows, and the reason is handled there.
     this.#stream.on('error', () => undefined);
@@ -141,21 +141,21 @@ export class OwnerCall {
       });
       return;
     }
-    this.#untaken += messages.length;
+    this.#pendingMessages += messages.length;
     if (messages.length > 0) this.#stream.pause();
     for (const message of messages) {
       this.#events.message(message, () => {
-        this.#untaken -= 1;
-        if (this.#untaken === 0) this.#stream.resume();
+        this.#pendingMessages -= 1;
+        if (this.#pendingMessages === 0) this.#stream.resume();
       });
     }
   }
 
   /** Ends the call once both the body and the trailers are complete, which can happen in either order. */
-  #endIfWhole(): void {
+  #endIfComplete(): void {
     const trailers = this.#trailers;
     if (trailers === undefined || !this.#hasBody || this.#isOver) return;
-    if (this.#frames.isInside) {
+    if (this.#frames.hasPartialMessage) {
       const details = 'the response ended in the middle of a message';
       this.#end({ status: createStatus(Status.INTERNAL, details), how: 'answered', isBare: !this.#hasMetadata });
       return;

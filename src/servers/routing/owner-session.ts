@@ -15,7 +15,7 @@ const SESSION_WINDOW_BYTES = 16 * 1024 * 1024;
  * reset, the sum of open calls and recent resets is kept below the limit.
  */
 const RESETS_MAX = 800;
-const RESETS_FORGIVEN_PER_MS = 25 / 1_000;
+const RESET_REFILL_PER_MS = 25 / 1_000;
 
 const OPTIONS: SecureClientSessionOptions = {
   settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
@@ -52,7 +52,7 @@ export class OwnerSession {
         // The timeout may have fired at the same moment, in which case `close` follows.
         if (session.destroyed) return;
         session.setLocalWindowSize(SESSION_WINDOW_BYTES);
-        this.#watch();
+        this.#startPings();
       });
       session.on('remoteSettings', ({ maxConcurrentStreams = Number.POSITIVE_INFINITY }) => {
         this.#streamsMax = maxConcurrentStreams;
@@ -102,11 +102,11 @@ export class OwnerSession {
 
   #recentResets(): number {
     if (this.#resets === 0) return 0;
-    return Math.max(0, this.#resets - (this.#now() - this.#resetsAt) * RESETS_FORGIVEN_PER_MS);
+    return Math.max(0, this.#resets - (this.#now() - this.#resetsAt) * RESET_REFILL_PER_MS);
   }
 
   /** Sends pings to detect a host that has disappeared without closing its connections. */
-  #watch(): void {
+  #startPings(): void {
     const { session } = this;
     let isAnswered = true;
     const timer = setInterval(() => {

@@ -31,7 +31,7 @@ export class RouteCounts implements Disposable {
   #connections = 0;
   #reportedWaiting = 0;
   #reportedConnections = 0;
-  #waits: { sum: number; count: number; counts: number[] } = noWaits();
+  #waits: { sum: number; count: number; counts: number[] } = emptyWaitHistogram();
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
@@ -119,10 +119,10 @@ export class RouteCounts implements Disposable {
     this.#retries = 0;
     this.#reportedWaiting = this.#waiting;
     this.#reportedConnections = this.#connections;
-    this.#waits = noWaits();
+    this.#waits = emptyWaitHistogram();
   }
 }
 
-function noWaits(): { sum: number; count: number; counts: number[] } {
+function emptyWaitHistogram(): { sum: number; count: number; counts: number[] } {
   return { sum: 0, count: 0, counts: ROUTING_WAIT_BOUNDS.map(() => 0) };
 }

@@ -17,13 +17,13 @@ import {
   type ServerInterceptingCallInterface,
   status as Status,
 } from '@grpc/grpc-js';
-import { leftMsUntil } from '../../io/deadlines.ts';
+import { remainingMsUntil } from '../../io/deadlines.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MethodRoute } from './grpc-routing.ts';
 import { grpcEnd, grpcRequest } from '../../api/routing/grpc-trace.ts';
 import { OwnerCall, type OwnerCallEnd } from './owner-call.ts';
 import type { CallSlot, OwnerSessions } from './owner-sessions.ts';
-import { type Away, synchronous } from '../../api/routing/route-decision.ts';
+import { type Away, requireSynchronous } from '../../api/routing/route-decision.ts';
 import { isForAnotherNode, RouteAbandonedError, RouteError, refusalHeaders } from '../../api/routing/route-error.ts';
 import {
   HEADER_EPOCH,
@@ -271,7 +271,9 @@ export class RoutedCall extends ServerInterceptingCall {
     const { hops, map, wantsRedirect } = this.#request;
     return {
       shardOf: (count) =>
-        synchronous('shardOf' in route ? route.shardOf(request, count) : route.shardOfMetadata(this.#metadata, count)),
+        requireSynchronous(
+          'shardOf' in route ? route.shardOf(request, count) : route.shardOfMetadata(this.#metadata, count),
+        ),
       hops,
       map,
       wantsRedirect,
@@ -335,7 +337,7 @@ export class RoutedCall extends ServerInterceptingCall {
       authority: this.#next.getHost() || formatEndpoint(away.endpoint),
       scheme: router.tls === undefined ? 'http' : 'https',
       metadata: this.#forwarded(away),
-      timeoutMs: leftUntil(this.#next.getDeadline()),
+      timeoutMs: remainingTimeoutMs(this.#next.getDeadline()),
       messageBytesMax,
     } as const;
     return new OwnerCall(session, request, {
@@ -469,7 +471,7 @@ function wellFormed(details: string): string {
  * Returns the time left until the deadline, in milliseconds. The deadline itself is not forwarded, because it is a
  * wall-clock time and other machines' clocks may differ.
  */
-function leftUntil(deadline: Date | number): number | undefined {
-  const leftMs = leftMsUntil(deadline);
+function remainingTimeoutMs(deadline: Date | number): number | undefined {
+  const leftMs = remainingMsUntil(deadline);
   return Number.isFinite(leftMs) ? leftMs : undefined;
 }

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { type Duplex, finished } from 'node:stream';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { Ownership } from '../../model/shard-map.ts';
-import { endToEnd, flatHeaders, formatFields, formatHead, toHeaderPairs } from './http-headers.ts';
+import { endToEndHeaders, flatHeaders, formatFields, formatHead, toHeaderPairs } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';
 import { incomingHead } from './incoming-head.ts';
@@ -56,7 +56,7 @@ export async function serveUpgrade(
     const routed = await host.bring({ ...requestHead, upgrade: request.headers.upgrade });
     if (routed.kind === 'answered') {
       const { answer, away } = routed;
-      if (answer.kind === 'upgrade') join(host, formatEndpoint(away.endpoint), answer, { socket, head });
+      if (answer.kind === 'upgrade') openTunnel(host, formatEndpoint(away.endpoint), answer, { socket, head });
       else decline(answer.message, request, socket);
       return;
     }
@@ -82,7 +82,7 @@ export async function serveUpgrade(
   }
 }
 
-function join(
+function openTunnel(
   host: UpgradeHost,
   address: string,
   answer: OwnerAnswer & { readonly kind: 'upgrade' },
@@ -135,7 +135,7 @@ function decline(answer: IncomingMessage, request: IncomingMessage, socket: Dupl
   const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
   // A chunked body stays chunked, so that the caller notices if it is truncated.
   const isChunked = hasBody && request.httpVersion === '1.1' && answer.headers['transfer-encoding'] !== undefined;
-  const headers = endToEnd(toHeaderPairs(answer.rawHeaders));
+  const headers = endToEndHeaders(toHeaderPairs(answer.rawHeaders));
   // Keep the `Upgrade` header, which a 426 response uses to list the protocols that the owner would accept.
   if (answer.headers.upgrade !== undefined) headers['upgrade'] = answer.headers.upgrade;
   if (isChunked) headers['transfer-encoding'] = 'chunked';

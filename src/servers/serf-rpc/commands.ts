@@ -24,7 +24,7 @@ type RequestOf<C extends RpcRequest['command']> = Extract<RpcRequest, { readonly
  * Executes a request from an authenticated client. A result of `unanswerable` means that the connection must be closed
  * without a response, as a Serf agent does.
  */
-export async function answerTo(
+export async function executeCommand(
   request: RpcRequest,
   host: RpcHost,
   streams: OpenStreams,
@@ -40,12 +40,12 @@ export async function answerTo(
     }
     case 'event': {
       const { Name: name, Payload: payload, Coalesce: coalesce } = request.body;
-      return { error: await refusalOf(host, { kind: 'userEvent', name, payload, coalesce }) };
+      return { error: await sendGossipRequest(host, { kind: 'userEvent', name, payload, coalesce }) };
     }
     case 'force-leave': {
       const { Node: node, Prune: prune } = request.body;
       log.note('INFO', 'agent', `Force leaving node${prune ? ' (prune)' : ''}: ${node}`);
-      return { error: await refusalOf(host, { kind: 'forceLeave', node, prune }) };
+      return { error: await sendGossipRequest(host, { kind: 'forceLeave', node, prune }) };
     }
     case 'join':
       return await join(request, host);
@@ -100,7 +100,7 @@ function opened(result: string | { readonly start: () => void }): Answer {
 }
 
 /** Performs a gossip request and returns its error message, or an empty string on success. */
-async function refusalOf(host: RpcHost, request: GossipRequest): Promise<string> {
+async function sendGossipRequest(host: RpcHost, request: GossipRequest): Promise<string> {
   try {
     const outcome = await host.handle.gossip(request);
     return outcome.kind === 'refused' ? outcome.reason : '';

@@ -17,8 +17,8 @@ export function filterMembers<M extends Member>(
   members: readonly M[],
   { name, status, tags }: MemberFilter,
 ): M[] | undefined {
-  const byName = whole(name);
-  const byStatus = whole(status);
+  const byName = compileOptional(name);
+  const byStatus = compileOptional(status);
   const byTags = [...tags].map(([tag, expression]) => ({ tag, matches: anchored(expression) }));
   if (byName === undefined || byStatus === undefined) return undefined;
   if (byTags.some(({ matches }) => matches === undefined)) return undefined;
@@ -30,7 +30,7 @@ export function filterMembers<M extends Member>(
   );
 }
 
-function whole(expression: string): ((text: string) => boolean) | undefined {
+function compileOptional(expression: string): ((text: string) => boolean) | undefined {
   return expression === '' ? () => true : anchored(expression);
 }
 

@@ -10,7 +10,7 @@ import { encodeRpcAnswer, type RpcBody } from '../../wire/serf/rpc-answer.ts';
 import { errorText, RPC_ERRORS } from './errors.ts';
 import { parseEventFilter } from './event-filter.ts';
 import type { RpcLogLevel } from './log-lines.ts';
-import type { Outlet, RecordSink } from './outlet.ts';
+import type { ClientWriter, RecordSink } from './outlet.ts';
 import type { RpcHost } from './rpc-host.ts';
 
 /** The maximum combined number of event streams and queries per client. */
@@ -37,7 +37,7 @@ interface OwnQuery {
 }
 
 export class OpenStreams {
-  readonly #outlet: Outlet;
+  readonly #outlet: ClientWriter;
   readonly #host: RpcHost;
   readonly #events: Map<number, { readonly sink: RecordSink; readonly end: () => void }> = new Map();
   readonly #queries: Map<number, OwnQuery> = new Map();
@@ -46,7 +46,7 @@ export class OpenStreams {
   #nextPendingId = 1;
   #unsubscribe: (() => void) | undefined;
 
-  constructor(outlet: Outlet, host: RpcHost) {
+  constructor(outlet: ClientWriter, host: RpcHost) {
     this.#outlet = outlet;
     this.#host = host;
   }
@@ -76,7 +76,7 @@ export class OpenStreams {
   }
 
   /** Opens the monitor, like `openEvents`. A client can have at most one. */
-  openMonitor(seq: number, least: RpcLogLevel): string | { readonly start: () => void } {
+  openMonitor(seq: number, minLevel: RpcLogLevel): string | { readonly start: () => void } {
     if (this.#monitor !== undefined) return RPC_ERRORS.monitorExists;
     const line = (text: string): Uint8Array => encodeRpcAnswer(seq, '', { kind: 'log', line: text });
     const sink = this.#outlet.open((lost) =>
@@ -90,8 +90,8 @@ export class OpenStreams {
     this.#monitor = { seq, end };
     const start = (): void => {
       const { log } = this.#host;
-      for (const kept of log.recent(least)) sink.push(line(kept));
-      unsubscribe.now = log.subscribe(least, (text) => sink.push(line(text)));
+      for (const kept of log.recent(minLevel)) sink.push(line(kept));
+      unsubscribe.now = log.subscribe(minLevel, (text) => sink.push(line(text)));
     };
     return { start };
   }
@@ -122,7 +122,7 @@ export class OpenStreams {
     const barrier = handle.gossip({ kind: 'closeQuery', query: 0 }).then(() => undefined);
     const refused = await Promise.race([
       outcome.then(
-        (said) => (said.kind === 'refused' ? said.reason : undefined),
+        (result) => (result.kind === 'refused' ? result.reason : undefined),
         (error: unknown) => errorText(error, this.#host),
       ),
       barrier.catch(() => undefined),
@@ -143,7 +143,7 @@ export class OpenStreams {
    * string on success.
    */
   async respond(id: number, payload: Uint8Array): Promise<string> {
-    this.#forgetOverdue();
+    this.#removeExpiredQueries();
     const pending = this.#pending.get(id);
     if (pending === undefined) return RPC_ERRORS.invalidQueryId;
     if (pending.isAnswered) return RPC_ERRORS.alreadyAnswered;
@@ -175,7 +175,7 @@ export class OpenStreams {
         const { lamportTime, name, payload, token, deadline } = event;
         const id = this.#nextPendingId;
         this.#nextPendingId += 1;
-        this.#forgetOverdue();
+        this.#removeExpiredQueries();
         if (this.#pending.size < PENDING_MAX) this.#pending.set(id, { token, deadline, isAnswered: false });
         return { kind: 'queryEvent', id, lamportTime, name, payload };
       }
@@ -184,7 +184,7 @@ export class OpenStreams {
     }
   }
 
-  #forgetOverdue(): void {
+  #removeExpiredQueries(): void {
     const now = this.#host.handle.now();
     for (const [id, { deadline }] of this.#pending) if (deadline < now) this.#pending.delete(id);
   }

@@ -34,7 +34,7 @@ interface Queue {
   isEnded: boolean;
 }
 
-export class Outlet {
+export class ClientWriter {
   readonly #socket: Socket;
   readonly #onLost: () => void;
   readonly #queues: Set<Queue> = new Set();
@@ -52,7 +52,7 @@ export class Outlet {
   }
 
   /** Whether the client has stopped reading its responses. */
-  get isClogged(): boolean {
+  get isBackedUp(): boolean {
     return this.#socket.writableLength > SOCKET_BYTES_MAX;
   }
 

@@ -31,7 +31,7 @@ export interface RpcHost {
 }
 
 /** The reason why the server closed a connection. */
-export type CutReason = 'malformed' | 'timeout' | 'clogged' | 'unknownCommand' | 'tooMany';
+export type DisconnectReason = 'malformed' | 'timeout' | 'clogged' | 'unknownCommand' | 'tooMany';
 
 export interface RpcStats {
   readonly open: number;
@@ -40,11 +40,17 @@ export interface RpcStats {
   /** The number of records dropped because clients were too slow. */
   readonly recordsLost: number;
   readonly wrongKeys: number;
-  readonly cut: Readonly<Record<CutReason, number>>;
+  readonly cut: Readonly<Record<DisconnectReason, number>>;
 }
 
 export class RpcCounts {
-  readonly #cut: Record<CutReason, number> = { malformed: 0, timeout: 0, clogged: 0, unknownCommand: 0, tooMany: 0 };
+  readonly #cut: Record<DisconnectReason, number> = {
+    malformed: 0,
+    timeout: 0,
+    clogged: 0,
+    unknownCommand: 0,
+    tooMany: 0,
+  };
   #accepted = 0;
   #requests = 0;
   #recordsLost = 0;
@@ -66,7 +72,7 @@ export class RpcCounts {
     this.#wrongKeys += 1;
   }
 
-  onCut(reason: CutReason): void {
+  onCut(reason: DisconnectReason): void {
     this.#cut[reason] += 1;
   }
 

@@ -7,9 +7,9 @@ import type { Socket } from 'node:net';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { encodeRpcAnswer, type RpcBody } from '../../wire/serf/rpc-answer.ts';
 import { readRpcRequest, RPC_REQUEST_BYTES_MAX, type RpcRequest } from '../../wire/serf/rpc-request.ts';
-import { answerTo } from './commands.ts';
+import { executeCommand } from './commands.ts';
 import { RPC_ERRORS } from './errors.ts';
-import { Outlet } from './outlet.ts';
+import { ClientWriter } from './outlet.ts';
 import { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
 import { contained } from '../../model/contained-failures.ts';
@@ -25,8 +25,8 @@ const UNAUTHENTICATED_BYTES_MAX = 4_096;
 const PIECES_MAX = 1_024;
 const WRONG_KEYS_MAX = 8;
 /** The timeout for a client to read its responses. */
-const CLOGGED_MS = 30_000;
-const CLOGGED_CHECK_MS = 50;
+const DRAIN_TIMEOUT_MS = 30_000;
+const DRAIN_CHECK_MS = 50;
 
 export interface Answer {
   readonly error: string;
@@ -43,7 +43,7 @@ export interface Answer {
 export class Session {
   readonly #socket: Socket;
   readonly #host: RpcHost;
-  readonly #outlet: Outlet;
+  readonly #outlet: ClientWriter;
   readonly streams: OpenStreams;
   #unread: Uint8Array = EMPTY_BYTES;
   #pieces = 0;
@@ -61,9 +61,9 @@ export class Session {
     this.#socket = socket;
     this.#host = host;
     this.#isAuthenticated = host.authKey === undefined;
-    this.#outlet = new Outlet(socket, () => host.counts.onLost());
+    this.#outlet = new ClientWriter(socket, () => host.counts.onLost());
     this.streams = new OpenStreams(this.#outlet, host);
-    this.#timer = setTimeout(() => this.#cut('timeout'), REQUEST_TIMEOUT_MS);
+    this.#timer = setTimeout(() => this.#disconnect('timeout'), REQUEST_TIMEOUT_MS);
     socket.on('data', (chunk: Uint8Array) => this.#onData(chunk));
     // The client is gone, so there is nothing more to send.
     socket.on('error', () => socket.destroy());
@@ -114,7 +114,7 @@ export class Session {
       const request = this.#next();
       if (request === undefined) break;
       await this.#serve(request);
-      if (!(await this.#waitUntilDrained())) return this.#cut('clogged');
+      if (!(await this.#waitUntilDrained())) return this.#disconnect('clogged');
     }
     this.#isBusy = false;
     this.#socket.resume();
@@ -138,7 +138,7 @@ export class Session {
         return reading.request;
       case 'incomplete': {
         const bytesMax = isUnauthenticated ? UNAUTHENTICATED_BYTES_MAX : RPC_REQUEST_BYTES_MAX;
-        if (this.#unread.length >= bytesMax || this.#pieces > PIECES_MAX) this.#cut('malformed');
+        if (this.#unread.length >= bytesMax || this.#pieces > PIECES_MAX) this.#disconnect('malformed');
         else if (!isUnauthenticated && this.#pieces <= 1) this.#arm();
         return undefined;
       }
@@ -146,21 +146,21 @@ export class Session {
         this.#refuseUnknown(reading.seq, reading.command);
         return undefined;
       case 'malformed':
-        this.#cut('malformed');
+        this.#disconnect('malformed');
         return undefined;
     }
   }
 
   #arm(): void {
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#cut('timeout'), REQUEST_TIMEOUT_MS);
+    this.#timer = setTimeout(() => this.#disconnect('timeout'), REQUEST_TIMEOUT_MS);
   }
 
   async #serve(request: RpcRequest): Promise<void> {
     this.#host.counts.onRequest();
-    const answer = this.#admit(request) ?? (await answerTo(request, this.#host, this.streams));
+    const answer = this.#admit(request) ?? (await executeCommand(request, this.#host, this.streams));
     if (this.#socket.destroyed) return;
-    if (answer === 'unanswerable') return this.#cut('malformed');
+    if (answer === 'unanswerable') return this.#disconnect('malformed');
     if (answer.isHeld === true) {
       this.#leaveSeq = request.seq;
       return;
@@ -222,14 +222,14 @@ export class Session {
 
   /** Waits until the client has read most of its responses. Resolves with false on timeout. */
   async #waitUntilDrained(): Promise<boolean> {
-    for (let waited = 0; this.#outlet.isClogged && !this.#socket.destroyed; waited += CLOGGED_CHECK_MS) {
-      if (waited >= CLOGGED_MS) return false;
-      await new Promise((resolve) => setTimeout(resolve, CLOGGED_CHECK_MS));
+    for (let waited = 0; this.#outlet.isBackedUp && !this.#socket.destroyed; waited += DRAIN_CHECK_MS) {
+      if (waited >= DRAIN_TIMEOUT_MS) return false;
+      await new Promise((resolve) => setTimeout(resolve, DRAIN_CHECK_MS));
     }
     return true;
   }
 
-  #cut(reason: 'malformed' | 'timeout' | 'clogged'): void {
+  #disconnect(reason: 'malformed' | 'timeout' | 'clogged'): void {
     if (this.#socket.destroyed) return;
     this.#host.counts.onCut(reason);
     this.#socket.destroy();

@@ -19,8 +19,8 @@ const CREATE = 1;
 const SHARD = 2;
 const EXCLUDE = 3;
 const INCLUDE = 4;
-const TAKE_PERMIT = 10;
-const GIVE_PERMIT = 11;
+const ACQUIRE_PERMIT = 10;
+const RELEASE_PERMIT = 11;
 /** The body is defined in wire/kv/batch.ts. Types 17 to 31 are reserved for the key-value store. */
 const KV = 16;
 /** The same as `CREATE`, plus the timing settings that all nodes use. */
@@ -120,14 +120,14 @@ export function encodeCommand(command: Command): Uint8Array {
       return new ByteWriter(64).u8(INCLUDE).text(command.member).finish();
     case 'takePermit':
       return new ByteWriter(128)
-        .u8(TAKE_PERMIT)
+        .u8(ACQUIRE_PERMIT)
         .text(command.holder)
         .text(command.node)
         .varint(command.boot)
         .varint(command.leaseMs)
         .finish();
     case 'givePermit':
-      return new ByteWriter(16).u8(GIVE_PERMIT).varint(command.index).finish();
+      return new ByteWriter(16).u8(RELEASE_PERMIT).varint(command.index).finish();
     case 'feature': {
       const out = new ByteWriter(16).u8(FEATURE);
       writeFeature(out, command.number);
@@ -177,7 +177,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
       return { kind: 'exclude', member: readId(reader, isMemberId) };
     case INCLUDE:
       return { kind: 'include', member: readId(reader, isMemberId) };
-    case TAKE_PERMIT:
+    case ACQUIRE_PERMIT:
       return {
         kind: 'takePermit',
         holder: reader.text(PERMIT_HOLDER_BYTES_MAX),
@@ -185,7 +185,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
         boot: reader.varint() as Boot,
         leaseMs: reader.varint(),
       };
-    case GIVE_PERMIT:
+    case RELEASE_PERMIT:
       return { kind: 'givePermit', index: reader.varint() as LogIndex };
     case FEATURE:
       return { kind: 'feature', number: readFeature(reader) };

@@ -185,7 +185,7 @@ export function readLoginKey(reader: ByteReader): LoginKey {
   return { publicKey: reader.text(), endsAt: reader.varint() };
 }
 
-export function writeExchange(out: ByteWriter, exchange: AuthorityExchange | undefined): void {
+export function writeCaRotation(out: ByteWriter, exchange: AuthorityExchange | undefined): void {
   if (exchange === undefined) out.u8(0);
   else
     out
@@ -195,7 +195,7 @@ export function writeExchange(out: ByteWriter, exchange: AuthorityExchange | und
       .text(exchange.gossipKey);
 }
 
-export function readExchange(reader: ByteReader): AuthorityExchange | undefined {
+export function readCaRotation(reader: ByteReader): AuthorityExchange | undefined {
   const number = reader.u8();
   if (number === 0) return undefined;
   const phase = PHASES[number - 1];
@@ -203,11 +203,11 @@ export function readExchange(reader: ByteReader): AuthorityExchange | undefined 
   return { phase, former: reader.text(), next: reader.text(), gossipKey: reader.text() };
 }
 
-export function writeShutOut(out: ByteWriter, { node, before, by }: ShutOutNode): void {
+export function writeRevokedNode(out: ByteWriter, { node, before, by }: ShutOutNode): void {
   out.text(node).varint(before).text(by);
 }
 
-export function readShutOut(reader: ByteReader): ShutOutNode {
+export function readRevokedNode(reader: ByteReader): ShutOutNode {
   return { node: readNodeId(reader), before: reader.varint(), by: reader.text() };
 }
 

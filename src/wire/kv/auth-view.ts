@@ -3,15 +3,15 @@ import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { AuthView } from '../../model/auth.ts';
 import {
-  readExchange,
+  readCaRotation,
   readLoginKey,
   readPermission,
-  readShutOut,
+  readRevokedNode,
   readToken,
-  writeExchange,
+  writeCaRotation,
   writeLoginKey,
   writePermission,
-  writeShutOut,
+  writeRevokedNode,
   writeToken,
 } from './auth-change.ts';
 
@@ -41,9 +41,9 @@ export function writeAuthView(
   for (const token of tokens) writeToken(out, token);
   out.varint(loginKeys.length);
   for (const key of loginKeys) writeLoginKey(out, key);
-  writeExchange(out, exchange);
+  writeCaRotation(out, exchange);
   out.varint(shutOut.length);
-  for (const node of shutOut) writeShutOut(out, node);
+  for (const node of shutOut) writeRevokedNode(out, node);
 }
 
 /** Reads the users, roles and tokens. Throws {@link DecodeError} if the data is malformed. */
@@ -61,8 +61,8 @@ export function readAuthView(reader: ByteReader): AuthView {
   });
   const tokens = readList(reader, () => readToken(reader));
   const loginKeys = readList(reader, () => readLoginKey(reader));
-  const exchange = readExchange(reader);
-  const shutOut = readList(reader, () => readShutOut(reader));
+  const exchange = readCaRotation(reader);
+  const shutOut = readList(reader, () => readRevokedNode(reader));
   return { revision, isEnabled, users, roles, tokens, loginKeys, exchange, shutOut };
 }
 

@@ -42,7 +42,7 @@ export type StoreOnlyResult = Exclude<StoreResult, KvResult>;
  * The response to a forwarded request. The last two variants are sent only to members that forwarded an etcd client's
  * request.
  */
-export type CarriedAnswer =
+export type ForwardedResponse =
   | KvAnswer
   | { readonly kind: 'refused'; readonly code: 'OLD_MEMBER'; readonly reason: string }
   | { readonly kind: 'store'; readonly revision: Revision; readonly result: StoreOnlyResult };
@@ -79,7 +79,7 @@ export function readReply(reader: ByteReader): KvReply {
   return { kind: 'refused', code, reason: reader.text(REASON_BYTES_MAX) };
 }
 
-export function writeAnswer(out: ByteWriter, answer: CarriedAnswer): void {
+export function writeAnswer(out: ByteWriter, answer: ForwardedResponse): void {
   switch (answer.kind) {
     case 'reply':
       out.u8(1);
@@ -100,7 +100,7 @@ export function writeAnswer(out: ByteWriter, answer: CarriedAnswer): void {
 }
 
 /** Reads the response to a forwarded request. Throws {@link DecodeError} if the data is malformed. */
-export function readAnswer(reader: ByteReader): CarriedAnswer {
+export function readAnswer(reader: ByteReader): ForwardedResponse {
   const kind = reader.u8();
   switch (kind) {
     case 1:

@@ -23,7 +23,7 @@ const READ_AUTH = 7;
 export type LeaderLeaseRequest = Extract<StoreRequest, { kind: 'renewLease' | 'readLease' | 'listLeases' }>;
 
 /** A forwarded request. A write is kept in its encoded form, exactly as it will appear in the log entry. */
-export type CarriedRequest =
+export type ForwardedKvRequest =
   | { readonly kind: 'item'; readonly item: Uint8Array }
   | Extract<KvRequest, { kind: 'read' }>
   /** The operation is read-only. */
@@ -35,12 +35,12 @@ export type CarriedRequest =
  * Returns whether the request belongs to the etcd API. Older versions cannot decode such requests, whether they come
  * from another node or from the log.
  */
-export function isEtcdApiRequest(request: CarriedRequest): boolean {
+export function isEtcdApiRequest(request: ForwardedKvRequest): boolean {
   return request.kind === 'item' ? isStoreItem(request.item) : request.kind !== 'read';
 }
 
 /** Returns the approximate size of an encoded request. */
-export function estimateSize(request: CarriedRequest): number {
+export function estimateSize(request: ForwardedKvRequest): number {
   if (request.kind === 'item') return request.item.length;
   if (request.kind === 'read') return sizeOfRange(request.query);
   return request.kind === 'store' ? sizeOfRead(request.operation) : 16;
@@ -59,7 +59,7 @@ function sizeOfRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly ran
   return key.length + (rangeEnd?.length ?? 0) + 32;
 }
 
-export function writeForwardedRequest(out: ByteWriter, request: CarriedRequest): void {
+export function writeForwardedRequest(out: ByteWriter, request: ForwardedKvRequest): void {
   switch (request.kind) {
     case 'item':
       out.u8(ITEM).blob(request.item);
@@ -92,13 +92,13 @@ export function writeForwardedRequest(out: ByteWriter, request: CarriedRequest):
  * Reads a forwarded request. Throws {@link DecodeError} if it is invalid, because an item that the replicas cannot read
  * must not reach the log.
  */
-export function readCarried(reader: ByteReader): CarriedRequest {
+export function readCarried(reader: ByteReader): ForwardedKvRequest {
   const form = reader.u8();
   switch (form) {
     case ITEM: {
       const item = reader.blob();
       const read = decodeKvItem(item);
-      if (!isForPeers(read)) throw new DecodeError(`a peer must not request ${read.kind}`);
+      if (!isAllowedFromPeer(read)) throw new DecodeError(`a peer must not request ${read.kind}`);
       return { kind: 'item', item };
     }
     case READ: {
@@ -127,7 +127,7 @@ export function readCarried(reader: ByteReader): CarriedRequest {
 }
 
 /** Returns whether a peer may submit this item. Only the leader writes the other items. */
-function isForPeers(item: KvItem): boolean {
+function isAllowedFromPeer(item: KvItem): boolean {
   switch (item.kind) {
     case 'mutate':
     case 'openSession':
@@ -151,13 +151,13 @@ function isForPeers(item: KvItem): boolean {
 }
 
 /** Throws {@link DecodeError} if the receiving node would not be able to decode the request. */
-export function checkForwardedRequest(request: CarriedRequest): void {
+export function checkForwardedRequest(request: ForwardedKvRequest): void {
   const out = new ByteWriter(64);
   writeForwardedRequest(out, request);
   readCarried(new ByteReader(out.finish()));
 }
 
 /** Converts a request to the form in which it is written to the log or forwarded to the leader. */
-export function toForwardedRequest(request: KvRequest): CarriedRequest {
+export function toForwardedRequest(request: KvRequest): ForwardedKvRequest {
   return request.kind === 'read' ? request : { kind: 'item', item: encodeKvItem(request) };
 }

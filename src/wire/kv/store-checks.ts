@@ -69,7 +69,7 @@ function collectWrites(branch: readonly StoreOperation[]): Writes | undefined {
     if (success === undefined || failure === undefined) return undefined;
     // Both branches may put the same key, because only one of them is executed.
     const inside = new Set([...success.puts, ...failure.puts]);
-    for (const key of inside) if (puts.has(key) || isIn(deletes, key)) return undefined;
+    for (const key of inside) if (puts.has(key) || isInRanges(deletes, key)) return undefined;
     for (const key of inside) puts.add(key);
     if (success.deletes.length + failure.deletes.length > 0)
       deletes = merge(deletes.concat(success.deletes, failure.deletes));
@@ -77,7 +77,7 @@ function collectWrites(branch: readonly StoreOperation[]): Writes | undefined {
   for (const operation of branch) {
     if (operation.kind !== 'put') continue;
     const key = binaryText(operation.key);
-    if (puts.has(key) || isIn(deletes, key)) return undefined;
+    if (puts.has(key) || isInRanges(deletes, key)) return undefined;
     puts.add(key);
   }
   return { puts, deletes };
@@ -104,7 +104,7 @@ function merge(ranges: TextRange[]): TextRange[] {
 }
 
 /** Returns whether the key is in one of the ranges, which must come from {@link merge}. */
-function isIn(ranges: readonly TextRange[], key: string): boolean {
+function isInRanges(ranges: readonly TextRange[], key: string): boolean {
   let [low, high] = [0, ranges.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -35,20 +35,20 @@ export function makeProbe(secret: Uint8Array, id: string, sequence: number): Uin
  * Returns the echo of a packet, which is never longer than the packet, or undefined if the packet must not be echoed.
  */
 export function echoOf(bytes: Uint8Array): Uint8Array | undefined {
-  if (bytes.length === 0 || bytes.length > ECHOED_BYTES_MAX || isWholeEcho(bytes)) return undefined;
+  if (bytes.length === 0 || bytes.length > ECHOED_BYTES_MAX || isFullEcho(bytes)) return undefined;
   const echo = bytes.slice();
   if (isMarked(bytes, PROBE_MARK)) echo.set(ECHO_MARK, MARK_AT);
   return echo;
 }
 
 /** Returns whether the packet is a full 16-byte echo, regardless of which probe it answers. */
-export function isWholeEcho(bytes: Uint8Array): boolean {
+export function isFullEcho(bytes: Uint8Array): boolean {
   return isMarked(bytes, ECHO_MARK);
 }
 
 /** Returns whether `echo`, which has 16 or 2 bytes, matches `probe`. */
 export function isEchoOf(echo: Uint8Array, probe: Uint8Array): boolean {
-  const whole = isWholeEcho(echo);
+  const whole = isFullEcho(echo);
   if (!whole && echo.length !== SHORT_ECHO_BYTES) return false;
   for (let i = 0; i < echo.length; i++) {
     const isMark = i === MARK_AT || i === MARK_AT + 1;

@@ -6,7 +6,7 @@ import { concatBytes, EMPTY_BYTES, equalBytes } from '../../base/bytes.ts';
 import type { Random } from '../../base/random.ts';
 import type { DecodeFailure, DecodeReason } from './failure.ts';
 import { TYPE_ENCRYPT, TYPE_LABEL } from './messages.ts';
-import { drawNonce, open, type Opened, SEAL_OVERHEAD_BYTES, seal, sealedBytes } from './sealing.ts';
+import { generateNonce, open, type Opened, SEAL_OVERHEAD_BYTES, seal, sealedBytes } from './sealing.ts';
 
 /** The label's length is stored in one byte, and 0 means no label. */
 export const LABEL_BYTES_MAX = 255;
@@ -51,7 +51,7 @@ export function guardOverheadBytes(guard: GossipGuard): number {
 export function guardPacket(packet: Uint8Array, guard: GossipGuard, random: Random): Uint8Array {
   const key = sealingKey(guard);
   const additionalData = guard.label;
-  const body = key === undefined ? packet : seal(packet, { key, nonce: drawNonce(random), additionalData });
+  const body = key === undefined ? packet : seal(packet, { key, nonce: generateNonce(random), additionalData });
   return guard.label.length === 0 ? body : concatBytes([labelHeader(guard.label), body]);
 }
 
@@ -79,7 +79,8 @@ export function guardStream(
   random: Random,
 ): Uint8Array {
   const key = sealingKey(guard);
-  const body = key === undefined ? message : sealStream(message, { key, label: guard.label, nonce: drawNonce(random) });
+  const body =
+    key === undefined ? message : sealStream(message, { key, label: guard.label, nonce: generateNonce(random) });
   return side === 'accepted' || guard.label.length === 0 ? body : concatBytes([labelHeader(guard.label), body]);
 }
 

@@ -44,7 +44,7 @@ export function sameKey(a: Uint8Array, b: Uint8Array): boolean {
  * Generates the random nonce for one packet. `SystemRandom` gets it from the operating system, and the simulator
  * derives it from its seed.
  */
-export function drawNonce(random: Random): Uint8Array {
+export function generateNonce(random: Random): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   const view = new DataView(nonce.buffer);
   for (let at = 0; at < NONCE_BYTES; at += 4) view.setUint32(at, randomBelow(random, 2 ** 32));

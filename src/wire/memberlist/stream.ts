@@ -241,7 +241,7 @@ interface WireNode {
 
 const readInt = (reader: MsgpackReader): number => reader.i64();
 /** Copies the bytes, because records are kept and must not retain the whole stream's buffer. */
-const readOwnBytes = (reader: MsgpackReader): Uint8Array | undefined => reader.bytesOrNil()?.slice();
+const readCopiedBytes = (reader: MsgpackReader): Uint8Array | undefined => reader.bytesOrNil()?.slice();
 
 const HEADER_FIELDS: FieldReaders<WireHeader> = {
   Join: (reader) => reader.bool(),
@@ -250,13 +250,13 @@ const HEADER_FIELDS: FieldReaders<WireHeader> = {
 };
 const USER_FIELDS: FieldReaders<{ UserMsgLen: number }> = { UserMsgLen: readInt };
 const NODE_FIELDS: FieldReaders<WireNode> = {
-  Addr: readOwnBytes,
+  Addr: readCopiedBytes,
   Incarnation: (reader) => reader.u32(),
-  Meta: readOwnBytes,
+  Meta: readCopiedBytes,
   Name: (reader) => reader.text(),
   Port: (reader) => reader.u16(),
   State: readInt,
-  Vsn: readOwnBytes,
+  Vsn: readCopiedBytes,
 };
 const NODE_ZERO: WireNode = {
   Addr: undefined,

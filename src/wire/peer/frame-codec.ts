@@ -18,7 +18,7 @@ import {
 /** The maximum number of cached envelopes in each direction. When it is reached, the cache is cleared. */
 const ENVELOPES_MAX = 4_096;
 /** The number of IDs in an envelope: the cluster, the sender and the receiver. */
-const IDS = 3;
+const ENVELOPE_ID_COUNT = 3;
 
 interface CachedEnvelope {
   readonly envelope: Envelope;
@@ -36,7 +36,7 @@ export class FrameCodec {
     let known = this.#written.get(to);
     if (known?.envelope.from !== from || known.envelope.clusterId !== clusterId) {
       const envelope = { clusterId, from, to };
-      known = remember(this.#written, to, { envelope, bytes: encodeEnvelope(envelope) });
+      known = cacheEnvelope(this.#written, to, { envelope, bytes: encodeEnvelope(envelope) });
     }
     const out = new ByteWriter(this.#pool.take(known.bytes.length + estimateMessageSize(message))).raw(known.bytes);
     writeMessage(out, message);
@@ -50,13 +50,13 @@ export class FrameCodec {
     if (known === undefined || !startsWith(bytes, known.bytes)) {
       const reader = new ByteReader(bytes);
       const envelope = readEnvelope(reader);
-      known = remember(this.#read, hash, { envelope, bytes: new Uint8Array(bytes.subarray(0, reader.at)) });
+      known = cacheEnvelope(this.#read, hash, { envelope, bytes: new Uint8Array(bytes.subarray(0, reader.at)) });
     }
     return readFrame(known.envelope, new ByteReader(bytes, known.bytes.length));
   }
 }
 
-function remember<Key>(all: Map<Key, CachedEnvelope>, key: Key, known: CachedEnvelope): CachedEnvelope {
+function cacheEnvelope<Key>(all: Map<Key, CachedEnvelope>, key: Key, known: CachedEnvelope): CachedEnvelope {
   if (all.size >= ENVELOPES_MAX) all.clear();
   all.set(key, known);
   return known;
@@ -65,7 +65,7 @@ function remember<Key>(all: Map<Key, CachedEnvelope>, key: Key, known: CachedEnv
 /** Hashes the last bytes of each ID, which are random. Each ID is prefixed with its length. */
 function hashEnvelope(frame: Uint8Array): number {
   let hash = 0;
-  for (let id = 0, end = 1; id < IDS; id++) {
+  for (let id = 0, end = 1; id < ENVELOPE_ID_COUNT; id++) {
     end += 1 + (frame[end] ?? 0);
     for (let at = end - 4; at < end; at++) hash = (hash * 61 + (frame[at] ?? 0)) & 0xff_ffff;
   }

@@ -10,8 +10,8 @@ import type { Boot, ClusterId, LogIndex, MemberId, NodeId, ShardId, Term } from 
 import { isClusterId, isMemberId, isNodeId } from '../../model/ids.ts';
 import type { Entry, SnapshotMeta } from '../../model/log.ts';
 import { readId, readOptionalId } from '../decoded.ts';
-import { type CarriedAnswer, readAnswer, writeAnswer } from '../kv/reply.ts';
-import { type CarriedRequest, readCarried, writeForwardedRequest } from '../kv/request.ts';
+import { type ForwardedResponse, readAnswer, writeAnswer } from '../kv/reply.ts';
+import { type ForwardedKvRequest, readCarried, writeForwardedRequest } from '../kv/request.ts';
 import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from '../raft/entry.ts';
 import { readClaim, writeClaim } from './cluster-claim.ts';
 
@@ -134,12 +134,12 @@ export function isKvMessage(message: PeerMessage): message is KvMessage {
 export interface ForwardedRequest {
   /** A unique ID that the sender chooses and the response echoes. */
   readonly id: number;
-  readonly request: CarriedRequest;
+  readonly request: ForwardedKvRequest;
 }
 
 export interface ForwardedAnswer {
   readonly id: number;
-  readonly answer: CarriedAnswer;
+  readonly answer: ForwardedResponse;
 }
 
 /** One piece of a shard's state. `epoch` is the epoch in which the sender served the shard. */

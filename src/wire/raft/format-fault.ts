@@ -3,7 +3,7 @@
  * than thrown, because no exceptions escape from `wire/`.
  */
 import { DecodeError } from '../../base/errors.ts';
-import { decoded } from '../decoded.ts';
+import { tryDecode } from '../decoded.ts';
 
 export class FormatFault {
   /** The position of the fault, in bytes from the start of the input. */
@@ -18,6 +18,6 @@ export class FormatFault {
 
 /** Runs `read` and converts a `DecodeError` to a fault. Any other error is a bug and is rethrown. */
 export function catchFormatFault<T>(offset: number, read: () => T): T | FormatFault {
-  const result = decoded(read);
+  const result = tryDecode(read);
   return result instanceof DecodeError ? new FormatFault(offset, result.message) : result;
 }

@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { Entry, LogId } from '../../model/log.ts';
-import { decoded } from '../decoded.ts';
+import { tryDecode } from '../decoded.ts';
 import { entrySize, readEntry, readLogId, writeEntry, writeLogId } from './entry.ts';
 
 /** In every message, `term` is the sender's term. */
@@ -154,7 +154,7 @@ function estimateMessageSize(message: RaftMessage): number {
  * afterward.
  */
 export function decodeRaftMessage(bytes: Uint8Array): RaftMessage | DecodeError {
-  return decoded(() => {
+  return tryDecode(() => {
     const reader = new ByteReader(bytes);
     const format = reader.u8();
     if (format !== FORMAT) throw new DecodeError(`Raft message format ${format} is unknown`);

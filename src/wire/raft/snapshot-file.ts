@@ -86,7 +86,7 @@ export function decodeSnapshotFile(file: Uint8Array): SnapshotFile | FormatFault
     const sha256 = new Uint8Array(createHash('sha256').update(file.subarray(0, reader.at)).digest());
     if (!equalBytes(reader.raw(SHA256_BYTES), sha256)) throw new DecodeError('file SHA-256 mismatch');
     reader.end();
-    return { meta, bytes: joined(blocks, totalSize), sha256 };
+    return { meta, bytes: concatBlocks(blocks, totalSize), sha256 };
   } catch (error) {
     if (error instanceof DecodeError) return new FormatFault(reader.at, error.message);
     throw error;
@@ -145,7 +145,7 @@ function readHeader(reader: ByteReader): SnapshotMeta {
   return { clusterId, lastLog, configuration, configurationIndex };
 }
 
-function joined(blocks: readonly Uint8Array[], totalSize: number): Uint8Array {
+function concatBlocks(blocks: readonly Uint8Array[], totalSize: number): Uint8Array {
   const bytes = new Uint8Array(totalSize);
   let at = 0;
   for (const block of blocks) {

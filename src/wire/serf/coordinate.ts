@@ -5,7 +5,7 @@
 import type { NetworkCoordinate } from '../../model/gossip-request.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
-import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
+import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';
 
 const VERSION = 1;
 /**
@@ -35,7 +35,7 @@ export function encodeCoordinatePayload({ adjustment, error, height, vec }: Netw
 export function decodeCoordinatePayload(
   bytes: Uint8Array,
 ): { readonly kind: 'coordinate'; readonly coordinate: NetworkCoordinate } | SerfDecodeFailure {
-  return decodedSerf(() => {
+  return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes);
     const version = reader.byte();
     if (version !== VERSION)

@@ -2,7 +2,7 @@
 import { DecodeError } from '../../base/errors.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
-import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
+import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';
 
 export type QueryFilter =
   /** Matches the nodes with these names. */
@@ -27,7 +27,7 @@ export function encodeFilter(filter: QueryFilter): Uint8Array {
  * Decodes a filter, and returns a failure instead of throwing. A filter that cannot be decoded does not match any node.
  */
 export function decodeFilter(bytes: Uint8Array): QueryFilter | SerfDecodeFailure {
-  return decodedSerf(() => {
+  return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes);
     const type = reader.byte();
     if (type === TYPE_NODES) return { kind: 'nodes', names: reader.array((r) => r.text()) };

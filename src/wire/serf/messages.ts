@@ -4,7 +4,7 @@
  * `push-pull.ts`.
  */
 import { DecodeError } from '../../base/errors.ts';
-import { decoded } from '../decoded.ts';
+import { tryDecode } from '../decoded.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 
@@ -128,14 +128,14 @@ export function encodeSerfMessage(message: SerfMessage): Uint8Array {
 }
 
 /** Runs a decoder, and converts a {@link DecodeError} to a failure. */
-export function decodedSerf<T>(decode: () => T): T | SerfDecodeFailure {
-  const result = decoded(decode);
+export function tryDecodeSerf<T>(decode: () => T): T | SerfDecodeFailure {
+  const result = tryDecode(decode);
   return result instanceof DecodeError ? { kind: 'undecodable', reason: result.message } : result;
 }
 
 /** Decodes a Serf message, and returns a failure instead of throwing. */
 export function decodeSerfMessage(bytes: Uint8Array): SerfMessage | SerfDecodeFailure {
-  return decodedSerf(() => {
+  return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes);
     return decodeBody(reader.byte(), reader);
   });

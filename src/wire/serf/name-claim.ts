@@ -6,7 +6,7 @@
 import type { NameClaim } from '../../model/name-claim.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
-import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
+import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';
 
 export interface NameClaimMessage {
   readonly kind: 'nameClaim' | 'nameClaimAnswer';
@@ -57,7 +57,7 @@ interface RawClaim {
 export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecodeFailure | undefined {
   const [type] = bytes;
   if (type !== TYPES.nameClaim && type !== TYPES.nameClaimAnswer) return undefined;
-  return decodedSerf(() => {
+  return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes, 1, NAME_CLAIM_BYTES_MAX);
     const zero: RawClaim = {
       Cluster: '',

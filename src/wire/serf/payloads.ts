@@ -6,7 +6,7 @@ import { fromUtf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
-import { decodedSerf, SERF_TYPE, type SerfDecodeFailure } from './messages.ts';
+import { tryDecodeSerf, SERF_TYPE, type SerfDecodeFailure } from './messages.ts';
 
 /** The member statuses, indexed by their numbers on the wire. */
 export const WIRE_STATUSES = ['none', 'alive', 'leaving', 'left', 'failed'] as const;
@@ -72,7 +72,7 @@ export function encodeQueryPayload(payload: QueryPayload): Uint8Array {
 
 /** Decodes a query payload, and returns a failure instead of throwing. */
 export function decodeQueryPayload(bytes: Uint8Array): QueryPayload | SerfDecodeFailure {
-  return decodedSerf(() => {
+  return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes);
     const type = reader.byte();
     switch (type) {

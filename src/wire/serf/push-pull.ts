@@ -2,7 +2,7 @@
 import { DecodeError } from '../../base/errors.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
-import { decodedSerf, readLamportTime, SERF_TYPE, type SerfDecodeFailure } from './messages.ts';
+import { tryDecodeSerf, readLamportTime, SERF_TYPE, type SerfDecodeFailure } from './messages.ts';
 
 export interface RecentEvent {
   readonly name: string;
@@ -53,7 +53,7 @@ export function encodePushPull(state: PushPullState): Uint8Array {
 
 /** Decodes the push/pull state, and returns a failure instead of throwing. */
 export function decodePushPull(bytes: Uint8Array): PushPullState | SerfDecodeFailure {
-  return decodedSerf(() => {
+  return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes);
     const type = reader.byte();
     if (type !== SERF_TYPE.pushPull) throw new DecodeError(`push/pull state starts with the unexpected type ${type}`);

@@ -41,7 +41,7 @@ export function snapshotLine(record: SnapshotRecord): string {
 }
 
 /** Formats the complete state in as few lines as possible. */
-export function wholeSnapshot(members: ReadonlyMap<string, Endpoint>, times: LamportTimes): string {
+export function formatSnapshot(members: ReadonlyMap<string, Endpoint>, times: LamportTimes): string {
   const lines = [...members].map(([name, address]) => snapshotLine({ kind: 'alive', name, address }));
   lines.push(snapshotLine({ kind: 'clock', time: times.member }));
   lines.push(snapshotLine({ kind: 'event-clock', time: times.event }));

@@ -11,7 +11,7 @@ import { compareBytes, equalBytes, utf8 } from '../../base/bytes.ts';
 import { ESSENTIAL_TAGS, META_ORDER, TAG_SET } from '../../model/tags.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
-import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
+import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';
 import { decodeTags, encodeTags, META_SIZE_MAX } from './tags.ts';
 
 /** The maximum size of any node's tag set. */
@@ -19,7 +19,7 @@ export const TAG_SET_BYTES_MAX = 128_000;
 
 const TYPE_REQUEST = 0xf1;
 const TYPE_ANSWER = 0xf2;
-const FORM = '1';
+const DIGEST_FORMAT = '1';
 const HASH_BYTES = 16;
 const HASH = /^[A-Za-z0-9_-]{22}$/;
 const SIZE = /^[1-9][0-9]{0,8}$/;
@@ -54,13 +54,13 @@ export interface TagSetAnswer {
 /** Computes the digest of an encoded set. */
 export function computeTagDigest(set: Uint8Array): TagDigest {
   const hash = createHash('sha256').update(set).digest().subarray(0, HASH_BYTES).toString('base64url');
-  return { text: `${FORM}:${set.length}:${hash}`, size: set.length };
+  return { text: `${DIGEST_FORMAT}:${set.length}:${hash}`, size: set.length };
 }
 
 /** Parses the value of the `fn.tags` tag. Returns undefined if its format is unknown. */
 export function parseDigest(text: string): TagDigest | undefined {
   const [form, size, hash, ...more] = text.split(':');
-  if (form !== FORM || size === undefined || hash === undefined || more.length > 0) return undefined;
+  if (form !== DIGEST_FORMAT || size === undefined || hash === undefined || more.length > 0) return undefined;
   return SIZE.test(size) && HASH.test(hash) ? { text, size: Number(size) } : undefined;
 }
 
@@ -110,7 +110,7 @@ function tooLarge(tags: ReadonlyMap<string, string>, whole: number, bytesMax: nu
 function selectMetaTags(tags: ReadonlyMap<string, string>, digest: TagDigest): ReadonlyMap<string, string> {
   const metaTags = new Map([[TAG_SET, digest.text]]);
   let left = META_SIZE_MAX - 1 - MAP_HEADER_BYTES_MAX - packedBytes(TAG_SET) - packedBytes(digest.text);
-  for (const [name, value] of [...tags].sort(([a], [b]) => preference(a, b))) {
+  for (const [name, value] of [...tags].sort(([a], [b]) => compareTagPriority(a, b))) {
     const size = packedBytes(name) + packedBytes(value);
     if (size > left) continue;
     left -= size;
@@ -119,7 +119,7 @@ function selectMetaTags(tags: ReadonlyMap<string, string>, digest: TagDigest): R
   return metaTags;
 }
 
-function preference(a: string, b: string): number {
+function compareTagPriority(a: string, b: string): number {
   return rankOf(a) - rankOf(b) || compareBytes(utf8(a), utf8(b));
 }
 
@@ -186,7 +186,7 @@ export function encodeTagSetMessage(message: TagSetRequest | TagSetAnswer): Uint
 export function decodeTagSetMessage(bytes: Uint8Array): TagSetRequest | TagSetAnswer | SerfDecodeFailure | undefined {
   const [type] = bytes;
   if (type !== TYPE_REQUEST && type !== TYPE_ANSWER) return undefined;
-  return decodedSerf(() => {
+  return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes, 1, TAG_SET_BYTES_MAX);
     return type === TYPE_REQUEST ? readRequest(reader) : readAnswer(reader);
   });

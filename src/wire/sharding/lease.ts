@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
-import { decoded, readId } from '../decoded.ts';
+import { tryDecode, readId } from '../decoded.ts';
 
 /**
  * The reason why a renewal was refused.
@@ -95,7 +95,7 @@ export function encodeLeaseMessage(message: LeaseMessage): Uint8Array {
 
 /** Returns the message, or a `DecodeError` if it is invalid. */
 export function decodeLeaseMessage(bytes: Uint8Array): LeaseMessage | DecodeError {
-  return decoded(() => {
+  return tryDecode(() => {
     const reader = new ByteReader(bytes);
     const message = readLeaseMessage(reader);
     reader.end();
@@ -112,7 +112,7 @@ export function encodeLeaseBatch(messages: readonly LeaseMessage[]): Uint8Array 
 }
 
 export function decodeLeaseBatch(bytes: Uint8Array): LeaseMessage[] | DecodeError {
-  return decoded(() => {
+  return tryDecode(() => {
     const reader = new ByteReader(bytes);
     const count = reader.varint();
     if (count > LEASE_BATCH_MAX)

@@ -12,7 +12,7 @@ import { type MapColumns, OWNERS_MAX, readOwners, writeOwners } from './owner-ta
  * Returns whether `map` can be encoded as a delta from `before`, which requires both to have the same number of shards
  * and standbys.
  */
-export function isChangeOf(map: MapColumns, before: MapColumns): boolean {
+export function canEncodeAsDelta(map: MapColumns, before: MapColumns): boolean {
   return (
     map.shardCount === before.shardCount &&
     map.nextShardCount === before.nextShardCount &&
@@ -20,7 +20,7 @@ export function isChangeOf(map: MapColumns, before: MapColumns): boolean {
   );
 }
 
-/** Writes `map` as a delta from `before`. The caller must first check that this is possible with `isChangeOf`. */
+/** Writes `map` as a delta from `before`. The caller must first check that this is possible with `canEncodeAsDelta`. */
 export function writeMapChange(writer: ByteWriter, map: MapColumns, before: MapColumns): void {
   const { removed, added, numbers } = compareOwners(before.owners, map.owners);
   writer.varint(removed.length);

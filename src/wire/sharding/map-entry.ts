@@ -8,8 +8,8 @@ import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { Owner } from '../../model/shard-map.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
-import { decoded } from '../decoded.ts';
-import { isChangeOf, readMapChange, writeMapChange } from './map-change.ts';
+import { tryDecode } from '../decoded.ts';
+import { canEncodeAsDelta, readMapChange, writeMapChange } from './map-change.ts';
 import {
   type MapColumns,
   readColumn,
@@ -116,7 +116,7 @@ function encodePropose(command: ShardPropose, base: BaseMap | undefined): Uint8A
     writeMap(writer, command);
     return writer.finish();
   };
-  if (base === undefined || !isChangeOf(command, base)) return whole();
+  if (base === undefined || !canEncodeAsDelta(command, base)) return whole();
   const writer = new ByteWriter(1_024).u8(PROPOSE_CHANGE).varint(term).varint(atMs).varint(base.version);
   writeMapChange(writer, command, base);
   const change = writer.finish();
@@ -129,7 +129,7 @@ function encodePropose(command: ShardPropose, base: BaseMap | undefined): Uint8A
 
 /** Returns the fully validated command, or a `DecodeError` if it is invalid. `base` is the active map. */
 export function decodeShardCommand(bytes: Uint8Array, base?: BaseMap): ShardCommand | DecodeError {
-  return decoded(() => readShardCommand(new ByteReader(bytes), base));
+  return tryDecode(() => readShardCommand(new ByteReader(bytes), base));
 }
 
 function readShardCommand(reader: ByteReader, base: BaseMap | undefined): ShardCommand {

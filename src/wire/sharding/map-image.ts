@@ -7,7 +7,7 @@ import { DecodeError } from '../../base/errors.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import { SHARD_COUNT_MAX, type ShardMap, slotCount } from '../../model/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
-import { decoded } from '../decoded.ts';
+import { tryDecode } from '../decoded.ts';
 import {
   type MapColumns,
   OWNERS_MAX,
@@ -83,7 +83,7 @@ export function encodeMap(map: ShardMap): Uint8Array {
 
 /** Returns the map, or a `DecodeError` if it is invalid. */
 export function decodeMap(bytes: Uint8Array): ShardMap | DecodeError {
-  return decoded(() => {
+  return tryDecode(() => {
     const reader = new ByteReader(bytes);
     const format = reader.u8();
     if (format !== FORMAT) throw new DecodeError(`shard map format ${format} is unknown`);
@@ -95,7 +95,7 @@ export function decodeMap(bytes: Uint8Array): ShardMap | DecodeError {
 
 /** Returns the image, or a `DecodeError` if it is invalid. */
 export function decodeMapImage(bytes: Uint8Array): MapImage | DecodeError {
-  return decoded(() => readImage(new ByteReader(bytes)));
+  return tryDecode(() => readImage(new ByteReader(bytes)));
 }
 
 /**

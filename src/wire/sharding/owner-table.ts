@@ -129,12 +129,12 @@ export function readColumn(reader: ByteReader, length: number, bound: number): U
   const form = reader.u8();
   switch (form) {
     case BYTE_EACH:
-      return bounded(new Uint16Array(reader.raw(length)), bound);
+      return checkBounds(new Uint16Array(reader.raw(length)), bound);
     case TWO_BYTES_EACH: {
       const bytes = reader.raw(length * 2);
       const column = new Uint16Array(length);
       for (let i = 0; i < length; i++) column[i] = ((bytes[2 * i] as number) << 8) | (bytes[2 * i + 1] as number);
-      return bounded(column, bound);
+      return checkBounds(column, bound);
     }
     case RUNS:
       return readRuns(reader, length, bound);
@@ -180,7 +180,7 @@ function readRuns(reader: ByteReader, length: number, bound: number): Uint16Arra
   return column;
 }
 
-function bounded(column: Uint16Array, bound: number): Uint16Array {
+function checkBounds(column: Uint16Array, bound: number): Uint16Array {
   let highest = -1;
   for (let i = 0; i < column.length; i++) {
     const value = column[i] as number;

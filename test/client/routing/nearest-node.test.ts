@@ -42,11 +42,11 @@ describe('a client in a zone', () => {
 
   it('avoids an unresponsive node, and uses any node if its zone has none', () => {
     const { cache, source } = cacheFor('a', { n1: 'a', n2: 'b', n3: 'c' });
-    cache.shun(chosenBy(cache));
+    cache.deprioritizeTarget(chosenBy(cache));
     assert.notEqual(chosenBy(cache).node, 'n1');
     source.showNodes({ n2: { 'ep.web': '10.0.0.2:80', zone: 'b' } });
     assert.equal(chosenBy(cache).node, 'n2');
-    cache.shun(chosenBy(cache));
+    cache.deprioritizeTarget(chosenBy(cache));
     assert.equal(chosenBy(cache).node, 'n2');
   });
 
@@ -64,7 +64,7 @@ describe('a client in a zone', () => {
       { node: 'n1', isNear: true },
       { node: 'n2', isNear: false },
     ];
-    nearest.shun('n1', 1_000);
+    nearest.deprioritize('n1', 1_000);
     assert.equal(nearest.choose(nodes, 5_999)?.node, 'n2');
     assert.equal(nearest.choose(nodes, 6_000)?.node, 'n1');
     assert.equal(nearest.choose([], 6_000), undefined);

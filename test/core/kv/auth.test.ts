@@ -223,7 +223,7 @@ test('users and roles have a size limit, and can still be deleted when it is rea
   change(store, { kind: 'addRole', role: reader });
   const half = 'x'.repeat(600_000);
   assert.equal(grant(store, 'read', half), 'done');
-  assert.equal(grant(store, 'read', `${half}y`), 'users and roles may have 1048576 bytes together');
+  assert.equal(grant(store, 'read', `${half}y`), 'the total size of users and roles is limited to 1048576 bytes');
   assert.equal(change(store, { kind: 'deleteRole', role: reader }), 'done');
   assert.equal(change(store, { kind: 'addRole', role: reader }), 'done');
 });

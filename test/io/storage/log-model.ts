@@ -12,7 +12,7 @@ import type {
 } from '../../../src/model/log.ts';
 import type { DiskPort } from '../../../src/model/ports/disk-port.ts';
 import { LogActor } from '../../../src/io/storage/disk-log-actor.ts';
-import type { LogOpening, LogReply } from '../../../src/io/storage/disk-log-messages.ts';
+import type { LogOpenOptions, LogReply } from '../../../src/io/storage/disk-log-messages.ts';
 import { toStorageError } from '../../../src/io/storage/disk-log-messages.ts';
 import { encodePersistBatch } from '../../../src/io/storage/disk-log-wal.ts';
 import { PowerCut, SimulatedDisk } from './simulated-disk.ts';
@@ -132,9 +132,9 @@ export class DrivenLog<Disk extends DiskPort = SimulatedDisk> {
   acknowledged = 0;
   #nextId = 1;
 
-  constructor(disk: Disk, options: Partial<LogOpening> = {}) {
+  constructor(disk: Disk, options: Partial<LogOpenOptions> = {}) {
     this.disk = disk;
-    const opening: LogOpening = {
+    const opening: LogOpenOptions = {
       folder: FOLDER,
       clusterId: CLUSTER,
       memberHash: new Uint8Array(8).fill(7),

@@ -241,7 +241,7 @@ export class SimulatedDisk implements DiskPort {
     return Math.max(0, this.capacityBytes - this.usedBytes);
   }
 
-  isOneDevice(): boolean {
+  isSameDevice(): boolean {
     return true;
   }
 

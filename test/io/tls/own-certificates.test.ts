@@ -54,14 +54,14 @@ describe('certificates from an external CA', () => {
     const theirs = new TestAuthority();
     const foreign = theirs.node('n1').material;
     write(foreign);
-    assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not signed by a CA in .*ca\.crt/);
+    assert.match((await certificates.reloadFiles()) ?? '', /tls\.crt is not signed by a CA in .*ca\.crt/);
     write(ours.user('ann').material);
-    assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not valid for both server and client use/);
+    assert.match((await certificates.reloadFiles()) ?? '', /tls\.crt is not valid for both server and client use/);
     assert.equal(certificates.identity.material.certificate, first.certificate);
     // Trust both CAs, as during a CA rotation.
     write(foreign);
     writeFileSync(caFile, ours.authority.certificate + theirs.authority.certificate);
-    assert.equal(await certificates.readAgain(), undefined);
+    assert.equal(await certificates.reloadFiles(), undefined);
     assert.equal(certificates.identity.material.certificate, foreign.certificate);
   });
 
@@ -76,7 +76,7 @@ describe('certificates from an external CA', () => {
     const timeout = setTimeout(() => assert.fail('the failure was not counted'), 60_000);
     writeFileSync(caFile, ours.authority.certificate + new TestAuthority().authority.certificate.slice(0, 200));
     writeFileSync(certFile, first.certificate.slice(0, -100));
-    assert.match((await certificates.readAgain()) ?? '', /ca\.crt contains a truncated or damaged certificate/);
+    assert.match((await certificates.reloadFiles()) ?? '', /ca\.crt contains a truncated or damaged certificate/);
     await counted;
     clearTimeout(timeout);
     assert.equal(certificates.identity.material.certificate, first.certificate);

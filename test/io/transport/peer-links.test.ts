@@ -62,8 +62,8 @@ describe('links between secured nodes', () => {
 
   it('work in both directions while a plain cluster is being secured', async () => {
     const [sending, accepting] = [ours.node('n1'), ours.node('n2')];
-    sending.treatPlain('sent');
-    accepting.treatPlain('accepted');
+    sending.setPlaintextMode('sent');
+    accepting.setPlaintextMode('accepted');
     assert.equal(await sent(accepting, undefined), undefined);
     assert.equal(await sent(accepting, sending), undefined);
     assert.deepEqual(await sent(sending, accepting), { nodeId: 'n2', role: 'voter' });
@@ -71,7 +71,7 @@ describe('links between secured nodes', () => {
 
   it('switch to TLS while open, and close when plain connections are disallowed', async () => {
     const [n1, n2] = [ours.node('n1'), ours.node('n2')];
-    for (const node of [n1, n2]) node.treatPlain('sent');
+    for (const node of [n1, n2]) node.setPlaintextMode('sent');
     const heard = new EventEmitter();
     const next = async (): Promise<unknown> => (await once(heard, 'told'))[0];
     const [now, quiet] = [(): number => performance.now(), { frame: () => undefined, unreachable: () => undefined }];
@@ -85,9 +85,9 @@ describe('links between secured nodes', () => {
     );
     sender.send(N1, at, FRAME);
     assert.equal(await next(), undefined);
-    n1.treatPlain('refused');
+    n1.setPlaintextMode('refused');
     assert.equal(await next(), 'unreachable');
-    n2.treatPlain('accepted');
+    n2.setPlaintextMode('accepted');
     sender.send(N1, at, FRAME);
     assert.equal(await next(), 'n2');
   });

@@ -91,7 +91,7 @@ async function start(id: string, kind: NodeKind): Promise<void> {
     config,
     gossipKeys: undefined,
     isUnfinished: false,
-    checksOf: () => undefined,
+    gossipChecksForRound: () => undefined,
   };
   const parts = { security, handle, store, config: () => config, logger, now: Date.now };
   const follow = (): void => {

@@ -135,16 +135,16 @@ describe('ownership as seen from another thread', () => {
     const memory = ownershipMemory();
     const writer = new OwnershipWriter(memory);
     const reader = new OwnershipReader(memory, new ManualClock());
-    assert.equal(writer.isAsking, false);
+    assert.equal(writer.hasRecentOwnsCall, false);
     reader.owns(SHARD);
-    assert.equal(writer.isAsking, true);
+    assert.equal(writer.hasRecentOwnsCall, true);
     await Promise.resolve();
     reader.owns(SHARD);
-    assert.equal(writer.isAsking, true);
+    assert.equal(writer.hasRecentOwnsCall, true);
     await new Promise((resolve) => setImmediate(resolve));
-    assert.equal(writer.isAsking, false);
+    assert.equal(writer.hasRecentOwnsCall, false);
     reader.owns(SHARD);
-    assert.equal(writer.isAsking, true);
+    assert.equal(writer.hasRecentOwnsCall, true);
   });
 
   it('never mixes two updates, however quickly they follow each other', { timeout: 60_000 }, async () => {

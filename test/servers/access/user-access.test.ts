@@ -37,10 +37,10 @@ test('an anonymous caller can view a cluster only if it does not use certificate
   await users.enforce();
   const look = { kind: 'manage', right: 'read' } as const;
   assert.equal(await outcome(users.node(), bearer(undefined), look), 'allowed');
-  assert.deepEqual(users.node().standingOf(bearer(undefined)).rights, ['read']);
+  assert.deepEqual(users.node().principalOf(bearer(undefined)).rights, ['read']);
   const secured = users.node({ isSecured: true });
   assert.equal(await outcome(secured, bearer(undefined), look), 'unknown');
-  assert.deepEqual(secured.standingOf(bearer(undefined)).rights, []);
+  assert.deepEqual(secured.principalOf(bearer(undefined)).rights, []);
 });
 
 test('a newly started node denies access to keys until it has loaded the users from a leader', async () => {
@@ -72,7 +72,7 @@ test('a restarted node remembers that authentication is enabled, and denies acce
 test("a secured node that has had no leader since it started accepts only the root user's certificate", async () => {
   const access = new Users().node({ isSecured: true });
   assert.equal(access.refusal(certified('root'), OPERATE), undefined);
-  assert.equal(access.standingOf(certified('root')).user, 'root');
+  assert.equal(access.principalOf(certified('root')).user, 'root');
   assert.match(access.refusal(certified('ann'), OPERATE)?.reason ?? '', /had no leader since it started/);
   assert.match(access.refusal(bearer(undefined), OPERATE)?.reason ?? '', /requires a certificate/);
 });
@@ -98,12 +98,12 @@ test('a login token is valid on every node until it expires, the password change
   const token = bearer(await first.logIn('ann', 'secret'));
   assert(token.token);
   assert.equal(await outcome(second, token), 'allowed');
-  assert.deepEqual([second.userOf(token), second.standingOf(token).endsAt], ['ann', users.now + 1_000]);
+  assert.deepEqual([second.userOf(token), second.principalOf(token).endsAt], ['ann', users.now + 1_000]);
   const other = token.token.replace(/.$/, (last) => (last === 'A' ? 'Q' : 'A'));
   for (const text of [other, '', 'a.b.c', `${token.token}.`, token.token.slice(1)])
     assert.equal(await outcome(second, bearer(text)), 'unknown', text);
 
-  const stream = second.lasting(token);
+  const stream = second.forStream(token);
   users.now += 1_000;
   assert.equal(await outcome(second, token), 'unknown');
   assert.equal(await outcome(second, stream), 'allowed', 'a stream outlives the token with which it was opened');
@@ -127,7 +127,7 @@ test('HTTP Basic credentials are accepted', async () => {
   await users.setPassword('ann', 'a:b');
   const basic = (login: string): Caller => bearer(`Basic ${Buffer.from(login).toString('base64')}`);
   assert.equal(await outcome(access, basic('ann:a:b'), OPERATE), 'allowed');
-  assert.equal(access.standingOf(basic('ann:a:b')).shown, 'password');
+  assert.equal(access.principalOf(basic('ann:a:b')).shown, 'password');
   assert.equal(await outcome(access, basic('ann:a'), OPERATE), 'unknown');
   await users.setPassword('ann', 'other');
   assert.equal(await outcome(access, basic('ann:a:b'), OPERATE), 'unknown');

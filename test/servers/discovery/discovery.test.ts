@@ -346,11 +346,11 @@ describe('the mDNS schedule', () => {
       schedule.takeSearched(now);
     }
     const early = new Schedule(new SeededRandom(4), 0);
-    early.heardQuery(0);
+    early.onDuplicateQuery(0);
     assert.equal(early.takeQuery(0), true, 'never during the search');
     for (let i = 0; i < 10; i++) {
       schedule.takeQuery(schedule.next());
-      schedule.heardQuery(100_000);
+      schedule.onDuplicateQuery(100_000);
     }
     assert.ok(schedule.next() >= 110_000);
   });

@@ -7,7 +7,7 @@ import {
   findMdnsLinks,
   type MachineInterfaces,
   type InterfaceScope,
-  unsettledAddresses,
+  parseTentativeAddresses,
 } from '../../../src/servers/discovery/links.ts';
 
 const MAC = '02:00:00:00:00:01';
@@ -69,7 +69,7 @@ describe('mDNS', () => {
       'fe800000000000000000000000000005 03 40 20 c0    eth0',
       '00000000000000000000000000000001 01 80 10 80      lo',
     ];
-    const unsettled = unsettledAddresses(table.join('\n'));
+    const unsettled = parseTentativeAddresses(table.join('\n'));
     assert.deepEqual([...unsettled], ['fd00::5', 'fe80::5']);
     assert.deepEqual(describeLinks('10.0.0.5', 'own interface', { ...LAPTOP, unsettled }), ['eth0 IPv4']);
   });

@@ -120,7 +120,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
   #turn(): void {
     this.#isScheduled = false;
     const { watchers } = this.kv;
-    this.#watches.onTurnBegun();
+    this.#watches.onTurnStart();
     for (const input of this.#inputs.splice(0)) {
       for (const change of input.kind === 'kvWatches' ? input.changes : []) {
         if (change.kind === 'open') watchers.open(change.watch, change.request);
@@ -130,7 +130,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
     if (this.hasLeader) for (const act of this.#asked.splice(0)) act();
     if (watchers.isBehind) watchers.catchUp(100);
     this.#watches.deliver(watchers.take());
-    this.#watches.onTurnOver();
+    this.#watches.onTurnEnd();
     for (const listener of this.#listeners) listener();
     if (watchers.isBehind) this.#schedule();
   }

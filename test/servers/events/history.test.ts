@@ -7,7 +7,7 @@ import type { HistoryRecord } from '../../../src/model/history.ts';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shard-map.ts';
 import { HistoryFile } from '../../../src/servers/events/history-file.ts';
-import { keepHistory } from '../../../src/servers/events/node-history.ts';
+import { recordHistory } from '../../../src/servers/events/node-history.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
@@ -44,7 +44,7 @@ function collecting(holdsLease = true): {
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', members }));
   handle.change({ shardMap: undefined, holdsLease });
   const notes: Omit<HistoryRecord, 'at'>[] = [];
-  keepHistory(handle, { note: (record) => notes.push(record), read: () => Promise.resolve([]) });
+  recordHistory(handle, { note: (record) => notes.push(record), read: () => Promise.resolve([]) });
   return { handle, notes };
 }
 

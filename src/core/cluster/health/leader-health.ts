@@ -18,7 +18,7 @@ const DISK_STALL_MS = 5_000;
  * The interval between an unhealthy leader's attempts to transfer leadership. Each failed attempt causes the leader to
  * briefly lose its lease.
  */
-const TRANSFER_MS = 5_000;
+const TRANSFER_RETRY_MS = 5_000;
 /**
  * How long to wait for other nodes' health reports before transferring leadership. Nodes that share a disk or a machine
  * tend to have the same problem at the same time, and the delay lets gossip reveal this before leadership moves between
@@ -34,8 +34,8 @@ const AWAIT_PEER_LOOP_REPORTS_MS = 12_000;
  * The delay before leadership is transferred to a preferred voter. It doubles after each failed attempt, up to the
  * maximum.
  */
-const PREFER_MS = 10_000;
-const PREFER_MAX_MS = 300_000;
+const PREFERRED_TRANSFER_DELAY_MS = 10_000;
+const PREFERRED_TRANSFER_DELAY_MAX_MS = 300_000;
 /** The delay before the next attempt if a shard map is pending or the membership is changing. */
 const POSTPONE_MS = 1_000;
 
@@ -48,7 +48,7 @@ interface Preference {
 
 export class LeaderHealth {
   readonly #context: ClusterContext;
-  #isLoopLate = false;
+  #isLoopDelayed = false;
   #problem: HealthProblem | undefined;
   /** The earliest time to transfer leadership, or undefined if no transfer is needed. */
   #transferAt: MonotonicMs | undefined;
@@ -68,7 +68,7 @@ export class LeaderHealth {
    * recovered only when the delay falls below a quarter of that timeout, so that the state does not flap.
    */
   onLoopDelay(p99Ms: number): void {
-    this.#isLoopLate = p99Ms >= this.#context.config.raft.electionMs / (this.#isLoopLate ? 4 : 2);
+    this.#isLoopDelayed = p99Ms >= this.#context.config.raft.electionMs / (this.#isLoopDelayed ? 4 : 2);
   }
 
   nextDeadline(): MonotonicMs {
@@ -86,15 +86,15 @@ export class LeaderHealth {
     const { replica } = this.#context.ownMember;
     const since = replica.raft?.unsyncedSince;
     const isStalled = since !== undefined && now - since >= DISK_STALL_MS;
-    this.#setProblem(isStalled ? 'disk' : this.#isLoopLate ? 'loop' : undefined, now, effects);
+    this.#setProblem(isStalled ? 'disk' : this.#isLoopDelayed ? 'loop' : undefined, now, effects);
     if (this.#problem === undefined && !replica.isShortOfDiskSpace) {
       this.#transferAt = undefined;
-      this.#prefer(now, effects);
+      this.#transferToPreferred(now, effects);
       return;
     }
     this.#preference = undefined;
     const reportWaitMs = this.#problem === 'loop' ? AWAIT_PEER_LOOP_REPORTS_MS : AWAIT_PEER_REPORTS_MS;
-    this.#transferAt ??= Math.max(now + reportWaitMs, this.#lastTryAt + TRANSFER_MS);
+    this.#transferAt ??= Math.max(now + reportWaitMs, this.#lastTryAt + TRANSFER_RETRY_MS);
     if (replica.isLeader && now >= this.#transferAt) this.#transfer(now, effects);
   }
 
@@ -112,7 +112,7 @@ export class LeaderHealth {
    */
   #transfer(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#lastTryAt = now;
-    this.#transferAt = now + TRANSFER_MS;
+    this.#transferAt = now + TRANSFER_RETRY_MS;
     if (this.#healthyOthers().length === 0) return;
     const { peers, ownMember } = this.#context;
     const requestId = this.#context.nextRequestId();
@@ -120,7 +120,7 @@ export class LeaderHealth {
   }
 
   /** Transfers leadership to a voter with a higher priority, once that voter has been healthy for a while. */
-  #prefer(now: MonotonicMs, effects: ClusterEffect[]): void {
+  #transferToPreferred(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, shardingDriver, pauses } = this.#context.ownMember;
     const { raft } = replica;
     const mayMove = raft?.isReady === true && pauses.active(now).length === 0;
@@ -131,7 +131,12 @@ export class LeaderHealth {
     }
     const before = this.#preference;
     if (before === undefined || before.member !== preferred || before.term !== raft.term) {
-      this.#preference = { member: preferred, term: raft.term, waitMs: PREFER_MS, at: now + PREFER_MS };
+      this.#preference = {
+        member: preferred,
+        term: raft.term,
+        waitMs: PREFERRED_TRANSFER_DELAY_MS,
+        at: now + PREFERRED_TRANSFER_DELAY_MS,
+      };
       return;
     }
     if (now < before.at) return;
@@ -140,7 +145,7 @@ export class LeaderHealth {
       before.at = now + POSTPONE_MS;
       return;
     }
-    before.waitMs = Math.min(2 * before.waitMs, PREFER_MAX_MS);
+    before.waitMs = Math.min(2 * before.waitMs, PREFERRED_TRANSFER_DELAY_MAX_MS);
     before.at = now + before.waitMs;
     replica.step({ kind: 'transferLeader', requestId: this.#context.nextRequestId(), target: preferred }, now, effects);
   }

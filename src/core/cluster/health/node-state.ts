@@ -67,7 +67,7 @@ export interface NodeStateInput {
    * The funknode version that this node needs in order to read its cluster's log, or undefined if it is not known to
    * need a newer one.
    */
-  readonly lackingVersion: string | undefined;
+  readonly requiredVersion: string | undefined;
   readonly etcd: EtcdStatus | undefined;
   readonly conflict: Conflict | undefined;
   /** The data directory, for use in messages, or undefined if the node keeps its data in memory. */
@@ -119,13 +119,15 @@ export function buildNodeStateInput(
     isInMap: sharding.ownedCount > 0,
     // A node that joins during a pause is assigned shards only after the pause ends, so it does not wait for them.
     ownsShards:
-      config.ownsShards && !isLeftEmpty(config.nodeId, shardingDriver) && ownMember.pauses.active(now).length === 0,
+      config.ownsShards &&
+      !isAssignedNoShards(config.nodeId, shardingDriver) &&
+      ownMember.pauses.active(now).length === 0,
     isApplicationDown: peers.tags.has(TAG_APPLICATION),
     hold: shardHolds.own,
     aliveOthers: () => peers.alive().filter((peer) => peer.member !== self),
     answers: (node) => peers.answers(node),
     isExcluded: replica.state.isExcluded(self),
-    lackingVersion: ownMember.features.lacking(now),
+    requiredVersion: ownMember.features.requiredUpgrade(now),
     etcd: config.etcd && {
       where: config.etcd.where,
       isReachable: sharedLog?.isReachable === true,
@@ -150,7 +152,7 @@ export function buildNodeStateInput(
  * Returns true if an operator has excluded this node, or if the active map lists this node's current boot ID without
  * assigning it any shards.
  */
-function isLeftEmpty(self: NodeId, { sharding, boot }: ShardingDriver): boolean {
+function isAssignedNoShards(self: NodeId, { sharding, boot }: ShardingDriver): boolean {
   if (sharding.ownedCount > 0) return false;
   if (sharding.settings.excluded.includes(self)) return true;
   return sharding.activeMap()?.owners.some((owner) => owner.node === self && owner.boot === boot) === true;

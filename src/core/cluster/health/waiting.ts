@@ -27,10 +27,10 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
     const advice = removedText({ node: nodeIdOf(input.self), by: '' });
     return { reason: 'members', nodes: [], since: input.stateSince, advice };
   }
-  if (input.lackingVersion !== undefined) {
+  if (input.requiredVersion !== undefined) {
     const advice =
       "this version of funknode cannot read the cluster's log: " +
-      `install version ${input.lackingVersion} or newer on this node`;
+      `install version ${input.requiredVersion} or newer on this node`;
     return { reason: 'members', nodes: [], since: input.stateSince, advice };
   }
   if (input.conflict?.goesOn === 'theirs') return waitingOnConflict(input);
@@ -42,7 +42,7 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   const missing = voters.filter(
     (voter) => voter !== input.self && !(alive.has(voter) && input.answers(nodeIdOf(voter))),
   );
-  if (voters.length === 0) return waitingOutside(input);
+  if (voters.length === 0) return waitingWithoutVoters(input);
   const nodes = missing.map(nodeIdOf);
   // Do not advise starting nodes that are already running as members of another cluster.
   const isElsewhere = (node: NodeId): boolean =>
@@ -97,7 +97,7 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
 }
 
 /** Handles the case where the node knows its cluster's ID, but not its voters. */
-function waitingOutside({ aliveOthers, leaderLostAt: since, clusterId, refusals }: NodeStateInput): Waiting {
+function waitingWithoutVoters({ aliveOthers, leaderLostAt: since, clusterId, refusals }: NodeStateInput): Waiting {
   const others = aliveOthers().filter((other) => other.clusterId === clusterId);
   const nodes = others.map(({ node }) => node);
   if (others.length > 0 && others.every(({ kind }) => kind === 'non-voter' || kind === 'non-member')) {
@@ -160,8 +160,8 @@ function waitingForEtcd(
  * leader's address.
  */
 function waitingForGossip(input: NodeStateInput, leader: NodeId, since: MonotonicMs): Waiting | undefined {
-  const isThere = input.isLeader || input.aliveOthers().some(({ node }) => node === leader);
-  if (isThere || input.now - since < 3 * QUORUM_TIMEOUT_MS) return waitingOnConflict(input);
+  const isLeaderKnown = input.isLeader || input.aliveOthers().some(({ node }) => node === leader);
+  if (isLeaderKnown || input.now - since < 3 * QUORUM_TIMEOUT_MS) return waitingOnConflict(input);
   const advice =
     `the leader ${leader} is not a known gossip member: ` +
     'specify a node of the cluster with --join, or use --zeroconf';

@@ -14,7 +14,7 @@ import type { CreationRecord } from '../replica/replicated-state.ts';
 /** The set of nodes without a cluster is considered stable once it has not changed for this long. */
 const STABLE_MS = 500;
 /** How long to wait for missing initial members before creating the cluster without them. */
-const FOUNDERS_MS = 1_500;
+const FOUNDERS_TIMEOUT_MS = 1_500;
 /**
  * How much longer each node waits than the node with the next smaller ID. A node with a larger ID eventually creates
  * the cluster, because the nodes ahead of it may not be allowed to.
@@ -91,7 +91,7 @@ export class ClusterCreation {
     if (founders.length > 0) {
       // Two disjoint groups cannot both be a majority, so a network partition cannot produce a second cluster.
       if (rank === -1 || ranked.length * 2 <= founders.length) return false;
-      return now - this.#stableSince >= delayMs + (ranked.length === founders.length ? 0 : FOUNDERS_MS);
+      return now - this.#stableSince >= delayMs + (ranked.length === founders.length ? 0 : FOUNDERS_TIMEOUT_MS);
     }
     if (this.#mode.expect > 0) return ranked.length >= this.#mode.expect && now - this.#stableSince >= delayMs;
     return this.#mode.isZeroconf && input.isSearchAnswered && now - this.#stableSince >= STABLE_MS + delayMs;

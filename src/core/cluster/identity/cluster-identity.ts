@@ -35,11 +35,11 @@ const FOLLOWER_DELAY_MS = 3_000;
 const ABANDON_DELAY_MS = 4_000;
 /** The time allowed for the other cluster to raise its fencing tokens above this cluster's. */
 const EPOCH_TIMEOUT_MS = 15_000;
-const ASK_FORMER_MS = 500;
-const ASK_SILENT_MS = 5_000;
+const FORMER_VOTER_QUERY_INTERVAL_MS = 500;
+const UNREACHABLE_QUERY_INTERVAL_MS = 5_000;
 /** The time needed to decide which of two clusters prevails, provided that both run a version that supports this. */
 const DECISION_MS = 5_000;
-const REMIND_MS = 60_000;
+const CONFLICT_REPORT_INTERVAL_MS = 60_000;
 const EVALUATE_MS = 100;
 
 /** A decision for {@link ClusterJoin} to carry out. */
@@ -76,7 +76,7 @@ export class ClusterIdentity {
   #isBound = false;
   #clusterId: ClusterId | undefined;
   #conflictSince: MonotonicMs | undefined;
-  #remindAt: MonotonicMs = 0;
+  #reportConflictAt: MonotonicMs = 0;
   readonly #others: OtherClusters;
   /** This cluster's claim, as of the last time that it was compared with another cluster's. */
   #claim: ClusterClaim | undefined;
@@ -91,7 +91,7 @@ export class ClusterIdentity {
   /** This cluster's sole voter, once it has reported that it abandoned the cluster. */
   #abandonedBy: MemberId | undefined;
   #askFormerAt: MonotonicMs = 0;
-  #askSilentAt: MonotonicMs = 0;
+  #queryUnreachableAt: MonotonicMs = 0;
   #askedFormer: MemberId | undefined;
   #nextAt: MonotonicMs = 0;
 
@@ -127,8 +127,8 @@ export class ClusterIdentity {
    */
   get awaited(): ClusterId | undefined {
     const { followed } = this.#context.config;
-    const isMoot = this.#clusterId !== undefined || this.#context.clusterCreation.isBootstrap;
-    return isMoot || followed === undefined || this.#hasLeft(followed) ? undefined : followed;
+    const isIrrelevant = this.#clusterId !== undefined || this.#context.clusterCreation.isBootstrap;
+    return isIrrelevant || followed === undefined || this.#hasLeft(followed) ? undefined : followed;
   }
 
   nextDeadline(): MonotonicMs {
@@ -178,7 +178,7 @@ export class ClusterIdentity {
       since: now,
       goesOn: 'theirs',
     };
-    this.#remindAt = now;
+    this.#reportConflictAt = now;
     this.hasten(now);
   }
 
@@ -220,16 +220,16 @@ export class ClusterIdentity {
     const yieldStep = this.#isBound ? this.#checkYielded(this.#clusterId, others) : undefined;
     if (yieldStep !== undefined) return yieldStep;
     const { voters } = ownMember.replica.configuration;
-    const isDeserted = !this.#isBound && haveAllMoved(voters, peers, this.#clusterId);
-    if (foreignPeers.length === 0 && !isDeserted) {
+    const haveVotersMoved = !this.#isBound && haveAllMoved(voters, peers, this.#clusterId);
+    if (foreignPeers.length === 0 && !haveVotersMoved) {
       this.#conflictSince = undefined;
       if (this.#others.yielded === undefined) this.#conflict = undefined;
       // There is nothing to monitor. The next membership change triggers an earlier evaluation.
       this.#nextAt = this.#isBound || config.kind === 'non-member' ? Number.POSITIVE_INFINITY : now + 1_000;
-      return this.#isBound ? this.#askSilent(now) : undefined;
+      return this.#isBound ? this.#queryUnreachable(now) : undefined;
     }
-    if (isDeserted) this.#left = this.#clusterId;
-    if (!this.#isBound) return this.#reconsider(others, isDeserted);
+    if (haveVotersMoved) this.#left = this.#clusterId;
+    if (!this.#isBound) return this.#reconsider(others, haveVotersMoved);
     return this.#onConflict(foreignPeers, now);
   }
 
@@ -241,21 +241,21 @@ export class ClusterIdentity {
     return this.#context.peers
       .all()
       .filter((peer) => isInOtherCluster(peer, this.#clusterId))
-      .filter(({ isAlive, clusterId }) => isAlive || this.#others.isHeard(clusterId, now));
+      .filter(({ isAlive, clusterId }) => isAlive || this.#others.hasRespondedRecently(clusterId, now));
   }
 
   /**
    * Queries the unreachable nodes in other clusters, one at a time. They may still respond even though gossip is
    * partitioned, possibly in only one direction.
    */
-  #askSilent(now: MonotonicMs): ClusterIdentityStep | undefined {
+  #queryUnreachable(now: MonotonicMs): ClusterIdentityStep | undefined {
     const { peers } = this.#context;
     const silent = peers.all().filter((peer) => isInOtherCluster(peer, this.#clusterId) && !peers.hasLeft(peer.member));
     if (silent.length === 0) return undefined;
-    this.#nextAt = now + ASK_SILENT_MS;
-    if (now < this.#askSilentAt) return undefined;
-    this.#askSilentAt = now + ASK_SILENT_MS;
-    const { member } = silent[Math.floor(now / ASK_SILENT_MS) % silent.length] as Peer;
+    this.#nextAt = now + UNREACHABLE_QUERY_INTERVAL_MS;
+    if (now < this.#queryUnreachableAt) return undefined;
+    this.#queryUnreachableAt = now + UNREACHABLE_QUERY_INTERVAL_MS;
+    const { member } = silent[Math.floor(now / UNREACHABLE_QUERY_INTERVAL_MS) % silent.length] as Peer;
     return { kind: 'ask', member, lacksClaims: false };
   }
 
@@ -295,12 +295,12 @@ export class ClusterIdentity {
    * Decides whether a node that follows a cluster without being bound to it should look for another cluster, because
    * its own has no voters left.
    */
-  #reconsider(others: readonly Peer[], isDeserted: boolean): ClusterIdentityStep | undefined {
+  #reconsider(others: readonly Peer[], haveVotersMoved: boolean): ClusterIdentityStep | undefined {
     // Ignore nodes that cannot vote. Otherwise, two of them would each stay in the cluster because of the other.
     const isServed = hasVoter(this.#clusterId, others);
     const hasChoice = others.some((peer) => peer.kind === 'voter' && isInOtherCluster(peer, this.#clusterId));
     const isOver = hasYielded(this.#clusterId, others) && others.some((peer) => isInActiveCluster(peer, others));
-    return (isServed || !hasChoice) && !isDeserted && !isOver ? undefined : { kind: 'forget' };
+    return (isServed || !hasChoice) && !haveVotersMoved && !isOver ? undefined : { kind: 'forget' };
   }
 
   #onConflict(foreignPeers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
@@ -332,7 +332,7 @@ export class ClusterIdentity {
     const step = winner !== undefined && mayDecide ? this.#giveWay(winner, { isAlone, seenMs, voters }) : undefined;
     if (step !== undefined) return step;
     const request = this.#ask(foreignPeers, now) ?? (isAlone ? undefined : this.#askFormer(named, now));
-    return request ?? this.#remind(theirs, foreignPeer.node, now);
+    return request ?? this.#reportConflict(theirs, foreignPeer.node, now);
   }
 
   /**
@@ -378,26 +378,26 @@ export class ClusterIdentity {
     const last = this.#askedFormer === undefined ? -1 : moved.indexOf(this.#askedFormer);
     const member = moved[(last + 1) % moved.length];
     if (member === undefined) return undefined;
-    this.#askFormerAt = now + ASK_FORMER_MS;
+    this.#askFormerAt = now + FORMER_VOTER_QUERY_INTERVAL_MS;
     this.#askedFormer = member;
     return { kind: 'askFormer', member };
   }
 
   /** Reports the conflict, and repeats the report every minute. */
-  #remind(theirs: ClusterId, node: NodeId, now: MonotonicMs): ClusterIdentityStep | undefined {
+  #reportConflict(theirs: ClusterId, node: NodeId, now: MonotonicMs): ClusterIdentityStep | undefined {
     const gossip = this.#context.peers.gossipOf(node);
     if (this.#others.yielded === undefined) {
       const hasStopped = this.#others.claimOf(theirs)?.yieldsTo !== undefined;
       // Do not report the conflict yet, because the other cluster may still stop or be abandoned.
       if (!hasStopped && now - (this.#conflictSince ?? now) < DECISION_MS) return undefined;
       const goesOn = hasStopped ? 'ours' : undefined;
-      if (goesOn !== this.#conflict?.goesOn) this.#remindAt = now;
+      if (goesOn !== this.#conflict?.goesOn) this.#reportConflictAt = now;
       this.#conflict = { theirs, node, gossip, since: this.#conflict?.since ?? now, goesOn };
     }
     if (this.#others.yielded?.to === theirs && this.#conflict !== undefined)
       this.#conflict = { ...this.#conflict, node, gossip };
-    if (now < this.#remindAt || this.#conflict === undefined) return undefined;
-    this.#remindAt = now + REMIND_MS;
+    if (now < this.#reportConflictAt || this.#conflict === undefined) return undefined;
+    this.#reportConflictAt = now + CONFLICT_REPORT_INTERVAL_MS;
     return { kind: 'conflict', conflict: this.#conflict };
   }
 }

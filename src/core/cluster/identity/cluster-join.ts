@@ -226,7 +226,7 @@ export class ClusterJoin {
   }
 
   /** Opens the log that the node starts with, which is either its own or the one in a standalone etcd. */
-  openFirst(now: MonotonicMs, effects: ClusterEffect[]): void {
+  openInitialLog(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, ownMember, recovered } = this.#context;
     if (config.etcd === undefined) ownMember.replica.open(ownMember.self, recovered, now, effects);
     else if (config.kind !== 'non-member') this.#openShared(config.etcd, now, effects);
@@ -257,7 +257,7 @@ export class ClusterJoin {
   }
 
   /** Called when the shared log has identified the cluster. */
-  onBelongs(
+  onClusterIdentified(
     { clusterId, isCreator }: Extract<ConsensusEffect, { kind: 'belongs' }>,
     now: MonotonicMs,
     effects: ClusterEffect[],

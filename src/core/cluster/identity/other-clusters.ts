@@ -9,18 +9,18 @@ import type { ClusterId, MemberId } from '../../../model/ids.ts';
 import type { Yielded } from '../../../model/yielded-cluster.ts';
 import type { Peer } from '../peers/peers.ts';
 
-const ASK_MS = 500;
+const CLAIM_REQUEST_INTERVAL_MS = 500;
 /** The request interval once it is clear which cluster prevails. */
-const ASK_SETTLED_MS = 10_000;
+const SETTLED_CLAIM_REQUEST_INTERVAL_MS = 10_000;
 /**
  * How often, in number of requests, to ask a node that runs an older version for a claim anyway, in case it has been
  * upgraded.
  */
-const OLDER_TURNS = 64;
+const OLD_VERSION_RECHECK_EVERY = 64;
 /** Claims older than this are ignored, because the cluster may have changed. */
-const FRESH_MS = 3_000;
+const CLAIM_MAX_AGE_MS = 3_000;
 /** A cluster that has responded within this time is considered alive, regardless of gossip. */
-const HEARD_MS = 20_000;
+const RECENT_RESPONSE_MS = 20_000;
 /** The maximum number of clusters to track. Beyond this limit, the oldest entry is evicted. */
 const CLUSTERS_MAX = 16;
 
@@ -130,9 +130,9 @@ export class OtherClusters {
     return this.#others.get(clusterId)?.claim;
   }
 
-  isHeard(clusterId: ClusterId | undefined, now: MonotonicMs): boolean {
+  hasRespondedRecently(clusterId: ClusterId | undefined, now: MonotonicMs): boolean {
     const other = clusterId === undefined ? undefined : this.#others.get(clusterId);
-    return other !== undefined && now - other.heardAt <= HEARD_MS;
+    return other !== undefined && now - other.heardAt <= RECENT_RESPONSE_MS;
   }
 
   /** Returns the node to query now. The nodes in each cluster are queried in round-robin order. */
@@ -141,12 +141,12 @@ export class OtherClusters {
       if (clusterId === undefined) continue;
       const other = this.#get(clusterId);
       const isSettled = !isWaiting && (this.#yielded?.to === clusterId || other.claim?.yieldsTo !== undefined);
-      if (now < other.askedAt + (isSettled ? ASK_SETTLED_MS : ASK_MS)) continue;
+      if (now < other.askedAt + (isSettled ? SETTLED_CLAIM_REQUEST_INTERVAL_MS : CLAIM_REQUEST_INTERVAL_MS)) continue;
       const nodes = foreignPeers.filter((peer) => peer.clusterId === clusterId);
       other.askedAt = now;
       other.turn += 1;
       const member = nodes[other.turn % nodes.length]?.member;
-      return member && { member, lacksClaims: other.lacksClaims && other.turn % OLDER_TURNS !== 0 };
+      return member && { member, lacksClaims: other.lacksClaims && other.turn % OLD_VERSION_RECHECK_EVERY !== 0 };
     }
     return undefined;
   }
@@ -157,7 +157,7 @@ export class OtherClusters {
     for (const { clusterId } of foreignPeers) {
       const other = clusterId === undefined ? undefined : this.#others.get(clusterId);
       const claim = other?.claim;
-      if (other === undefined || claim === undefined || now - other.heardAt > FRESH_MS) continue;
+      if (other === undefined || claim === undefined || now - other.heardAt > CLAIM_MAX_AGE_MS) continue;
       if (claim.isLed && claim.yieldsTo === undefined && prevails(claim, best)) best = claim;
     }
     return best === ours ? undefined : best;

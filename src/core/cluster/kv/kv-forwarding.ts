@@ -6,7 +6,7 @@
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
-import type { CarriedAnswer } from '../../../wire/kv/reply.ts';
+import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import { estimateSize } from '../../../wire/kv/request.ts';
 import type { ForwardedAnswer, ForwardedRequest, PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
@@ -21,7 +21,7 @@ const RESPONSE_TIMEOUT_MS = 3_000;
  * How long to keep waiting for responses from a former leader, which may still respond to requests that it had
  * committed.
  */
-const LAST_ANSWER_MS = 250;
+const FORMER_LEADER_GRACE_MS = 250;
 const FRAME_BYTES = 512 * 1024;
 const TOO_LARGE_FOR_OLD_LEADER = 'its response is too large for a leader of version 0.2.0 or older to forward';
 
@@ -65,7 +65,7 @@ export class KvForwarding {
     this.#nextId = id + 1;
     this.count += 1;
     // Do not wait longer than the caller does.
-    const deadline = Math.min(now + RESPONSE_TIMEOUT_MS, Math.max(request.deadline, now + LAST_ANSWER_MS));
+    const deadline = Math.min(now + RESPONSE_TIMEOUT_MS, Math.max(request.deadline, now + FORMER_LEADER_GRACE_MS));
     this.#sent.set(id, { request, to, deadline });
     this.#dueAt = Math.min(this.#dueAt, deadline);
     const key = `${request.hops} ${to}`;
@@ -113,7 +113,7 @@ export class KvForwarding {
     this.#sent.delete(id);
     this.#inFlight = Math.max(0, this.#inFlight - 1);
     const { request } = sent;
-    const done = (answer: CarriedAnswer | undefined, at: MonotonicMs): void => {
+    const done = (answer: ForwardedResponse | undefined, at: MonotonicMs): void => {
       if (answer !== undefined) this.#pending.answer(request.asker, answer);
       else if (request.request.kind !== 'item') this.#pending.retry(request, at);
       // The write must have been committed, because refusals are small and are never sent in parts.
@@ -126,7 +126,7 @@ export class KvForwarding {
   onLost(to: MemberId, now: MonotonicMs): void {
     for (const sent of this.#sent.values()) {
       if (sent.to !== to) continue;
-      sent.deadline = Math.min(sent.deadline, now + LAST_ANSWER_MS);
+      sent.deadline = Math.min(sent.deadline, now + FORMER_LEADER_GRACE_MS);
       this.#dueAt = Math.min(this.#dueAt, sent.deadline);
     }
   }

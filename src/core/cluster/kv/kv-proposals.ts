@@ -38,7 +38,7 @@ export class KvProposals {
   readonly #pending: PendingRequests;
   readonly #pace: Pace = new Pace();
   readonly limits: ResultLimits;
-  #gathered: OpenRequest[] = [];
+  #queued: OpenRequest[] = [];
   /**
    * The estimated cost of the first queued request, as a fraction of the limits, if it has to wait for earlier
    * requests. Otherwise it is 0.
@@ -61,8 +61,8 @@ export class KvProposals {
 
   /** Returns the time at which {@link flush} should be called. */
   nextDeadline(): MonotonicMs {
-    const mustWait = this.#waitingShare > 0 && !fitsBeside(this.#proposedShare(), this.#waitingShare);
-    return this.#gathered.length === 0 || mustWait ? Number.POSITIVE_INFINITY : this.#pace.next(this.#proposed.size);
+    const mustWait = this.#waitingShare > 0 && !fitsWithinLimits(this.#proposedShare(), this.#waitingShare);
+    return this.#queued.length === 0 || mustWait ? Number.POSITIVE_INFINITY : this.#pace.next(this.#proposed.size);
   }
 
   /**
@@ -74,7 +74,7 @@ export class KvProposals {
   }
 
   add(request: OpenRequest): void {
-    this.#gathered.push(request);
+    this.#queued.push(request);
     this.#hasStoreRequests ||= isEtcdApiRequest(request.request);
   }
 
@@ -102,10 +102,10 @@ export class KvProposals {
     let total = this.#proposedShare();
     let taken = 0;
     this.#waitingShare = 0;
-    for (const open of this.#gathered) {
+    for (const open of this.#queued) {
       const share = open.request.kind === 'item' ? assessWrite(kv, open.request.item, this.limits) : 0;
       if (typeof share !== 'number') this.#pending.answer(open.asker, share);
-      else if (fitsBeside(total, share)) {
+      else if (fitsWithinLimits(total, share)) {
         admitted.push(open);
         if (share > 0) shares.set(open, share);
         total += share;
@@ -115,8 +115,8 @@ export class KvProposals {
       }
       taken += 1;
     }
-    this.#gathered = this.#gathered.slice(taken);
-    this.#hasStoreRequests = this.#gathered.some(({ request }) => isEtcdApiRequest(request));
+    this.#queued = this.#queued.slice(taken);
+    this.#hasStoreRequests = this.#queued.some(({ request }) => isEtcdApiRequest(request));
     return { admitted, shares };
   }
 
@@ -180,7 +180,7 @@ export class KvProposals {
 
   /** Fails all requests when this node leaves the cluster. */
   end(reason: string): void {
-    for (const { asker } of this.#gathered.splice(0)) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
+    for (const { asker } of this.#queued.splice(0)) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
     for (const [index] of this.#proposed.entries()) this.#giveUp(index, reason);
     this.#indexOf.clear();
   }
@@ -194,13 +194,13 @@ export class KvProposals {
     const { features, replica } = this.#context.ownMember;
     const reason = features.enable('store', now, effects);
     if (reason !== undefined) {
-      const unreadable = this.#gathered.filter(({ request }) => isEtcdApiRequest(request));
-      this.#gathered = this.#gathered.filter(({ request }) => !isEtcdApiRequest(request));
+      const unreadable = this.#queued.filter(({ request }) => isEtcdApiRequest(request));
+      this.#queued = this.#queued.filter(({ request }) => !isEtcdApiRequest(request));
       for (const { asker } of unreadable) this.#pending.answer(asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
     } else if (!replica.state.kv.keepsHistory) {
       this.#pending.open += 1;
       const item = encodeKvItem({ kind: 'keepHistory', limits: HISTORY });
-      this.#gathered.unshift({ asker: { kind: 'nobody' }, request: { kind: 'item', item }, hops: 0, deadline: now });
+      this.#queued.unshift({ asker: { kind: 'nobody' }, request: { kind: 'item', item }, hops: 0, deadline: now });
     }
   }
 
@@ -244,7 +244,7 @@ export class KvProposals {
   }
 }
 
-function fitsBeside(total: number, share: number): boolean {
+function fitsWithinLimits(total: number, share: number): boolean {
   return total === 0 || share === 0 || total + share <= 1;
 }
 

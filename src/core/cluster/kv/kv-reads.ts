@@ -27,7 +27,7 @@ export class KvReads {
   readonly #leases: LeaseClock;
   readonly #pace: Pace = new Pace();
   readonly #limits: ResultLimits;
-  #gathered: OpenRequest[] = [];
+  #queued: OpenRequest[] = [];
   /** The reads that are ready to be served, but were deferred to the next turn. */
   #deferred: OpenRequest[] = [];
   readonly #awaitingIndex: Map<RequestId, readonly OpenRequest[]> = new Map();
@@ -45,12 +45,12 @@ export class KvReads {
   }
 
   add(request: OpenRequest): void {
-    this.#gathered.push(request);
+    this.#queued.push(request);
   }
 
   nextDeadline(): MonotonicMs {
     if (this.#deferred.length > 0) return Number.NEGATIVE_INFINITY;
-    return this.#gathered.length === 0 ? this.#dueAt : Math.min(this.#dueAt, this.#pace.next(this.#awaitingIndex.size));
+    return this.#queued.length === 0 ? this.#dueAt : Math.min(this.#dueAt, this.#pace.next(this.#awaitingIndex.size));
   }
 
   /** Serves the deferred reads at the start of a turn. */
@@ -64,14 +64,14 @@ export class KvReads {
     if (now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
     for (const [requestId, requests] of this.#awaitingIndex)
-      this.#awaitingIndex.set(requestId, this.#withoutLate(requests, now));
+      this.#awaitingIndex.set(requestId, this.#rejectExpired(requests, now));
     this.#confirmed = this.#confirmed.map(({ index, requests }) => ({
       index,
-      requests: this.#withoutLate(requests, now),
+      requests: this.#rejectExpired(requests, now),
     }));
   }
 
-  #withoutLate(requests: readonly OpenRequest[], now: MonotonicMs): readonly OpenRequest[] {
+  #rejectExpired(requests: readonly OpenRequest[], now: MonotonicMs): readonly OpenRequest[] {
     return requests.filter((request) => {
       const { asker } = request;
       const dueAt = localDeadline(request);
@@ -95,10 +95,10 @@ export class KvReads {
    * allows it.
    */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#gathered.length === 0 || now < this.#pace.next(this.#awaitingIndex.size)) return;
+    if (this.#queued.length === 0 || now < this.#pace.next(this.#awaitingIndex.size)) return;
     this.#pace.onSent(now);
-    const requests = this.#gathered;
-    this.#gathered = [];
+    const requests = this.#queued;
+    this.#queued = [];
     if (this.#context.config.hasLeaseReads === true && this.#isCurrent(now)) {
       this.counts.lease += requests.length;
       for (const request of requests) this.#serve(request, now);
@@ -144,13 +144,13 @@ export class KvReads {
 
   end(reason: string): void {
     const all = [
-      this.#gathered,
+      this.#queued,
       this.#deferred.splice(0),
       ...this.#awaitingIndex.values(),
       ...this.#confirmed.map(({ requests }) => requests),
     ];
     for (const { asker } of all.flat()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
-    this.#gathered = [];
+    this.#queued = [];
     this.#awaitingIndex.clear();
     this.#confirmed = [];
   }

@@ -19,10 +19,10 @@ import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import type { CarriedAnswer } from '../../../wire/kv/reply.ts';
+import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import {
   toForwardedRequest,
-  type CarriedRequest,
+  type ForwardedKvRequest,
   checkForwardedRequest,
   isEtcdApiRequest,
 } from '../../../wire/kv/request.ts';
@@ -163,7 +163,7 @@ export class KvService {
 
   /** Turns on history retention, which the first write from an etcd client also does. */
   beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const request: CarriedRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: HISTORY }) };
+    const request: ForwardedKvRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: HISTORY }) };
     this.#accept({ kind: 'nobody' }, request, { hops: 0, until: now + this.#leaderTimeoutMs }, now, effects);
   }
 
@@ -175,7 +175,7 @@ export class KvService {
     }
   }
 
-  #hash(revision: Revision): CarriedAnswer {
+  #hash(revision: Revision): ForwardedResponse {
     const { kv } = this.#context.ownMember.replica.state;
     const hash = kv.hash(revision);
     if (typeof hash === 'string') return invalid(hash);
@@ -255,7 +255,7 @@ export class KvService {
 
   #accept(
     asker: KvCaller,
-    request: CarriedRequest,
+    request: ForwardedKvRequest,
     { hops, until }: { readonly hops: number; readonly until: MonotonicMs },
     now: MonotonicMs,
     effects: ClusterEffect[],
@@ -282,7 +282,7 @@ export class KvService {
       this.#pending.answer(open.asker, refused('NOT_A_MEMBER', yieldedMessage(replica.yieldsTo)));
       return true;
     }
-    if (replica.state.hasRemoved(self) && !concernsUsers(request)) {
+    if (replica.state.hasRemoved(self) && !isAuthRequest(request)) {
       // NO_LEADER makes a forwarding node try another voter.
       const code = open.asker.kind === 'peer' ? 'NO_LEADER' : 'NOT_A_MEMBER';
       this.#pending.answer(open.asker, refused(code, NODE_REMOVED));
@@ -298,7 +298,7 @@ export class KvService {
     if (replica.isLeader || (isInGroup && isRead)) {
       if (request.kind === 'item') this.#proposals.add(open);
       else this.#reads.add(open);
-      if (request.kind === 'renewLease') this.#leases.onAsked(request, now);
+      if (request.kind === 'renewLease') this.#leases.onRequestArrived(request, now);
       return true;
     }
     if (open.hops >= HOPS_MAX) {
@@ -348,7 +348,7 @@ export class KvService {
     if (leader === this.#leader) return;
     if (this.#leader !== undefined) this.#forwarding.onLost(this.#leader, now);
     this.#leader = leader;
-    this.#pending.hasten(now);
+    this.#pending.retrySoon(now);
     this.#sweepAt = replica.isLeader ? now + SESSION_SWEEP_MS : Number.POSITIVE_INFINITY;
   }
 
@@ -377,7 +377,7 @@ export class KvService {
  * request that replicas cannot decode must never reach the log, because each of them would crash on it, and again on
  * every restart.
  */
-function readRequest(request: KvRequest): CarriedRequest | string {
+function readRequest(request: KvRequest): ForwardedKvRequest | string {
   try {
     const read = toForwardedRequest(request);
     if (read.kind !== 'item') checkForwardedRequest(read);
@@ -389,7 +389,7 @@ function readRequest(request: KvRequest): CarriedRequest | string {
   }
 }
 
-function writeKindOf(request: CarriedRequest): WriteKind | undefined {
+function writeKindOf(request: ForwardedKvRequest): WriteKind | undefined {
   if (request.kind !== 'item') return undefined;
   return isEtcdApiRequest(request) ? 'etcd' : 'kv';
 }
@@ -398,6 +398,6 @@ function writeKindOf(request: CarriedRequest): WriteKind | undefined {
  * Returns true for requests related to users and roles. A removed node still authenticates callers, so that an operator
  * can inspect it and add it again.
  */
-function concernsUsers(request: CarriedRequest): boolean {
+function isAuthRequest(request: ForwardedKvRequest): boolean {
   return request.kind === 'readAuth' || (request.kind === 'item' && isAuthItem(request.item));
 }

@@ -30,7 +30,7 @@ export class KvWatches {
    * Whether a watch has ever been opened. If so, even a node that would otherwise not need the replicated state must
    * follow it.
    */
-  wasAsked = false;
+  hasOpenedWatch = false;
 
   constructor(context: ClusterContext) {
     this.#context = context;
@@ -47,7 +47,7 @@ export class KvWatches {
     for (const change of changes) {
       switch (change.kind) {
         case 'open':
-          this.wasAsked = true;
+          this.hasOpenedWatch = true;
           watchers.eventsMax = this.#context.ownMember.kv.keysMax;
           watchers.open(change.watch, change.request);
           break;

@@ -9,7 +9,7 @@ import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import { KV_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import { type CarriedAnswer, readAnswer } from '../../../wire/kv/reply.ts';
+import { type ForwardedResponse, readAnswer } from '../../../wire/kv/reply.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -108,7 +108,7 @@ interface Transfer {
   readonly id: number;
   readonly size: number;
   /** Called once, with undefined if the transfer failed. */
-  readonly done: (answer: CarriedAnswer | undefined, now: MonotonicMs) => void;
+  readonly done: (answer: ForwardedResponse | undefined, now: MonotonicMs) => void;
 }
 
 interface ActiveTransfer extends Transfer {
@@ -205,7 +205,7 @@ export class PulledAnswers {
   }
 }
 
-function decodeAnswer(bytes: Uint8Array): CarriedAnswer | undefined {
+function decodeAnswer(bytes: Uint8Array): ForwardedResponse | undefined {
   try {
     return readAnswer(new ByteReader(bytes));
   } catch (error) {

@@ -43,8 +43,8 @@ const REVOKE_RETRY_MS = 2_000;
  * etcd's minimum TTL is one and a half election timeouts, rounded up to whole seconds. With etcd's default settings,
  * that is 2 s, which is what clients expect.
  */
-const ELECTIONS_MIN = 1.5;
-const SECONDS_MIN = 2;
+const TTL_ELECTION_TIMEOUTS_MIN = 1.5;
+const TTL_SECONDS_MIN = 2;
 
 interface HeldLease {
   readonly ttlMs: number;
@@ -113,21 +113,21 @@ export class LeaseClock {
   }
 
   /** Records the arrival of a request, which then waits for confirmation that this node is the leader. */
-  onAsked(question: LeaderLeaseRequest, now: MonotonicMs): void {
-    const lease = question.kind === 'renewLease' ? this.#held.get(question.id) : undefined;
+  onRequestArrived(leaseRequest: LeaderLeaseRequest, now: MonotonicMs): void {
+    const lease = leaseRequest.kind === 'renewLease' ? this.#held.get(leaseRequest.id) : undefined;
     if (lease !== undefined) lease.askedAt = this.#time(now);
   }
 
   /** Responds to a request once it is confirmed that no other node was the leader when the request arrived. */
-  answer(open: OpenRequest, question: LeaderLeaseRequest, now: MonotonicMs): void {
+  answer(open: OpenRequest, leaseRequest: LeaderLeaseRequest, now: MonotonicMs): void {
     const { raft, state } = this.#context.ownMember.replica;
     if (this.#term === undefined || raft?.term !== this.#term || raft.role !== 'leader')
       return this.#pending.retry(open, now);
-    if (question.kind === 'listLeases') {
+    if (leaseRequest.kind === 'listLeases') {
       this.#answer(open, { kind: 'leases', ids: state.kv.leases().map(({ id }) => id) });
       return;
     }
-    const { id } = question;
+    const { id } = leaseRequest;
     const lease = this.#held.get(id);
     if (lease === undefined) {
       this.#answer(open, { kind: 'lease', id, ttlSeconds: 0, remainingSeconds: -1, keys: [] });
@@ -135,9 +135,9 @@ export class LeaseClock {
     }
     const ttlSeconds = lease.ttlMs / 1_000;
     const time = this.#time(now);
-    if (question.kind === 'readLease') {
+    if (leaseRequest.kind === 'readLease') {
       const remainingSeconds = Math.min(ttlSeconds, Math.max(0, Math.floor((lease.endsAt - time) / 1_000)));
-      const keys = question.withKeys ? (state.kv.keysOfLease(id) ?? []) : [];
+      const keys = leaseRequest.withKeys ? (state.kv.keysOfLease(id) ?? []) : [];
       this.#answer(open, { kind: 'lease', id, ttlSeconds, remainingSeconds, keys });
       return;
     }
@@ -161,7 +161,7 @@ export class LeaseClock {
 
   /** The minimum TTL of a lease, in whole seconds. */
   get ttlMin(): number {
-    return Math.max(SECONDS_MIN, Math.ceil((ELECTIONS_MIN * this.#electionMs) / 1_000));
+    return Math.max(TTL_SECONDS_MIN, Math.ceil((TTL_ELECTION_TIMEOUTS_MIN * this.#electionMs) / 1_000));
   }
 
   get #electionMs(): number {

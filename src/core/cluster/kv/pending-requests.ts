@@ -5,8 +5,8 @@ import type { MemberId, RequestId } from '../../../model/ids.ts';
 import type { KvAnswer, KvRefusal } from '../../../model/kv.ts';
 import type { StoreAnswer, StoreResult } from '../../../model/store-request.ts';
 import type { ForwardedAnswer } from '../../../wire/peer/peer-message.ts';
-import { type CarriedAnswer, type StoreOnlyResult, writeAnswer } from '../../../wire/kv/reply.ts';
-import type { CarriedRequest } from '../../../wire/kv/request.ts';
+import { type ForwardedResponse, type StoreOnlyResult, writeAnswer } from '../../../wire/kv/reply.ts';
+import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect, KvOutcome, StoreOutcome } from '../messages.ts';
 import { FIRST_PULLING_ID, KeptAnswers } from './large-answers.ts';
@@ -58,7 +58,7 @@ export type KvCaller =
 /** A request that has been accepted and awaits a response. */
 export interface OpenRequest {
   readonly asker: KvCaller;
-  readonly request: CarriedRequest;
+  readonly request: ForwardedKvRequest;
   /** The number of times the request was forwarded before it reached this node. */
   readonly hops: number;
   /** The deadline for attempting the request. The request is retried only if it is definitely not in any log. */
@@ -107,7 +107,7 @@ export class PendingRequests {
   }
 
   /** Retries the held requests immediately, because the leader has changed. */
-  hasten(now: MonotonicMs): void {
+  retrySoon(now: MonotonicMs): void {
     if (this.#held.length > 0) this.#retryAt = now;
   }
 
@@ -122,12 +122,12 @@ export class PendingRequests {
   }
 
   /** Responds to a request that is counted in `open`. */
-  answer(asker: KvCaller, answer: CarriedAnswer): void {
+  answer(asker: KvCaller, answer: ForwardedResponse): void {
     this.open -= 1;
     this.answerUncounted(asker, answer);
   }
 
-  answerUncounted(asker: KvCaller, answer: CarriedAnswer): void {
+  answerUncounted(asker: KvCaller, answer: ForwardedResponse): void {
     if (answer.kind === 'refused') this.counts.refused += 1;
     else if (answer.kind === 'unknown') this.counts.unknown += 1;
     if (asker.kind === 'store') {
@@ -196,7 +196,7 @@ function whenTooLargeForOldNode(write: WriteKind | undefined): KvAnswer {
   return committedWithoutResult('its response is too large for a node of version 0.2.0 or older');
 }
 
-function withoutPasswords(answer: CarriedAnswer): CarriedAnswer {
+function withoutPasswords(answer: ForwardedResponse): ForwardedResponse {
   if (answer.kind !== 'store' || answer.result.kind !== 'auth') return answer;
   const { auth } = answer.result;
   const users = auth.users.map((user) => ({ ...user, passwordHash: '' }));
@@ -217,17 +217,17 @@ export function committedWithoutResult(why: string): KvAnswer {
 }
 
 /** Adapts a response for version 0.2.0, which would report REPLY_GONE to an etcd client as a rejection. */
-function forOldNode(answer: CarriedAnswer, write: WriteKind | undefined): CarriedAnswer {
+function forOldNode(answer: ForwardedResponse, write: WriteKind | undefined): ForwardedResponse {
   if (write !== 'etcd' || answer.kind !== 'reply' || answer.reply.kind === 'done') return answer;
   return answer.reply.code === 'REPLY_GONE' ? { kind: 'unknown', reason: answer.reply.reason } : answer;
 }
 
-function toKvAnswer(answer: CarriedAnswer): KvAnswer {
+function toKvAnswer(answer: ForwardedResponse): KvAnswer {
   const isForStore = answer.kind === 'store' || (answer.kind === 'refused' && answer.code === 'OLD_MEMBER');
   return isForStore ? { kind: 'unknown', reason: 'the response does not match the request' } : (answer as KvAnswer);
 }
 
-function toStoreAnswer(answer: CarriedAnswer, done: StoreResult | undefined): StoreAnswer {
+function toStoreAnswer(answer: ForwardedResponse, done: StoreResult | undefined): StoreAnswer {
   if (answer.kind === 'store') return { kind: 'done', revision: answer.revision, result: answer.result };
   if (answer.kind !== 'reply') return answer;
   const { reply } = answer;
@@ -238,7 +238,7 @@ function toStoreAnswer(answer: CarriedAnswer, done: StoreResult | undefined): St
   return reply as Extract<StoreAnswer, { kind: 'refused' }>;
 }
 
-function withStoreResult(answer: CarriedAnswer, result: StoreOnlyResult): CarriedAnswer {
+function withStoreResult(answer: ForwardedResponse, result: StoreOnlyResult): ForwardedResponse {
   const isDone = answer.kind === 'reply' && answer.reply.kind === 'done';
   return isDone ? { kind: 'store', revision: answer.reply.revision, result } : answer;
 }
@@ -247,7 +247,7 @@ function withStoreResult(answer: CarriedAnswer, result: StoreOnlyResult): Carrie
  * Encodes a response that may be large. Returns undefined for responses that are known to be small, which avoids
  * encoding most responses twice.
  */
-function encodeIfLarge(answer: CarriedAnswer): Uint8Array | undefined {
+function encodeIfLarge(answer: ForwardedResponse): Uint8Array | undefined {
   if (answer.kind === 'refused' || answer.kind === 'unknown') return undefined;
   const result =
     answer.kind === 'store' ? answer.result : answer.reply.kind === 'done' ? answer.reply.result : undefined;

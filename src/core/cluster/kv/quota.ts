@@ -4,7 +4,7 @@
  * in the log but not yet applied are not counted, so under load the store may exceed the quota by a few MiB.
  */
 import { decodeKvItem } from '../../../wire/kv/batch.ts';
-import type { CarriedRequest } from '../../../wire/kv/request.ts';
+import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import type { Kv } from '../../kv/kv.ts';
 import type { OpenRequest } from './pending-requests.ts';
 
@@ -20,8 +20,8 @@ export function beyondQuota(
   if (bytesMax === undefined) return [];
   let free = bytesMax - kv.stats.bytes;
   // If the store is far from the quota, nothing needs to be decoded.
-  const most = requests.reduce((sum, { request }) => sum + sizeOf(request) + OVERHEAD_BYTES_MAX, 0);
-  if (most <= free) return [];
+  const maxGrowth = requests.reduce((sum, { request }) => sum + sizeOf(request) + OVERHEAD_BYTES_MAX, 0);
+  if (maxGrowth <= free) return [];
   return requests.filter(({ request }) => {
     const growth = request.kind === 'item' ? kv.growthBy(decodeKvItem(request.item)) : 0;
     if (growth > 0 && growth > free) return true;
@@ -30,6 +30,6 @@ export function beyondQuota(
   });
 }
 
-function sizeOf(request: CarriedRequest): number {
+function sizeOf(request: ForwardedKvRequest): number {
   return request.kind === 'item' ? request.item.length : 0;
 }

@@ -8,13 +8,13 @@ import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { leaseOfWords } from '../../../wire/kv/lease.ts';
 import { LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts';
-import type { CarriedRequest } from '../../../wire/kv/request.ts';
+import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import { isReadOnly, validateStoreRequest } from '../../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import type { ClusterContext } from '../context.ts';
 
 export interface ForwardedStoreRequest {
-  readonly request: CarriedRequest;
+  readonly request: ForwardedKvRequest;
   /**
    * The result to return to the client once the request has been applied. If undefined, the store's reply is returned.
    */
@@ -67,7 +67,7 @@ export function toForwardedStoreRequest(
   }
 }
 
-function toItemRequest(item: KvItem, pool?: BytePool): CarriedRequest {
+function toItemRequest(item: KvItem, pool?: BytePool): ForwardedKvRequest {
   return { kind: 'item', item: encodeKvItem(item, pool) };
 }
 

@@ -14,7 +14,7 @@ import type { ClusterContext } from '../context.ts';
 import { drop } from '../effects.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
 import type { NodeProof } from '../../../model/identity.ts';
-import { wrongSender } from './sender-permissions.ts';
+import { checkSenderPermission } from './sender-permissions.ts';
 
 export class PeerRouter {
   readonly #context: ClusterContext;
@@ -65,7 +65,7 @@ export class PeerRouter {
       drop('peer', 'addressed to another member', effects);
       return;
     }
-    const wrong = sender && wrongSender(frame, sender);
+    const wrong = sender && checkSenderPermission(frame, sender);
     if (wrong !== undefined) {
       drop('peer', wrong, effects);
       return;

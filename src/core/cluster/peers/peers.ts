@@ -97,7 +97,7 @@ export class Peers {
   readonly #found: Map<string, DiscoveredAddress> = new Map();
   /** The result of the last join through each address: the failure, or undefined if it succeeded. */
   readonly #joinResults: Map<string, JoinFailure | undefined> = new Map();
-  #named: readonly JoinName[] | undefined;
+  #joinNames: readonly JoinName[] | undefined;
   /** This node's endpoints, keyed by tag name. */
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
   /** The message to show the operator while this node's address is not assigned to any network interface. */
@@ -288,15 +288,15 @@ export class Peers {
   // Discovery
 
   onDiscovered(
-    { gossip, searched, named = this.#named }: Omit<Extract<ClusterInput, { kind: 'discovered' }>, 'kind'>,
+    { gossip, searched, named = this.#joinNames }: Omit<Extract<ClusterInput, { kind: 'discovered' }>, 'kind'>,
     now: MonotonicMs,
   ): void {
     this.#isSearchOver ||= searched;
-    this.#named = named;
+    this.#joinNames = named;
     for (const endpoint of gossip) {
       const key = formatEndpoint(endpoint);
       if (this.#found.has(key)) continue;
-      if (this.#found.size >= DISCOVERED_MAX) this.#forgetLeastLikely();
+      if (this.#found.size >= DISCOVERED_MAX) this.#evictMostFailed();
       this.#found.set(key, { endpoint, isTrying: false, retryMs: RETRY_MIN_MS, nextAt: now });
     }
   }
@@ -313,7 +313,7 @@ export class Peers {
 
   /** Whether the `--join` names are known, and each has either been resolved or failed to resolve. */
   get areJoinNamesResolved(): boolean {
-    return this.#named?.every(({ addresses, problem }) => addresses.length > 0 || problem !== undefined) ?? false;
+    return this.#joinNames?.every(({ addresses, problem }) => addresses.length > 0 || problem !== undefined) ?? false;
   }
 
   /** Whether at least one join has succeeded, which means that another node has sent its full member list. */
@@ -372,11 +372,11 @@ export class Peers {
    * addresses, one successful join is enough.
    */
   unreached(): string[] {
-    return (this.#named ?? []).flatMap(({ name, addresses, problem }) => {
+    return (this.#joinNames ?? []).flatMap(({ name, addresses, problem }) => {
       if (problem !== undefined) return [`${name}: ${problem}`];
       const keys = addresses.map(formatEndpoint);
-      const isIn = addresses.some((at) => this.#isMember(at)) || keys.some((key) => this.#hasJoined(key));
-      if (isIn) return [];
+      const isJoined = addresses.some((at) => this.#isMember(at)) || keys.some((key) => this.#hasJoined(key));
+      if (isJoined) return [];
       const failure = keys.map((key) => this.#joinResults.get(key)).find((answer) => answer !== undefined);
       if (failure === undefined) return [`${name}: no response yet`];
       return [keys.includes(name) ? failure.text : `${name}: ${failure.text}`];
@@ -436,7 +436,7 @@ export class Peers {
    * Evicts the address that has failed most often. Nodes change their addresses over time, and the old addresses never
    * respond again.
    */
-  #forgetLeastLikely(): void {
+  #evictMostFailed(): void {
     let least: [key: string, retryMs: number] | undefined;
     for (const [key, { retryMs }] of this.#found) if (least === undefined || retryMs > least[1]) least = [key, retryMs];
     if (least !== undefined) this.#found.delete(least[0]);

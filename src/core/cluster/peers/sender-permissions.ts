@@ -54,7 +54,7 @@ function requiredRole(message: PeerMessage): NodeKind {
 }
 
 /** Returns the reason to drop the frame, or undefined if its sender is allowed to send it. */
-export function wrongSender({ from, message }: PeerFrame, { nodeId, role }: NodeProof): string | undefined {
+export function checkSenderPermission({ from, message }: PeerFrame, { nodeId, role }: NodeProof): string | undefined {
   if (nodeId !== undefined && nodeIdOf(from) !== nodeId) return "the sender presented another node's certificate";
   return allowsRole(role, requiredRole(message)) ? undefined : "the sender's certificate is for a less privileged role";
 }

@@ -53,7 +53,7 @@ export class EpochLift {
       this.#renewAt = undefined;
       return;
     }
-    if (replica.isLeader && !this.#lengthenLog(now, effects)) return;
+    if (replica.isLeader && !this.#padLog(now, effects)) return;
     if (replica.state.appliedIndex <= this.#above || shardingDriver.sharding.isDraining) return;
     this.#renewAt ??= now + randomBetween(random, 0, SPREAD_MS);
     if (now < this.#renewAt) return;
@@ -62,7 +62,7 @@ export class EpochLift {
   }
 
   /** Pads the log. Returns true once it is long enough. */
-  #lengthenLog(now: MonotonicMs, effects: ClusterEffect[]): boolean {
+  #padLog(now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const { replica } = this.#context.ownMember;
     const { raft } = replica;
     if (raft === undefined || raft.lastIndex > this.#above) return raft !== undefined;

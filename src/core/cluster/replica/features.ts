@@ -17,7 +17,7 @@ import type { ConsensusEffect } from './consensus.ts';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 
 /** The maximum number of nodes listed in a rejection message. */
-const NAMED_MAX = 5;
+const LISTED_NODES_MAX = 5;
 /** How long a rejection remains valid. A locked-out node retries several times within this period. */
 const REFUSED_MS = 5_000;
 
@@ -156,7 +156,7 @@ export class Features {
    * Returns the version that this node needs in order to participate in its cluster, or undefined if it needs no
    * upgrade.
    */
-  lacking(now: MonotonicMs): string | undefined {
+  requiredUpgrade(now: MonotonicMs): string | undefined {
     return this.#tooOld !== undefined && now < this.#tooOld.until ? this.#tooOld.since : undefined;
   }
 
@@ -247,8 +247,11 @@ export class Features {
 }
 
 function refusalText({ since }: Feature, laggards: readonly Laggard[]): string {
-  const named = laggards.slice(0, NAMED_MAX).map(({ node, condition }) => `${node} ${REMEDIES[condition](node)}`);
-  const more = laggards.length > NAMED_MAX ? [`and ${laggards.length - NAMED_MAX} more (funkctl status)`] : [];
+  const named = laggards
+    .slice(0, LISTED_NODES_MAX)
+    .map(({ node, condition }) => `${node} ${REMEDIES[condition](node)}`);
+  const more =
+    laggards.length > LISTED_NODES_MAX ? [`and ${laggards.length - LISTED_NODES_MAX} more (funkctl status)`] : [];
   return `this operation requires version ${since} or newer on every node: ${[...named, ...more].join('; ')}`;
 }
 

@@ -13,7 +13,7 @@ const SILENT_MS = 180;
 /** The time allowed for the leader's first response to arrive through a newly chosen voter. */
 const FIRST_ANSWER_MS = 500;
 /** A voter drops a follower that it has not heard from for this long. If the follower is alive, it will poll again. */
-const FOLLOWER_FORGOTTEN_MS = 1_000;
+const FOLLOWER_EXPIRY_MS = 1_000;
 /** Entries are resent to a follower that has not made any progress for this long. */
 const RESEND_MS = 200;
 /**
@@ -62,14 +62,15 @@ export class FollowServer {
    * receiving a snapshot and would need another one if the subsequent entries were dropped in the meantime.
    */
   #forgetOldest(): void {
-    let lacked = Number.POSITIVE_INFINITY;
-    for (const { appliedIndex } of this.#followers.values()) lacked = Math.min(lacked, appliedIndex + 1);
+    let firstNeededIndex = Number.POSITIVE_INFINITY;
+    for (const { appliedIndex } of this.#followers.values())
+      firstNeededIndex = Math.min(firstNeededIndex, appliedIndex + 1);
     let count = 0;
     for (const { index, data } of this.#recent) {
       const [entries, bytes] = [this.#recent.length - count, this.#recentBytes];
       const isOver = entries > RECENT_ENTRIES_MAX || bytes > RECENT_BYTES_MAX;
       const isFarOver = entries > NEEDED_ENTRIES_MAX || bytes > NEEDED_BYTES_MAX;
-      if (!isFarOver && (!isOver || index >= lacked)) break;
+      if (!isFarOver && (!isOver || index >= firstNeededIndex)) break;
       count += 1;
       this.#recentBytes -= data.length;
     }
@@ -129,7 +130,7 @@ export class FollowServer {
   /** Returns the active followers, and forgets the silent ones. */
   present(now: MonotonicMs): MemberId[] {
     for (const [member, follower] of this.#followers) {
-      if (now - follower.heardAt > FOLLOWER_FORGOTTEN_MS) this.#followers.delete(member);
+      if (now - follower.heardAt > FOLLOWER_EXPIRY_MS) this.#followers.delete(member);
     }
     return [...this.#followers.keys()];
   }
@@ -155,7 +156,7 @@ export class FollowClient {
   #chosenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The number of voters in a row that were chosen but never responded. */
   #misses = 0;
-  #nextAskAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #nextPollAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   constructor(random: Random) {
     this.#random = random;
@@ -171,7 +172,7 @@ export class FollowClient {
   }
 
   nextDeadline(): MonotonicMs {
-    return this.#nextAskAt;
+    return this.#nextPollAt;
   }
 
   /** Returns false if `from` is not the followed voter. The first voter to respond becomes the followed voter. */
@@ -188,7 +189,7 @@ export class FollowClient {
 
   /** Makes the next poll due immediately, because more entries are available. */
   pollNow(now: MonotonicMs): void {
-    this.#nextAskAt = now;
+    this.#nextPollAt = now;
   }
 
   /**
@@ -203,8 +204,8 @@ export class FollowClient {
 
   /** Returns the voter to poll, if a poll is due. Switches voters if the followed one is silent, cut off or gone. */
   poll({ known, possible, answeredAt }: FollowChoice, now: MonotonicMs): MemberId | undefined {
-    if (now < this.#nextAskAt) return undefined;
-    this.#nextAskAt = now + (this.#isSeeking ? SEEK_INTERVAL_MS : FOLLOW_INTERVAL_MS);
+    if (now < this.#nextPollAt) return undefined;
+    this.#nextPollAt = now + (this.#isSeeking ? SEEK_INTERVAL_MS : FOLLOW_INTERVAL_MS);
     if (
       this.#followed === undefined ||
       this.#isSeeking ||

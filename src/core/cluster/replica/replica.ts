@@ -184,7 +184,7 @@ export class Replica {
     const { snapshot } = recovered;
     if (snapshot !== undefined && snapshot.meta.lastLog.index > this.state.appliedIndex) {
       this.snapshots.index = snapshot.meta.lastLog.index;
-      this.#replaceBy(snapshot.meta, inOneTurn(readImage(snapshot.bytes)), now, effects);
+      this.#replaceState(snapshot.meta, inOneTurn(readImage(snapshot.bytes)), now, effects);
     }
     this.timing = findCreationRecord(recovered)?.timing;
     const { config, random } = this.#context;
@@ -322,7 +322,7 @@ export class Replica {
   onSnapshotInstalled(meta: SnapshotMeta, now: MonotonicMs, effects: ClusterEffect[]): void {
     const image = this.snapshots.onInstalled(meta);
     if (image === undefined) return;
-    if (meta.lastLog.index > this.state.appliedIndex) this.#replaceBy(meta, image, now, effects);
+    if (meta.lastLog.index > this.state.appliedIndex) this.#replaceState(meta, image, now, effects);
     this.step({ kind: 'snapshotInstalled', meta }, now, effects);
   }
 
@@ -399,11 +399,11 @@ export class Replica {
         effects.push({ kind: 'etcd', request: effect });
         return;
       case 'belongs':
-        clusterJoin.onBelongs(effect, now, effects);
+        clusterJoin.onClusterIdentified(effect, now, effects);
         return;
       case 'image':
         if (effect.meta.lastLog.index > this.state.appliedIndex)
-          this.#replaceBy(effect.meta, inOneTurn(readImage(effect.bytes)), now, effects);
+          this.#replaceState(effect.meta, inOneTurn(readImage(effect.bytes)), now, effects);
         this.snapshots.index = effect.meta.lastLog.index;
         return;
       case 'imageKept':
@@ -490,11 +490,11 @@ export class Replica {
     effects: ClusterEffect[],
   ): void {
     if (this.#hasLiveLeaderAt(now) || meta.lastLog.index <= this.state.appliedIndex) return;
-    this.#replaceBy(meta, image, now, effects);
+    this.#replaceState(meta, image, now, effects);
     this.#client.pollNow(now);
   }
 
-  #replaceBy(meta: SnapshotMeta, image: ReadImage | DecodeError, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #replaceState(meta: SnapshotMeta, image: ReadImage | DecodeError, now: MonotonicMs, effects: ClusterEffect[]): void {
     // The checksum matched, so the image is intact, but it uses a format version that this node does not know.
     if (image instanceof DecodeError) {
       this.stopReason = unreadableSnapshot(meta, image);

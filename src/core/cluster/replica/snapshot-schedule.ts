@@ -50,8 +50,8 @@ export class SnapshotSchedule {
   readonly #policy: SnapshotPolicy;
   readonly #random: Random;
   #index: LogIndex = NO_INDEX;
-  #after: number;
-  #bytesAfter: number;
+  #entryThreshold: number;
+  #byteThreshold: number;
   #bytesSince = 0;
   #bytesApplied = 0;
   /** The marks, oldest first. They cover only as much of the log as could be retained. */
@@ -63,7 +63,7 @@ export class SnapshotSchedule {
   constructor(policy: SnapshotPolicy, random: Random) {
     this.#policy = policy;
     this.#random = random;
-    [this.#after, this.#bytesAfter] = this.#randomThresholds();
+    [this.#entryThreshold, this.#byteThreshold] = this.#randomThresholds();
   }
 
   /** The last index in the latest snapshot. */
@@ -95,7 +95,7 @@ export class SnapshotSchedule {
     if (this.#isPending) return false;
     const entries = applied - this.#index;
     const times = intervalFactor(stateBytes);
-    const isOverThreshold = entries >= this.#after * times || this.#bytesSince >= this.#bytesAfter * times;
+    const isOverThreshold = entries >= this.#entryThreshold * times || this.#bytesSince >= this.#byteThreshold * times;
     return isOverThreshold || (this.#isUrgent && entries > 0);
   }
 
@@ -105,7 +105,7 @@ export class SnapshotSchedule {
     this.#isPending = true;
     this.#isUrgent = false;
     this.#bytesSince = 0;
-    [this.#after, this.#bytesAfter] = this.#randomThresholds();
+    [this.#entryThreshold, this.#byteThreshold] = this.#randomThresholds();
     const keptBytes = this.#policy.bytes * intervalFactor(stateBytes);
     const enough = this.#marks.findLast(({ bytesBefore }) => this.#bytesApplied - bytesBefore >= keptBytes);
     return Math.max(applied - trailing, enough?.index ?? Number.NEGATIVE_INFINITY);
@@ -123,7 +123,7 @@ export class SnapshotSchedule {
    */
   onRefused(applied: LogIndex): void {
     this.#isPending = false;
-    this.#after = applied - this.#index + Math.ceil(this.#policy.entries / 10);
+    this.#entryThreshold = applied - this.#index + Math.ceil(this.#policy.entries / 10);
   }
 
   #randomThresholds(): [entries: number, bytes: number] {

@@ -66,8 +66,8 @@ export class StateChecksums {
       reports.wasUndecided = true;
       return { kind: 'undecided', index };
     }
-    const members = [...reports.of].flatMap(([member, its]) =>
-      its === digest || reports.named.has(member) ? [] : [member],
+    const members = [...reports.of].flatMap(([member, memberDigest]) =>
+      memberDigest === digest || reports.named.has(member) ? [] : [member],
     );
     for (const member of members) reports.named.add(member);
     return members.length === 0 ? undefined : { kind: 'differ', index, digest, members };
@@ -82,9 +82,9 @@ export class StateChecksums {
       if (index < oldest) return undefined;
       this.#reports.delete(oldest as LogIndex);
     }
-    const made: Reports = { of: new Map(), named: new Set(), wasUndecided: false };
-    this.#reports.set(index, made);
-    return made;
+    const newReports: Reports = { of: new Map(), named: new Set(), wasUndecided: false };
+    this.#reports.set(index, newReports);
+    return newReports;
   }
 }
 
@@ -94,7 +94,7 @@ type ChecksumMessage = Extract<PeerMessage, { kind: 'digest' | 'digestDiffers' }
 export class ChecksumExchange {
   readonly #context: ClusterContext;
   readonly #replica: Replica;
-  readonly #every: number;
+  readonly #entriesPerDigest: number;
   readonly #digests: StateChecksums = new StateChecksums();
   /** This node's own digests. */
   readonly #own: Map<LogIndex, number> = new Map();
@@ -102,11 +102,11 @@ export class ChecksumExchange {
   constructor(context: ClusterContext, replica: Replica) {
     this.#context = context;
     this.#replica = replica;
-    this.#every = context.config.snapshots?.digests ?? DIGEST_ENTRIES;
+    this.#entriesPerDigest = context.config.snapshots?.digests ?? DIGEST_ENTRIES;
   }
 
   isDue(index: LogIndex): boolean {
-    return index % this.#every === 0;
+    return index % this.#entriesPerDigest === 0;
   }
 
   /** Reports the digest of the state after the entry at `index`. Returns a reason if this node must stop. */

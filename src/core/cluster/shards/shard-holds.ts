@@ -13,7 +13,7 @@ import { isLeftOut } from '../health/waiting.ts';
 import type { ClusterEffect } from '../messages.ts';
 
 /** The interval between queries from a waiting node. */
-const ASK_MS = 5_000;
+const QUERY_INTERVAL_MS = 5_000;
 
 export interface ShardHold {
   /** The number of recent failures. */
@@ -51,7 +51,7 @@ export class ShardHolds {
   /** Runs after every input. */
   evaluate(input: NodeStateInput, effects: ClusterEffect[]): void {
     const { leader, isLeader, now } = input;
-    if (leader === undefined || isLeader || !isLeftOut(input) || now - this.#askedAt < ASK_MS) return;
+    if (leader === undefined || isLeader || !isLeftOut(input) || now - this.#askedAt < QUERY_INTERVAL_MS) return;
     this.#askedAt = now;
     this.#context.router.sendToNode(leader, { kind: 'request', id: 0, ask: 'shardHold' }, effects);
   }

@@ -212,18 +212,18 @@ export class ShardStateTransfer {
   }
 
   #pack(releasing: Releasing, states: readonly ShardState[]): void {
-    const places = new Map(releasing.shards.map((shard, i) => [shard, i]));
+    const indexByShard = new Map(releasing.shards.map((shard, i) => [shard, i]));
     let total = 0;
     for (const { shard, bytes } of states) {
-      const place = places.get(shard);
+      const shardIndex = indexByShard.get(shard);
       total += bytes.length;
-      if (place === undefined || bytes.length > SHARD_STATE_BYTES_MAX || total > HANDED_OVER_BYTES_MAX) {
+      if (shardIndex === undefined || bytes.length > SHARD_STATE_BYTES_MAX || total > HANDED_OVER_BYTES_MAX) {
         this.stats.statesDropped += 1;
         continue;
       }
-      const epoch = releasing.epochs[place] as LogIndex;
+      const epoch = releasing.epochs[shardIndex] as LogIndex;
       this.#own.set(shard, { epoch, bytes });
-      const to = releasing.to[place];
+      const to = releasing.to[shardIndex];
       if (to !== undefined && to.node !== this.#context.config.nodeId) this.#addTo(to, { shard, epoch, bytes });
     }
   }

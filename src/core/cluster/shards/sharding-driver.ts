@@ -417,7 +417,7 @@ export class ShardingDriver {
         return;
       }
       case 'applicationsSpared':
-        warn(sparedText(event.spared), effects);
+        warn(formatFailingApplications(event.spared), effects);
         return;
       case 'proposalVoided':
       case 'holderGone':
@@ -466,7 +466,7 @@ export class ShardingDriver {
   }
 }
 
-function sparedText(spared: FailingApplications | undefined): string {
+function formatFailingApplications(spared: FailingApplications | undefined): string {
   if (spared === undefined) return 'the applications have recovered: shard placement follows their health checks again';
   const { failing, of } = spared;
   return (

@@ -191,8 +191,8 @@ function grow(input: AutopilotInput): MembershipChange | undefined {
   if (missing > 0 && mayChange) {
     // Go from one odd number to the next in a single step. An even number in between would need a larger quorum without
     // tolerating more failures.
-    const able = Math.min(missing, promotable.length);
-    const count = (voters.length + able) % 2 === 1 ? able : able - 1;
+    const promotableCount = Math.min(missing, promotable.length);
+    const count = (voters.length + promotableCount) % 2 === 1 ? promotableCount : promotableCount - 1;
     if (count > 0) return { kind: 'exchange', promote: promotable.slice(0, count), remove: [] };
   }
   // Keep one learner ready while there is room for more voters, or while the only voter needs a successor.

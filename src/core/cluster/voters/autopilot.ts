@@ -40,7 +40,7 @@ export class Autopilot {
   readonly #absentSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #aliveSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #stops: StopRequests = new StopRequests();
-  #waits: PendingRequest[] = [];
+  #pendingRequests: PendingRequest[] = [];
   #changing: RequestId | undefined;
   /** Outcomes that are valid only if this node is still the leader. Each is waiting for a read index. */
   readonly #confirming: Map<RequestId, { readonly outcome: ClusterOutcome; readonly done: Done }> = new Map();
@@ -173,12 +173,12 @@ export class Autopilot {
     }
     const { voters } = replica.configuration;
     const input = this.#input(now);
-    const able = voters.filter(
+    const eligibleVoters = voters.filter(
       (voter) => voter !== self && !input.retiring.has(voter) && input.presence(voter) === 'running',
     );
     const avoid = peers.unfit();
-    const fit = able.filter((voter) => !avoid.includes(voter));
-    const target = peers.mostPreferred(fit) ?? able[0];
+    const fit = eligibleVoters.filter((voter) => !avoid.includes(voter));
+    const target = peers.mostPreferred(fit) ?? eligibleVoters[0];
     if (target !== undefined) {
       replica.step({ kind: 'transferLeader', requestId, target }, now, effects);
       return;
@@ -221,7 +221,7 @@ export class Autopilot {
       const lag = replica.raft?.stats.lag[nodeIdOf(voter)] ?? 0;
       if (lag > LAG_MAX) return `voter ${nodeIdOf(voter)} is ${lag} log entries behind`;
     }
-    const isChanging = this.#changing !== undefined || this.#waits.length > 0 || votersOutgoing.length > 0;
+    const isChanging = this.#changing !== undefined || this.#pendingRequests.length > 0 || votersOutgoing.length > 0;
     if (isChanging || this.#nextChange(now) !== undefined) return 'a voter change is in progress';
     return undefined;
   }
@@ -256,7 +256,7 @@ export class Autopilot {
       return;
     }
     this.#observe(now);
-    this.#answerDone(now, effects);
+    this.#respondToFinishedRequests(now, effects);
     this.#awaitsReadiness = !isReady;
     // When the disk is nearly full, the remaining space is reserved for urgent work, namely reassigning the shards of
     // dead owners.
@@ -304,16 +304,16 @@ export class Autopilot {
   }
 
   #wait(wait: PendingRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#waits.length >= REQUESTS_MAX) {
+    if (this.#pendingRequests.length >= REQUESTS_MAX) {
       wait.done(refusal('REFUSED', 'too many concurrent membership requests'), now, effects);
       return;
     }
-    this.#waits.push(wait);
+    this.#pendingRequests.push(wait);
     this.#nextAt = now;
   }
 
   /** Responds to the requests that have completed or timed out. */
-  #answerDone(now: MonotonicMs, effects: ClusterEffect[]): void {
+  #respondToFinishedRequests(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const { voters } = replica.configuration;
     const members = membersOf(replica.configuration);
@@ -321,7 +321,7 @@ export class Autopilot {
     for (const { member } of isCommitted ? this.#stops.waiting(now) : [])
       if (!members.includes(member)) this.#stops.respond(member, 'removed', effects);
     const left: PendingRequest[] = [];
-    for (const wait of this.#waits) {
+    for (const wait of this.#pendingRequests) {
       const isDone =
         wait.kind === 'add'
           ? voters.some((voter) => nodeIdOf(voter) === wait.node && !replica.state.isExcluded(voter))
@@ -337,7 +337,7 @@ export class Autopilot {
         );
       else left.push(wait);
     }
-    this.#waits = left;
+    this.#pendingRequests = left;
   }
 
   /**
@@ -360,8 +360,8 @@ export class Autopilot {
   }
 
   #refuseAll(code: ClusterRefusal, reason: string, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const waits = this.#waits;
-    this.#waits = [];
+    const waits = this.#pendingRequests;
+    this.#pendingRequests = [];
     for (const wait of waits) wait.done(refusal(code, reason), now, effects);
   }
 
@@ -386,11 +386,11 @@ export class Autopilot {
     const { clusterId } = replica;
     // Once a stopping leader knows which other nodes are stopping, it may transfer leadership to a node that has just
     // restarted.
-    const hasHeardOthers = this.#stoppingSince !== undefined && now >= this.#stoppingSince + COLLECT_STOPS_MS;
+    const hasCollectedStops = this.#stoppingSince !== undefined && now >= this.#stoppingSince + COLLECT_STOPS_MS;
     const { voters } = replica.configuration;
     const stopping = this.#stops
       .members()
-      .filter((member) => !hasHeardOthers || this.#stops.isWaiting(member) || voters.includes(member));
+      .filter((member) => !hasCollectedStops || this.#stops.isWaiting(member) || voters.includes(member));
     const excluded = new Set(membersOf(replica.configuration).filter((member) => replica.state.isExcluded(member)));
     const retiring = new Set([...stopping, ...excluded]);
     if (this.#stoppingSince !== undefined) retiring.add(self);
@@ -419,7 +419,7 @@ export class Autopilot {
       presence: (member) => this.#presence(member),
       retiring,
       excluded,
-      wanted: new Set(this.#waits.flatMap((wait) => (wait.kind === 'add' ? [wait.node] : []))),
+      wanted: new Set(this.#pendingRequests.flatMap((wait) => (wait.kind === 'add' ? [wait.node] : []))),
       isNewCluster,
       lastChangeAt: this.#lastChangeAt,
       evenSince: this.#evenSince,

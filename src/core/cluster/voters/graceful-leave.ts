@@ -10,7 +10,7 @@ import { type LeavePhase, type LeaveStep, LeaveSteps } from './leave-steps.ts';
  * How long the leader keeps sending entries to a member that it has removed (raft.md 9.2), plus a margin for a slow
  * disk.
  */
-const OWN_LOG_MS = 1_500;
+const REMOVAL_REPLICATION_MS = 1_500;
 /** A stopping node waits this many election timeouts for a leader. */
 const LEADERLESS_ELECTIONS = 3;
 /** The time that a new leader needs to learn which nodes can accept shards, which is two lease renewal intervals. */
@@ -34,9 +34,9 @@ export class GracefulLeave {
    */
   #wasOnlyVoter = false;
   /** The leader that was most recently notified of the stop. */
-  #asked: MemberId | undefined;
+  #notifiedLeader: MemberId | undefined;
   #leaderlessSince: MonotonicMs | undefined;
-  #leadsSince: MonotonicMs | undefined;
+  #leaderSince: MonotonicMs | undefined;
   /** Whether a stopping leader, possibly this node, has determined that no node can take shards. */
   #isDrainFutile = false;
 
@@ -99,14 +99,14 @@ export class GracefulLeave {
 
   /** Called when the leader has removed this member from the group. */
   onRetired(from: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#steps === undefined || from !== this.#asked) return;
+    if (this.#steps === undefined || from !== this.#notifiedLeader) return;
     this.#removedAt ??= now;
     this.#settleRetirement(now, effects);
   }
 
   /** Called when the leader has decided that this node keeps its vote. */
   onVoteKept(from: MemberId): void {
-    if (this.#steps !== undefined && from === this.#asked) this.#keepsVote = true;
+    if (this.#steps !== undefined && from === this.#notifiedLeader) this.#keepsVote = true;
   }
 
   /** Called when the leader is stopping and no node can take this node's shards. */
@@ -122,7 +122,7 @@ export class GracefulLeave {
   #settleRetirement(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#removedAt === undefined || this.#isRetired) return;
     const { replica, self } = this.#context.ownMember;
-    if (replica.wouldReturnToGroup(self) && now - this.#removedAt < OWN_LOG_MS) return;
+    if (replica.wouldReturnToGroup(self) && now - this.#removedAt < REMOVAL_REPLICATION_MS) return;
     this.#isRetired = true;
     replica.shutDownRaft('this node is no longer a voter', now, effects);
   }
@@ -135,7 +135,7 @@ export class GracefulLeave {
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#answerDrains(effects);
     const { shardingDriver, replica, self } = this.#context.ownMember;
-    this.#leadsSince = replica.isLeader ? (this.#leadsSince ?? now) : undefined;
+    this.#leaderSince = replica.isLeader ? (this.#leaderSince ?? now) : undefined;
     if (this.#steps === undefined) return;
     this.#settleRetirement(now, effects);
     this.#endFutileDrains(this.#steps, now, effects);
@@ -150,11 +150,11 @@ export class GracefulLeave {
       mustRetire: this.#mustRetire(now),
       isHurried: this.#hasLocalVotersOnly(),
       leaderlessUntil: this.#leaderlessUntil(now),
-      askAgainAt: this.#askAgainAt(now),
+      earlyRetryAt: this.#nextEarlyRetry(now),
     };
     for (const step of this.#steps.evaluate(input, now)) {
       if (step === 'release' && input.mustRetire && voters.includes(self)) warn(NO_DECISION, effects);
-      this.#take(step, this.#steps, now, effects);
+      this.#performStep(step, this.#steps, now, effects);
     }
   }
 
@@ -172,7 +172,7 @@ export class GracefulLeave {
   #endFutileDrains({ requestId }: LeaveSteps, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { ownMember, peers, router } = this.#context;
     const { sharding } = ownMember.shardingDriver;
-    if (this.#isDrainFutile || !sharding.hasNoCandidates || now < (this.#leadsSince ?? now) + RENEWALS_MS) return;
+    if (this.#isDrainFutile || !sharding.hasNoCandidates || now < (this.#leaderSince ?? now) + RENEWALS_MS) return;
     this.#isDrainFutile = true;
     for (const { node } of sharding.activeMap()?.owners ?? []) {
       const peer = peers.peer(node);
@@ -181,7 +181,7 @@ export class GracefulLeave {
     }
   }
 
-  #take(step: LeaveStep, { requestId }: LeaveSteps, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #performStep(step: LeaveStep, { requestId }: LeaveSteps, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, ownMember, router, gossip } = this.#context;
     const { replica, shardingDriver, autopilot, self } = ownMember;
     if (step === 'drain') {
@@ -192,10 +192,10 @@ export class GracefulLeave {
       const leader = replica.raft?.leader;
       if (replica.isLeader) autopilot.handOverToStop(now, effects);
       else if (leader !== undefined) {
-        this.#asked = leader;
+        this.#notifiedLeader = leader;
         // Leaders older than 0.3.0 remove every member that sends `retire`, and ignore `stopping`.
         const mayBeRemoved = this.#wasOnlyVoter || !replica.configuration.voters.includes(self);
-        const ask = mayBeRemoved && !this.#doubtsRemoval() ? 'retire' : 'stopping';
+        const ask = mayBeRemoved && !this.#isRemovalUnconfirmed() ? 'retire' : 'stopping';
         router.send(leader, { kind: 'request', id: requestId, ask }, effects);
       }
     } else if (step === 'release') {
@@ -243,20 +243,20 @@ export class GracefulLeave {
    * Returns the time of an early retry. A leader transfers leadership as soon as it has collected the other nodes' stop
    * requests, and a new leader is contacted immediately.
    */
-  #askAgainAt(now: MonotonicMs): MonotonicMs | undefined {
+  #nextEarlyRetry(now: MonotonicMs): MonotonicMs | undefined {
     const { replica, autopilot } = this.#context.ownMember;
     if (replica.isLeader) return autopilot.handOverAt;
     const leader = replica.raft?.leader;
     if (leader === undefined) return undefined;
-    if (leader !== this.#asked) return now;
-    return this.#doubtsRemoval() ? this.#removedAt : undefined;
+    if (leader !== this.#notifiedLeader) return now;
+    return this.#isRemovalUnconfirmed() ? this.#removedAt : undefined;
   }
 
   /**
    * Returns true if the leader has confirmed the removal but this node is still listed as a voter. The leader responds
    * to `retire` with `done` even if the node keeps its vote, so the node must send `stopping` to find out.
    */
-  #doubtsRemoval(): boolean {
+  #isRemovalUnconfirmed(): boolean {
     const { replica, self } = this.#context.ownMember;
     return this.#removedAt !== undefined && replica.configuration.voters.includes(self);
   }

@@ -18,7 +18,7 @@ const RETIRE_MS = 4_000;
  */
 const HURRIED_DRAIN_MS = 150;
 const HURRIED_RETIRE_MS = 550;
-const ASK_EVERY_MS = 250;
+const RETIRE_RETRY_MS = 250;
 /** Leaving the Serf cluster takes at most 5 s for the broadcast and 1 s for propagation. */
 const LEAVE_MS = 7_000;
 
@@ -48,7 +48,7 @@ export interface LeaveInput {
    */
   readonly leaderlessUntil?: MonotonicMs | undefined;
   /** The time at which to retry early, before the regular retry is due. */
-  readonly askAgainAt?: MonotonicMs | undefined;
+  readonly earlyRetryAt?: MonotonicMs | undefined;
 }
 
 export type LeaveStep = 'drain' | 'stopServing' | 'askToRetire' | 'release' | 'leaveGossip' | 'done';
@@ -58,7 +58,7 @@ export class LeaveSteps {
   #phase: LeavePhase = 'draining';
   #until: MonotonicMs;
   /** An earlier deadline for the current step, derived from the latest input. */
-  #cutAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  #earlyDeadline: MonotonicMs = Number.POSITIVE_INFINITY;
   readonly #ackedBy: MonotonicMs;
   #askAt: MonotonicMs = 0;
   #askedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -80,7 +80,7 @@ export class LeaveSteps {
   }
 
   nextDeadline(): MonotonicMs {
-    const until = Math.min(this.#until, this.#cutAt);
+    const until = Math.min(this.#until, this.#earlyDeadline);
     return this.#phase === 'retiring' ? Math.min(this.#askAt, until) : until;
   }
 
@@ -103,18 +103,18 @@ export class LeaveSteps {
         steps.push('stopServing');
       }
       if (input.mustRetire && this.#hasTime(input, HURRIED_RETIRE_MS, now)) {
-        const { askAgainAt = this.#askAt } = input;
-        if (askAgainAt > this.#askedAt) this.#askAt = Math.min(this.#askAt, askAgainAt);
+        const { earlyRetryAt = this.#askAt } = input;
+        if (earlyRetryAt > this.#askedAt) this.#askAt = Math.min(this.#askAt, earlyRetryAt);
         if (now >= this.#askAt) {
           this.#askedAt = now;
-          this.#askAt = now + ASK_EVERY_MS;
+          this.#askAt = now + RETIRE_RETRY_MS;
           steps.push('askToRetire');
         }
         return steps;
       }
       this.#phase = 'leaving';
       this.#until = now + LEAVE_MS;
-      this.#cutAt = Number.POSITIVE_INFINITY;
+      this.#earlyDeadline = Number.POSITIVE_INFINITY;
       steps.push('release', 'leaveGossip');
       return steps;
     }
@@ -124,8 +124,8 @@ export class LeaveSteps {
 
   #hasTime({ isHurried, leaderlessUntil }: LeaveInput, hurriedMs: number, now: MonotonicMs): boolean {
     const never = Number.POSITIVE_INFINITY;
-    this.#cutAt = Math.min(isHurried === true ? this.#ackedBy + hurriedMs : never, leaderlessUntil ?? never);
-    return now < Math.min(this.#until, this.#cutAt);
+    this.#earlyDeadline = Math.min(isHurried === true ? this.#ackedBy + hurriedMs : never, leaderlessUntil ?? never);
+    return now < Math.min(this.#until, this.#earlyDeadline);
   }
 
   onLeftGossip(): void {

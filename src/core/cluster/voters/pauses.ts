@@ -26,7 +26,7 @@ const VOTERS_MIN = 3;
 export class Pauses {
   readonly #context: ClusterContext;
   /** The requests in progress, each with its log index once it is committed. */
-  readonly #waits: Map<RequestId, { readonly index: LogIndex | undefined; readonly done: Done }> = new Map();
+  readonly #pendingRequests: Map<RequestId, { readonly index: LogIndex | undefined; readonly done: Done }> = new Map();
   #isActive = false;
   #endAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -82,17 +82,17 @@ export class Pauses {
             voters: Math.max(this.votersKept(now) ?? 0, replica.configuration.voters.length),
           };
     const requestId = this.#context.nextRequestId();
-    this.#waits.set(requestId, { index: undefined, done });
+    this.#pendingRequests.set(requestId, { index: undefined, done });
     replica.step({ kind: 'propose', requestId, items: [encodeCommand(command)] }, now, effects);
   }
 
   /** Returns true if the reply belongs to a request from this component. */
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    const wait = this.#waits.get(requestId);
+    const wait = this.#pendingRequests.get(requestId);
     if (wait === undefined) return false;
-    if (outcome.kind === 'committed') this.#waits.set(requestId, { ...wait, index: outcome.indexes[0] });
+    if (outcome.kind === 'committed') this.#pendingRequests.set(requestId, { ...wait, index: outcome.indexes[0] });
     else {
-      this.#waits.delete(requestId);
+      this.#pendingRequests.delete(requestId);
       wait.done(toFailedOutcome(outcome), now, effects);
     }
     return true;
@@ -104,9 +104,9 @@ export class Pauses {
    */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, shardingDriver } = this.#context.ownMember;
-    for (const [requestId, { index, done }] of this.#waits) {
+    for (const [requestId, { index, done }] of this.#pendingRequests) {
       if (index === undefined || index > replica.state.appliedIndex) continue;
-      this.#waits.delete(requestId);
+      this.#pendingRequests.delete(requestId);
       done({ kind: 'done', count: 1 }, now, effects);
     }
     if (!this.#isActive && replica.state.pauses.length === 0) return;

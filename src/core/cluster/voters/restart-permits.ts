@@ -26,7 +26,7 @@ import { formatExactDuration } from '../../../model/text/durations.ts';
 const CHECK_INTERVAL_MS = 250;
 /** If a request is not committed within this time, its outcome is reported as unknown. */
 const REQUEST_MS = 5_000;
-const WAITS_MAX = 64;
+const PENDING_REQUESTS_MAX = 64;
 
 interface PendingRequest {
   readonly deadline: MonotonicMs;
@@ -37,7 +37,7 @@ interface PendingRequest {
 
 export class RestartPermits {
   readonly #context: ClusterContext;
-  #waits: PendingRequest[] = [];
+  #pendingRequests: PendingRequest[] = [];
   /** The permit that this leader is monitoring, and the time at which it expires. */
   #watched: { readonly index: LogIndex; readonly until: MonotonicMs } | undefined;
   #isEnding = false;
@@ -56,8 +56,8 @@ export class RestartPermits {
     this.#isEnding = false;
     this.#nextAt = isLeader ? now : Number.POSITIVE_INFINITY;
     if (isLeader) return;
-    const waits = this.#waits;
-    this.#waits = [];
+    const waits = this.#pendingRequests;
+    this.#pendingRequests = [];
     for (const { done } of waits)
       done(refusal('OUTCOME_UNKNOWN', 'leadership was lost before the request completed'), now, effects);
   }
@@ -108,7 +108,7 @@ export class RestartPermits {
     const { permit } = this.#context.ownMember.replica.state;
     notify({ kind: 'restartPermitChanged', permit }, effects);
     this.#isEnding = false;
-    this.#answerDone(now, effects);
+    this.#respondToFinishedRequests(now, effects);
     if (this.#nextAt !== Number.POSITIVE_INFINITY) this.#nextAt = now;
   }
 
@@ -116,24 +116,24 @@ export class RestartPermits {
     if (now < this.#nextAt) return;
     const { replica } = this.#context.ownMember;
     const { permit } = replica.state;
-    this.#answerDone(now, effects);
+    this.#respondToFinishedRequests(now, effects);
     this.#nextAt = now + CHECK_INTERVAL_MS;
     if (!replica.isLeader || replica.raft?.isReady !== true) return;
     if (permit === undefined) {
       this.#watched = undefined;
       // There is no permit to monitor, so check less often. Any change to the permit triggers a check immediately.
-      if (this.#waits.length === 0) this.#nextAt = now + REQUEST_MS;
+      if (this.#pendingRequests.length === 0) this.#nextAt = now + REQUEST_MS;
       return;
     }
     if (this.#watched?.index !== permit.index) this.#watched = { index: permit.index, until: now + permit.leaseMs };
     if (this.#isEnding) return;
-    if (now >= this.#watched.until || this.#isBack(permit, now)) this.#end(permit, now, effects);
+    if (now >= this.#watched.until || this.#hasRestarted(permit, now)) this.#end(permit, now, effects);
   }
 
   /** Returns true if the node is running again as a new process, and all voters and shards are healthy. */
-  #isBack({ node, boot }: RestartPermit, now: MonotonicMs): boolean {
-    const present = this.#context.ownMember.shardingDriver.sharding.holderBoot(node);
-    return boot !== 0 && present !== undefined && present !== boot && this.#unsettled(now) === undefined;
+  #hasRestarted({ node, boot }: RestartPermit, now: MonotonicMs): boolean {
+    const currentBoot = this.#context.ownMember.shardingDriver.sharding.holderBoot(node);
+    return boot !== 0 && currentBoot !== undefined && currentBoot !== boot && this.#unsettled(now) === undefined;
   }
 
   #rejectionReason(holder: string, now: MonotonicMs): string | undefined {
@@ -142,7 +142,7 @@ export class RestartPermits {
       const leftMs = (this.#watched?.index === permit.index ? this.#watched.until : now + permit.leaseMs) - now;
       return `${permit.holder} holds the permit, for node ${permit.node}, for at most ${formatExactDuration(Math.ceil(leftMs / 1_000) * 1_000)} more`;
     }
-    if (this.#waits.length >= WAITS_MAX) return 'too many concurrent requests';
+    if (this.#pendingRequests.length >= PENDING_REQUESTS_MAX) return 'too many concurrent requests';
     // A holder may always extend its permit, because its node may currently be down.
     return permit === undefined ? this.#unsettled(now) : undefined;
   }
@@ -160,16 +160,16 @@ export class RestartPermits {
   }
 
   #wait(wait: PendingRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#waits.push(wait);
+    this.#pendingRequests.push(wait);
     this.#nextAt = now;
-    this.#answerDone(now, effects);
+    this.#respondToFinishedRequests(now, effects);
   }
 
-  #answerDone(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#waits.length === 0) return;
+  #respondToFinishedRequests(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#pendingRequests.length === 0) return;
     const { permit } = this.#context.ownMember.replica.state;
     const left: PendingRequest[] = [];
-    for (const wait of this.#waits) {
+    for (const wait of this.#pendingRequests) {
       const outcome = wait.outcome(permit);
       if (outcome === 'done') wait.done({ kind: 'done', count: 1 }, now, effects);
       else if (outcome === 'lost')
@@ -182,7 +182,7 @@ export class RestartPermits {
         );
       else left.push(wait);
     }
-    this.#waits = left;
+    this.#pendingRequests = left;
   }
 }
 

@@ -8,7 +8,7 @@ import type { ClusterEffect } from '../messages.ts';
 import type { StoppingVoter } from './stop-plan.ts';
 
 /** A request that has not been retried for this long is dropped, because its node has given up or was killed. */
-const REPEATED_WITHIN_MS = 1_000;
+const REQUEST_EXPIRY_MS = 1_000;
 /**
  * A member is considered to be stopping for this long after its last request, by which time gossip reports that it is
  * leaving. The period must not be longer, because a node that has restarted in the meantime may be the only one that
@@ -65,7 +65,7 @@ export class StopRequests {
   expire(alive: ReadonlySet<MemberId>, now: MonotonicMs): void {
     for (const [member, request] of this.#requests) {
       const silentMs = now - request.repeatedAt;
-      if (silentMs >= REPEATED_WITHIN_MS) request.respond = undefined;
+      if (silentMs >= REQUEST_EXPIRY_MS) request.respond = undefined;
       if (request.respond === undefined && (silentMs >= REMEMBERED_MS || !alive.has(member)))
         this.#requests.delete(member);
     }

@@ -133,9 +133,9 @@ export class HpackDecoder {
   }
 
   #integer(prefixBits: number): number {
-    const most = (1 << prefixBits) - 1;
-    let value = (this.#bytes[this.#at++] as number) & most;
-    if (value < most) return value;
+    const prefixMax = (1 << prefixBits) - 1;
+    let value = (this.#bytes[this.#at++] as number) & prefixMax;
+    if (value < prefixMax) return value;
     for (let count = 0; count < INTEGER_BYTES_MAX && this.#at < this.#end; count++) {
       const byte = this.#bytes[this.#at++] as number;
       value += (byte & 0x7f) * 2 ** (7 * count);

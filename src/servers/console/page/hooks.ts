@@ -65,11 +65,11 @@ function decoded(text: string): string {
 }
 
 export function useRoute(): PageRoute {
-  const [place, setPlace] = useState(parseRoute(location.hash));
+  const [currentRoute, setPlace] = useState(parseRoute(location.hash));
   useEffect(() => {
     const follow = (): void => setPlace(parseRoute(location.hash));
     addEventListener('hashchange', follow);
     return () => removeEventListener('hashchange', follow);
   }, []);
-  return place;
+  return currentRoute;
 }

@@ -79,17 +79,17 @@ export function KeysView(): JSX.Element {
 function useChanges(prefix: string, revision: number | undefined, onChange: () => void): void {
   useEffect(() => {
     if (revision === undefined) return;
-    const over = new AbortController();
+    const controller = new AbortController();
     const path = `console/changed?under=${encodeURIComponent(prefix)}&after=${revision}`;
     const follow = async (): Promise<void> => {
-      while (!over.signal.aborted) {
-        const { changed } = await fetchFromNode<{ changed: boolean }>(path, over.signal);
+      while (!controller.signal.aborted) {
+        const { changed } = await fetchFromNode<{ changed: boolean }>(path, controller.signal);
         await new Promise((resolve) => setTimeout(resolve, REFRESH_THROTTLE_MS));
-        if (changed && !over.signal.aborted) return onChange();
+        if (changed && !controller.signal.aborted) return onChange();
       }
     };
     follow().catch(() => undefined); // The view itself reports the error.
-    return () => over.abort();
+    return () => controller.abort();
   }, [prefix, revision]);
 }
 

@@ -41,7 +41,7 @@ export function MembersView(): JSX.Element | null {
   const { query } = useRoute();
   const [find, by] = [query.get('find') ?? '', query.get('by') ?? 'name'];
   const column = TITLES.find(([name]) => name === by.replace(/^-/, ''))?.[0] ?? 'name';
-  const isDown = by.startsWith('-');
+  const isDescending = by.startsWith('-');
   const all = useMemo(
     () => (picture === undefined ? [] : toMemberRows(picture)),
     [picture?.members, picture?.map, picture?.node],
@@ -53,7 +53,10 @@ export function MembersView(): JSX.Element | null {
     isFew && isVitalsColumn(column) ? found.map(({ name }) => name) : visibleNames,
     POLL_INTERVAL_MS,
   );
-  const rows = useMemo(() => sortMemberRows(found, { column, isDown }, vitals), [found, column, isDown, vitals]);
+  const rows = useMemo(
+    () => sortMemberRows(found, { column, isDown: isDescending }, vitals),
+    [found, column, isDescending, vitals],
+  );
   if (picture === undefined) return null;
   return (
     <section class="panel" aria-labelledby="members">
@@ -97,14 +100,14 @@ export function MembersView(): JSX.Element | null {
                 key={name}
                 class={name}
                 role="columnheader"
-                aria-sort={name !== column ? 'none' : isDown ? 'descending' : 'ascending'}
+                aria-sort={name !== column ? 'none' : isDescending ? 'descending' : 'ascending'}
               >
                 <button
                   type="button"
-                  onClick={() => goTo({ find, by: name === column && !isDown ? `-${name}` : name })}
+                  onClick={() => goTo({ find, by: name === column && !isDescending ? `-${name}` : name })}
                 >
                   {title}
-                  <span aria-hidden="true">{name !== column ? '' : isDown ? ' ▾' : ' ▴'}</span>
+                  <span aria-hidden="true">{name !== column ? '' : isDescending ? ' ▾' : ' ▴'}</span>
                 </button>
               </div>
             ))}

@@ -33,7 +33,7 @@ export function Overview(): JSX.Element | null {
 const RECENT_MS = 15_000;
 const RECENT_MAX = 3;
 
-const WORDS: Readonly<Record<Finding['severity'], string>> = {
+const SEVERITY_LABELS: Readonly<Record<Finding['severity'], string>> = {
   fault: 'Critical',
   warning: 'Warning',
   notice: 'Notice',
@@ -45,7 +45,7 @@ function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
   return (
     <section class={`verdict ${worst.severity}`} aria-labelledby="verdict">
       <div role="status">
-        <p class="word">{WORDS[worst.severity]}</p>
+        <p class="word">{SEVERITY_LABELS[worst.severity]}</p>
         <h1 id="verdict">{worst.text}</h1>
         <Advice finding={worst} />
       </div>
@@ -54,7 +54,7 @@ function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
         <ul>
           {others.map((finding) => (
             <li key={finding.text} class={finding.severity}>
-              <b>{WORDS[finding.severity]}:</b> {finding.text} <Advice finding={finding} />
+              <b>{SEVERITY_LABELS[finding.severity]}:</b> {finding.text} <Advice finding={finding} />
             </li>
           ))}
         </ul>

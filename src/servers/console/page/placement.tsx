@@ -23,7 +23,7 @@ import { PlainTable } from './plain-table.tsx';
 
 const SHARDS_MAX = 65_535;
 /** The selectable durations in milliseconds, keyed by their `funkctl` notation. */
-const TIMES: Readonly<Record<string, number>> = {
+const PAUSE_DURATIONS: Readonly<Record<string, number>> = {
   '15m': 900_000,
   '1h': 3_600_000,
   '2h': 7_200_000,
@@ -77,7 +77,7 @@ function Pauses({ picture: { node, now } }: { readonly picture: ClusterState }):
   const [reason, setReason] = useState('');
   const [time, setTime] = useState('2h');
   const holder = caller?.user || 'console';
-  const wanted = { holder, reason: reason.trim(), time, forMs: TIMES[time] ?? 0 };
+  const wanted = { holder, reason: reason.trim(), time, forMs: PAUSE_DURATIONS[time] ?? 0 };
   return (
     <Part
       title="Moves"
@@ -102,12 +102,12 @@ function Pauses({ picture: { node, now } }: { readonly picture: ClusterState }):
       <Form>
         <label>
           Reason
-          <input value={reason} placeholder="new switch in rack 2" maxLength={200} onInput={typed(setReason)} />
+          <input value={reason} placeholder="new switch in rack 2" maxLength={200} onInput={inputHandler(setReason)} />
         </label>
         <label>
           Duration
           <select value={time} onChange={({ currentTarget }) => setTime(currentTarget.value)}>
-            {Object.keys(TIMES).map((one) => (
+            {Object.keys(PAUSE_DURATIONS).map((one) => (
               <option key={one}>{one}</option>
             ))}
           </select>
@@ -141,7 +141,12 @@ function Count({ picture: { map } }: { readonly picture: ClusterState }): JSX.El
       <Form>
         <label>
           New shard count
-          <input inputMode="numeric" value={text} placeholder={String(shardCount * 2)} onInput={typed(setText)} />
+          <input
+            inputMode="numeric"
+            value={text}
+            placeholder={String(shardCount * 2)}
+            onInput={inputHandler(setText)}
+          />
         </label>
         <ActionButton action={resizeAction(count)} isDisabled={!isValid} />
         {text !== '' && !isValid && (
@@ -182,11 +187,11 @@ function Pins({ picture, settings: { pins } }: SettingsProps & { readonly pictur
       <Form>
         <label>
           Shards
-          <input value={text} placeholder="7 or 0-99" onInput={typed(setText)} />
+          <input value={text} placeholder="7 or 0-99" onInput={inputHandler(setText)} />
         </label>
         <label>
           Node
-          <input value={node} list="nodes" placeholder={map.owners[0]?.node} onInput={typed(setNode)} />
+          <input value={node} list="nodes" placeholder={map.owners[0]?.node} onInput={inputHandler(setNode)} />
         </label>
         <datalist id="nodes">
           {map.owners.map((owner) => (
@@ -267,6 +272,6 @@ function ValidationMessage({ text }: { readonly text: string }): JSX.Element {
   );
 }
 
-function typed(take: (text: string) => void): (event: { readonly currentTarget: HTMLInputElement }) => void {
+function inputHandler(take: (text: string) => void): (event: { readonly currentTarget: HTMLInputElement }) => void {
   return ({ currentTarget }) => take(currentTarget.value);
 }

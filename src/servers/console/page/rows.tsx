@@ -34,7 +34,7 @@ function jump(event: KeyboardEvent): void {
 
 export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: RowsProps<Row>): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
-  const [seen, setSeen] = useState({ top: 0, height: 800 });
+  const [viewportState, setSeen] = useState({ top: 0, height: 800 });
   const measure = (): void => {
     const element = box.current;
     if (element === null) return;
@@ -44,7 +44,9 @@ export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: Row
     setSeen((old) => (old.top === top && old.height === height ? old : { top, height }));
   };
   useLayoutEffect(measure, [rows.length]);
-  const visibleKeys = rows.slice(seen.top, seen.top + Math.ceil(seen.height / ROW_HEIGHT)).map(keyOf);
+  const visibleKeys = rows
+    .slice(viewportState.top, viewportState.top + Math.ceil(viewportState.height / ROW_HEIGHT))
+    .map(keyOf);
   useEffect(() => {
     const timer = setTimeout(() => onSight(visibleKeys), VISIBLE_DEBOUNCE_MS);
     return () => clearTimeout(timer);
@@ -53,8 +55,8 @@ export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: Row
     addEventListener('resize', measure);
     return () => removeEventListener('resize', measure);
   }, []);
-  const first = Math.max(0, Math.min(seen.top, rows.length) - OVERSCAN_ROWS);
-  const last = Math.min(rows.length, seen.top + Math.ceil(seen.height / ROW_HEIGHT) + OVERSCAN_ROWS);
+  const first = Math.max(0, Math.min(viewportState.top, rows.length) - OVERSCAN_ROWS);
+  const last = Math.min(rows.length, viewportState.top + Math.ceil(viewportState.height / ROW_HEIGHT) + OVERSCAN_ROWS);
   return (
     <div class="rows" role="table" aria-label={label} aria-rowcount={rows.length + 1}>
       <div class="scroll" ref={box} onScroll={measure} onKeyDown={jump} tabIndex={0} role="rowgroup" aria-label={label}>

@@ -9,7 +9,7 @@ import { callNode } from './calls.ts';
 import { PlainTable } from './plain-table.tsx';
 
 /** Every admin request is recorded in the audit log, so these lists are fetched once and then only on demand. */
-export const ONCE = { inputs: [], everyMs: 0 } as const;
+export const FETCH_ONCE = { inputs: [], everyMs: 0 } as const;
 
 const PERMISSIONS: readonly ManagementRight[] = ['admin', 'operate', 'read'];
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
@@ -61,7 +61,7 @@ function highestPermission({ roles }: User): ManagementRight | undefined {
 }
 
 export function UserList(): JSX.Element {
-  const asked = usePolled(() => callNode<Users>('funk.v1.Security/ListUsers', {}), ONCE);
+  const asked = usePolled(() => callNode<Users>('funk.v1.Security/ListUsers', {}), FETCH_ONCE);
   const { users = [], roles = [] } = asked.answer ?? {};
   const keysOf = new Map(roles.map(({ name, keys }) => [name, keys]));
   return (
@@ -114,7 +114,7 @@ export function CertificateList({ picture }: { readonly picture: ClusterState })
   const asked = usePolled(async () => {
     const found = await Promise.all(picture.node.voters.map(fetchCertificate));
     return found.sort((a, b) => a.endsInMs - b.endsInMs);
-  }, ONCE);
+  }, FETCH_ONCE);
   return (
     <ReloadableList title="Voter certificates" asked={asked} heads={['Node', 'Expires', 'Renewal']}>
       {asked.answer?.map(({ name, endsInMs, isOverdue, problem }) => (

@@ -8,7 +8,7 @@ import { usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
 import { usePageState } from './hooks.ts';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
-import { CertificateList, ONCE, ReloadableList, UserList } from './security-lists.tsx';
+import { CertificateList, FETCH_ONCE, ReloadableList, UserList } from './security-lists.tsx';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 
 export function SecurityView(): JSX.Element {
@@ -85,7 +85,7 @@ function Tokens(): JSX.Element {
   const { performed } = usePageState();
   const asked = usePolled(
     () => callNode<{ tokens: Token[] }>('funk.v1.Security/ListTokens', {}).then(({ tokens }) => tokens),
-    { ...ONCE, inputs: [performed] },
+    { ...FETCH_ONCE, inputs: [performed] },
   );
   const heads = ['ID', 'Issued for', 'Expires', ...(useHasPermission('admin') ? ['Action'] : [])];
   return (
@@ -118,7 +118,7 @@ function Audit(): JSX.Element {
   const asked = usePolled(
     () =>
       callNode<{ entries: AuditEntry[] }>('funk.v1.Security/ReadAudit', { limit: 100 }).then(({ entries }) => entries),
-    ONCE,
+    FETCH_ONCE,
   );
   const entries = [...(asked.answer ?? [])].reverse();
   return (

@@ -21,27 +21,27 @@ interface CanvasProps {
 }
 
 const HEIGHT = 300;
-const PALE = 0.18;
+const DIMMED_OPACITY = 0.18;
 
 export function ShardCanvas(props: CanvasProps): JSX.Element {
   const { map } = props;
   const canvas = useRef<HTMLCanvasElement>(null);
   const width = useWidth(canvas);
-  const [pointed, setPointed] = useState<number>();
+  const [hoveredShard, setHoveredShard] = useState<number>();
   const grid = gridFor(map.shardCount, { width, height: HEIGHT });
-  const lit = props.lit ?? (pointed === undefined ? undefined : props.groups[map.ownerOf[pointed] ?? 0]);
+  const lit = props.lit ?? (hoveredShard === undefined ? undefined : props.groups[map.ownerOf[hoveredShard] ?? 0]);
   useEffect(() => {
     if (canvas.current !== null && width > 0) draw(canvas.current, grid, { ...props, lit });
   }, [width, map, lit, props.marked, props.moved, props.groups.join(), props.grayed.join()]);
-  const found = pointed === undefined ? undefined : shardAt(map, pointed);
+  const found = hoveredShard === undefined ? undefined : shardAt(map, hoveredShard);
   return (
     <div class="grid">
       <canvas
         ref={canvas}
         role="img"
         aria-label={`Map of ${map.shardCount} shards. The shard counts are listed below.`}
-        onMouseMove={({ offsetX: x, offsetY: y }) => setPointed(shardUnder(grid, { x, y }, map.shardCount))}
-        onMouseLeave={() => setPointed(undefined)}
+        onMouseMove={({ offsetX: x, offsetY: y }) => setHoveredShard(shardUnder(grid, { x, y }, map.shardCount))}
+        onMouseLeave={() => setHoveredShard(undefined)}
       />
       <p class="under quiet" aria-hidden="true">
         {found === undefined
@@ -58,11 +58,11 @@ export function ShardCanvas(props: CanvasProps): JSX.Element {
 function useWidth(canvas: { readonly current: HTMLCanvasElement | null }): number {
   const [width, setWidth] = useState(0);
   useEffect(() => {
-    const around = canvas.current?.parentElement;
-    if (around === null || around === undefined) return;
-    const observer = new ResizeObserver(() => setWidth(Math.floor(around.clientWidth)));
-    observer.observe(around);
-    setWidth(Math.floor(around.clientWidth));
+    const container = canvas.current?.parentElement;
+    if (container === null || container === undefined) return;
+    const observer = new ResizeObserver(() => setWidth(Math.floor(container.clientWidth)));
+    observer.observe(container);
+    setWidth(Math.floor(container.clientWidth));
     return () => observer.disconnect();
   }, []);
   return width;
@@ -82,15 +82,15 @@ function draw(
   canvas.style.height = `${height}px`;
   const context = canvas.getContext('2d');
   if (context === null) return;
-  const inks = toPixelColors(
+  const pixelColors = toPixelColors(
     groups.map((group, owner) => {
-      const opacity = lit === undefined || lit === group ? 1 : PALE;
+      const opacity = lit === undefined || lit === group ? 1 : DIMMED_OPACITY;
       return grayed[owner] === true ? unservedColor(owner, opacity) : colours.of(group, opacity);
     }),
   );
   context.scale(scale, scale);
   context.imageSmoothingEnabled = false;
-  context.drawImage(renderBitmap(grid, map, inks, cell > 1 ? moved : []), 0, 0, width, height);
+  context.drawImage(renderBitmap(grid, map, pixelColors, cell > 1 ? moved : []), 0, 0, width, height);
   if (gap > 0) {
     for (let x = cell - gap; x < width; x += cell) context.clearRect(x, 0, gap, height);
     for (let y = cell - gap; y < height; y += cell) context.clearRect(0, y, width, gap);
@@ -117,14 +117,14 @@ function toPixelColors(styles: readonly string[]): Uint32Array {
 function renderBitmap(
   { columns, rows }: ShardGrid,
   { ownerOf, shardCount }: ShardMapState,
-  inks: Uint32Array,
+  pixelColors: Uint32Array,
   low: readonly number[],
 ): OffscreenCanvas {
   const image = new ImageData(columns, 2 * rows);
   const pixels = new Uint32Array(image.data.buffer);
   const upperOf = (shard: number): number => 2 * shard - (shard % columns);
   for (let shard = 0; shard < shardCount; shard++) {
-    const ink = inks[ownerOf[shard] ?? 0] ?? 0;
+    const ink = pixelColors[ownerOf[shard] ?? 0] ?? 0;
     pixels[upperOf(shard)] = ink;
     pixels[upperOf(shard) + columns] = ink;
   }

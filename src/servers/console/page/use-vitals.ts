@@ -7,7 +7,7 @@ import { fetchFromNode } from './calls.ts';
 /** The query string must stay short, because a node accepts only 8 KiB of headers. */
 const QUERY_LENGTH_MAX = 4_000;
 /** How long to keep a member's vitals after it is no longer visible. */
-const KEPT_MS = 120_000;
+const CACHE_TTL_MS = 120_000;
 const NONE: KnownVitals = new Map();
 
 /**
@@ -21,7 +21,7 @@ export function useVitals(names: readonly string[], everyMs: number): KnownVital
     async () => {
       const fetched = query === '' ? { members: [] } : await fetchFromNode<VitalsMessage>(`console/vitals?${query}`);
       const now = performance.now();
-      answers.current = [...answers.current.filter(({ at }) => now - at < KEPT_MS), { ...fetched, at: now }];
+      answers.current = [...answers.current.filter(({ at }) => now - at < CACHE_TTL_MS), { ...fetched, at: now }];
       return new Map(answers.current.flatMap(({ members }) => members));
     },
     { inputs: [query], everyMs },

@@ -2,7 +2,7 @@
  * A snapshot of the cluster state as seen by the page. It is immutable, because the page keeps earlier snapshots as
  * history.
  */
-import { type ClusterFacts, DOUBT_MS, factsFromTags } from '../../../model/verdict.ts';
+import { type ClusterFacts, FAILURE_CONFIRMATION_MS, factsFromTags } from '../../../model/verdict.ts';
 import { NO_STANDBY } from '../../../model/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
 
@@ -63,7 +63,7 @@ function trackEmptiedOwners(
   now: number,
 ): ReadonlyMap<string, number> {
   const owning = new Set(owningNodes(map));
-  const still = [...bare].filter(([node, since]) => !owning.has(node) && now - since < DOUBT_MS);
+  const still = [...bare].filter(([node, since]) => !owning.has(node) && now - since < FAILURE_CONFIRMATION_MS);
   const added = old === undefined ? [] : emptiedOwners(old, map).map((node) => [node, now] as const);
   return new Map([...still, ...added]);
 }
@@ -150,7 +150,7 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
         isVoter: voters.has(name),
         ...factsFromTags((tag) => tags[tag]),
         ...(status === 'alive' &&
-          now - (bare.get(name) ?? Number.NEGATIVE_INFINITY) < DOUBT_MS && { isDoubtful: true }),
+          now - (bare.get(name) ?? Number.NEGATIVE_INFINITY) < FAILURE_CONFIRMATION_MS && { isDoubtful: true }),
       })),
       ...unknownVoters.map((name) => ({ name, status: '' as const, isVoter: true, room: '', ailment: '' })),
     ],

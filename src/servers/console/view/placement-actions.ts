@@ -102,7 +102,7 @@ export function endResizeAction(how: 'done' | 'abort', next: number): Action {
   );
 }
 
-export interface WantedPause {
+export interface PauseParameters {
   readonly holder: string;
   readonly reason: string;
   /** The duration as text, such as `2h`. */
@@ -110,7 +110,7 @@ export interface WantedPause {
   readonly forMs: number;
 }
 
-export function pauseAction({ holder, reason, time, forMs }: WantedPause): Action {
+export function pauseAction({ holder, reason, time, forMs }: PauseParameters): Action {
   return {
     name: 'Pause moves',
     right: 'operate',

@@ -160,7 +160,7 @@ async function answer(call: HttpCall, options: GatewayOptions, read: () => Promi
 /** Rejects unauthenticated callers before the body is read. Permissions are checked later by the method. */
 async function authenticate(call: HttpCall, access: AccessControl, kind: GrpcMethod['kind']): Promise<void> {
   const sent = callerOf(call.peer, (name) => call.metadata.get(name));
-  const caller = kind === 'stream' ? access.lasting(sent) : sent;
+  const caller = kind === 'stream' ? access.forStream(sent) : sent;
   if (access.refusal(caller, { kind: 'known' })?.kind !== 'unknown') return;
   await access.settle(caller);
   const refusal = access.refusal(caller, { kind: 'known' });

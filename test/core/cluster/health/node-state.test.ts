@@ -41,7 +41,7 @@ function nodeState(changes: Partial<NodeStateInput> = {}): NodeStateInput {
     answers: () => true,
     isExcluded: false,
     isApplicationDown: false,
-    lackingVersion: undefined,
+    requiredVersion: undefined,
     conflict: undefined,
     dataDir: undefined,
     etcd: undefined,
@@ -146,7 +146,7 @@ describe('the waiting status', () => {
   });
 
   it('names the required version if a voter has refused to send the log', () => {
-    const waiting = deriveWaiting(nodeState({ leader: undefined, lackingVersion: '0.9.0' }));
+    const waiting = deriveWaiting(nodeState({ leader: undefined, requiredVersion: '0.9.0' }));
     assert.match(
       waiting?.advice ?? '',
       /cannot read the cluster's log: install version 0\.9\.0 or newer on this node$/,

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { wrongSender } from '../../../../src/core/cluster/peers/sender-permissions.ts';
+import { checkSenderPermission } from '../../../../src/core/cluster/peers/sender-permissions.ts';
 import type { LogIndex, MemberId, NodeId } from '../../../../src/model/ids.ts';
 import type { NodeKind } from '../../../../src/model/node-state.ts';
 import { encodeKvItem, type KvItem } from '../../../../src/wire/kv/batch.ts';
-import type { CarriedRequest } from '../../../../src/wire/kv/request.ts';
+import type { ForwardedKvRequest } from '../../../../src/wire/kv/request.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
 
 const N2 = 'n2' as NodeId;
@@ -18,7 +18,7 @@ function reason(role: NodeKind, message: PeerMessage, nodeId: NodeId | undefined
     from: 'n2@0000000000000002' as MemberId,
     to: 'n1@0000000000000001' as MemberId,
   };
-  return wrongSender({ ...frame, message }, { role, nodeId });
+  return checkSenderPermission({ ...frame, message }, { role, nodeId });
 }
 
 describe("a node's certificate", () => {
@@ -31,7 +31,7 @@ describe("a node's certificate", () => {
   });
 
   it('grants key access to shard-owning roles, and lets a non-member read the users to authenticate callers', () => {
-    const asks = (request: CarriedRequest): PeerMessage => ({
+    const asks = (request: ForwardedKvRequest): PeerMessage => ({
       kind: 'kvRequests',
       hops: 0,
       asks: [{ id: 1, request }],
@@ -64,7 +64,7 @@ describe("a node's certificate", () => {
 
   it("does not restrict the sender's name if it contains no node ID", () => {
     assert.equal(
-      wrongSender(
+      checkSenderPermission(
         {
           clusterId: undefined,
           from: 'n2@0000000000000002' as MemberId,

@@ -212,7 +212,7 @@ describe('a node whose version supports some features but not the newest', () =>
     );
     assert.deepEqual(sent, [{ kind: 'response', id: 0, answer: { kind: 'tooOld', since: '0.9.0' } }]);
     features.onTooOld('0.9.0', 100);
-    assert.deepEqual([features.lacking(101), features.lacking(60_000)], ['0.9.0', undefined]);
+    assert.deepEqual([features.requiredUpgrade(101), features.requiredUpgrade(60_000)], ['0.9.0', undefined]);
   });
 });
 

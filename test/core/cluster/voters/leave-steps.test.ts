@@ -55,7 +55,7 @@ describe('a graceful stop', () => {
   });
 
   it('retries early if that is likely to help, but only once', () => {
-    const [leaving, drained] = [newLeave(), { ...BUSY, mustDrain: false, askAgainAt: 100 }];
+    const [leaving, drained] = [newLeave(), { ...BUSY, mustDrain: false, earlyRetryAt: 100 }];
     assert.deepEqual(leaving.evaluate(drained, 0), ['askToRetire']);
     assert.deepEqual(leaving.evaluate(drained, 1), []);
     assert.equal(leaving.nextDeadline(), 100);

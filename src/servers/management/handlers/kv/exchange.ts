@@ -35,7 +35,7 @@ const BUSY: KvTold = errorAnswer(new BusyError(`${OPEN_MAX} requests are already
  * Responses are batched into messages of up to about this size. Messages are encoded one at a time, as the client reads
  * them.
  */
-const SHARED_BYTES_MAX = 1024 * 1024;
+const BATCH_BYTES_MAX = 1024 * 1024;
 /** The estimated encoding overhead per response and per key-value pair. */
 const OVERHEAD_BYTES = 32;
 
@@ -73,7 +73,7 @@ class Exchange {
   constructor(context: HandlerContext, call: Call, leave: () => void) {
     this.#context = context;
     this.#call = call;
-    this.#caller = context.access.lasting(callerOf(call, call.metadata, context.identity));
+    this.#caller = context.access.forStream(callerOf(call, call.metadata, context.identity));
     this.#leave = leave;
     const fail = (): unknown => call.emit('error', INTERNAL_ERROR);
     this.#flushSafely = contained(context.reportFailure, METHOD, () => this.#flush(), fail);
@@ -179,7 +179,7 @@ function splitBySize(answers: readonly KvTold[]): KvTold[][] {
     );
     if (messages.length === 0 || bytes > bytesLeft) {
       messages.push([]);
-      bytesLeft = SHARED_BYTES_MAX;
+      bytesLeft = BATCH_BYTES_MAX;
     }
     messages.at(-1)?.push(answer);
     bytesLeft -= bytes;

@@ -3,7 +3,7 @@ import type { KvAsk__Output } from '../../../../gen/funk/v1/KvAsk.ts';
 import type { KvTold } from '../../../../gen/funk/v1/KvTold.ts';
 import { toKvResponseMessage } from '../../../../api/management/kv-replies.ts';
 import { fromKvRequestMessage } from '../../../../api/management/kv-requests.ts';
-import { leftMsUntil } from '../../../../io/deadlines.ts';
+import { remainingMsUntil } from '../../../../io/deadlines.ts';
 import { askKv } from '../../guarded-kv.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
@@ -11,7 +11,7 @@ import type { HandlerContext, UnaryCall } from '../../rpc.ts';
  * The fraction of the caller's remaining time that the request may spend waiting for a leader, so that a rejection
  * still arrives before the deadline.
  */
-const LEADER_WAIT_PART = 0.8;
+const LEADER_WAIT_FRACTION = 0.8;
 
 export async function perform(
   context: HandlerContext,
@@ -21,6 +21,6 @@ export async function perform(
   const request = fromKvRequestMessage(ask);
   return toKvResponseMessage(
     request,
-    await askKv(context, caller, request, { signal, leaderWaitMs: LEADER_WAIT_PART * leftMsUntil(deadline) }),
+    await askKv(context, caller, request, { signal, leaderWaitMs: LEADER_WAIT_FRACTION * remainingMsUntil(deadline) }),
   );
 }

@@ -7,7 +7,7 @@ import type { StepDownResponse } from '../../../../gen/funk/v1/StepDownResponse.
 import { atLeader } from '../../leader-forwarder.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
-export function stepDownFromLeading(
+export function stepDownAsLeader(
   context: HandlerContext,
   call: UnaryCall<StepDownRequest__Output>,
 ): Promise<StepDownResponse> {

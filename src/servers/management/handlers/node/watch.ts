@@ -37,7 +37,7 @@ export function watch(
 ): handleServerStreamingCall<WatchRequest__Output, WatchResponse> {
   return (call) => {
     const { access } = context;
-    const caller = access.lasting(callerOf(call, call.metadata, context.identity));
+    const caller = access.forStream(callerOf(call, call.metadata, context.identity));
     const watcher = new Watcher(context, call, limits.stalledMsMax ?? STALLED_MS_MAX);
     const leave = streams.enter({ end: () => watcher.end(new StoppedError('the node is stopping')) });
     if (leave === undefined) {
@@ -156,7 +156,7 @@ class Watcher {
       const view = handle.view();
       this.#shown = view;
       let isOpen = true;
-      for (const message of this.#state.bringUpTo(view, handle.now())) isOpen = this.#call.write(message);
+      for (const message of this.#state.updateTo(view, handle.now())) isOpen = this.#call.write(message);
       if (!isOpen) this.#blockedSince = performance.now();
     } catch (error) {
       reportIfUnexpected(this.#context, METHOD, error);

@@ -17,7 +17,7 @@ export async function finishSecuring(
     );
   if (securing.notReady !== undefined) {
     await access.settle(caller);
-    if (!access.standingOf(caller).rights.includes('admin'))
+    if (!access.principalOf(caller).rights.includes('admin'))
       throw new RefusedError(
         'you would be locked out: present an admin credential, such as the one that ' +
           "the first node wrote to its user's ~/.config/funkctl",

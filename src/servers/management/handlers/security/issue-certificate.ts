@@ -69,7 +69,7 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
     now: new SystemClock().wall(),
     ...(issuer.lifeMs !== undefined && { lifeMs: issuer.lifeMs }),
   });
-  if (token?.isForOneUse === true) await spend(store, token);
+  if (token?.isForOneUse === true) await consumeToken(store, token);
   access.record({ ...call.caller, identity: named }, METHOD, undefined);
   const isNode = named.kind === 'node';
   const isVoter = isNode && named.role === 'voter';
@@ -155,10 +155,10 @@ function identityFor(
   if (!isNodeId(nodeId))
     throw new InvalidRequestError('a node id must consist of 1 to 64 letters, digits, "-", "." and "_"');
   // Without this check, the token's bearer could impersonate a running node.
-  const namesake = handle.view().members.find(({ name }) => name === nodeId);
-  if (namesake?.isRemoved === true)
+  const existingMember = handle.view().members.find(({ name }) => name === nodeId);
+  if (existingMember?.isRemoved === true)
     throw new RefusedError(`the removed node ${nodeId} is still running: stop it first`);
-  if (namesake?.status === 'alive')
+  if (existingMember?.status === 'alive')
     throw new RefusedError(
       `a node named ${nodeId} is already running in this cluster: give the new node a different --node-id`,
     );
@@ -175,7 +175,7 @@ function identityFor(
 /**
  * Consumes a single-use token. If two requests race, the second one finds the token already deleted and is rejected.
  */
-async function spend(store: StoreAccess, { id }: AccessToken): Promise<void> {
+async function consumeToken(store: StoreAccess, { id }: AccessToken): Promise<void> {
   try {
     await changeAuth(store, { kind: 'deleteToken', id });
   } catch (error) {

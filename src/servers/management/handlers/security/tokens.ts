@@ -42,8 +42,8 @@ export async function createToken(
   const now = new SystemClock().wall();
   // Delete expired tokens here, because they are not cleaned up anywhere else.
   for (const token of auth.tokens) if (token.endsAt <= now) await revoke(store, token.id);
-  const { text, ...made } = newToken(authorityOf(identity));
-  const token = { ...made, use, endsAt: now + lastsMs, isForOneUse: request.isForOneUse };
+  const { text, ...tokenFields } = newToken(authorityOf(identity));
+  const token = { ...tokenFields, use, endsAt: now + lastsMs, isForOneUse: request.isForOneUse };
   await changeAuth(store, { kind: 'addToken', token });
   return { token: text, created: toTokenMessage(token, now) };
 }

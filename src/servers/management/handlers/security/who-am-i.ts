@@ -13,7 +13,7 @@ export async function whoAmI(
   { caller }: UnaryCall<WhoAmIRequest__Output>,
 ): Promise<WhoAmIResponse> {
   await access.settle(caller);
-  const { user = '', node = '', shown, endsAt, rights, roles, permissions } = access.standingOf(caller);
+  const { user = '', node = '', shown, endsAt, rights, roles, permissions } = access.principalOf(caller);
   return {
     isEnforced: access.isEnforced,
     user,
