@@ -10,8 +10,8 @@ export interface NodeStorage {
   readonly memberId: MemberId;
   readonly log: LogStore;
   /**
-   * The clusters that were abandoned by earlier members that used this storage, each of which was its cluster's only
-   * voter.
+   * Clusters abandoned by members that previously used this storage. Each of those members was the only voter in its
+   * cluster.
    */
   readonly abandonedClusters: readonly AbandonedCluster[];
   /** Whether the latest configuration in the log lists this member as a voter. */
