@@ -12,7 +12,7 @@ function show(change: WatchChange): void {
   switch (change.kind) {
     case 'status': {
       const { nodeId, state, role, leaderId } = change.status;
-      say(`status: ${nodeId} is ${state}, ${role}; leader ${leaderId === '' ? 'unknown' : leaderId}`);
+      say(`status: ${nodeId} is ${state}, role: ${role}, leader: ${leaderId === '' ? 'unknown' : leaderId}`);
       return;
     }
     case 'members':
@@ -22,11 +22,11 @@ function show(change: WatchChange): void {
       say(`member: ${change.member.name} ${change.member.serfState}, ${change.member.role}`);
       return;
     case 'memberRemoved':
-      say(`member: ${change.name} forgotten`);
+      say(`member: ${change.name} removed`);
       return;
     case 'shardMap': {
       const { version, owners } = change.shardMap;
-      say(`map ${version}: ${owners.map((owner) => `${owner.nodeId} ${owner.shardCount}`).join(', ')}`);
+      say(`shard map ${version}: ${owners.map((owner) => `${owner.nodeId} ${owner.shardCount}`).join(', ')}`);
       return;
     }
     case 'notice':
@@ -46,7 +46,7 @@ async function watch(address: string): Promise<number> {
     try {
       const shard = 4711;
       const { owned, epoch, nodeId } = await client.owns(shard);
-      say(`shard ${shard}: ${owned ? `served by ${nodeId}, token ${epoch}` : `not served by ${nodeId}`}`);
+      say(`shard ${shard}: ${owned ? `served by ${nodeId}, fencing token ${epoch}` : `not served by ${nodeId}`}`);
       for await (const change of client.watch({ signal: aborter.signal })) show(change);
       return 0;
     } finally {

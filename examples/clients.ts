@@ -65,13 +65,14 @@ await a.start();
 const serverOfA = await serve(a);
 const gossip = a.view().endpoints.get('ep.serf');
 const management = a.view().endpoints.get('ep.clusterfunk.management');
-if (gossip === undefined || management === undefined) throw new Error('a started node must have this endpoint');
+if (gossip === undefined || management === undefined)
+  throw new Error('the node has started but has not published its endpoints');
 
 // The client starts with one address and discovers the others.
 await using reader = openClusterReader(formatEndpoint(management));
 const first = await reader.waitForEndpoint('web', { signal: timeoutSignal });
 say(`client: ${first.node} serves ep.web`);
-const stopObserving = reader.observeEndpoints(({ change, node, name }) => say(`client: ${name} of ${node} ${change}`), {
+const stopObserving = reader.observeEndpoints(({ change, node, name }) => say(`client: ${name} ${change} on ${node}`), {
   name: 'web',
 });
 
@@ -85,11 +86,11 @@ const web = shardFetch({ source: reader, endpoint: 'web' });
 async function requestAllKeys(): Promise<Set<string>> {
   const owners = new Set<string>();
   for (const key of KEYS) {
-    const answer = await web.fetch(`/${encodeURIComponent(key)}`, {
+    const response = await web.fetch(`/${encodeURIComponent(key)}`, {
       shardOf: (count) => shardOfString(key, count),
       signal: timeoutSignal,
     });
-    const text = await answer.text();
+    const text = await response.text();
     say(`client: ${text}`);
     owners.add(text.slice(-1));
   }
@@ -101,7 +102,7 @@ say(`client: ${(await requestAllKeys()).size} nodes responded`);
 await a.stop();
 serverOfA.close();
 serverOfA.closeAllConnections();
-say(`client: ${(await requestAllKeys()).size} node serves all requests`);
+say(`client: ${(await requestAllKeys()).size} node served all requests`);
 stopObserving();
 await reader.close();
 await b.stop();

@@ -32,7 +32,7 @@ async function startAndWait(node: FunkNode, nodes: number): Promise<void> {
   await node.start();
   // With RxJS, an exception thrown by a subscriber terminates the process, so subscribers must catch their own errors.
   node.streams.states.subscribe((state) => say(`${node.id}: ${state}`));
-  node.streams.shardMaps.subscribe((shards) => say(`${node.id}: map ${shards.version}, ${formatShares(shards)}`));
+  node.streams.shardMaps.subscribe((shards) => say(`${node.id}: shard map ${shards.version}: ${formatShares(shards)}`));
   const settled = node.streams.states.pipe(
     filter((state) => state === 'Operational' && node.view().shardMap?.owners.length === nodes),
     map(() => undefined),
@@ -46,7 +46,7 @@ async function startAndWait(node: FunkNode, nodes: number): Promise<void> {
  */
 function handle(node: FunkNode, shard: number): void {
   const ownership = node.owns(shard);
-  if (ownership !== undefined) say(`${node.id}: serves shard ${shard}, token ${ownership.epoch}`);
+  if (ownership !== undefined) say(`${node.id}: serving shard ${shard} with fencing token ${ownership.epoch}`);
   else say(`${node.id}: shard ${shard} belongs to ${node.shards.ownerOf(shard) ?? 'no node yet'}`);
 }
 
@@ -60,7 +60,7 @@ await startAndWait(a, 1);
 handle(a, SHARD);
 
 const gossip = a.view().endpoints.get('ep.serf');
-if (gossip === undefined) throw new Error('a started node must have this endpoint');
+if (gossip === undefined) throw new Error('the node has started but has not published its endpoints');
 const b = new FunkNode({ ...common, nodeId: 'b', join: formatEndpoint(gossip) });
 await startAndWait(b, 2);
 handle(a, SHARD);
@@ -71,7 +71,7 @@ const known = b.streams.members.pipe(filter(() => b.endpoints('shop').size > 0))
 const published = firstValueFrom(known.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
 await a.setEndpoint('shop', { host: '127.0.0.1', port: 8080 });
 await published;
-for (const [node, endpoint] of b.endpoints('shop')) say(`b: ep.shop of ${node} is ${formatEndpoint(endpoint)}`);
+for (const [node, endpoint] of b.endpoints('shop')) say(`b: ep.shop on ${node} is at ${formatEndpoint(endpoint)}`);
 
 // A graceful stop first moves the shards and leadership to b.
 await a.stop();

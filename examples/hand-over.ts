@@ -56,7 +56,7 @@ class Service {
           this.#counters.set(shard, { epoch, value });
         }
         say(
-          `${this.name}: acquired ${shards.length} shards with token ${epoch}, ${handedOver} of them with state from the previous owner`,
+          `${this.name}: acquired ${shards.length} shards with fencing token ${epoch}, ${handedOver} of them with state from the previous owner`,
         );
       },
       onRelease: async (_shards, _deadlineMs, release) => {
@@ -81,7 +81,7 @@ function countAll(services: readonly Service[]): string {
   const values = Array.from({ length: SHARDS }, (_, shard) => {
     for (const service of services) {
       const value = service.count(shard);
-      if (value !== undefined) return `${service.name}${value}`;
+      if (value !== undefined) return `${service.name}=${value}`;
     }
     return '-';
   });
@@ -104,20 +104,20 @@ const common: NodeOptions = {
 const a = new Service('a', { ...common, bootstrap: true });
 await a.node.start();
 await allServed([a]);
-say(`counted: ${countAll([a])}`);
+say(`counters: ${countAll([a])}`);
 
 const gossip = a.node.view().endpoints.get('ep.serf');
-if (gossip === undefined) throw new Error('a started node must have this endpoint');
+if (gossip === undefined) throw new Error('the node has started but has not published its endpoints');
 const b = new Service('b', { ...common, join: formatEndpoint(gossip) });
 await b.node.start();
 const hasHalf = b.node.streams.shardMaps.pipe(filter((map) => map.owners.length === 2));
 await firstValueFrom(hasHalf.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
 await allServed([a, b]);
-say(`counted: ${countAll([a, b])}`);
+say(`counters: ${countAll([a, b])}`);
 
 // A graceful stop first hands over all shards.
 await a.node.stop();
 await allServed([b]);
-say(`counted: ${countAll([b])}`);
+say(`counters: ${countAll([b])}`);
 await b.node.stop();
 say('done');

@@ -24,8 +24,8 @@ async function semaphore(): Promise<void> {
 }
 
 async function readWriteLock(): Promise<void> {
-  await using reading = await shared.readLock('catalog');
-  await work('read the catalog', reading.signal);
+  await using readLock = await shared.readLock('catalog');
+  await work('read the catalog', readLock.signal);
 }
 
 async function election(): Promise<void> {
@@ -39,20 +39,22 @@ async function election(): Promise<void> {
 
 async function singleton(): Promise<void> {
   const { promise: handled, resolve } = resolvable();
-  async function handleNextMail(token: number, signal: AbortSignal): Promise<void> {
+  async function handleNextEmail(token: number, signal: AbortSignal): Promise<void> {
     if (token > 0) await work('process an email', signal);
     resolve();
     await aborted(signal);
   }
   await using consumer = shared.singleton('mail-consumer', async ({ signal, token }) => {
-    while (!signal.aborted) await handleNextMail(token, signal);
+    while (!signal.aborted) await handleNextEmail(token, signal);
   });
   await handled;
-  console.log(`${consumer.name} runs here: ${consumer.held()}`);
+  console.log(`${consumer.name} is running in this process: ${consumer.held()}`);
 }
 
 async function once(): Promise<void> {
-  const { ranHere } = await shared.once('migration-7', ({ token, signal }) => work(`migrate under ${token}`, signal));
+  const { ranHere } = await shared.once('migration-7', ({ token, signal }) =>
+    work(`migrate with token ${token}`, signal),
+  );
   console.log(ranHere ? 'migrated' : 'already migrated');
 }
 
@@ -74,34 +76,34 @@ async function ephemeralKey(): Promise<void> {
 }
 
 async function serviceTracker(): Promise<void> {
-  await using announced = await shared.announce('search', '10.0.0.1:9200');
+  await using announcement = await shared.announce('search', '10.0.0.1:9200');
   for await (const instances of shared.track('search')) {
-    console.log(`search is at ${instances.map(({ text }) => text).join()}`);
+    console.log(`search instances: ${instances.map(({ text }) => text).join()}`);
     break;
   }
-  await announced.set('10.0.0.1:9201');
+  await announcement.set('10.0.0.1:9201');
 }
 
 async function healthMonitor(): Promise<void> {
   for await (const { state, reason } of shared.health({ everyMs: 5_000 })) {
-    console.log(`the store is ${state} ${reason}`);
+    console.log(`store health: ${state} ${reason}`);
     break;
   }
 }
 
 async function transaction(): Promise<void> {
-  const left = await shared.transaction(async (tx) => {
+  const remaining = await shared.transaction(async (tx) => {
     const stock = Number((await tx.get('stock/apples'))?.text ?? 10);
     if (stock > 0) tx.put('stock/apples', `${stock - 1}`);
     return stock - 1;
   });
-  console.log(`${left} apples are left`);
+  console.log(`apples remaining: ${remaining}`);
 }
 
 async function observer(): Promise<void> {
   const buying = setInterval(() => void transaction(), 200);
   for await (const change of shared.observe('stock/')) {
-    if (change.kind === 'list') console.log(`${change.entries.length} key initially`);
+    if (change.kind === 'list') console.log(`initial keys: ${change.entries.length}`);
     if (change.kind === 'put') console.log(`${change.entry.keyText} is ${change.entry.text}`);
     if (change.kind === 'put') break;
   }
@@ -110,35 +112,35 @@ async function observer(): Promise<void> {
 
 async function syncer(): Promise<void> {
   using stock = await shared.sync('stock/');
-  console.log(`apples here: ${stock.get('stock/apples')?.text}`);
+  console.log(`apples in stock: ${stock.get('stock/apples')?.text}`);
 }
 
 async function counter(): Promise<void> {
   const id = await shared.counter('orders').add();
-  console.log(`order ${id}`);
+  console.log(`order ID: ${id}`);
 }
 
 async function queue(): Promise<void> {
-  const send = (mail: QueueItem): Promise<void> => work(`send ${mail.text}`, mail.signal);
-  const mails = shared.queue('mails');
-  await mails.put('a letter to Ann');
-  for await (const mail of mails) {
-    await send(mail);
-    await mail.done();
+  const send = (email: QueueItem): Promise<void> => work(`send ${email.text}`, email.signal);
+  const emails = shared.queue('emails');
+  await emails.put('welcome email for Ann');
+  for await (const email of emails) {
+    await send(email);
+    await email.done();
     break;
   }
 }
 
 async function failedItems(): Promise<void> {
-  const send = (letter: QueueItem): Promise<void> => Promise.reject(new Error(`${letter.text} has no address`));
+  const send = (letter: QueueItem): Promise<void> => Promise.reject(new Error(`cannot deliver ${letter.text}`));
   const letters = shared.queue('letters', { maxAttempts: 1, onError: (error) => console.log(`${error}`) });
-  await letters.put('a letter to nobody');
+  await letters.put('unaddressed letter');
   for await (const letter of letters) {
     await send(letter).catch((error) => letter.fail(error));
     break;
   }
   for (const failed of await letters.failed()) {
-    console.log(`${failed.text} failed ${failed.attempts} times: ${failed.error}`);
+    console.log(`${failed.text} failed (attempts: ${failed.attempts}): ${failed.error}`);
     await failed.remove(); // or failed.retry()
   }
 }
@@ -147,7 +149,7 @@ async function barrier(): Promise<void> {
   const others = [1, 2].map(() => shared.barrier('load-test', 3));
   await shared.barrier('load-test', 3, { timeoutMs: 60_000 });
   await Promise.all(others);
-  console.log('all three have arrived');
+  console.log('all three participants reached the barrier');
 }
 
 function resolvable(): { readonly promise: Promise<void>; readonly resolve: () => void } {

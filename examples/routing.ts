@@ -56,7 +56,7 @@ class CounterNode {
         const count = (this.#counts.get(name) ?? 0) + 1;
         this.#counts.set(name, count);
         // Writes to a store should include the fencing token, to fence off an owner that was paused in the meantime.
-        response.end(`${this.node.id} has seen ${name} ${count} times, token ${ownership?.epoch}`);
+        response.end(`owner: ${this.node.id}, name: ${name}, count: ${count}, fencing token: ${ownership?.epoch}`);
       },
     );
     this.#server = createServer(handler).listen(0, '127.0.0.1');
@@ -78,10 +78,10 @@ class CounterNode {
   }
 }
 
-async function requestAllNames(through: CounterNode): Promise<void> {
+async function requestAllNames(entryNode: CounterNode): Promise<void> {
   for (const name of NAMES) {
-    const response = await fetch(`http://127.0.0.1:${through.port}/${encodeURIComponent(name)}`);
-    say(`through ${through.node.id}: ${response.status} ${await response.text()}`);
+    const response = await fetch(`http://127.0.0.1:${entryNode.port}/${encodeURIComponent(name)}`);
+    say(`via ${entryNode.node.id}: ${response.status} ${await response.text()}`);
   }
 }
 
@@ -90,7 +90,7 @@ await a.start(1);
 await requestAllNames(a);
 
 const gossip = a.node.view().endpoints.get('ep.serf');
-if (gossip === undefined) throw new Error('a started node must have this endpoint');
+if (gossip === undefined) throw new Error('the node has started but has not published its endpoints');
 const b = new CounterNode({ nodeId: 'b', join: formatEndpoint(gossip) });
 await b.start(2);
 await requestAllNames(a);

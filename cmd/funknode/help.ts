@@ -16,7 +16,7 @@ shards. Use funkctl to inspect and manage a running cluster.
 Examples:
   # A cluster on this machine: run this in several terminals
   funknode --zeroconf --interface 127.0.0.1
-  # A cluster on the local network, discovered by mDNS
+  # A cluster on the local network, discovered through mDNS
   funknode --zeroconf
   # A secured cluster: the first node prints the command that adds the others
   funknode --secure
@@ -62,18 +62,18 @@ const RARE_PROGRAM_OPTIONS: readonly Item[] = [
 /** The options that `--help` lists, each with a one-line summary. */
 const COMMON_OPTIONS: Readonly<Record<string, readonly (readonly [OptionKey, string])[]>> = {
   'Create or join a cluster': [
-    ['zeroconf', 'find the cluster by mDNS, or create it with the nodes found'],
+    ['zeroconf', 'discover the cluster through mDNS, or create it if necessary'],
     ['join', 'join through these nodes: addresses, DNS names or SRV names'],
     ['bootstrap', 'create a new cluster (first start of one node only)'],
-    ['bootstrapExpect', 'create a new cluster once this many nodes see each other'],
+    ['bootstrapExpect', 'create a new cluster once this many nodes find each other'],
     ['secure', 'create a cluster that requires TLS and credentials'],
-    ['token', 'join a secured cluster with this token, or token file'],
+    ['token', 'join a secured cluster with this token or token file'],
     ['clusterName', 'name of the cluster'],
     ['voters', 'number of Raft voters: 1, 3, 5 or 7'],
     ['shards', 'number of shards in a new cluster'],
   ],
   'This node': [
-    ['nodeId', 'unique name of this node'],
+    ['nodeId', 'unique name for this node'],
     ['role', 'voter, non-voter or non-member'],
     ['tag', 'publish a tag, such as zone=a; repeatable'],
     ['dataDir', 'directory for the Raft log, snapshots and the node ID'],

@@ -107,12 +107,14 @@ async function runScenario(running: Map<string, Service>): Promise<void> {
   await Promise.all([...running.values()].map((service) => service.ready()));
   const reader = openClusterReader([...running.values()].map(({ management }) => management));
   const first = await waitForMap(reader, NAMES);
-  say(`The cluster has formed: ${reader.leader} is the leader, ${first.shardCount} shards: ${shares(first)}.`);
+  say(
+    `The cluster has formed: ${reader.leader} is the leader, and the ${first.shardCount} shards are assigned: ${shares(first)}.`,
+  );
   await showForwarding(reader);
 
   const load = new Load(reader);
   say(
-    `\n${SESSIONS} sessions increment their counters ${values.rate} times a second over gRPC and HTTP. Each request goes to the session's owner.`,
+    `\nSending ${values.rate} increments per second to ${SESSIONS} sessions over gRPC and HTTP. Each request goes to the session's owner.`,
   );
   const line = new ProgressLine(3 * seconds * 1_000, () => ({ requests: load.samples.length, retries: load.retries }));
   const ended = load.run(SESSIONS, Number(values.rate));
@@ -152,7 +154,7 @@ async function showForwarding(reader: ClusterReader): Promise<void> {
   for (const [node, { host, port }] of reader.endpoints('counter-http')) {
     step += 1;
     const answer = await fetch(`http://${host}:${port}/counters/hello?step=${step}`, { method: 'POST' });
-    say(`  through ${node}: ${answer.status} ${await answer.text()}`);
+    say(`  via ${node}: ${answer.status} ${await answer.text()}`);
   }
 }
 
@@ -175,11 +177,14 @@ function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }
   say();
   say(
     groupTable([
-      { name: 'before', samples: samples.filter(({ at, tookMs }) => at + tookMs < killedAt) },
-      { name: `${victim} dies: unaffected shards`, samples: unmoved },
-      { name: `${victim} dies: shards it owned`, samples: death.filter(({ shard }) => lost.has(shard)) },
-      { name: `${victim} returns: unaffected shards`, samples: afterReturn.filter(({ shard }) => !gained.has(shard)) },
-      { name: `${victim} returns: shards it gets`, samples: afterReturn.filter(({ shard }) => gained.has(shard)) },
+      { name: 'before the failure', samples: samples.filter(({ at, tookMs }) => at + tookMs < killedAt) },
+      { name: `${victim} killed: unaffected shards`, samples: unmoved },
+      { name: `${victim} killed: its shards`, samples: death.filter(({ shard }) => lost.has(shard)) },
+      {
+        name: `${victim} restarted: unaffected shards`,
+        samples: afterReturn.filter(({ shard }) => !gained.has(shard)),
+      },
+      { name: `${victim} restarted: its new shards`, samples: afterReturn.filter(({ shard }) => gained.has(shard)) },
     ]),
   );
   say(`\n${nodeTable(samples)}\n`);
@@ -191,10 +196,10 @@ function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }
     0,
   );
   say(
-    `Requests ${samples.length}, retried ${load.retries}, failed ${failed.length}; for unaffected shards: failed ${failedUnmoved}.`,
+    `Requests: ${samples.length} sent, ${load.retries} retried, ${failed.length} failed (${failedUnmoved} on unaffected shards).`,
   );
   say(
-    `Result: ${sum} increments were acknowledged, the store holds ${stored}, and it rejected ${store.refused} with a stale fencing token.`,
+    `Result: ${sum} increments were acknowledged, the store holds ${stored}, and ${store.refused} writes were rejected for a stale fencing token.`,
   );
   for (const error of new Set(failed.slice(0, 5).map((sample) => sample.error))) say(`  ${error}`);
   if (failedUnmoved > 0 || sum !== stored) process.exitCode = 1;

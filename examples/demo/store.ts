@@ -49,7 +49,7 @@ export class Store {
     const newest = this.#tokens.get(shard) ?? 0;
     if (token < newest) {
       this.refused += 1;
-      return { status: 409, body: { error: `token ${token} of shard ${shard} is older than ${newest}` } };
+      return { status: 409, body: { error: `token ${token} for shard ${shard} is older than ${newest}` } };
     }
     this.#tokens.set(shard, token);
     if (value !== undefined && step !== undefined) this.sessions.set(session, { value, step });

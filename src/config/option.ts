@@ -92,7 +92,7 @@ export function durationOption(range: Range, defaultMs: number, described: Descr
 }
 
 export function countsText([low, high]: Range): string {
-  return `a whole number from ${low} to ${high}`;
+  return high === low + 1 ? `${low} or ${high}` : `a whole number from ${low} to ${high}`;
 }
 
 export function durationsText([low, high]: Range): string {

@@ -99,7 +99,7 @@ describe('gossip tuning options', () => {
       ['4/8', '16/8'],
     );
     assert.deepEqual(problemsOf({ cidrsAllowed: ['10.0.0.0/8', '10.0.0.0'] }), [
-      'cidrsAllowed: "10.0.0.0/8,10.0.0.0" is not address/bits, or a comma-separated list ("10.0.0.0" is not a network)',
+      'cidrsAllowed: "10.0.0.0/8,10.0.0.0" is not a network in CIDR notation, or a comma-separated list ("10.0.0.0" is not a network)',
     ]);
     assert.deepEqual(problemsOf({ cidrsAllowed: ['10.0.0.0/8'] }), [
       "cidrsAllowed: 127.0.0.1, this node's gossip address, is not in any of these networks",

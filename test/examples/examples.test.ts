@@ -62,12 +62,12 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.equal(program.err, '', report);
     const lines = program.out.trimEnd().split('\n');
     assert.ok(lines.includes('a: Operational'), report);
-    assert.match(program.out, /^a: serves shard 4711, token \d+$/m);
-    assert.match(program.out, /^a: map \d+, a 5000, b 5000$/m);
-    assert.ok(lines.includes('b: ep.shop of a is 127.0.0.1:8080'), report);
+    assert.match(program.out, /^a: serving shard 4711 with fencing token \d+$/m);
+    assert.match(program.out, /^a: shard map \d+: a 5000, b 5000$/m);
+    assert.ok(lines.includes('b: ep.shop on a is at 127.0.0.1:8080'), report);
     assert.ok(lines.includes('a: Stopping'), report);
     // The last line about the shard comes from its new owner, with a new token.
-    const tokens = [...program.out.matchAll(/^(\w): serves shard 4711, token (\d+)$/gm)];
+    const tokens = [...program.out.matchAll(/^(\w): serving shard 4711 with fencing token (\d+)$/gm)];
     assert.equal(tokens.at(-1)?.[1], 'b', report);
     assert.ok(lines.includes('a: releasing 5000 shards'), report);
     assert.ok(lines.includes('done'), report);
@@ -78,11 +78,18 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     const code = await program.ended;
     const report = `${program.out}\n${program.err}`;
     assert.deepEqual([code, program.err], [0, ''], report);
-    const counted = [...program.out.matchAll(/^counted: (.*)$/gm)].map((match) => match[1]);
-    assert.deepEqual([counted[0], counted[2]], ['a1 a1 a1 a1 a1 a1 a1 a1', 'b3 b3 b3 b3 b3 b3 b3 b3'], report);
-    assert.match(counted[1] ?? '', /^(?:[ab]2 ?){8}$/, report);
+    const counted = [...program.out.matchAll(/^counters: (.*)$/gm)].map((match) => match[1]);
+    assert.deepEqual(
+      [counted[0], counted[2]],
+      ['a=1 a=1 a=1 a=1 a=1 a=1 a=1 a=1', 'b=3 b=3 b=3 b=3 b=3 b=3 b=3 b=3'],
+      report,
+    );
+    assert.match(counted[1] ?? '', /^(?:[ab]=2 ?){8}$/, report);
     assert.match(program.out, /^a: releasing 4 shards to b$/m);
-    assert.match(program.out, /^b: acquired 4 shards with token \d+, 4 of them with state from the previous owner$/m);
+    assert.match(
+      program.out,
+      /^b: acquired 4 shards with fencing token \d+, 4 of them with state from the previous owner$/m,
+    );
   });
 
   it('routing: any node accepts any request, and the owner responds', async () => {
@@ -91,7 +98,9 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     const report = `${program.out}\n${program.err}`;
     assert.equal(code, 0, report);
     assert.equal(program.err, '', report);
-    const answers = [...program.out.matchAll(/^through (\w): 200 (\w) has seen \w+ \d+ times, token \d+$/gm)];
+    const answers = [
+      ...program.out.matchAll(/^via (\w): 200 owner: (\w), name: \w+, count: \d+, fencing token: \d+$/gm),
+    ];
     assert.equal(answers.length, 16, report);
     const byOwner = (through: string, at: number): string[] =>
       answers.slice(at, at + 4).map(([, entered, owner]) => (entered === through ? (owner as string) : 'nobody'));
@@ -120,7 +129,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
       await program.printed('synced:');
       await program.printed('watched 10000');
     }
-    assert.match(patient.out, /^status: watched is \w+, \w+; leader /m);
+    assert.match(patient.out, /^status: watched is \w+, role: \w+, leader: /m);
     assert.match(patient.out, /^member: watched alive, \w+$/m);
 
     brief.interrupt();
@@ -137,9 +146,9 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.equal(code, 0, report);
     assert.equal(program.err, '', report);
     const lines = program.out.trimEnd().split('\n');
-    for (const line of ['client: a serves ep.web', 'client: ep.web of b added', 'client: 2 nodes responded'])
+    for (const line of ['client: a serves ep.web', 'client: ep.web added on b', 'client: 2 nodes responded'])
       assert.ok(lines.includes(line), report);
-    assert.ok(lines.includes('client: 1 node serves all requests'), report);
+    assert.ok(lines.includes('client: 1 node served all requests'), report);
     assert.equal(lines.filter((line) => line.endsWith(' is served by b')).length > 6, true, report);
     assert.equal(lines.at(-1), 'done', report);
   });

@@ -17,17 +17,17 @@ const HEAD = `# funknode options
 
 Every option can be set by a flag, an environment variable, or a key in the YAML file named by \`--config\` (or \`FUNKNODE_CONFIG\`).
 Flags override the environment, the environment overrides the file, and the file overrides the default. \`funknode config\` prints
-the effective settings and the source of each; add \`--json\` for scripts. An invalid value or an unknown key prevents startup with
-exit code 78, and all problems are reported together. An unknown flag is a usage error (exit code 2). An unknown \`FUNKNODE_\`
+the effective settings and where each one came from; add \`--json\` for scripts. If a value is invalid or a key is unknown,
+the node reports all such problems and exits with code 78. An unknown flag is a usage error (exit code 2). An unknown \`FUNKNODE_\`
 variable only causes a warning.
 
-- Switches accept \`=true\`, \`=false\` and the prefix \`--no-\`.
+- Boolean flags can be written as \`--zeroconf\`, \`--zeroconf=true\`, \`--zeroconf=false\` or \`--no-zeroconf\`.
 - Durations use the units \`ms\`, \`s\`, \`m\`, \`h\` and \`d\`, which can be combined from largest to smallest: \`150ms\`, \`2s\`, \`1h30m\`, \`7d\`.
-  A number without a unit is an error here; \`funkctl\` reads it as seconds, and the library as milliseconds.
+  \`funknode\` rejects a number without a unit, whereas \`funkctl\` treats it as seconds and the library treats it as milliseconds.
 - A repeatable option also accepts a comma-separated list, or a list in YAML.
 - An endpoint can be written as \`host:port\` or \`http://host:port\`.
 
-Many [option names of Serf, clusterfunk, etcd and Easegress](#other-names) work too.
+Many option names from Serf, clusterfunk, etcd and Easegress are accepted as [aliases](#other-names).
 `;
 
 const OTHER_NAMES = `
@@ -35,7 +35,7 @@ const OTHER_NAMES = `
 
 These aliases work as flags, environment variables and YAML keys. \`--help-all\` does not list them.
 
-| name | option |
+| alias | equivalent option |
 |---|---|
 `;
 
@@ -88,11 +88,30 @@ function formatFlag(name: string, meta: OptionMeta): string {
   return meta.valueName === undefined ? `\`--${name}\`` : `\`--${name} ${meta.valueName}\``;
 }
 
+/** Matches a list of keywords, such as `auto, text or json`. A keyword may be followed by its alias in parentheses. */
+const CHOICES = /^[a-z-]+(?: \(\w+\))?(?:(?:,| or) [a-z-]+(?: \(\w+\))?)+$/u;
+const PATH = /^a (?:file|directory|path)$/u;
+
+/** Formats keywords as code, so that they do not read as ordinary words. */
+function formatChoices(text: string): string {
+  if (text.includes('"')) return formatCode(text);
+  return text.replace(/[a-z-]+/gu, (word) => (word === 'or' ? word : `\`${word}\``)).replaceAll('(', '(alias ');
+}
+
+/** Formats flags and quoted values as code. Existing code spans are left unchanged. */
+function formatCode(text: string): string {
+  return text.replace(/`[^`]*`|"([^" ]+)"|--[a-z-]+(?: (?:lan|steady)\b)?/gu, (match, quoted?: string) =>
+    match.startsWith('`') ? match : `\`${quoted ?? match}\``,
+  );
+}
+
 function formatDescription(meta: OptionMeta): string {
+  const isChoice = CHOICES.test(meta.expected);
+  const isObvious = meta.valueName === undefined || meta.idle !== undefined || PATH.test(meta.expected);
   const notes = [
-    `${capital(meta.text)}.`,
-    `Default: ${meta.fallback}.`,
-    meta.valueName === undefined ? '' : `Accepts ${meta.expected}.`,
+    `${capital(formatCode(meta.text))}.`,
+    `Default: ${isChoice ? formatChoices(meta.fallback) : formatCode(meta.fallback)}.`,
+    isObvious ? '' : `Accepts ${isChoice ? formatChoices(meta.expected) : formatCode(meta.expected)}.`,
     meta.isRepeatable === true ? 'Repeatable.' : '',
   ];
   return notes.filter((note) => note !== '').join(' ');

@@ -133,7 +133,7 @@ export function inspectionLines(found: Inspection): string[] {
     `node         ${found.nodeId}, stamp ${found.stamp}`,
     `cluster      ${founding?.clusterName ?? 'none'} ${found.clusterId ?? ''}`.trimEnd(),
     `last entry   ${last.index} of term ${last.term}`,
-    `committed    ${Math.max(found.commitHint, found.snapshotIndex ?? 0)} or more; ${found.uncertain} entries may not be committed`,
+    `committed    ${Math.max(found.commitHint, found.snapshotIndex ?? 0)} or more; ${formatEntryCount(found.uncertain)} may not be committed`,
     `term         ${found.term}`,
     `snapshot     ${found.snapshotIndex ?? 'none'}`,
     `shard map    ${found.shardMapVersion === 0 ? 'none' : `version ${found.shardMapVersion}`}`,
@@ -142,13 +142,17 @@ export function inspectionLines(found: Inspection): string[] {
   ];
 }
 
+function formatEntryCount(count: number): string {
+  return count === 1 ? '1 entry' : `${count} entries`;
+}
+
 function backupLines(backup: Backup): string[] {
   const { meta, takenBy, takenAt, ledBy, uncertain } = backup;
   const led = ledBy === '' ? 'without a leader' : `leader ${ledBy}`;
   return [
     `taken from   ${takenBy} at ${new Date(takenAt).toISOString()}, ${led}`,
     `cluster      ${backup.clusterName} ${meta.clusterId}`,
-    `last entry   ${meta.lastLog.index} of term ${meta.lastLog.term}; ${uncertain} entries may not be committed`,
+    `last entry   ${meta.lastLog.index} of term ${meta.lastLog.term}; ${formatEntryCount(uncertain)} may not be committed`,
     `shard map    ${backup.mapVersion === 0 ? 'none' : `version ${backup.mapVersion}`}, ${backup.shardCount} shards`,
     `voters       ${list(meta.configuration.voters)}`,
     `state        ${backup.image.length} bytes`,
@@ -170,7 +174,7 @@ function outcomeLines(outcome: Outcome, folder: string): string[] {
       : `it waits for ${firstLeader}, which will be the first leader`;
   return [
     `node ${nodeId} is ${role} of the new cluster ${clusterId}; ${start}`,
-    `it includes ${uncertain} entries that may not have been committed`,
+    `it includes ${formatEntryCount(uncertain)} that may not have been committed`,
     ...(replaces === undefined
       ? []
       : [`it replaces cluster ${replaces}: nodes of that cluster stop serving when they see it`]),

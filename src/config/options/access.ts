@@ -23,15 +23,15 @@ export interface AccessValues {
 export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
   auditFile: option(matching(/^.+$/).optional(), {
     group: 'Monitoring',
-    text: 'when authentication is enforced, write an audit log to this file: one JSON line, with the caller, for each denied request and each request that changes the cluster, its nodes or its users',
+    text: 'when authentication is enforced, write an audit log to this file. Each denied request, and each request that changes the cluster, its nodes or its users, is logged as one line of JSON that identifies the caller',
     expected: 'a file',
     valueName: 'file',
     fallback: "the node's log",
   }),
   consoleName: option(hostNames().default([]), {
     group: 'Monitoring',
-    text: "public host name (for example, a proxy's) that browsers may use to open the console without TLS; not needed for IP addresses or private network names",
-    expected: 'a host name such as ops.example.com, without scheme or port, or a comma-separated list',
+    text: 'public host name that browsers may use to open the console without TLS, such as the name of a proxy; not needed for IP addresses or private network names',
+    expected: 'a host name without a scheme or port (such as ops.example.com), or a comma-separated list',
     valueName: 'name',
     fallback: 'none',
     isRepeatable: true,

@@ -54,30 +54,30 @@ const CHECK = /^(?![\w.-]+:\d+(?:\/\S*)?$).*\S.*$/;
 export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
   appCheck: option(matching(CHECK).optional(), {
     group: 'Shards',
-    text: "health check for the application that runs alongside this node; while it fails, the node's shards are moved to other nodes",
-    expected: 'http://host:port/path, a command, or heartbeat',
+    text: "health check for the application that runs alongside this node; while the check is failing, the node's shards are moved to other nodes",
+    expected: 'an http://host:port/path URL, a command, or the word "heartbeat"',
     valueName: 'check',
     fallback: 'no check',
   }),
   appCheckInterval: durationOption([100, 600_000], 2_000, {
     group: 'Shards',
-    text: 'interval between application health checks, and the timeout for each check',
+    text: 'interval between application health checks, which is also the timeout for each check',
   }),
   appCheckPatience: countOption([2, 100], 3, {
     group: 'Shards',
-    text: 'number of consecutive failed checks before shards are moved off the node, and of successful checks before they are moved back',
+    text: 'number of consecutive checks that must fail before shards are moved off the node; the same number must succeed before they are moved back',
     renamedTo: 'app-check-threshold',
     aliases: [{ name: 'app-check-patience' }],
   }),
   deployment: option(matching(/^[A-Za-z0-9._+-]{1,64}$/).optional(), {
     group: 'Shards',
-    text: 'deployment that this node belongs to, such as a build number. During a rolling update, shards are moved only off nodes that stop, and go to the newest deployment. Higher numbers are newer; non-numeric names are ordered by when they first appear',
-    expected: 'a number, or a name of letters, digits, ".", "_", "+" and "-"',
+    text: 'deployment that this node belongs to, such as a build number. During a rolling update, shards move only when their node stops, and they go to nodes in the newest deployment. Higher numbers are newer; non-numeric names are ordered by when they first appear',
+    expected: 'a number, or a name containing only letters, digits, ".", "_", "+" and "-"',
     valueName: 'name',
     fallback: 'none',
   }),
   healthzLease: durationOption([0, 86_400_000], 0, {
     group: 'Monitoring',
-    text: 'make /healthz fail when this node has had no lease for this long, so that a supervisor restarts it; 0ms disables this',
+    text: 'make /healthz fail when this node has been without a lease for this long, so that a supervisor restarts the node; 0ms disables this check',
   }),
 };

@@ -51,26 +51,26 @@ export interface ClientValues {
 export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
   clientEndpoint: endpointOption(bindEndpoint().optional(), {
     text: 'listen address for etcd clients (gRPC, and JSON over HTTP)',
-    expected: 'host:port or :port, or one URL http://host:port',
-    fallback: `port ${DEFAULT_PORTS.client} on the interface, or any free port`,
+    expected: 'host:port, :port or a single http://host:port URL',
+    fallback: `port ${DEFAULT_PORTS.client} on the selected interface, or a free port if that one is in use`,
     alias: 'listen-client-urls',
   }),
   clientEndpointAdvertise: endpointOption(advertisedEndpoint().optional(), {
-    text: 'advertised address of the etcd endpoint, if it differs from the listen address (NAT, containers)',
-    expected: 'host:port or host, or one URL http://host:port',
+    text: 'advertised address of the etcd endpoint, if it differs from the listen address (for example, behind NAT or in a container)',
+    expected: 'host:port, host or a single http://host:port URL',
     fallback: 'the listen address',
     alias: 'advertise-client-urls',
   }),
   quotaBackendBytes: option(integerInRange(0, Number.MAX_SAFE_INTEGER).default(0), {
     group: 'Data',
-    text: "maximum total size of keys and values; use the same value on all nodes. Writes that exceed it are rejected until keys are deleted; 0 means the store's limit of 512 MiB",
+    text: 'maximum total size of keys and values; use the same value on all nodes. Writes that would exceed the quota are rejected until keys are deleted; 0 selects the built-in limit of 512 MiB',
     expected: 'a whole number of bytes',
     valueName: 'bytes',
     fallback: '0',
   }),
   clusterRequestTimeout: durationOption([100, 600_000], 4_000, {
     group: 'Data',
-    text: 'how long a key-value request waits for the cluster to have a leader before it fails',
+    text: 'how long a key-value request waits for a leader before the request fails',
   }),
 };
 

@@ -91,17 +91,17 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   clusterName: option(matching(NAME).default(DEFAULT_CLUSTER_NAME), {
     group: 'Cluster',
     text: 'name of the cluster; nodes with a different cluster name cannot join',
-    expected: 'a name of letters, digits, "-", "." and "_"',
+    expected: 'a name containing only letters, digits, "-", "." and "_"',
     valueName: 'name',
     fallback: DEFAULT_CLUSTER_NAME,
     aliases: [{ name: 'initial-cluster-token' }],
   }),
   nodeId: option((matching(NAME) as Schema<NodeId>).optional(), {
     group: 'Cluster',
-    text: 'unique name of this node',
-    expected: 'a name of at most 64 letters, digits, "-", "." and "_"',
+    text: 'unique name for this node',
+    expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
     valueName: 'id',
-    fallback: '16 random hex digits, kept with the data',
+    fallback: '16 random hex digits, saved in the data directory',
     aliases: [{ name: 'name' }],
   }),
   role: option(
@@ -114,7 +114,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
     }).default('voter'),
     {
       group: 'Cluster',
-      text: 'a voter votes in Raft; a non-voter replicates the Raft log without voting; a non-member only gossips',
+      text: 'the node\'s role: "voter" takes part in Raft elections and replication, "non-voter" replicates the Raft log without voting, and "non-member" takes part in gossip only',
       expected: 'voter (primary), non-voter (secondary) or non-member (client)',
       valueName: 'role',
       fallback: 'voter',
@@ -130,16 +130,16 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   serviceName: option(matching(NAME).optional(), {
     group: 'Cluster',
     text: 'run as a gossip-only non-member that publishes endpoints under this service name',
-    expected: 'a name of letters, digits, "-", "." and "_"',
+    expected: 'a name containing only letters, digits, "-", "." and "_"',
     valueName: 'name',
     fallback: 'the cluster name',
   }),
   interface: option(matching(/^\S+$/).optional(), {
     group: 'Cluster',
     text: 'address or network interface to use for all sockets and for mDNS',
-    expected: 'an address or an interface of this machine',
+    expected: 'a local IP address or network interface name',
     valueName: 'address',
-    fallback: 'the interface of the default route, otherwise the first one that is not a container bridge',
+    fallback: 'the interface that has the default route, or else the first interface that is not a container bridge',
   }),
   autoJoin: switchOption(true, {
     group: 'Cluster',
@@ -151,7 +151,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
       .default(5),
     {
       group: 'Cluster',
-      text: 'target number of voters: 3 tolerate one failure, 5 tolerate two, and 7 tolerate three',
+      text: 'target number of voters; a cluster tolerates one failure with 3 voters, two with 5, and three with 7',
       expected: '1, 3, 5 or 7',
       valueName: 'count',
       fallback: '5',
@@ -159,14 +159,14 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   ),
   leaderPriority: option(integerInRange(-100, 100).default(0), {
     group: 'Cluster',
-    text: 'leadership priority of this node; a healthy voter with a higher priority takes over as leader',
+    text: "this node's leadership priority; a healthy voter takes over if its priority is higher than the current leader's",
     expected: 'a whole number from -100 to 100',
     valueName: 'number',
     fallback: '0',
   }),
   raftProfile: option(choice(['fast', 'steady']).default('fast'), {
     group: 'Cluster',
-    text: 'Raft timing: fast elects a new leader within half a second; steady suits busy or shared hosts and distant sites. Fixed when the cluster is created',
+    text: 'Raft timing profile: "fast" elects a new leader within half a second, and "steady" is intended for busy or shared hosts and for high-latency links. This setting cannot be changed after the cluster is created',
     expected: 'fast or steady',
     valueName: 'profile',
     fallback: 'fast',
@@ -177,7 +177,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   }),
   hostsNeverSuspend: switchOption(false, {
     group: 'Cluster',
-    text: 'confirm that no host in the cluster is ever suspended, as virtual machines can be; otherwise --lease-reads may return stale data',
+    text: 'confirm that no host in the cluster is ever suspended (as can happen to virtual machines); if a host is suspended, --lease-reads may return stale data',
   }),
 };
 

@@ -39,9 +39,12 @@ export interface CoalescingValues {
 /** The defaults are the same as the Serf agent's. */
 export const COALESCING_OPTIONS: OptionTable<CoalescingValues> = {
   coalescePeriod: period(3_000, 'maximum time to batch member events for event handlers and RPC clients'),
-  quiescentPeriod: period(1_000, 'deliver the batch early when no member event has arrived for this long'),
+  quiescentPeriod: period(1_000, 'deliver a batch of member events early if no new one has arrived for this long'),
   userCoalescePeriod: period(3_000, 'maximum time to batch user events that allow coalescing'),
-  userQuiescentPeriod: period(1_000, 'deliver the batch early when no coalescing user event has arrived for this long'),
+  userQuiescentPeriod: period(
+    1_000,
+    'deliver a batch of user events early if no new coalescable event has arrived for this long',
+  ),
 };
 
 function period(defaultMs: number, text: string): Option<number> {

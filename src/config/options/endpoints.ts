@@ -126,7 +126,7 @@ function listenOption(what: string, port: number, alias?: string): Option<Endpoi
     text: `listen address for ${what}`,
     expected: 'host:port or :port',
     valueName: 'host:port',
-    fallback: `port ${port} on the interface, or any free port`,
+    fallback: `port ${port} on the selected interface, or a free port if that one is in use`,
     ...(alias !== undefined && { aliases: [{ name: alias }] }),
   });
 }
@@ -134,7 +134,7 @@ function listenOption(what: string, port: number, alias?: string): Option<Endpoi
 function advertiseOption(what: string, alias?: string): Option<Endpoint | undefined> {
   return option(advertisedEndpoint().optional(), {
     group: 'Endpoints',
-    text: `advertised address of the ${what} endpoint, if it differs from the listen address (NAT, containers)`,
+    text: `advertised address of the ${what} endpoint, if it differs from the listen address (for example, behind NAT or in a container)`,
     expected: 'host:port or host',
     valueName: 'host:port',
     fallback: 'the listen address',

@@ -53,7 +53,7 @@ export interface EtcdConfig {
 export const ETCD_OPTIONS: OptionTable<EtcdValues> = {
   etcdEndpoints: option(httpAddresses().default([]), {
     group: 'Standalone etcd',
-    text: 'use this etcd instead of Raft to elect the leader and store the shard map; use the same value on all nodes',
+    text: 'use the etcd cluster at these URLs instead of the built-in Raft to elect the leader and store the shard map; use the same value on all nodes',
     expected: 'http://host:port or https://host:port, or a comma-separated list',
     valueName: 'url',
     fallback: 'the nodes run Raft themselves',
@@ -61,21 +61,21 @@ export const ETCD_OPTIONS: OptionTable<EtcdValues> = {
   }),
   etcdPrefix: option(matching(/^\/?[A-Za-z0-9._-]+(\/[A-Za-z0-9._-]+)*$/).optional(), {
     group: 'Standalone etcd',
-    text: 'prefix of all keys that the cluster writes',
-    expected: 'a path of letters, digits, ".", "_" and "-", separated by "/"',
+    text: 'prefix for all keys that the cluster writes to etcd',
+    expected: 'a "/"-separated path whose segments contain only letters, digits, ".", "_" and "-"',
     valueName: 'key',
     fallback: '/funknode/<cluster name>',
   }),
   etcdLease: durationOption([2_000, 60_000], 3_000, {
     group: 'Standalone etcd',
-    text: "TTL of the leader's etcd lease, in whole seconds; after the leader fails, no new leader is elected for this long",
+    text: "TTL of the leader's etcd lease, in whole seconds; if the leader fails, a new one is not elected until the lease expires",
   }),
   etcdCaFile: fileOption(
-    'CA certificates for verifying the etcd servers, in PEM format',
-    'the CAs of the system and of Node.js',
+    'PEM file with the CA certificates used to verify the etcd servers',
+    "the system's CAs and those bundled with Node.js",
   ),
-  etcdCertFile: fileOption('client certificate to present to etcd, in PEM format', 'none'),
-  etcdKeyFile: fileOption('private key of the client certificate, in PEM format', 'none'),
+  etcdCertFile: fileOption('PEM file with the client certificate to present to etcd', 'none'),
+  etcdKeyFile: fileOption('PEM file with the private key for --etcd-cert-file', 'none'),
 };
 
 function fileOption(text: string, fallback: string): Option<string | undefined> {

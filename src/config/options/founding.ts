@@ -76,12 +76,12 @@ const IMPLIED_VOTERS_MIN = 3;
 export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   zeroconf: switchOption(false, {
     group: 'Discovery',
-    text: 'find the cluster by mDNS, or create it with the nodes found',
+    text: 'discover the cluster through mDNS; if it does not exist yet, create it together with the discovered nodes',
     aliases: [{ name: 'zero-conf' }],
   }),
   join: option(joinAddresses().default([]), {
     group: 'Discovery',
-    text: 'join the cluster through these nodes: host:port, a DNS name with one or more addresses, an SRV name, or http://host:port of a Raft endpoint',
+    text: 'join the cluster through these nodes. Each can be given as host:port, a DNS name that resolves to one or more addresses, an SRV name, or the URL of a Raft endpoint',
     expected: 'host, host:port, _service._proto.name or http://host:port, or a comma-separated list',
     valueName: 'host:port',
     fallback: 'none',
@@ -90,7 +90,7 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   }),
   initialCluster: option(namedUrls(NODE_ID).default(new Map()), {
     group: 'Discovery',
-    text: 'IDs and Raft endpoint URLs of the nodes that create the cluster; use the same list on each. A majority of them creates the cluster, and all other nodes join when they start. During the first minute, only these nodes become voters',
+    text: 'IDs and Raft endpoint URLs of the nodes that create the cluster; use the same list on each node. The cluster is created once a majority of them are running, and the rest join when they start. For the first minute, only the listed nodes can become voters',
     expected: 'id=http://host:port, or a comma-separated list with unique IDs',
     valueName: 'id=url',
     fallback: 'none',
@@ -98,7 +98,7 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   }),
   initialClusterState: option(choice(['new', 'existing']).default('new'), {
     group: 'Discovery',
-    text: 'if set to existing, the node only joins a cluster and never creates one, regardless of other options',
+    text: 'if set to "existing", the node only joins a cluster and never creates one, regardless of other options',
     expected: 'new or existing',
     valueName: 'state',
     fallback: 'new',
@@ -106,10 +106,11 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   }),
   minVoters: option(integerInRange(1, VOTERS_MAX).optional(), {
     group: 'Cluster',
-    text: 'minimum number of voters: stopping nodes never shrinks the cluster below it, only `funkctl node rm` does. The highest value set on any voter applies and is stored in the log; to lower it, set the lower value on every voter',
+    text: 'minimum number of voters. Shutting down nodes never reduces the voter count below this minimum; only `funkctl node rm` can do that. The cluster uses the highest value set on any voter and stores it in the Raft log. To lower the minimum, set the lower value on every voter',
     expected: `a whole number from 1 to ${VOTERS_MAX}`,
     valueName: 'count',
-    fallback: '3 with --bootstrap-expect or --initial-cluster (their size if that is smaller), otherwise no minimum',
+    fallback:
+      '3 with --bootstrap-expect or --initial-cluster (or the initial number of nodes, if that is smaller); otherwise no minimum',
   }),
   useStandaloneEtcd: switchOption(false, {
     group: 'Standalone etcd',
@@ -118,12 +119,12 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   }),
   bootstrap: switchOption(false, {
     group: 'Discovery',
-    text: 'create a new cluster. Use it only for the first start of one node, then remove it: if the node lost its disk, it would create a second cluster',
+    text: 'create a new cluster. Use this option on one node only, and remove it after the first start; otherwise, the node will create a second cluster if it ever loses its data',
     aliases: [{ name: 'raft-bootstrap' }],
   }),
   bootstrapExpect: option(integerInRange(1, 1000).optional(), {
     group: 'Discovery',
-    text: 'create a new cluster once this many nodes without a cluster see each other. Set it to the total number of voters, no fewer, on every node',
+    text: 'create a new cluster once this many nodes have discovered each other and none of them belongs to a cluster. On every node, set it to the total number of voters; do not use a lower number',
     expected: 'a whole number from 1 to 1000',
     valueName: 'count',
     fallback: 'not set',

@@ -280,21 +280,21 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'count',
     1,
     64,
-    'how long a suspected member has to refute the suspicion: this many probe intervals, times log10 of the number of members',
+    'multiplier for the time that a suspected member has to refute the suspicion; the timeout is this value × probe interval × log10(member count)',
   ),
   suspicionMaxTimeoutMult: swim(
     'suspicionMaxTimeoutMult',
     'count',
     1,
     64,
-    'multiplier for the suspicion timeout while no other member confirms the suspicion',
+    'factor by which the suspicion timeout is extended as long as no other member has confirmed the suspicion',
   ),
   awarenessMaxMultiplier: swim(
     'awarenessMaxMultiplier',
     'count',
     1,
     64,
-    'maximum factor by which a node that is itself slow extends its probe timing',
+    'maximum factor by which a node extends its probe interval when it detects that it is running slowly',
   ),
   gossipInterval: swim('gossipIntervalMs', 'ms', 5, 60_000, 'interval between gossip messages'),
   gossipNodes: swim('gossipNodes', 'count', 1, 64, 'number of members that each gossip message is sent to'),
@@ -310,14 +310,14 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'ms',
     0,
     600_000,
-    'declare a member failed when its host has refused packets and connections to its port for this long; set it longer than your processes take to restart. With 0ms, only timeouts detect failures',
+    'declare a member failed when its host has refused packets and connections to its port for this long; choose a value longer than your processes take to restart. If set to 0ms, failures are detected only through timeouts',
   ),
   retransmitMult: swim(
     'retransmitMult',
     'count',
     1,
     64,
-    'how many times each message is sent: this value times log10 of the number of members',
+    'multiplier for retransmissions; the number of times that each message is sent is this value × log10(member count)',
   ),
   pushPullInterval: swim(
     'pushPullIntervalMs',
@@ -326,17 +326,23 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     DAY_MS,
     'interval between full state exchanges with one member over TCP; 0ms disables them',
   ),
-  tcpTimeout: swim('tcpTimeoutMs', 'ms', 10, 600_000, 'timeout for each step on a TCP connection'),
+  tcpTimeout: swim('tcpTimeoutMs', 'ms', 10, 600_000, 'timeout for each operation on a gossip TCP connection'),
   deadNodeReclaimTime: swim(
     'deadNodeReclaimMs',
     'ms',
     0,
     DAY_MS,
-    'how long until another address can reclaim the name of a failed member; 0ms means never',
+    'minimum time after a member fails before a node at another address can reuse the name; 0ms means never',
   ),
   reconnectInterval: serf('reconnectIntervalMs', 'ms', 10, DAY_MS, 'interval between attempts to reach failed members'),
-  reconnectTimeout: serf('reconnectTimeoutMs', 'ms', 0, MONTH_MS, 'remove a failed member after this long'),
-  tombstoneTimeout: serf('tombstoneTimeoutMs', 'ms', 0, MONTH_MS, 'forget a member that left after this long'),
+  reconnectTimeout: serf(
+    'reconnectTimeoutMs',
+    'ms',
+    0,
+    MONTH_MS,
+    'how long to keep trying to reach a failed member before removing it',
+  ),
+  tombstoneTimeout: serf('tombstoneTimeoutMs', 'ms', 0, MONTH_MS, 'how long to remember a member after it has left'),
   reapInterval: serf(
     'reapIntervalMs',
     'ms',
@@ -356,51 +362,57 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'ms',
     0,
     600_000,
-    'how long a leaving node tries to send its leave message',
+    'how long a node keeps trying to broadcast its leave message',
   ),
   leavePropagateDelay: serf(
     'leavePropagateDelayMs',
     'ms',
     0,
     600_000,
-    'how long a leaving node stays up after its leave message was sent',
+    'how long a node keeps running after it has sent its leave message',
   ),
   userEventSizeLimit: serf(
     'userEventSendBytesMax',
     'bytes',
     1,
     GOSSIPED_BYTES_MAX,
-    'maximum size of an outgoing user event',
+    'maximum size in bytes of an outgoing user event',
   ),
-  querySizeLimit: serf('queryBytesMax', 'bytes', 128, GOSSIPED_BYTES_MAX, 'maximum size of an outgoing query'),
-  queryResponseSizeLimit: serf('queryResponseBytesMax', 'bytes', 128, 9_216, 'maximum size of a query response'),
+  querySizeLimit: serf('queryBytesMax', 'bytes', 128, GOSSIPED_BYTES_MAX, 'maximum size in bytes of an outgoing query'),
+  queryResponseSizeLimit: serf(
+    'queryResponseBytesMax',
+    'bytes',
+    128,
+    9_216,
+    'maximum size in bytes of a query response',
+  ),
   queryTimeoutMult: serf(
     'queryTimeoutMult',
     'count',
     1,
     1_024,
-    'how long a query collects responses: this many gossip intervals, times log10 of the number of members',
+    'multiplier for the time that a query waits for responses; the timeout is this value × gossip interval × log10(member count)',
   ),
   tagsSizeLimit: serf(
     'tagsBytesMax',
     'bytes',
     512,
     TAG_SET_BYTES_MAX,
-    "maximum total size of a node's tags (above 512, gossip carries a digest and funknode members fetch the tags over TCP)",
+    "maximum total size in bytes of a node's tags. If the tags exceed 512 bytes, only a digest is gossiped, and funknode members fetch the full tags over TCP",
   ),
   queueCheckInterval: serf(
     'queueCheckIntervalMs',
     'ms',
     10,
     DAY_MS,
-    'how often the length of the gossip queues is checked',
+    'how often to check the length of the gossip queues',
   ),
   queueDepthWarning: serf(
     'queueDepthWarning',
     'count',
     1,
     1_048_576,
-    'warn when a gossip queue holds more messages than this',
+    'warn when a gossip queue holds more than this many messages',
   ),
   maxQueueDepth: serf('queueEntriesMax', 'count', 16, 1_048_576, 'maximum number of messages in a gossip queue'),
   minQueueDepth: serf(
@@ -408,24 +420,30 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'count',
     0,
     1_048_576,
-    'if above 0, replaces --max-queue-depth with a limit of two messages per member, but at least this many',
+    'if greater than 0, --max-queue-depth is ignored, and each gossip queue is limited to twice the number of members or to this value, whichever is larger',
   ),
-  udpBufferSize: swim('packetBytesMax', 'bytes', 1_024, 65_000, 'maximum size of an outgoing UDP packet'),
+  udpBufferSize: swim('packetBytesMax', 'bytes', 1_024, 65_000, 'maximum size in bytes of an outgoing UDP packet'),
   eventBuffer: serf(
     'recentEventTimes',
     'count',
     16,
     65_536,
-    'how long user events are kept, in Lamport clock ticks, to drop duplicates and to replay them to joining nodes',
+    'how long user events are retained, measured in Lamport clock ticks; retained events are used to detect duplicates and are replayed to joining nodes',
   ),
   queryBuffer: serf(
     'recentQueryTimes',
     'count',
     16,
     65_536,
-    'how long queries are kept, in Lamport clock ticks, to drop duplicates',
+    'how long queries are retained, measured in Lamport clock ticks; retained queries are used to detect duplicates',
   ),
-  serfProtocol: swim('serfProtocol', 'count', 4, 5, 'Serf protocol version to use; 4 for agents older than 0.7'),
+  serfProtocol: swim(
+    'serfProtocol',
+    'count',
+    4,
+    5,
+    'Serf protocol version; use 4 if the cluster includes Serf agents older than 0.7',
+  ),
 };
 
 const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(
@@ -438,7 +456,7 @@ const PROFILES: ReadonlyMap<SwimProfile, SerfConfig> = new Map(
 export const TUNING_OPTIONS: OptionTable<GossipTuningValues> = {
   profile: option(choice(['lan', 'wan', 'local']).default('lan'), {
     group: 'Gossip',
-    text: 'gossip timing: lan for one site, wan for distant sites, local for a single machine',
+    text: 'gossip timing profile: "lan" for a single site, "wan" for geographically distant sites, or "local" for a single machine',
     expected: 'lan, wan or local',
     valueName: 'profile',
     fallback: 'lan',
@@ -447,13 +465,13 @@ export const TUNING_OPTIONS: OptionTable<GossipTuningValues> = {
   disableTcpPings: tuningSwitch(false, 'do not fall back to a TCP probe when a member does not respond over UDP'),
   disableNameResolution: tuningSwitch(
     false,
-    'only warn about a duplicate node name, instead of letting the members vote on which node stays',
+    'only warn about a duplicate node name, instead of letting the members vote on which node keeps the name',
   ),
   validateNodeNames: tuningSwitch(
     false,
     'reject members whose names contain characters other than letters, digits, dashes and dots',
   ),
-  gossipCompression: tuningSwitch(true, 'compress messages when that makes them smaller'),
+  gossipCompression: tuningSwitch(true, 'compress gossip messages when that makes them smaller'),
   ...(Object.fromEntries(Object.entries(TUNABLES).map(([key, tunable]) => [key, numeric(tunable)])) as unknown as Pick<
     OptionTable<GossipTuningValues>,
     GossipTunable
@@ -473,7 +491,7 @@ function numeric(tunable: Tunable): Option<number | undefined> {
   return option(schema.optional(), {
     group: 'Gossip',
     isAdvanced: true,
-    text: unit === 'bytes' ? `${text}, in bytes` : text,
+    text,
     expected: isTime ? durationsText([low, high]) : countsText([low, high]),
     valueName: isTime ? 'duration' : unit,
     fallback: fallbackText(tunable),
@@ -485,7 +503,9 @@ function fallbackText(tunable: Tunable): string {
     const value = profileValue(tunable, profile);
     return tunable.unit === 'ms' ? formatExactDuration(value) : String(value);
   });
-  return lan === wan && lan === local ? (lan as string) : `${lan}; wan ${wan}, local ${local}`;
+  return lan === wan && lan === local
+    ? (lan as string)
+    : `${lan} with --profile lan, ${wan} with "wan", or ${local} with "local"`;
 }
 
 function profileValue({ of, setting }: Tunable, profile: SwimProfile): number {

@@ -19,7 +19,7 @@ export interface LivenessValues {
 export const LIVENESS_OPTIONS: OptionTable<LivenessValues> = {
   livenessInterval: durationOption([10, 60_000], 150, {
     group: 'Monitoring',
-    text: 'how often the leader pings an otherwise silent node, to detect a failure and move its shards; for gossip probes, see --probe-interval',
+    text: 'how often the leader pings a node that it has not otherwise heard from. The pings detect failed nodes so that their shards can be moved; for gossip probes, see --probe-interval',
   }),
   livenessRetries: countOption([1, 100], 3, {
     group: 'Monitoring',

@@ -33,14 +33,14 @@ export interface MonitoringValues {
 export const MONITORING_OPTIONS: OptionTable<MonitoringValues> = {
   metrics: option(choice(['prometheus', 'none'], { blackhole: 'none' }).default('prometheus'), {
     group: 'Monitoring',
-    text: 'prometheus serves metrics at /metrics; none disables them',
+    text: 'metrics sink: "prometheus" exposes metrics at /metrics, and "none" disables them',
     expected: 'prometheus or none (blackhole)',
     valueName: 'sink',
     fallback: 'prometheus',
   }),
   logLevel: option(choice(['trace', 'debug', 'info', 'warn', 'error']).default('info'), {
     group: 'Monitoring',
-    text: 'minimum level of log messages',
+    text: 'minimum severity of messages to log',
     expected: 'trace, debug, info, warn or error',
     valueName: 'level',
     fallback: 'info',
@@ -51,7 +51,7 @@ export const MONITORING_OPTIONS: OptionTable<MonitoringValues> = {
   }),
   logFormat: option(choice(['auto', 'text', 'json']).default('auto'), {
     group: 'Monitoring',
-    text: 'log format; auto uses text on a terminal and JSON otherwise',
+    text: 'log format; "auto" uses text on a terminal and JSON otherwise',
     expected: 'auto, text or json',
     valueName: 'format',
     fallback: 'auto',

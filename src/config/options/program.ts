@@ -31,12 +31,12 @@ export const OBJECT_PREFIX = '/config/objects/';
 export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   forceNewCluster: switchOption(false, {
     group: 'Discovery',
-    text: "after permanently losing a majority of the voters, create a new cluster from this node's data, with this node as the only voter. Applies once per data directory, and only if no other voter responds within 10s; `funknode recover force-new-cluster` is the manual equivalent",
+    text: "create a new cluster from this node's data, with this node as the only voter. Use this option after a majority of the voters has been permanently lost. It takes effect only once per data directory, and only if no other voter responds within 10s; `funknode recover force-new-cluster` is the manual equivalent",
     isAdvanced: true,
   }),
   tokenFloor: option(new Schema((given) => (isTimestamp(given) ? given : new Refusal())).optional(), {
     group: 'Discovery',
-    text: 'with --force-new-cluster: derive the first fencing tokens from this time, if the clock cannot be trusted',
+    text: 'timestamp that --force-new-cluster uses to derive the first fencing tokens; set it if the system clock cannot be trusted',
     expected: 'a timestamp with a time zone, such as 2027-01-31T12:00:00Z',
     valueName: 'time',
     fallback: 'the current time',
@@ -45,7 +45,7 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   }),
   signalUpgrade: switchOption(false, {
     group: 'Monitoring',
-    text: 'signal the node that runs on this data directory to stop as soon as the cluster permits a restart, so that its supervisor starts the new version; then exit',
+    text: 'send a signal to the node that is using this data directory, and exit. That node stops as soon as the cluster permits a restart, so that its supervisor can start the new version',
     isAdvanced: true,
   }),
   homeDir: fileOption('Data', {
@@ -54,23 +54,23 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
     fallback: 'the working directory',
   }),
   logDir: fileOption('Monitoring', {
-    text: 'also write the log to funknode.log in this directory; at 64 MiB it is rotated to funknode.log.1, replacing the previous one',
+    text: 'also write the log to funknode.log in this directory; when the file reaches 64 MiB, it is renamed to funknode.log.1, replacing any existing file with that name',
     expected: 'a directory',
     fallback: 'stderr only',
   }),
   cpuProfileFile: fileOption('Monitoring', {
-    text: "write a CPU profile to this file when the node stops, in Chrome's .cpuprofile format",
+    text: "write a CPU profile in Chrome's .cpuprofile format to this file when the node stops",
     expected: 'a file',
     fallback: 'none',
   }),
   memoryProfileFile: fileOption('Monitoring', {
-    text: "write a heap profile to this file when the node stops, in Chrome's .heapprofile format",
+    text: "write a heap profile in Chrome's .heapprofile format to this file when the node stops",
     expected: 'a file',
     fallback: 'none',
   }),
   initialObjectConfigFiles: option(paths(), {
     group: 'Data',
-    text: `YAML or JSON files containing objects that each have a \`name\`; each object is stored as JSON under the key ${OBJECT_PREFIX}NAME, unless that key exists`,
+    text: `YAML or JSON files with objects to load at startup. Each object must have a \`name\` and is stored as JSON under the key ${OBJECT_PREFIX}NAME, unless that key already exists`,
     expected: 'a file, or a comma-separated list',
     valueName: 'file',
     fallback: 'none',
@@ -80,7 +80,7 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   }),
   objectsDumpInterval: option(duration(1_000, 86_400_000).optional(), {
     group: 'Data',
-    text: `how often to write the objects under ${OBJECT_PREFIX} to ${DUMP_FILE} in the home directory, in a format that --initial-object-config-files can read`,
+    text: `how often to write the objects under ${OBJECT_PREFIX} to ${DUMP_FILE} in --home-dir, in a format that --initial-object-config-files can read`,
     expected: 'a duration from 1s to 24h',
     valueName: 'duration',
     fallback: 'never',

@@ -105,33 +105,33 @@ export interface SecurityValues {
 export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   secure: switchOption(false, {
     group: 'Security',
-    text: 'create a secured cluster, with TLS on every port and a credential required for every request. Use it for the first start of the first node, which prints the command for the others. On a node of a running cluster, it starts securing that cluster',
+    text: 'create a secured cluster, with TLS on every port and a credential required for every request. Use this option for the initial start of the first node, which then prints the command for adding other nodes. On a node that belongs to an existing cluster, this option starts securing that cluster',
   }),
   token: option(matching(/^\S[^\0\n]*$/).optional(), {
     group: 'Security',
-    text: "token for joining a secured cluster on the node's first start; create one with `funkctl token create`. Pass a file that contains the token to keep it out of the process list",
+    text: 'token for joining a secured cluster, needed only when the node first starts; create one with `funkctl token create`. To keep the token out of the process list, pass the path to a file that contains it',
     expected: 'a token starting with fnk1-, or a file',
     valueName: 'token',
     fallback: 'none',
     isSecret: true,
   }),
   caFile: fileOption(
-    'your own CA certificates, in PEM format; nodes and users must present a certificate signed by it',
+    'PEM file with your own CA certificates; nodes and users must present a certificate signed by one of these CAs',
     'ca.crt',
   ),
   certFile: fileOption(
-    "this node's certificate, signed by your own CA and followed by any intermediates, in PEM format",
+    "PEM file with this node's certificate (signed by your own CA), followed by any intermediate certificates",
     'tls.crt',
   ),
-  keyFile: fileOption('private key for --cert-file, in PEM format', 'tls.key'),
+  keyFile: fileOption('PEM file with the private key for --cert-file', 'tls.key'),
   tls: switchOption(false, {
     group: 'Security',
-    text: 'enable TLS on the management port only; use it with --cert-file and --key-file, and without --ca-file. The certificate file must contain the chain up to the CA; pass the last certificate to `funkctl --ca-file`',
+    text: 'enable TLS on the management port only; use it with --cert-file and --key-file, and without --ca-file. The certificate file must contain the full chain, including the CA certificate; pass that CA certificate to `funkctl --ca-file`',
     isAdvanced: true,
   }),
   plainConnections: option(choice(['refused', 'accepted', 'sent']).default('refused'), {
     group: 'Security',
-    text: 'stage of migrating a running cluster to your own certificates: `sent` connects without TLS and accepts connections with or without it; `accepted` connects with TLS and accepts both kinds; `refused` allows only TLS. `funkctl secure` completes the migration',
+    text: 'how to treat plaintext connections while migrating a running cluster to your own certificates. With "sent", the node connects in plaintext and accepts both plaintext and TLS. With "accepted", it connects with TLS and still accepts both. With "refused", it allows only TLS. `funkctl secure` completes the migration',
     expected: 'refused, accepted or sent',
     valueName: 'stage',
     fallback: 'refused',
@@ -140,50 +140,50 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   encrypt: option(gossipKey().optional(), {
     group: 'Security',
     text: 'encrypt gossip with this key, which must be the same on all nodes; later key changes are lost on restart unless you use --keyring-file',
-    expected: 'a key of 16, 24 or 32 bytes in base64',
+    expected: 'a base64-encoded key of 16, 24 or 32 bytes',
     valueName: 'key',
     fallback: 'gossip is not encrypted',
     isSecret: true,
   }),
   keyringFile: option(matching(/^.+$/).optional(), {
     group: 'Security',
-    text: 'encrypt gossip with the keys in this file, a JSON array with the primary key first; key changes are saved to it',
+    text: 'encrypt gossip with the keys in this file, which contains a JSON array with the primary key first; key changes are saved to the file',
     expected: 'a file',
     valueName: 'file',
     fallback: 'gossip is not encrypted',
   }),
   gossipVerifyIncoming: switchOption(true, {
     group: 'Security',
-    text: 'reject unencrypted gossip if a key is set; disable it only while rolling out encryption',
+    text: 'reject unencrypted gossip if a key is set; disable this option only while rolling out encryption',
   }),
   gossipVerifyOutgoing: switchOption(true, {
     group: 'Security',
-    text: 'encrypt outgoing gossip if a key is set; disable it only while rolling out encryption',
+    text: 'encrypt outgoing gossip if a key is set; disable this option only while rolling out encryption',
   }),
   label: option(matching(/^.{1,255}$/).optional(), {
     group: 'Security',
-    text: 'gossip only with nodes that have the same label; Serf agents have none',
+    text: 'gossip only with nodes that have the same label; Serf agents do not have a label',
     expected: 'a string of 1 to 255 bytes',
     valueName: 'text',
     fallback: 'none',
   }),
   skipInboundLabelCheck: switchOption(false, {
     group: 'Security',
-    text: 'accept gossip without the label, for nodes behind a proxy that checks and removes it',
+    text: 'accept incoming gossip that has no label; use this option behind a proxy that checks and removes the label',
   }),
   cidrsAllowed: option(networks().default([]), {
     group: 'Security',
     text: 'gossip only with addresses in these networks, such as 10.0.0.0/8',
-    expected: 'address/bits, or a comma-separated list',
+    expected: 'a network in CIDR notation, or a comma-separated list',
     valueName: 'network',
-    fallback: 'any',
+    fallback: 'all networks',
     isRepeatable: true,
   }),
 };
 
 /** Creates an option for a PEM file. `certManagerName` is the file name that cert-manager uses. */
 function fileOption(text: string, certManagerName: string): Option<string | undefined> {
-  const described = `${text} (${certManagerName} in cert-manager). Reloaded when it changes`;
+  const described = `${text}. The file is reloaded when it changes. With cert-manager, use ${certManagerName}`;
   const meta = { text: described, expected: 'a file', valueName: 'file', fallback: 'none' };
   return option(matching(/^.+$/).optional(), { group: 'Security', ...meta });
 }

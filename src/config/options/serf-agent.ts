@@ -58,14 +58,14 @@ export const SERF_AGENT_OPTIONS: OptionTable<SerfAgentValues> = {
     text: 'listen address for the Serf agent RPC, which the `serf` command uses; an address without a host binds to 127.0.0.1',
     expected: 'host:port or :port',
     valueName: 'host:port',
-    fallback: 'off; Serf agents use 127.0.0.1:7373',
+    fallback: 'disabled, whereas Serf agents listen on 127.0.0.1:7373',
   }),
   serfRpcAuth: option(matching(/^\S{1,256}$/).optional(), {
     group: 'Endpoints',
     text: 'authentication key that Serf agent RPC clients must send',
     expected: 'a key of 1 to 256 characters without whitespace',
     valueName: 'key',
-    fallback: 'none, so anyone who can connect controls the node',
+    fallback: 'none, so anyone who can connect can control the node',
   }),
   serfRpcOpen: switchOption(false, {
     group: 'Endpoints',
@@ -73,8 +73,8 @@ export const SERF_AGENT_OPTIONS: OptionTable<SerfAgentValues> = {
   }),
   serfDiscover: option(matching(/^[A-Za-z0-9_-]{1,57}$/).optional(), {
     group: 'Discovery',
-    text: 'use mDNS to find and join Serf agents that run with `-discover` and this name',
-    expected: 'a name of at most 57 letters, digits, "-" and "_"',
+    text: 'use mDNS to find and join Serf agents that were started with this name as their `-discover` value',
+    expected: 'a name of up to 57 characters, containing only letters, digits, "-" and "_"',
     valueName: 'name',
     fallback: 'not set',
   }),
@@ -91,11 +91,11 @@ export const SERF_AGENT_OPTIONS: OptionTable<SerfAgentValues> = {
   }),
   rejoinAfterLeave: switchOption(false, {
     group: 'Discovery',
-    text: 'also rejoin through the snapshot after a graceful shutdown',
+    text: 'use the --snapshot file to rejoin even after a graceful shutdown',
   }),
   eventHandler: option(handlerSpecs().default([]), {
     group: 'Monitoring',
-    text: 'run a shell script on events, with the same environment and input as under a Serf agent; events: member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, query, query:NAME',
+    text: 'run a shell script when an event occurs. The script receives the same environment variables and input as it would from a Serf agent. The event types are member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, query and query:NAME',
     expected: '[event,…=]script',
     valueName: '[events=]script',
     fallback: 'none',

@@ -67,21 +67,21 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   shardWeight: option(decimal(NODE_WEIGHT_MIN, NODE_WEIGHT_MAX).default(1), {
     group: 'Shards',
-    text: "this node's share of the shards, relative to other nodes: weight 2 gets twice as many as weight 1; `funkctl shards set --weight` takes precedence",
+    text: "this node's share of the shards, relative to other nodes: a node with weight 2 gets twice as many shards as a node with weight 1. A weight set with `funkctl shards set --weight` takes precedence",
     expected: `a number from ${NODE_WEIGHT_MIN} to ${NODE_WEIGHT_MAX}`,
     valueName: 'number',
     fallback: '1',
   }),
   lease: option(duration(300, 60_000).optional(), {
     group: 'Shards',
-    text: 'how long a node keeps serving its shards without contact with the leader; fixed when the cluster is created',
+    text: 'how long a node keeps serving its shards without contact with the leader; this setting cannot be changed after the cluster is created',
     expected: 'a duration from 300ms to 60s',
     valueName: 'duration',
-    fallback: `${LEASE_MS.fast}ms, with --raft-profile steady ${LEASE_MS.steady}ms`,
+    fallback: `${LEASE_MS.fast}ms, or ${LEASE_MS.steady}ms with --raft-profile steady`,
   }),
   clockDrift: option(ratio(0, 0.2).default(0.02), {
     group: 'Shards',
-    text: 'maximum difference between the clock rates of two hosts; fixed when the cluster is created',
+    text: 'maximum difference in clock rate between any two hosts; this setting cannot be changed after the cluster is created',
     expected: 'a percentage from 0% to 20%',
     valueName: 'percentage',
     fallback: '2%',
@@ -89,15 +89,15 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
   ackTimeout: durationOption([50, 60_000], 500, {
     group: 'Shards',
-    text: 'how long a node may take to release shards that are moving away; if it takes longer, it loses its lease and all its shards',
+    text: 'how long a node may take to release shards that are being moved to another node; a node that takes longer loses its lease and all its shards',
   }),
   flapHold: durationOption([0, 600_000], 5_000, {
     group: 'Shards',
-    text: 'how long to withhold shards from a node after it fails twice within five minutes; each further failure doubles the time, up to eight times this value; 0ms disables this',
+    text: 'how long to withhold shards from a node after it fails twice within five minutes. Each further failure doubles the delay, up to eight times this value; 0ms disables the delay',
   }),
   restartGrace: durationOption([0, 600_000], 0, {
     group: 'Shards',
-    text: "how long to reserve a node's shards after a graceful shutdown, so that a quick restart does not move them; requests for them wait in the meantime. With 0ms, other nodes take over before it stops",
+    text: "how long to reserve a node's shards after a graceful shutdown, so that they do not move during a quick restart. Requests for those shards wait in the meantime. If set to 0ms, other nodes take over the shards before the node stops",
   }),
 };
 

@@ -40,15 +40,15 @@ export const STORAGE_OPTIONS: OptionTable<StorageValues> = {
   }),
   walDir: option(pathOrNone(), {
     group: 'Data',
-    text: "directory for a new node's Raft log, for example on a faster disk",
+    text: 'separate directory for the Raft log, for example on a faster disk; applies only to a new node',
     expected: 'a directory',
     valueName: 'directory',
-    fallback: 'in the data directory',
+    fallback: 'the data directory',
     mayBeEmpty: true,
   }),
   inMemory: switchOption(false, {
     group: 'Data',
-    text: 'write nothing to disk; after a restart, the node is a new member',
+    text: 'keep all data in memory; after a restart, the node joins as a new member',
   }),
 };
 

@@ -19,10 +19,10 @@ export interface ThreadValues {
 export const THREAD_OPTIONS: OptionTable<ThreadValues> = {
   thread: option(choice(['own', 'caller']).optional(), {
     group: 'Monitoring',
-    text: "`own` runs the node in a dedicated thread that other code cannot block; `caller` runs it in the program's main thread",
+    text: 'where the node runs: "own" runs it in a dedicated thread that other code cannot block, and "caller" runs it in the program\'s main thread',
     expected: 'own or caller',
     valueName: 'thread',
-    fallback: 'caller in the program, own in the library',
+    fallback: '"caller" for the funknode program, or "own" for an embedded node',
     isAdvanced: true,
   }),
 };

@@ -111,6 +111,7 @@ interface Compared {
 function compareOne(findings: Findings, { section, what, text, list, came, version }: Compared): void {
   const other = came[what] ?? came[`inherited ${what}`];
   if (other === text) return;
+  if (what.startsWith('option funknode ') && other !== undefined && withoutProse(other) === withoutProse(text)) return;
   const expected = `${text || 'it'} as in ${version}`;
   if (other === undefined) {
     if (section === 'live' && (isEmptyAbove(came, what) || what.endsWith(' labels'))) return;
@@ -122,6 +123,11 @@ function compareOne(findings: Findings, { section, what, text, list, came, versi
     const wrong = findIncompatibility(what, text, other);
     if (wrong !== undefined) findings.fail(what, expected, `${other}: ${wrong}`);
   } else if (text !== 'null' && other !== 'null') findings.fail(what, expected, other);
+}
+
+/** Reduces an option's description to its kind and its numeric defaults, so that the wording around them may change. */
+function withoutProse(text: string): string {
+  return text.match(/^\w+|\d[\w.%]*/gu)?.join(' ') ?? '';
 }
 
 function typeOf(what: string): string {
