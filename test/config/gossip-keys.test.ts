@@ -77,7 +77,7 @@ describe('gossip keys', () => {
 
   it('are rejected if invalid, with an error that describes the format but does not reveal them', () => {
     for (const [encrypt, said] of [
-      ['c2VjcmV0', /16, 24 or 32 bytes in base64 \(it has 6 bytes\)/],
+      ['c2VjcmV0', /base64-encoded key of 16, 24 or 32 bytes \(it has 6 bytes\)/],
       ['secret-word', /it is not base64; create a key with "funkctl keygen"/],
     ] as const) {
       assert.match(problemOf({ encrypt }), said);
