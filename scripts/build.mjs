@@ -1,7 +1,7 @@
 /**
  * Compiles the project. It runs for `npm run build` and before every script that uses the built code. Concurrent builds
  * would write the same files, so a second build waits for the first and then has nothing to do. In a checkout,
- * `npx funkctl` runs this script every time, so the script checks modification times before it starts the compiler.
+ * `npx` runs this script every time, so the script checks modification times before it starts the compiler.
  *
  * With `--if-possible`, the build is skipped if TypeScript is not installed. This flag is passed by the `prepare`
  * script, which npm runs in a checkout and when installing from a git URL.

@@ -28,7 +28,7 @@ function statusPairs(status: NodeStatus): [string, string][] {
   const { waiting } = status;
   return [
     ['Cluster name', printable(status.clusterName)],
-    ['Cluster id', status.clusterId === '' ? 'none yet' : printable(status.clusterId)],
+    ['Cluster ID', status.clusterId === '' ? 'none yet' : printable(status.clusterId)],
     ['Created at', createdText(status.createdMs)],
     ['Node ID', printable(status.nodeId)],
     ['State', `${status.state} for ${formatDuration(status.stateForMs)}`],
