@@ -65,7 +65,7 @@ await inOwnNetwork(async () => {
   for (const [name, all] of uses) {
     print(name);
     printSpread(
-      '  processor time',
+      '  CPU time',
       all.map(({ cpuMs }) => cpuMs),
       'ms',
     );

@@ -233,7 +233,7 @@ function memberFindings({ members }: ClusterFacts): Finding[] {
   const found = failedMemberFindings(members.filter(({ isVoter }) => !isVoter));
   const doubtful = liveNames(members, (one) => one.isDoubtful === true && !one.isDrained && !one.isApplicationDown);
   if (doubtful.length > 0) {
-    const text = `${list(doubtful)} ${doubtful.length === 1 ? 'has' : 'have'} lost all shards to other nodes.`;
+    const text = `${list(doubtful)} ${doubtful.length === 1 ? 'has lost all its' : 'have lost all their'} shards to other nodes.`;
     found.push({ severity: 'notice', text, advice: 'The event history shows the cause: funkctl events --kind map' });
   }
   return found;

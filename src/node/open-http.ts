@@ -50,7 +50,7 @@ export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
   const version = packageVersion();
   const servers = { ...parts.servers, http: () => http.stats(), listeners: () => parts.connections.usage() };
   const metrics = config.metrics === 'none' ? undefined : new NodeMetrics({ handle, servers, version, wall, identity });
-  const scrapeMemory = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };
+  const scrapeStore = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };
   const files = new PageFiles();
   // The console is unavailable in a checkout that was compiled without the console page.
   const console = (await files.isBuilt())
@@ -75,7 +75,7 @@ export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
       access,
       endpoint,
       metrics,
-      scrapeMemory,
+      scrapeStore,
       logger,
       identity,
       console,

@@ -53,7 +53,7 @@ export class Context {
     this.store = parts.store;
   }
 
-  /** A signal that is aborted when the coordination is closed. */
+  /** A signal that is aborted when the `Coordination` is closed. */
   get closed(): AbortSignal {
     return this.#closed.signal;
   }
@@ -127,7 +127,7 @@ export class Context {
   }
 
   /**
-   * Returns true if a lease belongs to another coordination's session, and that session is alive and has written at
+   * Returns true if a lease belongs to another client's session, and that session is alive and has written at
    * least once.
    */
   async isOtherSessionAlive(lease: LeaseId): Promise<boolean> {

@@ -17,7 +17,7 @@ export class StoreRefusedError extends FunkError {
   readonly code = 'FUNK_STORE_REFUSED';
 }
 
-/** The coordination was closed. */
+/** The `Coordination` instance was closed. */
 export class CoordinationClosedError extends FunkError {
   readonly code = 'FUNK_COORDINATION_CLOSED';
 }

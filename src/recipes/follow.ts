@@ -45,7 +45,7 @@ export const FOLLOW_OPTIONS: Check = optional(fields({ signal: optional(signal) 
  */
 const WAITING_MAX = 1_000;
 
-/** Yields the changes until the coordination is closed. */
+/** Yields the changes until the `Coordination` is closed. */
 export async function* follow(
   context: Context,
   { prefix, base }: Area,

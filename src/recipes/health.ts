@@ -19,7 +19,7 @@ export interface Health {
   readonly reason: string;
 }
 
-/** Yields the current state, and then each change, until the coordination is closed. */
+/** Yields the current state, and then each change, until the `Coordination` is closed. */
 export async function* health(
   context: Context,
   { everyMs = EVERY_MS, signal }: HealthOptions = {},

@@ -8,7 +8,7 @@ import { LostError } from './errors.ts';
 const RETRY_MS = 500;
 
 /**
- * Retries `work` until the store responds. Resolves with undefined if the coordination is closed. Rejections by the
+ * Retries `work` until the store responds. Resolves with undefined if the `Coordination` is closed. Rejections by the
  * store and other errors are rethrown.
  */
 export async function retryDuringOutage<T>(
@@ -34,7 +34,7 @@ export function isOutage(error: unknown): boolean {
   return error instanceof UnreachableError || error instanceof OutcomeUnknownError || error instanceof LostError;
 }
 
-/** Resolves after `ms`, or earlier if the coordination is closed. */
+/** Resolves after `ms`, or earlier if the `Coordination` is closed. */
 export function pause({ closed, timers }: Context, ms: number, signal?: AbortSignal): Promise<void> {
   return abortable<void>(signal, (resolve) => {
     const end = (): void => {

@@ -234,7 +234,7 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Waits for the job's outcome. Closing the coordination does not wait for the job, but it allows one round trip to
+   * Waits for the job's outcome. Closing the `Coordination` does not wait for the job, but it allows one round trip to
    * the store, so that a job that is about to return can finish.
    */
   async #awaitOutcome({ record }: Attempt, calling: Promise<Outcome>): Promise<Outcome> {

@@ -80,7 +80,7 @@ describe('funkctl top', () => {
   it('does not report a healthy cluster when a node has just lost all its shards', () => {
     const owners = ['n1', 'n2'].map((nodeId) => ({ nodeId, shardCount: 150 }));
     const change = { kind: 'shardMap', shardMap: { version: 8, shardCount: 300, owners } };
-    assert.match(shown(stateAfter(change as unknown as WatchChange)), /Note: n3 has lost all shards/);
+    assert.match(shown(stateAfter(change as unknown as WatchChange)), /Note: n3 has lost all its shards/);
   });
 
   it('keeps the verdict visible in an 80x24 terminal with many nodes and long names', () => {

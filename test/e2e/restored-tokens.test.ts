@@ -49,7 +49,7 @@ it('I-29: a cluster issues higher tokens after each restore of the same backup, 
 
   writeFileSync(place('peers.json'), '["n3", "n2", "n1"]');
   const together = (id: string): Promise<string> => restore(id, '--node-id', id, '--peers', place('peers.json'));
-  assert.match(await together('n3'), /it waits for n1, .*first leader/);
+  assert.match(await together('n3'), /it will wait for n1, .*first leader/);
   assert.match(await together('n1'), /log starts at index \d{13,} .*revisions start at \d{14,}/);
   await together('n2');
   const [n2, n3] = [start('n2', 'n2', '--zeroconf'), start('n3', 'n3', '--zeroconf')];

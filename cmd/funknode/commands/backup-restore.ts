@@ -171,7 +171,7 @@ function outcomeLines(outcome: Outcome, folder: string): string[] {
   const start =
     nodeId === firstLeader
       ? `its log starts at index ${firstIndex} and its revisions start at ${firstRevision}`
-      : `it waits for ${firstLeader}, which will be the first leader`;
+      : `it will wait for ${firstLeader}, which will be the first leader`;
   return [
     `node ${nodeId} is ${role} of the new cluster ${clusterId}; ${start}`,
     `it includes ${formatEntryCount(uncertain)} that may not have been committed`,

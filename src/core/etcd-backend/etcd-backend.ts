@@ -380,7 +380,7 @@ export class EtcdLog implements RaftStatusView {
       { kind: 'notify', event: { kind: 'roleChanged', role: 'leader', term } },
       {
         kind: 'notify',
-        event: { kind: 'becameLeader', term, electedAt: now, restedOnLease: undefined, noopIndex },
+        event: { kind: 'becameLeader', term, electedAt: now, priorLeaseHolder: undefined, noopIndex },
       },
     );
   }

@@ -51,7 +51,7 @@ interface Proposal {
 
 /** Makes this node the leader. It is called in the same step that counts the deciding vote. */
 export function becomeLeader(state: RaftState): void {
-  const restedOnLease = previousLeaseHolder(state, state.log.lastLog.term);
+  const priorLeaseHolder = previousLeaseHolder(state, state.log.lastLog.term);
   const leadership = new Leadership(state);
   state.setRole(leadership);
   state.counters.electionsWon += 1;
@@ -59,7 +59,7 @@ export function becomeLeader(state: RaftState): void {
     kind: 'becameLeader',
     term: state.term,
     electedAt: state.clock.now,
-    restedOnLease,
+    priorLeaseHolder,
     noopIndex: leadership.noopIndex,
   });
 }

@@ -127,7 +127,7 @@ export type RaftEvent =
        * leader that wrote the last entry before this leader's noop. During its term, it must have sent this node a
        * commit index that covers an entry from that term. These are the first two conditions of ownership.md O-15.
        */
-      readonly restedOnLease: MemberId | undefined;
+      readonly priorLeaseHolder: MemberId | undefined;
       readonly noopIndex: LogIndex;
     }
   | { readonly kind: 'steppedDown'; readonly term: Term; readonly reason: string }

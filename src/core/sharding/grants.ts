@@ -19,7 +19,7 @@ export interface Election {
   readonly term: Term;
   /** The time at which the deciding vote was counted (O-14). */
   readonly electedAt: number;
-  readonly restedOnLease: NodeId | undefined;
+  readonly priorLeaseHolder: NodeId | undefined;
   readonly predecessor: NodeId | undefined;
 }
 
@@ -424,7 +424,7 @@ export class Grants {
    * leader if it was serving under its leader lease and has not been granted a lease by this leader (O-15).
    */
   #isExempt(pair: OwnerPair): boolean {
-    return pair.node === this.#election.restedOnLease && this.#holders.find(pair)?.grantedAt === undefined;
+    return pair.node === this.#election.priorLeaseHolder && this.#holders.find(pair)?.grantedAt === undefined;
   }
 
   /**

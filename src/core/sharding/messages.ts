@@ -25,7 +25,7 @@ export type ShardingInput =
        * The previous leader, if it was definitely serving under its leader lease and has never held a grant from this
        * leader (O-15). Otherwise, it is undefined.
        */
-      readonly restedOnLease: NodeId | undefined;
+      readonly priorLeaseHolder: NodeId | undefined;
       /**
        * The previous leader, regardless of what is known about its lease. It has a 150 ms grace period to respond
        * (O-19).

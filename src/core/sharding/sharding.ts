@@ -352,12 +352,12 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   #lead(input: Extract<ShardingInput, { kind: 'leadership' }>): LeaderState {
-    const { term, electedAt, restedOnLease, predecessor } = input;
+    const { term, electedAt, priorLeaseHolder, predecessor } = input;
     const settings = { config: this.#config, rules: this.#rules, stats: this.#stats };
     const grants = new Grants(
       settings,
       this.#self,
-      { term, electedAt, restedOnLease, predecessor },
+      { term, electedAt, priorLeaseHolder, predecessor },
       this.#reportedDeadAt,
     );
     grants.onVoters(this.#voters);

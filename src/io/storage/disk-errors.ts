@@ -18,8 +18,10 @@ export class DamagedLogError extends StorageError {
   readonly what: string;
 
   constructor(file: string, offset: number, what: string, options?: ErrorOptions) {
+    // Offset 0 also stands for problems with the whole file, such as a missing one.
+    const problem = offset === 0 ? `cannot use ${file}` : `${file} is damaged at byte ${offset}`;
     super(
-      `${file} is damaged at byte ${offset}: ${what}. The data was left in place. To rejoin as a new member ` +
+      `${problem}: ${what}. The data was left in place. To rejoin as a new member ` +
         'with the same name, set the data aside (funknode recover rejoin) and start the node again.',
       options,
     );

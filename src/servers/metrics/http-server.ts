@@ -19,7 +19,7 @@ import { LeaseWatch } from './lease-watch.ts';
 import { LoopWatch } from './loop-watch.ts';
 import type { MetricsSource } from './metrics-source.ts';
 import type { HttpReading } from './server-stats.ts';
-import { ScrapeList, type ScrapeMemory } from './scrape-list.ts';
+import { ScrapeList, type ScrapeStore } from './scrape-list.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
@@ -44,7 +44,7 @@ export interface HttpServerOptions {
   readonly logger: Logger;
   readonly reportFailure: ReportFailure;
   /** Where to persist the nodes listed at `/sd` across restarts. By default, they are not saved. */
-  readonly scrapeMemory?: ScrapeMemory | undefined;
+  readonly scrapeStore?: ScrapeStore | undefined;
   /** Controls access to the pages, which are public by default. */
   readonly access?: AccessControl | undefined;
   /** How long the node may be without a lease before `/healthz` fails. 0 or undefined disables this check. */
@@ -91,7 +91,7 @@ const MALFORMED_LOG_INTERVAL_MS = 10_000;
 
 /** Starts the HTTP server. Rejects with `EndpointUnusableError` if the endpoint cannot be bound. */
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const scrapeList = await ScrapeList.open(options.handle, options.scrapeMemory);
+  const scrapeList = await ScrapeList.open(options.handle, options.scrapeStore);
   const running = new RunningServer(options, scrapeList);
   return running.listen();
 }

@@ -17,7 +17,7 @@ interface SavedTarget {
   readonly seenMs: number;
 }
 
-export interface ScrapeMemory {
+export interface ScrapeStore {
   /** The path of the file in which the list is saved. */
   readonly path: string;
   /** Returns the Unix time in milliseconds. */
@@ -26,7 +26,7 @@ export interface ScrapeMemory {
 
 export class ScrapeList {
   readonly #handle: NodeHandle;
-  readonly #memory: ScrapeMemory | undefined;
+  readonly #memory: ScrapeStore | undefined;
   /** The remembered targets, keyed by node. */
   readonly #others: Map<string, SavedTarget>;
   /**
@@ -38,12 +38,12 @@ export class ScrapeList {
   #saving: Promise<void> = Promise.resolve();
 
   /** Loads the saved list. Without `memory`, nothing is saved. An unreadable file is replaced. */
-  static async open(handle: NodeHandle, memory: ScrapeMemory | undefined): Promise<ScrapeList> {
+  static async open(handle: NodeHandle, memory: ScrapeStore | undefined): Promise<ScrapeList> {
     const text = memory === undefined ? '' : await readFile(memory.path, 'utf8').catch(() => '');
     return new ScrapeList(handle, memory, parse(text));
   }
 
-  private constructor(handle: NodeHandle, memory: ScrapeMemory | undefined, remembered: readonly SavedTarget[]) {
+  private constructor(handle: NodeHandle, memory: ScrapeStore | undefined, remembered: readonly SavedTarget[]) {
     this.#handle = handle;
     this.#memory = memory;
     this.#others = new Map(remembered.map((one) => [nodeOf(one.target), one]));
@@ -79,7 +79,7 @@ export class ScrapeList {
     await this.#saving;
   }
 
-  #save({ path }: ScrapeMemory): void {
+  #save({ path }: ScrapeStore): void {
     this.targets();
     const text = JSON.stringify([...this.#others.values()]);
     // Round the timestamps down to the hour, so that timestamp changes alone cause at most one write per hour.

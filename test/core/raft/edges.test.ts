@@ -66,7 +66,7 @@ describe('follower edge cases', () => {
     core.pass(600);
     core.elect([N2, N3]);
     const event = core.events.find(({ kind }) => kind === 'becameLeader');
-    assert.equal(event?.kind === 'becameLeader' && event.restedOnLease, N2);
+    assert.equal(event?.kind === 'becameLeader' && event.priorLeaseHolder, N2);
   });
 
   it('O-15: a compacted entry of the last term still counts', () => {
@@ -77,7 +77,7 @@ describe('follower edge cases', () => {
     core.pass(600);
     core.elect([N2, N3]);
     const event = core.events.find(({ kind }) => kind === 'becameLeader');
-    assert.equal(event?.kind === 'becameLeader' && event.restedOnLease, N2);
+    assert.equal(event?.kind === 'becameLeader' && event.priorLeaseHolder, N2);
   });
 
   it('O-15: compacted entries of an older term imply nothing about the last term', () => {
@@ -89,7 +89,7 @@ describe('follower edge cases', () => {
     core.pass(600);
     core.elect([N2, N3]);
     const event = core.events.find(({ kind }) => kind === 'becameLeader');
-    assert.equal(event?.kind === 'becameLeader' && event.restedOnLease, undefined);
+    assert.equal(event?.kind === 'becameLeader' && event.priorLeaseHolder, undefined);
   });
 
   it('R-2: a node whose disk has lost data stops and sends no further messages', () => {

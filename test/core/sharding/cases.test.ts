@@ -45,7 +45,7 @@ describe('sharding: cases', () => {
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
     rig
-      .lead({ restedOnLease: node('c'), predecessor: node('c') })
+      .lead({ priorLeaseHolder: node('c'), predecessor: node('c') })
       .hear('b')
       .pass(200);
     assert.ok(!ownersOf(rig.applyAppended()).includes('c'));
@@ -58,7 +58,7 @@ describe('sharding: cases', () => {
     rig.propose([...ABC, ['d', 1]], [0, 0, 1, 2, 3, 3]).commit();
     const electedAt = rig.now;
     rig
-      .lead({ restedOnLease: node('c'), predecessor: node('c') })
+      .lead({ priorLeaseHolder: node('c'), predecessor: node('c') })
       .hear('b')
       .pass(160);
     const first = ownersOf(rig.applyAppended());

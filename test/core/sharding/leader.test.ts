@@ -230,7 +230,7 @@ describe('sharding: the leader’s grants', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
-    rig.lead({ restedOnLease: node('b'), predecessor: node('b') }).hear('c');
+    rig.lead({ priorLeaseHolder: node('b'), predecessor: node('b') }).hear('c');
     rig.pass(electedAt + 151 - rig.now);
     assert.deepEqual(rig.gone(), ['b1']);
     const move = rig.appended()[0];
@@ -241,7 +241,7 @@ describe('sharding: the leader’s grants', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig
-      .lead({ restedOnLease: node('b'), predecessor: node('b') })
+      .lead({ priorLeaseHolder: node('b'), predecessor: node('b') })
       .hear('c')
       .hear('b');
     for (let i = 0; i < 8; i++) rig.pass(100).hear('c');

@@ -154,7 +154,7 @@ export class Rig {
       isLeader: true,
       isReady: true,
       electedAt: this.now,
-      restedOnLease: undefined,
+      priorLeaseHolder: undefined,
       predecessor: undefined,
       ...rest,
       term: this.#term,
@@ -167,7 +167,7 @@ export class Rig {
       isLeader: true,
       isReady: true,
       electedAt,
-      restedOnLease: undefined,
+      priorLeaseHolder: undefined,
       predecessor: undefined,
       ...fields,
       term: this.#term,
@@ -182,7 +182,7 @@ export class Rig {
       isReady: false,
       term,
       electedAt: 0,
-      restedOnLease: undefined,
+      priorLeaseHolder: undefined,
       predecessor: undefined,
     });
     return this.step({ kind: 'leaderKnown', leader: node(leader), term });

@@ -146,8 +146,8 @@ const BREAKS: readonly Break[] = [
     mistake: 'a predecessor is not waited for although this leader has granted it something',
     change: {
       file: 'src/core/sharding/grants.js',
-      rule: 'this.#election.restedOnLease && this.#holders.find(pair)?.grantedAt === undefined',
-      broken: 'this.#election.restedOnLease',
+      rule: 'this.#election.priorLeaseHolder && this.#holders.find(pair)?.grantedAt === undefined',
+      broken: 'this.#election.priorLeaseHolder',
     },
   },
   {
@@ -155,7 +155,7 @@ const BREAKS: readonly Break[] = [
     mistake: 'any past leader is not waited for',
     change: {
       file: 'src/core/sharding/grants.js',
-      rule: 'pair.node === this.#election.restedOnLease',
+      rule: 'pair.node === this.#election.priorLeaseHolder',
       broken: 'pair.node === this.#election.predecessor',
     },
   },

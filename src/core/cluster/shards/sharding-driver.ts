@@ -93,7 +93,7 @@ export class ShardingDriver {
     if (before.#election === undefined) return;
     // Like a new leader, this driver does not know which leases were granted, so the wait for them to expire starts now
     // (O-14).
-    this.onRaftEvent({ ...before.#election, electedAt: now, restedOnLease: undefined }, now, effects);
+    this.onRaftEvent({ ...before.#election, electedAt: now, priorLeaseHolder: undefined }, now, effects);
     this.onApplied(appliedIndex, now, effects);
   }
 
@@ -445,7 +445,7 @@ export class ShardingDriver {
         isReady: election !== undefined && isReady,
         term: (election?.term ?? 0) as Term,
         electedAt: election?.electedAt ?? Number.NEGATIVE_INFINITY,
-        restedOnLease: election?.restedOnLease === undefined ? undefined : nodeIdOf(election.restedOnLease),
+        priorLeaseHolder: election?.priorLeaseHolder === undefined ? undefined : nodeIdOf(election.priorLeaseHolder),
         predecessor: election === undefined ? undefined : this.#predecessor,
       },
       now,

@@ -101,7 +101,7 @@ describe('the sharding core', () => {
     const { shardingDriver, sharding } = rig();
     const effects: Parameters<ShardingDriver['tick']>[1] = [];
     shardingDriver.step({ kind: 'logSettled', settled: true }, 0, effects);
-    const election = { electedAt: 1, restedOnLease: undefined, noopIndex: 1 as LogIndex };
+    const election = { electedAt: 1, priorLeaseHolder: undefined, noopIndex: 1 as LogIndex };
     shardingDriver.onRaftEvent({ kind: 'becameLeader', term: 1 as Term, ...election }, 1, effects);
     shardingDriver.onRaftEvent({ kind: 'steppedDown', term: 1 as Term, reason: '' }, 2, effects);
     shardingDriver.step({ kind: 'logSettled', settled: true }, 2, effects);

@@ -33,7 +33,7 @@ interface Leading {
   readonly term: Term;
   readonly electedAt: number;
   readonly noopIndex: number;
-  readonly restedOnLease: NodeId | undefined;
+  readonly priorLeaseHolder: NodeId | undefined;
   readonly predecessor: NodeId | undefined;
   /** For each voter, the send time of the newest round that it answered. `matched` holds how much of the log it has. */
   readonly answeredAt: Map<string, number>;
@@ -219,7 +219,7 @@ export class Consensus {
       term,
       electedAt: now,
       noopIndex: disk.log.length,
-      restedOnLease: hasHeard ? (ledLast as NodeId | undefined) : undefined,
+      priorLeaseHolder: hasHeard ? (ledLast as NodeId | undefined) : undefined,
       predecessor: predecessor as NodeId | undefined,
       answeredAt: new Map(),
       matched: new Map(),
@@ -236,8 +236,8 @@ export class Consensus {
   }
 
   #tellLeadership(leading: Leading): void {
-    const { term, electedAt, restedOnLease, predecessor, isReady } = leading;
-    this.#member.feed({ kind: 'leadership', isLeader: true, isReady, term, electedAt, restedOnLease, predecessor });
+    const { term, electedAt, priorLeaseHolder, predecessor, isReady } = leading;
+    this.#member.feed({ kind: 'leadership', isLeader: true, isReady, term, electedAt, priorLeaseHolder, predecessor });
   }
 
   #stepDown(term: Term): void {
@@ -253,7 +253,7 @@ export class Consensus {
       isReady: false,
       term,
       electedAt: 0,
-      restedOnLease: undefined,
+      priorLeaseHolder: undefined,
       predecessor: undefined,
     });
     this.#member.feed({ kind: 'leaderKnown', leader: undefined, term });
