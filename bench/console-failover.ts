@@ -50,7 +50,7 @@ async function measureReporting(page: Page, leader: Funknode): Promise<Times> {
     ['reports that it is down', msTo(down)],
     [
       'shows the new leader and the fault tolerance',
-      msTo(`${down}: n\\d is now the leader. The cluster can tolerate the loss of 1 more`),
+      msTo(`${down}: n\\d is now the leader. The cluster can tolerate 1 more voter failure`),
     ],
     ['shows that its shards have new owners', msTo(`${leader.id} no longer owns any`)],
   ];
@@ -62,7 +62,7 @@ async function measureReconnect(page: Page, own: Funknode): Promise<Times> {
   await own.kill();
   await page.getByText(new RegExp(`Live as seen by (?!${own.id})n\\d`)).waitFor();
   const liveMs = Date.now() - killedAt;
-  await page.getByText(/is down.* The cluster can tolerate the loss of 1 more/).waitFor();
+  await page.getByText(/is down.* The cluster can tolerate 1 more voter failure/).waitFor();
   return [
     ['is connected to another node', liveMs],
     ['reports there that it is down', Date.now() - killedAt],

@@ -10,7 +10,7 @@ export interface ReloadReport {
 }
 
 /** Settings are validated as a whole, so a single problem leaves all of them unchanged. */
-const ALL_OTHERS = 'all other changed settings, until every setting is valid';
+const ALL_OTHERS = 'all other changes (none are applied until every setting is valid)';
 
 /**
  * Adds validation problems from the settings to a report. Each problem identifies where the setting came from. A

@@ -284,7 +284,7 @@ function describeMove({ at, version, moved, shardCount, causes, ...move }: Waiti
 function resizeText(before: ShardMap, { shardCount, nextShardCount }: ShardMap): string | undefined {
   if (nextShardCount === before.nextShardCount) return undefined;
   if (nextShardCount !== undefined) return `the number of shards is changing from ${shardCount} to ${nextShardCount}`;
-  return `the number of shards ${shardCount === before.shardCount ? 'stays' : 'is now'} ${shardCount}`;
+  return `the number of shards ${shardCount === before.shardCount ? 'remains' : 'is now'} ${shardCount}`;
 }
 
 /** Counts the shards that moved to another node, and collects their previous owners. */

@@ -213,7 +213,7 @@ export function downVoterFindings(
   const left =
     spare === 0
       ? 'The cluster cannot tolerate another voter failure'
-      : `The cluster can tolerate the loss of ${spare} more`;
+      : `The cluster can tolerate ${spare} more voter ${spare === 1 ? 'failure' : 'failures'}`;
   const [again, they] = down.length === 1 ? ['it', 'it'] : ['them', 'one'];
   const successor = facts.leader === '' ? '' : `: ${facts.leader} is now the leader`;
   const who =

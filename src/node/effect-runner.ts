@@ -143,7 +143,7 @@ export class EffectRunner implements Performer {
         this.#saveKeyring(effect);
         return;
       case 'etcd':
-        assert(etcd !== undefined, 'a core without an etcd backend must not send etcd requests');
+        assert(etcd !== undefined, 'a node without an etcd backend must not send etcd requests');
         etcd.perform(effect.request);
         return;
       case 'stop':
@@ -186,7 +186,7 @@ export class EffectRunner implements Performer {
 
   #saveKeyring({ save, keys }: Extract<ClusterEffect, { kind: 'saveKeyring' }>): void {
     const { keyringFile } = this.#deps;
-    assert(keyringFile !== undefined, 'a core without a keyring file must not save a keyring');
+    assert(keyringFile !== undefined, 'a node without a keyring file must not save a keyring');
     // Serialize the writes, so that the file ends up with the latest change.
     this.#savedKeyring = this.#savedKeyring
       .then(() => writeKeyringFile(keyringFile, keys))

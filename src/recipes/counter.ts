@@ -23,7 +23,8 @@ export class Counter {
   add(step = 1): Promise<number> {
     return transaction(this.#context, async (tx) => {
       const sum = (await this.#read(tx)) + step;
-      if (!Number.isSafeInteger(sum)) throw new InvalidArgumentError(`the counter cannot hold ${sum}`);
+      if (!Number.isSafeInteger(sum))
+        throw new InvalidArgumentError(`the counter cannot be set to ${sum}, which is not a safe integer`);
       tx.put(this.#key, `${sum}`);
       return sum;
     });

@@ -16,7 +16,7 @@ import { deleting, putting, unchanged } from './store.ts';
  * the queue.
  */
 const PARKED_MS = 60_000;
-const RELEASED = 'it was released before it was done';
+const RELEASED = 'it was released without being marked as done';
 
 export interface QueueSettings extends RetryOptions {
   readonly name: string;

@@ -285,7 +285,7 @@ export class Schedule implements AsyncDisposable {
   }
 
   #reportFailure({ at, attempt, failures }: RunRecord, why: string): void {
-    const verdict = failures + 1 >= this.#maxAttempts ? 'was abandoned after' : 'was aborted in';
+    const verdict = failures + 1 >= this.#maxAttempts ? 'was abandoned after' : 'was aborted during';
     this.#report(new WorkFailedError(`${this.#describe(at)} ${verdict} attempt ${attempt}: ${why}`));
   }
 

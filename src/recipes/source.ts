@@ -106,7 +106,7 @@ export function localProcessesFor(source: StoreSource): LocalProcesses | undefin
 function resolveAddress(given: StoreAddress): ResolvedSource {
   if ('authorities' in given)
     throw new InvalidArgumentError(
-      'source is a credential, whose endpoints are management addresses: pass { endpoints, credentials } with the client addresses (port 2379)',
+      'a credential cannot be used as the source, because it contains management addresses: pass { endpoints, credentials } with the client addresses (port 2379)',
     );
   if (given.endpoints.length === 0) throw new InvalidArgumentError('at least one endpoint is required');
   const { credentials, caFile, certFile } = given;

@@ -110,7 +110,7 @@ describe('a reload', () => {
     };
     assert.deepEqual(withProblems(report, ['n.yaml:1:1: keyring-file: k.json is not JSON']).refused, [
       'n.yaml:1:1: keyring-file: k.json is not JSON',
-      'all other changed settings, until every setting is valid',
+      'all other changes (none are applied until every setting is valid)',
       'cert-file: no key',
     ]);
     assert.deepEqual(withProblems(report, []), report);

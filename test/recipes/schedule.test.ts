@@ -135,7 +135,7 @@ describe('an interrupted run', () => {
       trial.runs.map(({ at }) => at),
       [HOUR, HOUR],
     );
-    assert.match(trial.errors.join(), /^a FUNK_WORK_FAILED: .* was aborted in attempt 1: the lease expired[^\n]*$/);
+    assert.match(trial.errors.join(), /^a FUNK_WORK_FAILED: .* was aborted during attempt 1: the lease expired[^\n]*$/);
   });
 
   it('is listed and reported as missed, but not retried, without catchUp', async () => {

@@ -84,7 +84,7 @@ describe('recipes in a secured cluster', () => {
   it('reject credentials that they would ignore', () => {
     const options = { namespace: 'shop' };
     for (const [call, message] of [
-      [() => coordination(ann, options), /is a credential/],
+      [() => coordination(ann, options), /a credential cannot be used as the source/],
       [() => coordination({ endpoints, credentials: ann, caFile: 'ca.crt' }, options), /not both/],
       [() => coordination({ endpoints: [`http://${endpoints[0]}`], credentials: ann }, options), /does not use TLS/],
       [() => coordination(voter, { ...options, credentials: ann }), /its own certificate/],

@@ -178,7 +178,7 @@ export class PendingQueries {
   }
 
   check(): void {
-    assert(this.#open.size === this.#keys.size, 'every open query must be indexed for its responses');
+    assert(this.#open.size === this.#keys.size, 'every open query must be in the index used to match responses');
     assert(this.#open.size <= OPEN_QUERIES_MAX, 'the number of open queries must not exceed its limit');
     for (const { acks, responses, answersMax } of this.#open.values())
       assert(

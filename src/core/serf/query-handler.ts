@@ -189,7 +189,7 @@ export class QueryHandler {
     const requester = this.#memberRecords.atBytes(query.address, query.port);
     const claimant = requester === undefined ? this.#claimantOf(query) : undefined;
     if (requester === undefined && claimant === undefined)
-      return `no member has the response address that ${query.sourceNode} specified`;
+      return `the response address given by ${query.sourceNode} does not belong to any member`;
     const { lamportTime, id } = query;
     const from = this.#config.swim.name;
     const response: QueryResponse = { kind: 'queryResponse', lamportTime, id, from, ...answer };

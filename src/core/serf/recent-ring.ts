@@ -60,7 +60,7 @@ export class RecentRing<Item> {
     this.#slots.forEach((slot, at) => {
       if (slot === undefined) return;
       assert(slot.lamportTime % this.#limits.times === at, 'items in one slot must share a Lamport time');
-      assert(slot.items.length <= this.#limits.itemsPerTime, 'a slot must not exceed its limit');
+      assert(slot.items.length <= this.#limits.itemsPerTime, 'the number of items in a slot must not exceed its limit');
     });
   }
 }

@@ -450,7 +450,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   }
 
   #onJoined(requestId: RequestId, outcome: SwimOutcome, now: MonotonicMs): void {
-    assert(outcome.kind !== 'left', 'a join must not complete with a leave result');
+    assert(outcome.kind !== 'left', 'a join request must not return the result of a leave request');
     const hasJoinedAny = outcome.kind === 'joined' && outcome.count > 0;
     if (hasJoinedAny && !this.isLeaving) this.#messageHandler.announceJoin(now);
     this.#reply(requestId, outcome);

@@ -131,8 +131,8 @@ export class TagFetcher {
 
   check(): void {
     assert(this.#open >= 0 && this.#open <= OPEN_MAX, 'the number of open tag requests must not exceed its limit');
-    assert(this.#fresh.length === 0, 'every wanted tag set must be scheduled by the end of a turn');
-    assert(this.#waiting.size <= this.#wants.size, 'every awaited tag set must still be wanted');
+    assert(this.#fresh.length === 0, 'every pending tag fetch must be scheduled by the end of a loop iteration');
+    assert(this.#waiting.size <= this.#wants.size, 'every scheduled tag fetch must still be needed');
   }
 
   #add(want: WantedSet): void {
@@ -192,7 +192,8 @@ export class TagFetcher {
       this.refused += 1;
       return this.#onFailed(want, 'the response does not match the request', now);
     }
-    if (answer.set === undefined) return this.#onFailed(want, 'the contacted node does not have them', now);
+    if (answer.set === undefined)
+      return this.#onFailed(want, 'the contacted node does not have the requested tags', now);
     const refusal = this.#host.accept(want.node, digest, want.carried, answer.set);
     if (refusal === undefined) {
       this.fetched += 1;

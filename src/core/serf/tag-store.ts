@@ -83,7 +83,7 @@ export class TagStore {
   /** Sets this node's tags, and returns the part that gossip carries. The tags must have passed {@link checkTags}. */
   setOwn(tags: ReadonlyMap<string, string>): Uint8Array {
     const problem = checkTags(tags, this.#host.bytesMax);
-    assert(problem === undefined, problem ?? 'the tags must be publishable');
+    assert(problem === undefined, problem ?? 'the tags must be valid');
     const { meta, digest } = gossipedTags(tags);
     this.#own = new Map(tags);
     this.#ownDigest = digest;
@@ -111,8 +111,8 @@ export class TagStore {
       this.forget(node);
       const reason =
         digest === undefined
-          ? 'their digest is in a format that this version does not support'
-          : `their size is ${digest.size} bytes, but this node accepts at most ${this.#host.bytesMax}`;
+          ? 'the tag digest is in a format that this version does not support'
+          : `the tags total ${digest.size} bytes, but this node accepts at most ${this.#host.bytesMax}`;
       this.#fetcher.giveUp(node, text, reason);
       return { tags: gossiped, isComplete: false };
     }

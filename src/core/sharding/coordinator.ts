@@ -445,7 +445,7 @@ export class Coordinator {
       const status = statuses[indexOfOwner(this.#maps.active?.owners ?? [], loser)];
       assert(
         status !== undefined && status !== 'pinned',
-        'SO-10: a proposal must not take shards from an owner that it would have to wait for',
+        'SO-10: a proposed map must not take shards from an owner that is silent but not yet considered gone',
       );
     }
   }

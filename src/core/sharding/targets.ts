@@ -85,7 +85,7 @@ export function planTargets({ candidates, kept, traits, older }: TargetRequest, 
     const isOwner = before[from]?.node === candidate.node;
     assert(
       !(isOwner && kept.has(from)),
-      'a node that is eligible for shards must not also be retained for another reason',
+      'a node that is eligible for shards must not also be listed as a retained owner',
     );
     const { weight, zone, tags } = (hasTraits ? traits.get(candidate.node) : undefined) ?? NO_TRAITS;
     const isOlder = older?.has(candidate.node) === true;

@@ -326,7 +326,7 @@ export class MemberUpdates {
       assert((row.suspicion !== undefined) === this.#suspicions.has(row.name), 'a suspicion must have a deadline');
       assert(
         row.suspicion !== undefined || !this.#notices.has(row.name),
-        'a suspicion must be sent only to a suspect member',
+        'only a suspect member may be notified that it is suspected',
       );
       if (row.suspicion !== undefined) suspicions += 1;
       const before = this.#checkedIncarnations.get(row) ?? 0;

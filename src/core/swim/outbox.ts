@@ -77,7 +77,7 @@ export class Outbox {
       left -= payload.length + USER_PART_BYTES;
       updates.push(encodeUser(payload));
     }
-    assert(left >= 0, 'the delegate must not exceed the available space');
+    assert(left >= 0, "the delegate's broadcasts must fit in the space left in the packet");
     return updates;
   }
 

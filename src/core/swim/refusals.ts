@@ -148,8 +148,14 @@ export class Refusals {
 
   check(): void {
     assert(this.#checks.size <= CHECKS_MAX, 'the number of refusal checks must not exceed its limit');
-    assert(this.#checks.size === this.#bySequence.size, 'every refusal check must have exactly one current ping');
-    assert(this.#deadlines.size <= this.#checks.size, 'a deadline must not outlive its refusal check');
+    assert(
+      this.#checks.size === this.#bySequence.size,
+      'every check of a refused connection must have exactly one outstanding ping',
+    );
+    assert(
+      this.#deadlines.size <= this.#checks.size,
+      'every deadline must belong to an ongoing check of a refused connection',
+    );
   }
 
   #begin(name: string, isConfirmation: boolean): void {

@@ -59,8 +59,8 @@ const UNANSWERED: ReadonlySet<DecodeReason> = new Set(['unknownType', 'labelled'
 /** The messages for errors that operators can fix. All other errors use the same message that is sent to the peer. */
 const REASONS: Readonly<Partial<Record<DecodeReason, string>>> = {
   noKeyFits: 'the gossip keys differ',
-  encrypted: 'it encrypts gossip, but this node has no key: use --token to join a secured cluster',
-  notEncrypted: 'it does not encrypt gossip, but this node has a key',
+  encrypted: 'the peer encrypts gossip, but this node has no key: use --token to join a secured cluster',
+  notEncrypted: 'the peer does not encrypt gossip, but this node has a key',
   labelled: 'the gossip labels differ',
   unlabelled: 'the gossip labels differ',
 };

@@ -70,7 +70,7 @@ export class Suspicion {
 
   /** Extends the suspicion by the length of time that this process was paused. */
   postpone(byMs: number): void {
-    assert(byMs >= 0, 'a suspicion must not be postponed by a negative time');
+    assert(byMs >= 0, 'a suspicion timeout must not be extended by a negative duration');
     this.#startedAt += byMs;
   }
 }

@@ -203,7 +203,7 @@ class EtcdCalls implements Disposable {
 
   async write(guards: readonly EtcdGuard[], puts: readonly EtcdPut[], deletes: readonly KeyRange[]): Promise<void> {
     const answer = await this.#call({ kind: 'txn', guards, puts, deletes });
-    const advice = 'etcd holds either the old or the new cluster: start the node with this option again';
+    const advice = 'etcd may now hold either the old cluster or the new one: start the node with this option again';
     if (answer.kind !== 'txn') throw failure('write to', answer, advice);
     if (!answer.succeeded)
       throw new EtcdRecoveryError(

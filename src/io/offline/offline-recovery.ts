@@ -76,8 +76,8 @@ export interface Inspection extends RecoveredState {
 export function inspectDirectory(folder: string): Inspection {
   checkCall({ folder: text }, folder);
   if (isMoveInProgress(new SystemDisk(), folder)) {
-    const what = `a command that moves the data in ${folder} was interrupted`;
-    throw new NothingToRecoverError(`${what}: to complete it, run it again or start the node`);
+    const what = `a command was interrupted while moving the data in ${folder}`;
+    throw new NothingToRecoverError(`${what}: run the command again or start the node to finish the move`);
   }
   const { identity, clusterId, log } = readDirectory(folder);
   if (identity === undefined) throw new NothingToRecoverError(`${folder} contains no node data`);

@@ -45,7 +45,7 @@ export async function verifyBackup(path: string): Promise<BackupFile> {
   const backup = decodeBackup(bytes);
   if (backup === 'newer') throw new BadBackupError(`${path} was written by a newer version of funknode`);
   if (backup instanceof FormatFault)
-    throw new BadBackupError(`${path} is not a valid backup: at byte ${backup.offset}: ${backup.reason}`);
+    throw new BadBackupError(`${path} is not a valid backup (error at byte ${backup.offset}): ${backup.reason}`);
   try {
     const { shardMapVersion } = recoveredState(logOfCopy(backup));
     if (shardMapVersion !== backup.mapVersion)

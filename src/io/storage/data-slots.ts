@@ -130,7 +130,7 @@ function isMoreUpToDate(log: LogId | undefined, than: LogId | undefined): boolea
 async function freshSlot(folder: string, slots: readonly number[]): Promise<SlotChoice> {
   let fresh = 1;
   while (slots.includes(fresh)) fresh += 1;
-  if (fresh > SLOTS_MAX) throw new DirectoryUnusableError(folder, `it already contains ${SLOTS_MAX} nodes`);
+  if (fresh > SLOTS_MAX) throw new DirectoryUnusableError(folder, `it already contains data for ${SLOTS_MAX} nodes`);
   const path = join(folder, String(fresh));
   makeFolder(path);
   return { path, lock: await lockFolder(path) };

@@ -27,7 +27,7 @@ export function describeEntry(entry: Entry): object | string | undefined {
     const command = decodeCommand(data);
     if (command.kind === 'kv') return describeKvBatch(command.bytes);
     if (command.kind === 'feature') return { kind: 'feature', ...FEATURES[command.number - 1] };
-    if (command.kind === 'harmless') return `command type ${command.type} is unknown, and may be skipped`;
+    if (command.kind === 'harmless') return `command type ${command.type} is unknown, but can safely be skipped`;
     return command.kind === 'shard' ? describeShardCommand(decodeShardCommand(command.bytes)) : command;
   } catch (error) {
     if (error instanceof DecodeError) return error.message;

@@ -284,7 +284,7 @@ export class LogActor {
       this.#wal.identify(clusterId);
     }
     if (this.#clusterId === clusterId) this.#host.reply({ kind: 'done', ids: [id], bytes: 0, syncMs: undefined });
-    else this.#refuse(id, new StoreRefusedError(`the directory permanently belongs to cluster ${this.#clusterId}`));
+    else this.#refuse(id, new StoreRefusedError(`the directory is already bound to cluster ${this.#clusterId}`));
   }
 
   #refuse(id: number, error: StoreRefusedError | StorageFullError): void {

@@ -63,7 +63,8 @@ export class DiskLogIndex {
     }
     while (
       this.#runs.length > 0 &&
-      present(this.#runs[this.#runs.length - 1], 'the run of entries must exist').first >= from
+      present(this.#runs[this.#runs.length - 1], 'the log index must contain at least one range of entries').first >=
+        from
     )
       this.#runs.pop();
     this.#next = from;

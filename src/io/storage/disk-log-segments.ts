@@ -214,7 +214,7 @@ export class SegmentFiles {
    */
   publishSpare(header: SegmentHeader): SegmentName {
     const spare = present(this.#spare, 'a spare segment must be ready before it is published');
-    assert(header.segment === spare.segment, 'a spare segment must become the segment that it was prepared for');
+    assert(header.segment === spare.segment, 'a spare segment must be published under the number it was prepared for');
     const name = segmentFileName(header.segment, header.firstIndex);
     writeDraft(spare.file, encodeSegmentHeader(header), 0);
     spare.file.sync();

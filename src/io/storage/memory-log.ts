@@ -38,7 +38,7 @@ class MemoryLog implements LogStore {
   async identify(clusterId: ClusterId): Promise<void> {
     this.#throwIfClosed();
     if (this.#clusterId !== undefined && this.#clusterId !== clusterId) {
-      throw new StoreRefusedError(`the log permanently belongs to cluster ${this.#clusterId}`);
+      throw new StoreRefusedError(`the log is already bound to cluster ${this.#clusterId}`);
     }
     this.#clusterId = clusterId;
   }

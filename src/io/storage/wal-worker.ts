@@ -44,7 +44,10 @@ async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
     return;
   }
   const fromPort = (): LogRequest =>
-    present(receiveMessageOnPort(requests), 'a request must be sent before it is counted').message as LogRequest;
+    present(
+      receiveMessageOnPort(requests),
+      'every request counted in the mailbox must be available on the message port',
+    ).message as LogRequest;
   // Nothing else keeps the thread alive while it waits. In Deno, a port without a listener is not enough.
   const keepAlive = setInterval(() => undefined, KEEP_ALIVE_MS);
   await serve(actor, mailbox, fromPort);

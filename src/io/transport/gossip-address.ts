@@ -27,7 +27,9 @@ export async function gossipAddressAt(raft: Endpoint): Promise<Endpoint> {
   const kind = await portKindAt(raft);
   if (kind === 'gossip') return raft;
   if (kind === 'raft')
-    throw new Error('the node does not report its gossip address: specify that address, without http://');
+    throw new Error(
+      'the node does not report its gossip address: specify the gossip address directly, without http://',
+    );
   throw new Error(kind === undefined ? plain.cause : `that is ${PORT_NAMES[kind]}, not a Raft port`);
 }
 

@@ -90,7 +90,7 @@ export class TcpStreams implements AsyncDisposable {
     const own = this.#advertisedHost();
     if (isLoopback(own) && !isOwnAddress(to.host)) {
       // The remote node would gossip an unreachable address for this node, and then declare it failed.
-      const reason = `this node uses ${own}, which other machines cannot reach: set a different --interface`;
+      const reason = `this node advertises ${own}, which other machines cannot reach: set a different --interface`;
       setImmediate(() => this.#events.closed(stream, reason));
       return;
     }

@@ -90,7 +90,7 @@ function describeWait(handle: NodeHandle | undefined): string {
   if (waiting !== undefined) return `the node is ${state}; ${waiting.advice}`;
   if (state === 'Operational') {
     const { shardsLoading } = handle.stats().sharding;
-    if (shardsLoading === 0) return 'the node has only just become Operational';
+    if (shardsLoading === 0) return 'the node became Operational just now';
     return `onAcquire has not completed for ${shardsLoading} of this node's shards`;
   }
   if (state === 'Joining') return 'the node is Joining and is looking for other nodes in its cluster';

@@ -160,8 +160,8 @@ async function checkNoSecuredSibling({ clusterName, nodeId }: NodeConfig, siblin
   for (const path of siblings.filter((one) => existsSync(new IdentityFolder(one).path))) {
     if (nodeId !== undefined && (await runningProcess(path)) === undefined) continue;
     throw new ConfigError([
-      `secure: the node in ${path} already has a secured cluster named ${clusterName}, and this option would create a second one. ` +
-        'Only the first node uses "secure": give other nodes and workers the option "token", from "funkctl token create". ' +
+      `secure: the node in ${path} already belongs to a secured cluster named ${clusterName}, and this option would create a second one. ` +
+        'Only the first node uses "secure": for other nodes and workers, set "token" to a token from "funkctl token create". ' +
         'If that node no longer exists, delete its directory',
     ]);
   }
@@ -308,7 +308,7 @@ async function waitUntilValid(
       : 'stop all nodes, move tls/ out of each data directory, and follow "Replacing all certificates" in the security manual; the data is kept';
   if (clock > CLOCK_UNSET_BEFORE)
     logger.log('warn', 'security', {
-      text: `if the clock is correct, the certificate in ${path} was issued while a clock was ahead: wait until ${new Date(startsAt).toISOString()}, or ${remedy}`,
+      text: `if the clock is correct, the certificate in ${path} was issued by a node whose clock was ahead: wait until ${new Date(startsAt).toISOString()}, or ${remedy}`,
     });
   while (now() < startsAt) await sleep(CLOCK_POLL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
 }
@@ -319,7 +319,8 @@ function findCertificateProblem(
   { config, now }: SecurityStart,
 ): string | undefined {
   const role = identity.kind === 'node' ? identity.role : 'non-member';
-  if (!allowsRole(role, config.kind)) return `this node's certificate is for a ${role}, but its role is ${config.kind}`;
+  if (!allowsRole(role, config.kind))
+    return `this node's certificate is for a ${role}, but the node is configured as a ${config.kind}`;
   const { validFrom, validTo: endsAt } = new X509Certificate(material.certificate);
   // This happens if a voter issued its own certificate while its clock was ahead.
   if (now() < Date.parse(validFrom)) return `this node's certificate is not valid before ${validFrom}`;
@@ -381,7 +382,7 @@ async function rejoin(
   const { config, peers } = start;
   if (config.join.length > 0 || config.zeroconf || peers.length > 0) return await join(start, folder, token, kept);
   throw new ConfigError([
-    `token: the token is for a different cluster than ${folder.path}: ` +
+    `token: the token is for a different cluster than the certificates in ${folder.path}: ` +
       'omit it, or use an empty --data-dir to join as a new node. If the cluster rotated ' +
       'its CA while this node was down, specify one of its nodes with --join',
   ]);

@@ -32,7 +32,7 @@ export function checkPeerCertificates({ handle, identity, logger }: PeerCertific
       logger.log('error', 'security', {
         text:
           `the certificate presented by ${name} at ${formatEndpoint(at)} (issued by ${verdict.issuer}) fails verification against this node's --ca-file ` +
-          `(${verdict.code}): give all nodes the same --ca-file, and certificates from a CA in it with serverAuth and clientAuth`,
+          `(${verdict.code}): use the same --ca-file on all nodes, and issue their certificates from one of its CAs, with serverAuth and clientAuth`,
       });
   };
   const timer = setInterval(() => {

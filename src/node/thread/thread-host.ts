@@ -178,7 +178,7 @@ export class ThreadHost {
   }
 
   #request({ id, name, input }: Extract<ToThread, { kind: 'request' }>): void {
-    const handle = present(this.#handle, 'requests must not arrive before `running`');
+    const handle = present(this.#handle, 'requests must not arrive before the node is running');
     const controller = new AbortController();
     this.#calls.set(id, controller);
     void handle
@@ -195,7 +195,7 @@ export class ThreadHost {
   }
 
   #reload({ id, config, problems }: Extract<ToThread, { kind: 'reload' }>): void {
-    const node = present(this.#node, 'a reload must not arrive before `running`');
+    const node = present(this.#node, 'a reload request must not arrive before the node is running');
     node.reload(config, problems).then(
       (value) => this.#queue.send({ kind: 'answer', id, value }),
       (error: unknown) => this.#queue.send({ kind: 'failed', id, failure: toThreadFailure(error) }),

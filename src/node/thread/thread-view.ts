@@ -59,7 +59,7 @@ export class ViewReceiver {
 
   /** The most recently received view. */
   get view(): NodeView {
-    return present(this.#view, 'the first view must arrive before it is read');
+    return present(this.#view, 'the node view must not be read before the thread has sent one');
   }
 
   /** Clears the lease after the thread has exited unexpectedly, because the node no longer serves anything. */
@@ -86,7 +86,8 @@ function diffMembers(members: readonly MemberView[], before: readonly MemberView
   const lastHeard = new Float64Array(members.length);
   for (const [index, member] of members.entries()) {
     lastHeard[index] = member.lastHeard ?? Number.NaN;
-    if (!isSame(member, present(before[index], 'the lists must have the same length'))) changed.push([index, member]);
+    if (!isSame(member, present(before[index], 'the old and new member lists must have the same length')))
+      changed.push([index, member]);
   }
   return { kind: 'changes', changed, lastHeard };
 }

@@ -89,7 +89,7 @@ describe('an encrypted cluster', () => {
     const { dropped } = (nodes[0] as VirtualNode).serf.swimStats;
     assert.deepEqual(Object.keys(dropped).sort(), ['labelled', 'noKeyFits', 'notEncrypted', 'unlabelled']);
     const refusal = JSON.stringify(strangers[1]?.replies.get(joins[1] as number));
-    assert.match(refusal, /it encrypts gossip, but this node has no key/);
+    assert.match(refusal, /the peer encrypts gossip, but this node has no key/);
   });
 
   it('behaves identically for the same seed', () => {

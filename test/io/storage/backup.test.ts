@@ -243,7 +243,7 @@ describe('a forced cluster', () => {
     for (const name of ['IDENTITY', 'CLUSTER', 'wal', 'snap'])
       renameSync(join(other, name), join(folder, 'incoming', name));
     writeFileSync(join(folder, 'ASIDE'), 'replace then\n');
-    assert.throws(() => inspectDirectory(folder), /was interrupted: to complete it, run it again/);
+    assert.throws(() => inspectDirectory(folder), /was interrupted while moving the data in .*: run the command again/);
     const outcome = await forceNewCluster(folder);
     assert.ok(outcome.kind === 'finished');
     assert.equal(outcome.now.clusterId, wanted);

@@ -126,7 +126,10 @@ describe('a node’s identity', () => {
     await openSecurity(securityStartFor('far-ahead', { now: () => Date.now() + 1_000 * DAY_MS }));
     const logger = new RecordingLogger();
     await assert.rejects(openSecurity(securityStartFor('far-ahead', { logger, signal: AbortSignal.abort() })), /abort/);
-    assert.match(JSON.stringify(logger.lines), /a clock was ahead: wait until \d{4}-.*, or stop all nodes, move tls\//);
+    assert.match(
+      JSON.stringify(logger.lines),
+      /whose clock was ahead: wait until \d{4}-.*, or stop all nodes, move tls\//,
+    );
   });
 
   it('is rejected with a suggested fix when it does not match the configuration', async () => {
