@@ -106,7 +106,7 @@ export class ScheduleControl {
       this.#listeners.delete(listener);
     }
     throw new NotReadyError(
-      `no node ran schedule "${this.name}": it was stopped, or every node that has it is down, paused or cut off from the majority`,
+      `no node ran schedule "${this.name}": it was stopped, or every node that registered it is down, paused or cut off from the majority`,
     );
   }
 }
@@ -133,7 +133,8 @@ export class Schedules {
     if (found === undefined) {
       const where = namespace === undefined ? '' : ` in namespace ${describeValue(namespace)}`;
       const names = [...new Set(candidates.map((one) => `"${one.name}"`))].join(', ');
-      const advice = names === '' ? 'create it with coordination(node, …).schedule(…)' : `the schedules are ${names}`;
+      const advice =
+        names === '' ? 'create it with coordination(node, …).schedule(…)' : `the available schedules are ${names}`;
       throw new InvalidArgumentError(`no node has a schedule named ${describeValue(name)}${where}; ${advice}`);
     }
     if (others.length === 0) return found;

@@ -148,7 +148,7 @@ describe('TestCluster.trigger', () => {
       /no node has a schedule named "report"; create it with coordination/,
     );
     const schedule = on(cluster.leader).schedule('report', '@daily', () => undefined);
-    await assert.rejects(cluster.trigger('reprot'), /the schedules are "report"/);
+    await assert.rejects(cluster.trigger('reprot'), /the available schedules are "report"/);
     coordination(cluster.leader, { namespace: 'blog' }).schedule('report', '@daily', () => undefined);
     await assert.rejects(cluster.trigger('report'), /namespaces "shop", "blog": pass options.namespace/);
     await cluster.trigger('report', { namespace: 'blog' });

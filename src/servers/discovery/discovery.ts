@@ -238,7 +238,7 @@ export class Discovery implements AsyncDisposable {
   /** Starts searching and announcing, provided that a link has the node's address. */
   #startSearch(): void {
     if (this.#links?.isOpen !== true) {
-      this.#warn(`no interface has the address ${this.#on.address} yet: mDNS is waiting for it`);
+      this.#warn(`no interface has the address ${this.#on.address} yet: mDNS discovery will start once it is assigned`);
       return;
     }
     this.#schedule = new Schedule(this.#options.random, performance.now());

@@ -195,7 +195,7 @@ export class MdnsLinks implements AsyncDisposable {
     }
     if (link.isOurs)
       this.#warn(
-        `on ${link.name} (${link.family}) this node does not receive its own packets: check that the firewall allows UDP port 5353`,
+        `this node is not receiving its own mDNS packets on ${link.name} (${link.family}): check that the firewall allows UDP port 5353`,
       );
     return true;
   }

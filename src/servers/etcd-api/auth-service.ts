@@ -11,7 +11,7 @@ import { askStore } from './store-answers.ts';
 
 const SECURED =
   'etcdserver: authentication cannot be disabled in a secured cluster: ' +
-  'its admin credential has full access, as "funkctl whoami" shows';
+  'for full access, use the admin credential (see "funkctl whoami")';
 const NO_HASHES = 'etcdserver: hashedPassword is not supported: send the password itself in the password field';
 
 const ALLOWED: readonly (readonly [KeyPermission['allows'], 'READ' | 'WRITE' | 'READWRITE'])[] = [

@@ -48,7 +48,7 @@ export function clusterService(context: ServiceContext): Service {
       const node: NodeId | undefined = nodeAt(view, wanted);
       if (membersOf(view, identity).some((member) => member.node === node)) refuse('Peer URLs already exists');
       if (node === undefined) {
-        const advice = 'start it with --join and the address of a member, and it is added automatically';
+        const advice = 'start the node with --join and the address of a member, and it will be added automatically';
         return refuse(`no known node has the address ${peerURLs.join(', ')}: ${advice}`);
       }
       await handle.addNode(node);

@@ -156,7 +156,10 @@ export class GuardedStore implements StoreAccess {
     await this.#access.settle(this.#caller);
     if (this.#userWithoutWrites() === undefined) return undefined;
     return {
-      refusal: { kind: 'forbidden', reason: `user ${user} may not write any key, and was not granted this lease` },
+      refusal: {
+        kind: 'forbidden',
+        reason: `user ${user} does not have write permission for any key and was not granted this lease`,
+      },
     };
   }
 

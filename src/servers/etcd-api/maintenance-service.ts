@@ -54,7 +54,7 @@ export function maintenanceService(context: ServiceContext): Service {
           'etcdserver: alarms cannot be raised manually: they reflect the state of the store',
         );
       if (action === 'DEACTIVATE' && present.length > 0) {
-        const advice = 'delete keys, and the alarm clears automatically';
+        const advice = 'delete some keys, and the alarm will clear automatically';
         throw new EtcdError('failedPrecondition', `etcdserver: the store is still low on space: ${advice}`);
       }
       return { header: header.at(store.revision), alarms: present };

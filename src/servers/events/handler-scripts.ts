@@ -93,7 +93,7 @@ export class HandlerScripts {
     );
     const tookMs = Math.round(performance.now() - startedAt);
     logger.log('debug', 'handlerRun', { script: spec.script, event: event.event, tookMs, output: output.toString() });
-    if (tookMs > SLOW_MS) this.#warn(`handler ${spec.script} was slow: ${formatExactDuration(tookMs)}`);
+    if (tookMs > SLOW_MS) this.#warn(`handler ${spec.script} was slow: it took ${formatExactDuration(tookMs)}`);
     if (cut > 0)
       this.#warn(`handler ${spec.script} exceeded the output limit of ${OUTPUT_BYTES_MAX} bytes by ${cut} bytes`);
     if (trouble !== undefined) this.#warn(`handler ${spec.script} ${trouble}`);

@@ -192,7 +192,7 @@ function explainUnreachable(
   if (theirs === undefined || isLoopback(theirs.host) || theirs.host === ours?.host) return undefined;
   return (
     `its management endpoint ${formatEndpoint(management)} is only reachable from its own machine: ` +
-    'run the command there, or start it with an address that other machines can reach'
+    'run the command there, or restart that node with an address that other machines can reach'
   );
 }
 

@@ -60,7 +60,7 @@ export function parseSettingsChange(message: ShardSettingsChange__Output | null)
 function parseResize({ resize, resizeTo }: ShardSettingsChange__Output): ShardResize {
   if (resize === 'begin') return { kind: 'begin', to: resizeTo };
   if (resize === 'done' || resize === 'abort') return { kind: resize };
-  throw new InvalidRequestError(`resize must be begin, done or abort, not "${resize}"`);
+  throw new InvalidRequestError(`resize must be "begin", "done" or "abort", not "${resize}"`);
 }
 
 function ruleMessage({ from, to, node }: ShardRule): { from: number; to: number; nodeId: string } {

@@ -16,7 +16,7 @@ export function registerClusterfunk(families: Families): void {
   ]);
   families.counters(
     'cf_cluster_requests',
-    'Requests by handling node and method.',
+    'Number of requests, by destination node and method.',
     ['node', 'destination', 'method'],
     ({ view, stats }) =>
       stats.routing.requests.map(({ destination, method, count }) => [view.id, destination, method, count]),

@@ -91,7 +91,11 @@ async function metricsPage(path: HttpPath, accept: string, metrics: MetricsSourc
 
 function healthPage({ loop, lease }: PageSources): Page {
   if (lease.isLost)
-    return { status: 503, contentType: TEXT, body: 'the node has had no lease for too long (--healthz-lease)\n' };
+    return {
+      status: 503,
+      contentType: TEXT,
+      body: 'the node has been without a lease for too long (--healthz-lease)\n',
+    };
   if (loop.turns) return { status: 200, contentType: TEXT, body: 'ok\n' };
   return { status: 503, contentType: TEXT, body: 'the node loop is stalled\n' };
 }

@@ -68,7 +68,7 @@ export function registerNode(families: Families): void {
   );
   families.gauges(
     'funknode_node_waiting',
-    'External condition that the node is waiting for: 1 for the current reason.',
+    'What the node is waiting for: 1 for the current reason, 0 for the others.',
     ['reason'],
     ({ view }) => WAITING_REASONS.map((reason) => [reason, Number(view.waiting?.reason === reason)]),
   );

@@ -100,7 +100,7 @@ function registerElectionsAndTraffic(families: Families): void {
   families.gauges(
     'funknode_raft_follower_lag_entries',
     'Log entries that a voter or learner has not acknowledged. ' +
-      'All entries count until it first responds to this leader. Reported by the leader only.',
+      'Until a peer first responds to this leader, all entries count as unacknowledged. Reported by the leader only.',
     ['peer'],
     ({ stats }) => boundedEntries(stats.raft?.lag ?? {}, FOLLOWERS_MAX),
   );

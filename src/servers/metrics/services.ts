@@ -11,13 +11,13 @@ const REASONS_MAX = 32;
 export function registerServices(families: Families): void {
   families.counters(
     'funknode_node_internal_errors_total',
-    'Unexpected errors that failed a single request or event. Each indicates a bug; see the log for the stack trace.',
+    'Unexpected errors that caused a single request or event to fail. Each indicates a bug; see the log for the stack trace.',
     ['entry_point'],
     ({ servers }) => servers.failures ?? [],
   );
   families.counter(
     'funknode_node_reload_failures_total',
-    'Reloads that rejected changed settings, keys or certificates. ' +
+    'Reloads in which new settings, keys or certificates were rejected. ' +
       'The previous values stay in effect; see the log for the cause.',
     ({ servers }) => servers.reloadFailures,
   );

@@ -124,7 +124,7 @@ export class GrpcRouting implements Disposable {
     const unknown = Object.keys(routes).find((name) => !Object.hasOwn(service, name));
     if (unknown !== undefined)
       throw new InvalidArgumentError(
-        `routes.${unknown}: the service has no such method; it has ${Object.keys(service).join(', ')}`,
+        `routes.${unknown}: the service has no such method; its methods are ${Object.keys(service).join(', ')}`,
       );
     const methods = Object.entries(service).map(([name, method]) => {
       const route: MethodRoute<unknown> | undefined = Object.hasOwn(routes, name) ? routes[name] : undefined;

@@ -63,7 +63,7 @@ export class OwnerSessions implements Disposable {
     const retryInMs = (this.#failures.get(address)?.retryAt ?? 0) - this.#router.now();
     if (retryInMs > 0) throw new OwnerUnreachableError(`${address} is not responding`, retryInMs);
     if (pool.length >= SESSIONS_MAX)
-      throw new RouteError('queue-full', `all ${SESSIONS_MAX} connections to ${owner} are full`, {
+      throw new RouteError('queue-full', `all ${SESSIONS_MAX} connections to ${owner} are at capacity`, {
         destination: owner,
       });
     return this.#dial(address).dialling as Promise<never>;

@@ -212,7 +212,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
 
 /** Writes a feature along with the first version that supports it, so that older versions can report that version. */
 export function writeFeature(out: ByteWriter, number: number): void {
-  const { since } = present(FEATURES[number - 1], 'only known features may be written');
+  const { since } = present(FEATURES[number - 1], 'a feature number must be known before it can be encoded');
   out.text(since).varint(number);
 }
 
@@ -220,7 +220,8 @@ export function writeFeature(out: ByteWriter, number: number): void {
 export function readFeature(reader: ByteReader): number {
   const since = readVersion(reader);
   const number = reader.varint();
-  if (since === undefined || number === 0) throw new DecodeError('a feature is malformed');
+  if (since === undefined || number === 0)
+    throw new DecodeError('a command contains an invalid feature number or version');
   if (number > LAST_FEATURE) throw new NewerVersionError(`feature ${number} is unknown`, since);
   return number;
 }

@@ -139,7 +139,7 @@ export function readAuthChange(reader: ByteReader): AuthChange {
     case 'deleteAllTokens':
       return { kind };
     case undefined:
-      throw new DecodeError(`unknown user or role change ${number}`);
+      throw new DecodeError(`unknown user or role operation type ${number}`);
     default:
       return unreachable(kind);
   }

@@ -229,7 +229,7 @@ function readItem(reader: ByteReader): KvItem {
     case AUTH:
       return { kind: 'auth', change: readAuthChange(reader) };
     default:
-      throw new DecodeError(`key-value request ${kind} is unknown`);
+      throw new DecodeError(`unknown key-value request type ${kind}`);
   }
 }
 

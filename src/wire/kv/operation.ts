@@ -29,7 +29,7 @@ export function readMutation(reader: ByteReader): KvMutation {
   const kind = reader.u8();
   if (kind === TXN) return readTransaction(reader);
   const operation = readOperationOf(kind, reader);
-  if (operation.kind === 'range') throw new DecodeError('a range request is not a mutation');
+  if (operation.kind === 'range') throw new DecodeError('expected a write operation, but got a range request');
   return operation;
 }
 

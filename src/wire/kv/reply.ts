@@ -73,7 +73,7 @@ export function writeReply(out: ByteWriter, reply: KvReply): void {
 export function readReply(reader: ByteReader): KvReply {
   const kind = reader.u8();
   if (kind === 1) return { kind: 'done', revision: reader.varint(), result: readResult(reader, 0) };
-  if (kind !== 2) throw new DecodeError(`key-value reply ${kind} is unknown`);
+  if (kind !== 2) throw new DecodeError(`unknown key-value reply type ${kind}`);
   const code = STATE_REFUSALS[reader.u8()];
   if (code === undefined) throw new DecodeError('unknown error code in a key-value reply');
   return { kind: 'refused', code, reason: reader.text(REASON_BYTES_MAX) };
@@ -115,7 +115,7 @@ export function readAnswer(reader: ByteReader): ForwardedResponse {
     case 4:
       return { kind: 'store', revision: reader.varint(), result: readStoreResult(reader) };
     default:
-      throw new DecodeError(`key-value response ${kind} is unknown`);
+      throw new DecodeError(`unknown key-value response type ${kind}`);
   }
 }
 
@@ -173,7 +173,7 @@ function readResult(reader: ByteReader, depth: number): KvResult {
     case 5:
       return { kind: 'session', session: reader.varint() };
     default:
-      throw new DecodeError(`key-value result ${number} is unknown`);
+      throw new DecodeError(`unknown key-value result type ${number}`);
   }
 }
 

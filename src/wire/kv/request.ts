@@ -98,7 +98,7 @@ export function readCarried(reader: ByteReader): ForwardedKvRequest {
     case ITEM: {
       const item = reader.blob();
       const read = decodeKvItem(item);
-      if (!isAllowedFromPeer(read)) throw new DecodeError(`a peer must not request ${read.kind}`);
+      if (!isAllowedFromPeer(read)) throw new DecodeError(`a peer must not send requests of type ${read.kind}`);
       return { kind: 'item', item };
     }
     case READ: {
@@ -122,7 +122,7 @@ export function readCarried(reader: ByteReader): ForwardedKvRequest {
     case READ_AUTH:
       return { kind: 'readAuth' };
     default:
-      throw new DecodeError(`key-value request ${form} is unknown`);
+      throw new DecodeError(`unknown key-value request type ${form}`);
   }
 }
 

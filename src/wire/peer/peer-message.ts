@@ -456,7 +456,7 @@ function readRequest(reader: ByteReader): PeerRequest {
   if (code === 11) return 'shardHold';
   if (code === 12) return 'stopping';
   if (code === 13) return 'endDrain';
-  throw new DecodeError(`peer request ${code} is unknown`);
+  throw new DecodeError(`unknown peer request type ${code}`);
 }
 
 function writeResponse(out: ByteWriter, answer: PeerResponse): void {
@@ -522,6 +522,6 @@ function readResponse(reader: ByteReader): PeerResponse {
     case 13:
       return { kind: 'voteKept' };
     default:
-      throw new DecodeError(`peer response ${code} is unknown`);
+      throw new DecodeError(`unknown peer response type ${code}`);
   }
 }

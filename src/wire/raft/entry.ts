@@ -33,7 +33,7 @@ const KINDS_BY_NUMBER: ReadonlyMap<number, EntryKind> = new Map(
 export function writeEntry(writer: ByteWriter, entry: Entry): void {
   assert(entry.data.length <= ENTRY_DATA_BYTES_MAX, 'an entry must not exceed its size limit');
   writer.varint(entry.index).varint(entry.term);
-  writer.u8(present(KIND_NUMBERS[entry.kind], 'every entry kind must have a number')).blob(entry.data);
+  writer.u8(present(KIND_NUMBERS[entry.kind], 'every entry kind must have a numeric code')).blob(entry.data);
 }
 
 /**

@@ -89,7 +89,7 @@ export function checkTags(tags: ReadonlyMap<string, string>, bytesMax: number): 
   const metaTags = selectMetaTags(tags, computeTagDigest(set));
   const missing = ESSENTIAL_TAGS.find((name) => tags.has(name) && !metaTags.has(name));
   if (missing === undefined) return undefined;
-  return `the required tag ${missing} does not fit into the ${META_SIZE_MAX} bytes that gossip carries`;
+  return `the required tag ${missing} does not fit within the ${META_SIZE_MAX}-byte limit for gossip metadata`;
 }
 
 /** Returns a message that names the first tag to exceed the limit, in the given order, and states the total excess. */

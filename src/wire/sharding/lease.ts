@@ -141,7 +141,7 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
       writer.u8(REFUSAL).text(message.node).varint(message.boot).varint(message.seq);
       writer
         .varint(message.term)
-        .u8(present(REASON_NUMBERS[message.reason], 'every refusal reason must have a number'));
+        .u8(present(REASON_NUMBERS[message.reason], 'every refusal reason must have a numeric code'));
       return;
     case 'release':
       writer.u8(RELEASE).text(message.node).varint(message.boot);

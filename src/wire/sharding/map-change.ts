@@ -146,13 +146,14 @@ function readColumnChange(
   const column = new Uint16Array(before.length);
   for (let i = 0; i < before.length; i++) column[i] = numbers[before[i] as number] ?? NO_STANDBY;
   const runs = reader.varint();
-  if (runs > before.length) throw new DecodeError('a column change has more runs than shards');
+  if (runs > before.length) throw new DecodeError('a shard map change has more run-length entries than shards');
   let at = 0;
   for (let i = 0; i < runs; i++) {
     at += reader.varint();
     const count = reader.varint();
     const value = reader.varint();
-    if (count === 0 || count > before.length - at) throw new DecodeError('a run does not fit in its column');
+    if (count === 0 || count > before.length - at)
+      throw new DecodeError('a run-length entry is empty or extends past the last shard');
     if (value > bound || (value === 0 && given.isStandby !== true))
       throw new DecodeError('a shard refers to an owner that is not in the table');
     column.fill(value === 0 ? NO_STANDBY : value - 1, at, at + count);

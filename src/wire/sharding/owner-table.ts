@@ -109,7 +109,7 @@ export function writeColumn(writer: ByteWriter, column: Uint16Array, bound: numb
     const start = writer.size;
     writer.u8(RUNS).varint(runs);
     writeRuns(writer, column);
-    assert(writer.size - start <= runs * 7 + 6, 'a run must not exceed seven bytes');
+    assert(writer.size - start <= runs * 7 + 6, 'a run-length entry must not exceed seven bytes');
     return;
   }
   if (bound <= 256) {
@@ -139,7 +139,7 @@ export function readColumn(reader: ByteReader, length: number, bound: number): U
     case RUNS:
       return readRuns(reader, length, bound);
     default:
-      throw new DecodeError(`column form ${form} is unknown`);
+      throw new DecodeError(`unknown shard map column encoding ${form}`);
   }
 }
 
@@ -165,18 +165,19 @@ function writeRuns(writer: ByteWriter, column: Uint16Array): void {
 
 function readRuns(reader: ByteReader, length: number, bound: number): Uint16Array {
   const runs = reader.varint();
-  if (runs > length) throw new DecodeError('a column has more runs than shards');
+  if (runs > length) throw new DecodeError('a shard map column has more run-length entries than shards');
   const column = new Uint16Array(length);
   let at = 0;
   for (let i = 0; i < runs; i++) {
     const value = reader.varint();
     const count = reader.varint();
     if (value >= bound) throw new DecodeError('a shard refers to an owner that is not in the table');
-    if (count === 0 || count > length - at) throw new DecodeError('a run does not fit in its column');
+    if (count === 0 || count > length - at)
+      throw new DecodeError('a run-length entry is empty or extends past the last shard');
     column.fill(value, at, at + count);
     at += count;
   }
-  if (at !== length) throw new DecodeError("a column's runs do not cover all shards");
+  if (at !== length) throw new DecodeError("a shard map column's run-length entries do not cover all shards");
   return column;
 }
 

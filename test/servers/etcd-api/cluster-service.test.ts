@@ -66,7 +66,10 @@ test('operations that work differently in funknode are rejected with a suggested
   assert.equal(await replies(cluster, add, { peerURLs: known }), '9 Peer URLs already exists');
   for (const peerURLs of [[], ['10.0.0.4:7947'], ['http://10.0.0.4']])
     assert.equal(await replies(cluster, add, { peerURLs }), '3 given member URLs are invalid');
-  assert.match(String(await replies(cluster, add, { peerURLs: unknown })), /^9 no funknode .* start it with --join/);
+  assert.match(
+    String(await replies(cluster, add, { peerURLs: unknown })),
+    /^9 no known node .* start the node with --join/,
+  );
   assert.match(String(await replies(cluster, add, { peerURLs: unknown, isLearner: true })), /--role non-voter/);
   const [update, ID] = ['/etcdserverpb.Cluster/MemberUpdate', idOf('n2')] as const;
   assert.equal((await reply(cluster, update, { ID, peerURLs: known })).members.length, 3);

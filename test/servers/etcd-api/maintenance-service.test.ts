@@ -53,7 +53,7 @@ test('a full store raises an alarm that clears when keys are deleted', async () 
   const status = await reply(service, '/etcdserverpb.Maintenance/Status', {});
   assert.deepEqual(status.errors, [`memberID:${idOf('n1')} alarm:NOSPACE `]);
   const disarm = await replies(service, '/etcdserverpb.Maintenance/Alarm', { action: 'DEACTIVATE', alarm: 'NOSPACE' });
-  assert.match(String(disarm), /^9 .* delete keys, and the alarm clears automatically$/);
+  assert.match(String(disarm), /^9 .* delete some keys, and the alarm will clear automatically$/);
   assert.equal(await ask(context, { kind: 'delete', key: utf8('a'), rangeEnd: EMPTY_BYTES, prevKv: false }), 'done');
   assert.deepEqual(await alarms(), []);
   assert.equal(await ask(context, put('c', 1.2 * MIB)), 'done');

@@ -114,7 +114,7 @@ export function pauseAction({ holder, reason, time, forMs }: PauseParameters): A
   return {
     name: 'Pause moves',
     right: 'operate',
-    text: `Pauses voluntary shard moves and voter changes for ${time}, such as those caused by new nodes or changed settings. Shards still move off nodes that fail or are drained.`,
+    text: `Pauses voluntary shard moves and voter changes, such as those caused by new nodes or changed settings, for ${time}. Shards still move off nodes that fail or are drained.`,
     command: `funkctl pause --holder ${shellWord(holder)} --reason ${shellWord(reason)} --for ${time}`,
     method: 'funk.v1.Operations/Pause',
     request: { holder, reason, forMs },

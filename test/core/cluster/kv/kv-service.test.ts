@@ -261,6 +261,6 @@ describe('request frames', () => {
       hops: 1,
       asks: [{ id: 1, request: { kind: 'item', item: expiry } }],
     };
-    assert.throws(() => decodePeerFrame(frame(hostile)), /must not request expireSessions/);
+    assert.throws(() => decodePeerFrame(frame(hostile)), /must not send requests of type expireSessions/);
   });
 });

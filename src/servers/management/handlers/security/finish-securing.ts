@@ -20,7 +20,7 @@ export async function finishSecuring(
     if (!access.principalOf(caller).rights.includes('admin'))
       throw new RefusedError(
         'you would be locked out: present an admin credential, such as the one that ' +
-          "the first node wrote to its user's ~/.config/funkctl",
+          'the first node saved in ~/.config/funkctl',
       );
   }
   await securing.finish(signal);

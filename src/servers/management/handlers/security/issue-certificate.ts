@@ -50,7 +50,7 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
     throw new RefusedError("this cluster's certificates are signed by your own CA: request one from that CA");
   const { authority, clusterName } = issuer;
   if (authority === undefined && request.token === '')
-    throw new RefusedError('only voters renew certificates: send the request to a voter');
+    throw new RefusedError('only voters can process certificate renewals: send the request to a voter');
   if (authority === undefined)
     return await forwarder.forward(call, handle.view().leader, protos.security.IssueCertificate, request);
   const verified = request.token === '' ? undefined : await verifyToken(store, request.token);

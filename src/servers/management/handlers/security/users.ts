@@ -68,7 +68,7 @@ export async function changeUser(
       await attempt(store, { kind: 'setPassword', user, passwordHash: await hashUserPassword(context, password) });
       break;
     default:
-      throw new InvalidRequestError('a user change must be add, delete, grant, revoke or password');
+      throw new InvalidRequestError('the user operation must be one of: add, delete, grant, revoke, password');
   }
   return {};
 }
@@ -84,8 +84,10 @@ export async function changeRole(
   if (change === 'add') await attempt(store, { kind: 'addRole', role });
   else if (change === 'delete') await attempt(store, { kind: 'deleteRole', role });
   else if (change === 'revoke') await attempt(store, { kind: 'revokePermission', role, range: rangeOf(request) });
-  else if (change !== 'grant') throw new InvalidRequestError('a role change must be add, delete, grant or revoke');
-  else if (allowed === undefined) throw new InvalidRequestError('a key permission must be read, write or readWrite');
+  else if (change !== 'grant')
+    throw new InvalidRequestError('the role operation must be one of: add, delete, grant, revoke');
+  else if (allowed === undefined)
+    throw new InvalidRequestError('the key permission must be one of: read, write, readWrite');
   else await attempt(store, { kind: 'grantPermission', role, permission: { allows: allowed, ...rangeOf(request) } });
   return {};
 }
@@ -133,7 +135,7 @@ function checkRoles(auth: AuthView, roles: readonly string[]): void {
 
 function storeOf({ store }: HandlerContext): StoreAccess {
   if (store !== undefined) return store;
-  throw new RefusedError('this node has no users');
+  throw new RefusedError('this node does not support user management');
 }
 
 function checkName(what: 'user' | 'role', name: string): void {
