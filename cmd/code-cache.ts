@@ -155,7 +155,7 @@ function readPrivateFile(file: string, allocate: Allocate): Buffer {
     // The open file is checked too, because the directory may have been swapped since it was checked.
     const stats = fs.fstatSync(fd);
     if (!stats.isFile() || !isPrivate(stats)) throw new Error(`${file} is not a private file`);
-    if (stats.size > FILE_BYTES_MAX) throw new Error(`${file} is too large for a cache`);
+    if (stats.size > FILE_BYTES_MAX) throw new Error(`${file} is too large to be a code cache file`);
     const memory = allocate(stats.size);
     return memory.subarray(0, fs.readSync(fd, memory, 0, stats.size, 0));
   } finally {

@@ -182,7 +182,7 @@ function checkClocks(nodes: readonly NodeReading[], limits: Limits): Finding {
   const text =
     apart === 0
       ? 'no measurable difference'
-      : `the clock of ${fast.status.nodeId} is ${formatDuration(apart)} ahead of ${slow.status.nodeId}`;
+      : `the clock on ${fast.status.nodeId} is ${formatDuration(apart)} ahead of the clock on ${slow.status.nodeId}`;
   return { name: 'clocks', grade: above(apart, limits), text, value: apart };
 }
 

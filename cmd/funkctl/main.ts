@@ -180,7 +180,7 @@ function addShardVerbs(funkctl: Command): void {
   });
   verb(shards, 'show', 'show the owner and standbys of a shard')
     .argument('<shard>', 'shard number, starting at 0')
-    .option('--of <count>', 'during a resize, selects the old or new shards by their total count')
+    .option('--of <count>', 'during a resize: select the old or new set of shards by its shard count')
     .action(async (shard: string, { of }: { of?: string }, command) => {
       const [{ showShard }, { parseCount }] = await Promise.all([
         import('./commands/shards.ts'),
@@ -214,7 +214,7 @@ function addShardVerbs(funkctl: Command): void {
     });
   verb(shards, 'unset', 'reset shard placement settings to their defaults')
     .option('--replicas', 'keep no standbys')
-    .option('--move-cap', 'remove the limit on moves per shard map')
+    .option('--move-cap', 'remove the limit on moves per shard map update')
     .option('--worker-quarantine', 'use the default quarantine period for worker IDs')
     .option('--weight <node>', "use the node's own --shard-weight; repeatable", collectValues, [])
     .option('--cost <shards>', 'reset the cost of these shards to 1; repeatable', collectValues, [])

@@ -77,7 +77,9 @@ function limitsOption(flags: string, description: string, fallback: string, pars
     const { warning, critical } = read(text);
     const isFalling = defaultLimits.warning > defaultLimits.critical;
     if (isFalling ? warning < critical : warning > critical)
-      throw new InvalidArgumentError(`The warning threshold must come before the critical one, as in ${fallback}.`);
+      throw new InvalidArgumentError(
+        `The warning threshold must not be more severe than the critical one, as in ${fallback}.`,
+      );
     return { warning, critical };
   });
 }

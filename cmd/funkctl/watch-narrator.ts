@@ -22,7 +22,9 @@ export class WatchNarrator {
       case 'shardMap':
         return [mapLine(change.shardMap)];
       case 'shardMapDelta':
-        return [`shard map ${change.delta.version} active, as a delta from version ${change.delta.sinceVersion}`];
+        return [
+          `shard map ${change.delta.version} active (received as changes since version ${change.delta.sinceVersion})`,
+        ];
       case 'shardSettings':
         return [`shard settings changed, version ${change.settings.version}`];
       case 'notice':

@@ -254,11 +254,11 @@ function describeOutage({
   if (leader === undefined) return 'no leader is known';
   if (holdsLease) return undefined;
   if (leader === id) return 'this node is the leader, but a majority of the voters did not respond in time';
-  return `the leader ${leader} has not renewed its lease in time`;
+  return `the leader ${leader} did not renew this node's lease in time`;
 }
 
 const WAS_REMOVED = 'this node was removed from the cluster';
-const HAS_STOPPED = 'this cluster has stopped, and another cluster with the same name continues';
+const HAS_STOPPED = 'this cluster has stopped, and another cluster with the same name is still running';
 
 function leaseLostText(view: NodeView | undefined): string {
   const outage = view && describeOutage(view);
@@ -352,7 +352,7 @@ function diskLine(room: DiskSpace, dataDir = 'the log'): Line {
     case 'low':
       return {
         level: 'error',
-        text: `the disk containing ${dataDir} is nearly full: there is no space for the next log segment, and this node should not lead; free disk space`,
+        text: `the disk containing ${dataDir} is nearly full: there is no space for the next log segment, and this node should not be the leader; free disk space`,
       };
     case 'full':
       return {

@@ -97,7 +97,7 @@ async function readDump({ kv }: Store, signal: AbortSignal): Promise<{ text: str
   for (const { key, value } of kvs) {
     const name = Buffer.from(key).toString().slice(OBJECT_PREFIX.length);
     if (isUtf8(key) && isUtf8(value)) entries.push([name, Buffer.from(value).toString()]);
-    else warnings.push(`object ${name.slice(0, NAME_CHARS_LOGGED)} is omitted, because it is not UTF-8 text`);
+    else warnings.push(`object ${name.slice(0, NAME_CHARS_LOGGED)} was skipped because it is not UTF-8 text`);
   }
   const text = `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`;
   if (Buffer.byteLength(text) > OBJECT_FILE_BYTES_MAX)

@@ -72,14 +72,14 @@ export async function withAddress(config: NodeConfig, wait: AddressWait): Promis
     if (search.chosen !== undefined) {
       const { name, address, chosenBy } = search.chosen;
       if (chosenBy === 'loopback') {
-        const outcome = `this node will use ${address} until that changes, and no other machine can reach it`;
+        const outcome = `this node will use ${address} until an address is available, and no other machine can reach it`;
         tell(`${search.lacks}: ${outcome}${search.advice ?? ''}`);
       } else if (loggedAt > 0) tell(`${name} now has the address ${address}: starting this node on that address`);
       return withInterface(config, search.chosen);
     }
     if (performance.now() - loggedAt >= LOG_EVERY_MS) {
       const leftS = Math.max(1, Math.round((patienceMs - waitedMs) / 1_000));
-      tell(`${search.lacks}: ${search.plan?.(leftS) ?? 'this node will start as soon as that changes'}`);
+      tell(`${search.lacks}: ${search.plan?.(leftS) ?? 'this node will start as soon as an address is available'}`);
       loggedAt = performance.now();
     }
     await sleep(lookEveryMs, undefined, { signal }).catch(() => undefined);
@@ -108,21 +108,21 @@ function searchForAddress(
     const best = candidates(host).find(({ address }) => isAllowed(address, networksAllowed));
     const unreadyInterfaces = describeUnreadyInterfaces(host).join(', ');
     const lacks = unreadyInterfaces === '' ? 'this machine has no network interface' : unreadyInterfaces;
-    if (best === undefined) return { lacks: `${lacks}, and no address in the allowed networks` };
+    if (best === undefined) return { lacks: `${lacks}, and there is no address in the allowed networks` };
     if (unreadyInterfaces === '') return { chosen: withoutRank(best), lacks };
     if (isOnPhysicalInterface(best) || isTimedOut)
-      return { chosen: withoutRank(best), lacks, advice: ': check cable and DHCP' };
+      return { chosen: withoutRank(best), lacks, advice: ': check the network cable and DHCP' };
     return {
       lacks,
       plan: (leftS) =>
-        `this node will start as soon as that changes, or in ${formatExactDuration(leftS * 1_000)} on ${best.address}`,
+        `this node will start as soon as an address is available, or in ${formatExactDuration(leftS * 1_000)} on ${best.address}`,
     };
   }
   const [lacking] = isIP(option) === 0 ? describeUnreadyInterfaces(host, option) : [];
   if (lacking !== undefined) return { lacks: lacking };
   const chosen = chooseInterface(option, host);
   if (typeof chosen !== 'string') return { chosen, lacks: '' };
-  const lacks = `no interface has ${option}; ${chosen}`;
+  const lacks = `no interface matches ${option}; ${chosen}`;
   if (isTimedOut) throw new ConfigError([`interface: ${lacks}`]);
   return {
     lacks,

@@ -69,7 +69,7 @@ describe('funkctl with a secured node', () => {
   it("exchanges a token for a credential that all commands use and that another user's login does not overwrite", async () => {
     assert.match(
       (await loggedIn('root')).out,
-      /^Logged in as root to cluster shop\. Your credential is in .*shop\.json\.\n$/,
+      /^Logged in to cluster shop as root\. Your credential is in .*shop\.json\.\n$/,
     );
     // Read the count only here, because a rejected login exits immediately and the node may count its connection
     // slightly later.

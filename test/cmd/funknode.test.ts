@@ -164,7 +164,7 @@ describe("the node's log", () => {
     node.shown = { state: 'Voting', holdsLease: false };
     assert.equal(lineFor(voting), 'info stateChanged state Voting (was Operational): no leader is known');
     node.shown = { state: 'Voting', holdsLease: false, leader: 'n1' as NodeId };
-    assert.match(lineFor(voting), /: the leader n1 has not renewed its lease in time$/);
+    assert.match(lineFor(voting), /: the leader n1 did not renew this node's lease in time$/);
     assert.match(
       lineFor({ kind: 'leaseLost' }),
       /^warn .* \(the leader n1 has .*\): .* until .*; if this repeats, check/,

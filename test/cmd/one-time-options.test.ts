@@ -36,7 +36,7 @@ describe('--signal-upgrade', () => {
     const folder = join(root, 'unlocked');
     await (await openDataDirectory(folder)).release();
     const config = resolveNodeConfig({ interface: '127.0.0.1', dataDir: folder, bootstrap: true });
-    assert.match(await refusal(requestUpgrade(config)), /^signal-upgrade: no node is running on .*unlocked$/);
+    assert.match(await refusal(requestUpgrade(config)), /^signal-upgrade: no running node is using .*unlocked$/);
   });
 
   it('requires --data-dir if several nodes are running', { skip: skipOnWindows('SIGUSR2') }, async () => {

@@ -152,7 +152,7 @@ describe('a node on a machine without an address', () => {
     assert.deepEqual([http.bind.host, http.advertise.host], ['0.0.0.0', '10.0.0.5']);
     assert.match(
       told.join('\n'),
-      /^eth0 has no address: this node will start as soon as that changes, or in 60s on 127.0.0.1\neth0 now has the address 10/,
+      /^eth0 has no address: this node will start as soon as an address is available, or in 60s on 127.0.0.1\neth0 now has the address 10/,
     );
   });
 
@@ -161,7 +161,7 @@ describe('a node on a machine without an address', () => {
     assert.equal(alone.config.interface.chosenBy, 'loopback');
     assert.match(
       alone.told.at(-1) ?? '',
-      /^eth0 has no address: .* no other machine can reach it: check cable and DHCP$/,
+      /^eth0 has no address: .* no other machine can reach it: check the network cable and DHCP$/,
     );
     const noCard = await start({}, [{ has: {} }]);
     assert.deepEqual(
@@ -169,7 +169,7 @@ describe('a node on a machine without an address', () => {
       [
         '127.0.0.1',
         [
-          'this machine has no network interface: this node will use 127.0.0.1 until that changes, and no other machine can reach it',
+          'this machine has no network interface: this node will use 127.0.0.1 until an address is available, and no other machine can reach it',
         ],
       ],
     );
@@ -181,7 +181,7 @@ describe('a node on a machine without an address', () => {
     const told: string[] = [];
     await assert.rejects(start({ interface: '10.9.9.9' }, [bare], 50, told), (error: unknown) => {
       assert.ok(error instanceof ConfigError);
-      assert.match(error.message, /no interface has 10\.9\.9\.9; this machine has lo 127/);
+      assert.match(error.message, /no interface matches 10\.9\.9\.9; this machine has lo 127/);
       return true;
     });
     assert.match(told.join(), /: this node will wait 1s for the address, then stop \(exit code 78\)$/);

@@ -40,7 +40,7 @@ describe('a machine whose network changes', { skip: skipWithoutNamespaces() }, (
     namespaces.plug(3);
     const nodes = [1, 2, 3].map((at) => startIn(namespaces, scratch, cluster, at));
     const [first, second, third] = nodes as [NodeProcess, NodeProcess, NodeProcess];
-    await third.waitFor('a wait', says(/^eth0 has .*: this node will start as soon as that changes/));
+    await third.waitFor('a wait', says(/^eth0 has .*: this node will start as soon as an address is available/));
     await first.operationalUnder({ owners: 2 });
     namespaces.readdress(3, undefined, addressOf(3));
     await Promise.all(nodes.map((node) => node.operationalUnder({ owners: 3, ms: CONVERGENCE_TIMEOUT_MS })));

@@ -47,7 +47,7 @@ describe('a secured cluster', () => {
     assert.match(stranger.err, /secured cluster for which you have no credential: log in/);
     const forAnn = done(await as(admin, 'token', 'create', 'ann', '--right', 'read', '--once'));
     const login = done(await as(ann, 'login', '--token', fileWith('ann-token', forAnn)));
-    assert.match(login, new RegExp(`^Logged in as ann to cluster ${cluster}`));
+    assert.match(login, new RegExp(`^Logged in to cluster ${cluster} as ann`));
     assert.match(done(await as(ann, 'whoami')), /User: +ann[\s\S]*Permissions: +read\n/);
     const drain = await as(ann, 'drain');
     assert.deepEqual([drain.code, drain.out], [1, '']);

@@ -40,7 +40,7 @@ describe('--signal-upgrade', () => {
     application.stdin?.end();
     assert.deepEqual(await exited, [0, null]);
     assert.deepEqual([code, stdout], [78, '']);
-    assert.match(stderr, /was not signalled: process \d+ is not the funknode program/);
+    assert.match(stderr, /could not signal the node using .+: process \d+ is not the funknode program/);
   });
 
   it('keeps waiting for the restart permit when it is run again', async () => {

@@ -54,7 +54,7 @@ it('tokens, passwords, credentials and certificates may be in UTF-16', { skip: s
   const forAnn = await run(admin, 'token', 'create', 'ann', '--permission', 'admin');
   assert.match(
     await run({ XDG_CONFIG_HOME: path('a') }, 'login', '--token', saved(path('ann'), forAnn)),
-    /Logged in as ann/,
+    /Logged in to cluster .+ as ann/,
   );
   piped({ XDG_CONFIG_HOME: path('b') }, forAnn, 'login');
 

@@ -6,5 +6,5 @@ import { printJson, printLine } from '../output.ts';
 export async function forceLeave(name: string, prune: boolean, options: GlobalOptions): Promise<void> {
   await withNode(options, (client) => client.forceLeave(name, { prune }));
   if (options.json) return printJson({ member: name, left: true, pruned: prune });
-  printLine(`Member ${name} is ${prune ? 'removed' : 'marked as left'}`);
+  printLine(`Member ${name} has been ${prune ? 'removed' : 'marked as left'}`);
 }

@@ -30,7 +30,7 @@ export async function login(given: string | undefined, options: GlobalOptions): 
   const { clusterName, user } = credential;
   const endsInMs = credentialExpiry(credential).endsAt - Date.now();
   if (options.json) return printJson({ clusterName, user, endsInMs, path });
-  printLine(`Logged in as ${printable(user)} to cluster ${printable(clusterName)}. Your credential is in ${path}.`);
+  printLine(`Logged in to cluster ${printable(clusterName)} as ${printable(user)}. Your credential is in ${path}.`);
   if (held !== undefined && held.user !== user)
     printLine(`The credential for ${printable(held.user)} was kept: ${keptPath(held)}`);
 }

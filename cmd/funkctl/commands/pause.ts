@@ -28,7 +28,7 @@ export async function pauseMoves(
     );
   await withNode(options, (client) => client.operations.pause({ holder, reason, forMs }));
   if (options.json) return printJson({ holder, reason, endsInMs: forMs });
-  printLine(`Voluntary moves are paused for ${formatDuration(forMs)} by ${printable(holder)}`);
+  printLine(`Voluntary moves are paused for ${formatDuration(forMs)} (held by ${printable(holder)})`);
 }
 
 export async function resumeMoves(

@@ -81,7 +81,7 @@ function report(reached: ReachabilityResult, { verbose }: ReachabilityOptions): 
     printLine('These members responded, but gossip does not list them as alive:');
     printNames(unexpected);
     printLine(
-      'They have just joined, or were declared failed by mistake: check for packet loss and overloaded machines.',
+      'They may have just joined or been wrongly marked as failed: check for packet loss and overloaded machines.',
     );
   }
   if (missing.length > 0) {

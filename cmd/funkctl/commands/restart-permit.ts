@@ -35,9 +35,13 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
       if (waitMs === undefined || !isRetryable(error)) throw error;
       const { message } = error;
       if (performance.now() + RETRY_INTERVAL_MS > until)
-        throw new ExitError(EXIT_TIMED_OUT, `not granted within ${formatDuration(waitMs)}: ${message}`, {
-          cause: error,
-        });
+        throw new ExitError(
+          EXIT_TIMED_OUT,
+          `the restart permit was not granted within ${formatDuration(waitMs)}: ${message}`,
+          {
+            cause: error,
+          },
+        );
       if (message !== printed) printNotice(`waiting: ${printable(message)}`);
       printed = message;
       await sleep(RETRY_INTERVAL_MS);

@@ -97,7 +97,7 @@ export function resizeChange(count: string | undefined, { done, abort }: ResizeF
 
 /** Parses a non-negative integer of at most nine digits. */
 export function parseCount(text: string, what: string): number {
-  if (!/^\d{1,9}$/.test(text)) throw usage(`${what} is ${text}; expected a whole number`);
+  if (!/^\d{1,9}$/.test(text)) throw usage(`${what} must be a whole number, not "${text}"`);
   return Number(text);
 }
 

@@ -69,7 +69,7 @@ function explainPlan(plan: ShardPlan): string[] {
 
 function fewest(plan: ShardPlan): string {
   if (plan.moved === plan.fewest) return plan.moved === 0 ? 'all shards are in place' : 'that is the minimum';
-  return plan.isFewestExact ? `the minimum is ${plan.fewest}` : `the minimum is at least ${plan.fewest}`;
+  return plan.isFewestExact ? `the minimum is ${plan.fewest}` : `at least ${plan.fewest} must move`;
 }
 
 function moveLine(move: ShardPlan['moves'][number]): string {

@@ -101,7 +101,7 @@ function votersText({ voterCount: count, votersDown: down, waiting }: NodeStatus
 
 function sizePairs({ minVoters, shrunkFrom, voterCount }: NodeStatus): [string, string][] {
   const pairs: [string, string][] = minVoters === 0 ? [] : [['Min. voters', String(minVoters)]];
-  const shrunk = `from ${shrunkFrom} voters to ${voterCount}, to keep the quorum while nodes were stopped; it grows again when nodes return`;
+  const shrunk = `from ${shrunkFrom} voters to ${voterCount}, to keep the quorum while nodes were stopped; voters will be added again when nodes return`;
   return shrunkFrom === 0 ? pairs : [...pairs, ['Shrunk', shrunk]];
 }
 

@@ -66,7 +66,7 @@ export async function setPassword(
 ): Promise<void> {
   const password = remove ? '' : await newPassword(user);
   await change(user, { change: 'password', password }, options);
-  if (!options.json) printLine(`User ${printable(user)} has ${remove ? 'no password' : 'a new password'}`);
+  if (!options.json) printLine(`Password ${remove ? 'removed' : 'changed'} for user ${printable(user)}`);
 }
 
 export async function listRoles(options: GlobalOptions): Promise<void> {

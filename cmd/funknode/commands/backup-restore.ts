@@ -163,7 +163,7 @@ function outcomeLines(outcome: Outcome, folder: string): string[] {
   if (outcome.kind === 'finished') {
     const { nodeId, clusterId } = outcome.now;
     return [
-      `an earlier run was interrupted and is now complete: ${folder} has the data of node ${nodeId} of cluster ${clusterId ?? 'none'}`,
+      `an earlier run was interrupted and has now been completed: ${folder} contains the data for node ${nodeId} in cluster ${clusterId ?? 'none'}`,
     ];
   }
   const { nodeId, clusterId, voters, firstIndex, firstRevision, firstLeader, replaces, uncertain } = outcome;

@@ -35,12 +35,12 @@ export async function forceOnce(config: NodeConfig, floor?: string): Promise<voi
     ]);
   const done = join(dataDir, DONE_FILE);
   if (existsSync(done)) {
-    say(`already applied (${done}), so it is ignored: remove the option`);
+    say(`this option has already been applied (see ${done}) and is being ignored: remove it`);
     return;
   }
   if (etcd !== undefined) return await forceInEtcd(etcd, dataDir, tokenFloor);
   if (!existsSync(join(dataDir, 'CLUSTER'))) {
-    say(`${dataDir} contains no cluster data: the node starts as usual`);
+    say(`${dataDir} contains no cluster data: the node will start normally`);
     return;
   }
   const { nodeId, configuration } = inspectDirectory(dataDir);
@@ -65,7 +65,7 @@ async function forceInEtcd(etcd: EtcdConfig, dataDir: string, tokenFloor: Date |
   say('checking that the cluster in etcd has no active leader');
   const forced = await forceNewClusterInEtcd({ ...etcd, tokenFloor });
   if (forced === undefined) {
-    say(`etcd has no cluster under ${etcd.prefix}: the node starts as usual`);
+    say(`etcd has no cluster under ${etcd.prefix}: the node will start normally`);
     return;
   }
   markDone(dataDir);
@@ -84,7 +84,9 @@ function markDone(dataDir: string): void {
  * the correct keys and certificates are used.
  */
 async function findLiveVoter(config: NodeConfig, voters: readonly string[]): Promise<string | undefined> {
-  say(`looking for the other voters for ${formatExactDuration(POLL_COUNT * POLL_INTERVAL_MS)}: ${voters.join(', ')}`);
+  say(
+    `waiting up to ${formatExactDuration(POLL_COUNT * POLL_INTERVAL_MS)} for the other voters to respond: ${voters.join(', ')}`,
+  );
   const node = new FunkNode({ ...config, thread: 'caller' });
   await node.start();
   try {

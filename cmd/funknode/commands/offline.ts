@@ -246,12 +246,12 @@ async function runRejoin(folder: string, { yes }: Options): Promise<number> {
   requireNodeData(folder);
   if (yes !== true) {
     return refuseWithoutYes(
-      `The data in ${folder} will be moved to its subdirectory quarantine/, and the node will rejoin as a new member. The cluster loses any data that exists only on this node.`,
+      `The data in ${folder} will be moved to its subdirectory quarantine/, and the node will rejoin as a new member. The cluster will lose any data that exists only on this node.`,
     );
   }
   const { path, nodeId } = await setAside(folder);
   const name =
-    nodeId === undefined ? 'its id could not be read, so specify it with --node-id' : `it keeps its id ${nodeId}`;
-  printLine(`the data is in ${path}; at its next start the node joins as a new member: ${name}`);
+    nodeId === undefined ? 'its id could not be read, so specify it with --node-id' : `it will keep the ID ${nodeId}`;
+  printLine(`the data is in ${path}; the node will join as a new member the next time it starts: ${name}`);
   return EXIT_DONE;
 }

@@ -40,11 +40,11 @@ export async function requestUpgrade({ dataDir, dataRoot }: NodeConfig): Promise
   const [found] = running;
   if (found === undefined)
     throw new ConfigError([
-      `signal-upgrade: no node is running on ${folders.join(', ') || `a directory in ${dataRoot}`}`,
+      `signal-upgrade: no running node is using ${folders.join(', ') || `a directory in ${dataRoot}`}`,
     ]);
   if (running.length > 1)
     throw new ConfigError([
-      `signal-upgrade: several nodes are running, on ${running.map(({ folder }) => folder).join(', ')}: select one with --data-dir`,
+      `signal-upgrade: several nodes are running, with data in ${running.map(({ folder }) => folder).join(', ')}: select one with --data-dir`,
     ]);
   const pid = signalNode(found.folder, found.pid);
   process.stdout.write(
@@ -67,7 +67,7 @@ function signalNode(folder: string, recordedPid: number): number {
 
 function refusal(folder: string, cause: unknown): ConfigError {
   const reason = errorMessage(cause);
-  return new ConfigError([`signal-upgrade: the node on ${folder} was not signalled: ${reason}`]);
+  return new ConfigError([`signal-upgrade: could not signal the node using ${folder}: ${reason}`]);
 }
 
 /**

@@ -388,7 +388,7 @@ export class KvClient implements AsyncDisposable {
     });
     return await deadline.within(
       opening,
-      () => new NoLeaderError('no session was opened in time; nothing was written'),
+      () => new NoLeaderError('timed out while opening a session; nothing was written'),
     );
   }
 }

@@ -66,7 +66,7 @@ function parseSessionMark({ session, seq, ackedBelow }: KvMark__Output): Session
 
 function parseQuery({ key, rangeEnd, limit, keysOnly, countOnly }: KvRangeRequest__Output): RangeQuery {
   if (key.length === 0) throw new InvalidRequestError('a key is empty');
-  if (!isSafe(limit)) throw new InvalidRequestError('a limit is too large');
+  if (!isSafe(limit)) throw new InvalidRequestError('the range limit is too large');
   return { key, rangeEnd, limit, keysOnly, countOnly };
 }
 

@@ -94,7 +94,7 @@ export function serveClusterScheme(source: ClusterSource, options: ClusterScheme
   registerScheme();
   const slot = slotOf(authority);
   if (slot.source !== undefined) {
-    throw new SchemeTakenError(`${CLUSTER_SCHEME}://${authority}/ is already resolved by another source`);
+    throw new SchemeTakenError(`${CLUSTER_SCHEME}://${authority}/ is already registered with another source`);
   }
   slot.follow(source, zone);
   return () => {
