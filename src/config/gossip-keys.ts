@@ -34,9 +34,9 @@ export function parseKeyring(text: string, path: string): readonly Uint8Array[] 
     listed = JSON.parse(text);
   } catch {
     // Do not use the message from JSON.parse, because it quotes the text, which is secret.
-    return `${path} is not JSON; expected a list of keys such as ["<base64>"], the primary one first`;
+    return `${path} is not JSON; expected a list of keys such as ["<base64>"], with the primary key first`;
   }
-  if (!Array.isArray(listed)) return `${path} is not a list of keys such as ["<base64>"], the primary one first`;
+  if (!Array.isArray(listed)) return `${path} is not a list of keys such as ["<base64>"], with the primary key first`;
   if (listed.length === 0) return `${path} contains no keys; create one with "funkctl keygen"`;
   if (listed.length > KEYS_MAX) return `${path} has ${listed.length} keys; at most ${KEYS_MAX} are allowed`;
   const keys: Uint8Array[] = [];

@@ -96,7 +96,7 @@ describe('initial-cluster', () => {
     assert.match(said('a=http://h:1'), /by ID, but this node has none: .*--node-id/);
     assert.match(said('a=http://h:1', '--name=a', '--bootstrap'), /--bootstrap and --initial-cluster: use one/);
     assert.match(said('a=http://h:1', '--name=a', '--secure'), /--secure and --initial-cluster .*: the first node/);
-    assert.match(problemsOf({ argv: ['--state-flag=existing', '--bootstrap'] }).join(), /only joins one/);
+    assert.match(problemsOf({ argv: ['--state-flag=existing', '--bootstrap'] }).join(), /only allows joining one/);
   });
 
   it('causes a warning on a node that it does not list', () => {
@@ -108,7 +108,7 @@ describe('initial-cluster', () => {
     const argv = ['--use-standalone-etcd', '--cluster-role=secondary', '--primary-listen-peer-urls=http://h:1'];
     const config = configOf({ argv });
     assert.deepEqual([config.etcd?.endpoints, config.join, config.kind], [['http://h:1'], [], 'voter']);
-    assert.match(problemsOf({ argv: ['--use-standalone-etcd'] }).join(), /requires the URLs of etcd/);
+    assert.match(problemsOf({ argv: ['--use-standalone-etcd'] }).join(), /requires the etcd URLs/);
   });
 });
 

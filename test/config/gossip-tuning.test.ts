@@ -76,7 +76,7 @@ describe('gossip tuning options', () => {
       'gossipNodes: 0 is not a whole number from 1 to 64',
       'probeTimeout (2s) must be shorter than probeInterval (1s, from profile lan)',
       'queueDepthWarning (128, from profile lan) must be at most maxQueueDepth (100): a queue never grows longer than that',
-      'pushPullInterval (10ms) must be at least gossipInterval (200ms, from profile lan), or 0ms for never',
+      'pushPullInterval (10ms) must be at least gossipInterval (200ms, from profile lan), or 0ms to disable it',
     ]);
     assert.deepEqual(problemsOf({ profile: 'wan', probeInterval: '3s' }), [
       'probeTimeout (3s, from profile wan) must be shorter than probeInterval (3s)',

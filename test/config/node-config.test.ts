@@ -82,7 +82,7 @@ describe('a standalone etcd', () => {
       said({ etcdEndpoints, leaseReads: true, hostsNeverSuspend: true }),
       /^leaseReads: cannot be used with/,
     );
-    assert.match(said({ etcdEndpoints, etcdLease: '2500ms' }), /^etcdLease: 2500ms; .*whole seconds/);
+    assert.match(said({ etcdEndpoints, etcdLease: '2500ms' }), /^etcdLease: 2500ms is not valid, .*whole seconds/);
     assert.match(said({ etcdEndpoints, etcdCaFile: 'ca.pem' }), /requires https/);
     assert.match(said({ etcdEndpoints: 'https://e1:2379', etcdCertFile: 'c.pem' }), /both or neither/);
     assert.match(said({ etcdEndpoints, etcdPrefix: 'a//b' }), /"a\/\/b" is not a "\/"-separated path/);

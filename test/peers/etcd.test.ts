@@ -78,6 +78,6 @@ describe('a standalone etcd in place of Raft', () => {
       ends.map(({ code }) => code),
       [65, 65, 65],
     );
-    assert.match((all[0] as NodeProcess).output, /a key cannot be read/);
+    assert.match((all[0] as NodeProcess).output, /the value of a key cannot be decoded/);
   });
 });

@@ -124,7 +124,7 @@ describe('a restart permit', () => {
       assert.deepEqual(new Set(holders(simulation)), new Set([a.nodeId]));
       assert.match(
         ask(simulation, leader, take(b)),
-        /^REFUSED: .* holds the permit, for node .*, for at most (60|59)s more/,
+        /^REFUSED: .* holds the permit for node .*; it expires in at most (60|59)s/,
       );
       assert.equal(ask(simulation, leader, take(a)), 'done', 'its holder may have it anew');
       assert.match(ask(simulation, leader, { kind: 'releasePermit', holder: b.nodeId }), /^REFUSED/);

@@ -115,11 +115,11 @@ export function etcdProblems(
     .filter((key) => values[key])
     .map(
       (key) =>
-        `${placeOf(key)}: cannot be used with ${endpoints}, where the first node creates the cluster and no node votes`,
+        `${placeOf(key)}: cannot be used with ${endpoints}, because with etcd there are no voters and the first node creates the cluster`,
     );
   if (values.etcdLease % 1_000 !== 0)
     problems.push(
-      `${placeOf('etcdLease')}: ${formatExactDuration(values.etcdLease)}; etcd supports only whole seconds`,
+      `${placeOf('etcdLease')}: ${formatExactDuration(values.etcdLease)} is not valid, because etcd supports only whole seconds`,
     );
   if ((values.etcdCertFile === undefined) !== (values.etcdKeyFile === undefined))
     problems.push(`${placeOf('etcdCertFile')} and ${placeOf('etcdKeyFile')}: set both or neither`);

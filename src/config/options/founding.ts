@@ -208,7 +208,7 @@ export function bootstrapProblems(
   }
   for (const key of ['bootstrap', 'bootstrapExpect'] as const) {
     if (config.kind !== 'voter' && values[key]) {
-      problems.push(`${placeOf(key)}: only a voter can create a cluster, and ${placeOf('role')} is ${config.kind}`);
+      problems.push(`${placeOf(key)}: only a voter can create a cluster, but ${placeOf('role')} is ${config.kind}`);
     }
   }
   return problems;
@@ -222,7 +222,7 @@ export function foundingProblems(
   const problems: string[] = [];
   const [founders, state] = [placeOf('initialCluster'), placeOf('initialClusterState')];
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
-    problems.push(`${placeOf('useStandaloneEtcd')}: requires the URLs of etcd: set ${placeOf('etcdEndpoints')}`);
+    problems.push(`${placeOf('useStandaloneEtcd')}: requires the etcd URLs: set ${placeOf('etcdEndpoints')}`);
   if ((values.minVoters ?? 0) > values.voters)
     problems.push(
       `${placeOf('minVoters')}: ${values.minVoters} is more than ${placeOf('voters')}, which is ${values.voters}`,
@@ -230,7 +230,9 @@ export function foundingProblems(
   for (const key of ['bootstrap', 'bootstrapExpect'] as const) {
     if (!values[key]) continue;
     if (config.initialClusterState === 'existing')
-      problems.push(`${placeOf(key)} creates a cluster, and ${state} existing only joins one: use one or the other`);
+      problems.push(
+        `${placeOf(key)} creates a cluster, but ${state} is "existing", which only allows joining one: use one or the other`,
+      );
     else if (config.initialCluster.size > 0)
       problems.push(`${placeOf(key)} and ${founders}: use one or the other, not both`);
   }
@@ -251,5 +253,5 @@ export function founderWarning(config: NodeConfig): string | undefined {
   const founders = foundersOf(config);
   if (founders.length === 0 || config.kind !== 'voter' || config.nodeId === undefined) return undefined;
   if (founders.includes(config.nodeId)) return undefined;
-  return `initial-cluster lists ${founders.join(', ')} but not this node, ${config.nodeId}: it will join their cluster and never create one`;
+  return `initial-cluster lists ${founders.join(', ')} but not this node, ${config.nodeId}: this node will join their cluster and will never create one`;
 }

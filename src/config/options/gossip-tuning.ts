@@ -556,7 +556,7 @@ export function tuningProblems(values: GossipTuningValues, placeOf: (key: Gossip
       `${shown('queueDepthWarning')} must be at most ${shown('maxQueueDepth')}: a queue never grows longer than that`,
     );
   if (of('pushPullInterval') > 0 && of('pushPullInterval') < of('gossipInterval'))
-    problems.push(`${shown('pushPullInterval')} must be at least ${shown('gossipInterval')}, or 0ms for never`);
+    problems.push(`${shown('pushPullInterval')} must be at least ${shown('gossipInterval')}, or 0ms to disable it`);
   for (const key of ['userEventSizeLimit', 'querySizeLimit'] as const)
     if (of(key) > of('udpBufferSize') - PACKET_HEADERS_BYTES)
       problems.push(`${shown(key)} must be at least ${PACKET_HEADERS_BYTES} below ${shown('udpBufferSize')}`);

@@ -202,11 +202,11 @@ export function securityProblems(
   if (isForManagement && given !== 2) problems.push(`${placeOf('tls')}: requires ${own} and ${key}`);
   else if (!isForManagement && given % 3 !== 0)
     problems.push(
-      `${placeOf('caFile')}, ${own} and ${key}: set all three or none; for TLS on the management port only, use ${placeOf('tls')} with the last two`,
+      `${placeOf('caFile')}, ${own} and ${key}: set all three or none; for TLS on the management port only, use ${placeOf('tls')} with ${own} and ${key}`,
     );
   if (given === 3 && config.encrypt === undefined && config.keyringFile === undefined)
     problems.push(
-      `${placeOf('certFile')}: gossip does not use TLS, so it also requires a key: set ${placeOf('keyringFile')} with the same keys on all nodes; "funkctl keygen" generates a key`,
+      `${placeOf('certFile')}: gossip does not use TLS, so it needs its own encryption key: set ${placeOf('keyringFile')} with the same keys on all nodes; "funkctl keygen" generates a key`,
     );
   if (given > 0 && (secure || token !== undefined))
     problems.push(
@@ -215,7 +215,7 @@ export function securityProblems(
   if (secure && token !== undefined)
     problems.push(`${first} creates a cluster, and ${second} joins one: use one or the other, not both`);
   if (secure && config.kind !== 'voter')
-    problems.push(`${first}: only a voter can create a cluster, and ${placeOf('role')} is ${config.kind}`);
+    problems.push(`${first}: only a voter can create a cluster, but ${placeOf('role')} is ${config.kind}`);
   if ((secure || token !== undefined) && values.etcdEndpoints.length > 0)
     problems.push(
       `${secure ? first : second}: cannot be used with ${placeOf('etcdEndpoints')}, which cannot store users and tokens; use your own certificates instead, with ${placeOf('certFile')}`,
@@ -232,7 +232,7 @@ export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => 
   const { encrypt, keyringFile, label } = config;
   if (encrypt !== undefined && keyringFile !== undefined) {
     problems.push(
-      `${placeOf('encrypt')} and ${placeOf('keyringFile')}: use one or the other, not both: the keyring file holds the keys`,
+      `${placeOf('encrypt')} and ${placeOf('keyringFile')}: use one or the other, not both, because the keyring file already holds the keys`,
     );
   } else {
     const keys = readGossipKeys(config);

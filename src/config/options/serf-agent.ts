@@ -124,7 +124,7 @@ export function serfRpcProblems(
   if (isLoopback(serfRpc.bind.host) || serfRpc.authKey !== undefined || values.serfRpcOpen) return [];
   const [addr, auth, open] = [placeOf('serfRpcAddr'), placeOf('serfRpcAuth'), placeOf('serfRpcOpen')];
   return [
-    `${addr}: on ${formatEndpoint(serfRpc.bind)} anyone on the network could control the node: ` +
-      `set ${auth}, or ${open} to allow it`,
+    `${addr}: anyone on the network could control the node through ${formatEndpoint(serfRpc.bind)}: ` +
+      `set ${auth}, or set ${open} to accept the risk`,
   ];
 }

@@ -78,5 +78,8 @@ export function tagProblems(
   const given = [...config.tags].filter(([key]) => !reserved.includes(key));
   const problem = checkTags(new Map([...own, ...given]), limit);
   if (problem === undefined) return problems;
-  return [...problems, `${placeOf('tag')}: ${problem} (endpoint tags and ${nameOf('clusterName')} count, too)`];
+  return [
+    ...problems,
+    `${placeOf('tag')}: ${problem} (endpoint tags and ${nameOf('clusterName')} count toward the limit)`,
+  ];
 }

@@ -420,7 +420,7 @@ export class EtcdLog implements RaftStatusView {
       const end = answer.kind === 'range' ? answer.kvs[0]?.value : undefined;
       const index = end === undefined ? undefined : indexIn(end);
       if (index !== undefined) this.#reply(requestId, { kind: 'readReady', index }, out);
-      else this.#refuse(requestId, 'TIMED_OUT', 'etcd did not return the end of the log: try again', out);
+      else this.#refuse(requestId, 'TIMED_OUT', 'failed to read the last log index from etcd: try again', out);
     };
     const { end } = this.#layout;
     this.#requests.send({ kind: 'range', range: { from: end, to: `${end}\0` }, limit: 1 }, onAnswer, effects);

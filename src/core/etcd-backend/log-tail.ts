@@ -275,7 +275,7 @@ export class LogTail {
     if (id === undefined) return;
     this.#hasCluster = true;
     if (isClusterId(id)) this.#host.onCluster(id, effects);
-    else this.#host.onBroken(`${this.#layout.cluster} is not a cluster id`, effects);
+    else this.#host.onBroken(`${this.#layout.cluster} does not contain a valid cluster id`, effects);
   }
 
   #poll(effects: EtcdLogEffect[]): void {
@@ -321,7 +321,7 @@ export class LogTail {
       return decode();
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      this.#host.onBroken(`a key cannot be read: ${error.message}`, effects);
+      this.#host.onBroken(`the value of a key cannot be decoded: ${error.message}`, effects);
       return undefined;
     }
   }

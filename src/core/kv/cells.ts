@@ -83,7 +83,7 @@ export class Cells {
 
   pageOf(address: CellAddress): Page {
     const page = this.#pages[address >>> OFFSET_BITS];
-    assert(page !== undefined, 'the cell must be in use');
+    assert(page !== undefined, 'a cell address must point to an allocated page');
     return page;
   }
 
@@ -101,7 +101,7 @@ export class Cells {
     const capacity = cellBytes > SHARED_BYTES_MAX ? 1 : Math.floor(wanted / cellBytes) || 1;
     const buffer = new ArrayBuffer(capacity * cellBytes);
     const number = this.#unusedNumbers.pop() ?? this.#pages.length;
-    assert(number < PAGES_MAX, "the number of pages must stay within the bound that the store's size limit implies");
+    assert(number < PAGES_MAX, "the page count must not exceed the maximum for the store's size limit");
     const page: CellPage = {
       bytes: new Uint8Array(buffer),
       words: new Uint32Array(buffer),

@@ -171,13 +171,16 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       return;
     }
     if (isFullEcho(bytes)) {
-      this.#drop(candidates === undefined ? 'an echo from an unknown address' : 'an echo without a probe', effects);
+      this.#drop(
+        candidates === undefined ? 'an echo from an unknown address' : 'an echo that does not match any probe',
+        effects,
+      );
       return;
     }
     // This must be a late echo, because clusterfunk does not send probes from its echo endpoint, and funknode's probes
     // are longer.
     if (candidates !== undefined && bytes.length <= SHORT_ECHO_BYTES) {
-      this.#drop('an echo without a probe', effects);
+      this.#drop('an echo that does not match any probe', effects);
       return;
     }
     this.#answer({ from, bytes, source }, now, effects);
@@ -186,7 +189,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   #answer(received: Received, now: MonotonicMs, effects: LivenessEffect[]): void {
     const echo = echoOf(received.bytes);
     if (echo === undefined) {
-      this.#drop(received.bytes.length === 0 ? 'an empty packet' : 'a packet too long to echo', effects);
+      this.#drop(received.bytes.length === 0 ? 'an empty packet' : 'a packet that is too long to echo', effects);
       return;
     }
     if (!this.#limiter.admit(received.source, now)) {

@@ -154,7 +154,7 @@ export class Log {
 
   /** Records that a snapshot up to `meta.lastLog` is durable, and drops the entries before `firstIndex`. */
   compact(meta: SnapshotMeta, firstIndex: LogIndex): void {
-    assert(meta.lastLog.index <= this.lastIndex, 'a snapshot must end at an entry of the log');
+    assert(meta.lastLog.index <= this.lastIndex, 'a snapshot must not extend past the end of the log');
     assert(meta.lastLog.index >= this.snapshotIndex, 'a snapshot must not be older than the previous one');
     this.#snapshot = meta;
     // Keep the entries that the snapshot does not cover, because a follower has no other way to get them.

@@ -150,7 +150,7 @@ export class Outbox {
     assert(this.#submitted <= this.#log.lastIndex, 'entries submitted to storage must be within the log');
     // This also holds after a truncation, because a truncation is always accompanied by a newer term that must be
     // written.
-    assert(this.#held.length === 0 || this.hasUnwritten, 'effects may wait for a write only while one is pending');
+    assert(this.#held.length === 0 || this.hasUnwritten, 'effects must not be held back unless a write is pending');
     const seqs = this.#inFlight.map((batch) => batch.batchSeq);
     assert(
       seqs.every((seq, i) => seq === this.#nextSeq - seqs.length + i),

@@ -137,7 +137,7 @@ export class ForwardedReads {
     for (const [id, read] of this.#open) {
       if (read.deadline > this.#state.clock.now) return;
       this.#open.delete(id);
-      this.#state.refuse(read.requestId, 'TIMED_OUT', 'the leader did not respond to the read');
+      this.#state.refuse(read.requestId, 'TIMED_OUT', 'the leader did not respond to the read request');
     }
   }
 

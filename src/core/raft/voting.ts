@@ -86,7 +86,7 @@ function voteRefusal(
 ): string | undefined {
   if (message.term < state.term) return 'the term is stale';
   if (state.vote !== null && state.vote !== from) return 'already voted in this term';
-  if (state.leader !== undefined) return 'this term has a leader';
+  if (state.leader !== undefined) return 'this term already has a leader';
   // Check this even if the terms are equal, because a delayed rejection may have raised this node's term while the
   // leader's lease was still valid (P-74).
   if (!isLiveTransfer(state, message) && state.isBoundToLeader) return 'recently heard from a leader';
@@ -99,11 +99,11 @@ function stickinessRefusal(state: RaftState): string | undefined {
 
 function logRefusal(state: RaftState, lastLog: LogId, tornWriteGuard: TornWriteGuard | undefined): string | undefined {
   if (isRemoved(state)) return 'the voter was removed';
-  if (!state.log.isMatchedBy(lastLog)) return 'the log is behind';
+  if (!state.log.isMatchedBy(lastLog)) return "the candidate's log is behind";
   if (tornWriteGuard === undefined || state.clock.healthyMs >= tornWriteGuard.untilHealthyMs) return undefined;
   const { claimed } = tornWriteGuard;
   const reaches = lastLog.term > claimed.term || (lastLog.term === claimed.term && lastLog.index >= claimed.index);
-  return reaches ? undefined : 'the log is behind a torn tail';
+  return reaches ? undefined : "the candidate's log may lack entries that this voter lost in a torn write";
 }
 
 /**

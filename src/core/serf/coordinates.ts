@@ -128,7 +128,7 @@ export class Coordinates {
   check(isMember: (name: string) => boolean): void {
     for (const name of this.#cache.keys()) assert(isMember(name), 'coordinates must be stored only for members');
     for (const name of this.#latencies.keys())
-      assert(this.#cache.has(name), 'latencies must be stored only for members that were measured');
+      assert(this.#cache.has(name), 'latencies must be stored only for members with a known coordinate');
     assert(isFiniteCoordinate(this.#own), "this node's coordinate must be finite");
   }
 

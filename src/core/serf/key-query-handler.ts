@@ -107,7 +107,7 @@ export class KeyQueryHandler {
     if (this.#pending.size >= SAVES_MAX) return 'too many keyring changes are in progress';
     const request = payload === undefined ? undefined : decodeQueryPayload(payload);
     // Serf does not respond at all in this case.
-    if (request?.kind !== 'keyRequest') return 'the key request cannot be read';
+    if (request?.kind !== 'keyRequest') return 'the key request could not be decoded';
     switch (operation) {
       case 'install':
         return keyring.install(request.key);

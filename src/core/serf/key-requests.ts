@@ -53,8 +53,8 @@ export function requestKeys(request: KeysRequest, host: KeyRequestHost): void {
 
 function toKeyQuery({ operation, key, relayFactor = 0 }: KeysRequest): OwnQuery | string {
   const isList = operation === 'list';
-  if (isList && key !== undefined) return 'list does not take a key: it lists all keys';
-  if (!isList && (key === undefined || key === '')) return `${operation} needs a key in base64`;
+  if (isList && key !== undefined) return 'the list operation does not take a key: it lists all keys';
+  if (!isList && (key === undefined || key === '')) return `the ${operation} operation requires a base64-encoded key`;
   const bytes = key === undefined ? EMPTY_BYTES : decodeBase64(key);
   // Each member validates the key's length itself.
   if (bytes === undefined) return 'the key is not base64';
@@ -85,7 +85,7 @@ class KeyTally {
     const answer = decodeQueryPayload(payload);
     if (answer.kind !== 'keyResponse') {
       this.#failures += 1;
-      const reason = answer.kind === 'undecodable' ? answer.reason : `it is a ${answer.kind}`;
+      const reason = answer.kind === 'undecodable' ? answer.reason : `unexpected message type ${answer.kind}`;
       this.#messages.set(from, `Failed to decode key query response: ${reason}`);
       return;
     }

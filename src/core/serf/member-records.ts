@@ -374,7 +374,7 @@ export class MemberRecords {
       if (victim === undefined || rank(record) < rank(victim)) victim = record;
       else if (rank(record) === rank(victim) && record.goneAt < victim.goneAt) victim = record;
     }
-    assert(victim !== undefined, 'there must be more records than present members');
+    assert(victim !== undefined, 'a full member table must contain a former member to evict');
     this.#erase(victim);
   }
 }

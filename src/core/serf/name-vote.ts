@@ -79,7 +79,9 @@ export class NameVote {
     const isLost = all === 0 ? !isAgent : ours < Math.floor(all / 2) + 1;
     if (!isLost) return;
     const verdict =
-      all === 0 ? 'there is no other member to vote' : `${all - ours} of ${all} members voted for that process`;
+      all === 0
+        ? 'there are no other members to vote on the conflict'
+        : `${all - ours} of ${all} members voted for that process`;
     this.#host.lost(`another process uses the name ${this.#host.name} at ${formatEndpoint(at)}, and ${verdict}`);
   }
 }

@@ -185,7 +185,7 @@ describe('the member table', () => {
     const reaped = events.flatMap((event) => (event.kind === 'memberReaped' ? [event.member.name] : []));
     assert.deepEqual(reaped, ['b', 'c', 'a']);
     memberRecords.check();
-    assert.throws(() => memberRecords.onJoined(swimMember('g'), 11), /more records than present members/);
+    assert.throws(() => memberRecords.onJoined(swimMember('g'), 11), /must contain a former member to evict/);
   });
 
   it('treats metadata that is not a map as empty tags, and indexes live members by address', () => {

@@ -222,7 +222,7 @@ describe('key management', () => {
     const short = keys(net, n1, 'install', encodeBase64(new Uint8Array(5)));
     assert.deepEqual(new Set(short.messages.values()), new Set(['key size must be 16, 24 or 32 bytes']));
     assert.match(JSON.stringify(outcomeOf(net, n1, 'install', 'not base64!')), /refused.*not base64/);
-    assert.match(JSON.stringify(outcomeOf(net, n1, 'use')), /refused.*needs a key/);
+    assert.match(JSON.stringify(outcomeOf(net, n1, 'use')), /refused.*requires a base64-encoded key/);
     assert.match(JSON.stringify(outcomeOf(net, n1, 'list', B1)), /refused.*does not take a key/);
   });
 

@@ -145,7 +145,7 @@ function waitingForEtcd(
   if (input.now - since < QUORUM_TIMEOUT_MS) return undefined;
   if (input.leader !== undefined) return waitingForGossip(input, input.leader, since);
   if (!isReachable) {
-    const effect = input.holdsLease ? '' : '; until then this node serves no shards';
+    const effect = input.holdsLease ? '' : '; this node cannot serve shards until etcd responds';
     const advice = `etcd at ${where} is not responding (${failure}): start it, or check --etcd-endpoints${effect}`;
     return { reason: 'quorum', nodes: [], since, advice };
   }
@@ -224,7 +224,7 @@ function membersAdvice(input: NodeStateInput): string {
   const also = causes(failures);
   if (awaited !== undefined)
     return (
-      `found no voter of cluster ${awaited}, which this node belonged to: ` +
+      `this node belonged to cluster ${awaited}, but cannot find any of its voters: ` +
       'start its voters with their data; if all data is lost, restore a backup ' +
       `(funknode restore), because --bootstrap creates an empty cluster${also}`
     );
@@ -235,9 +235,9 @@ function membersAdvice(input: NodeStateInput): string {
   if (kind !== 'voter')
     return 'no voter of this cluster has been found yet: start one, or check --join and --cluster-name';
   return mayCreate
-    ? 'the node with the smallest id will create the cluster once no more nodes appear'
+    ? 'the node with the smallest id will create the cluster once new nodes stop appearing'
     : 'none of the nodes that responded belongs to a cluster: if there was one, start its voters ' +
-        'with their data; for a first start only, pass --bootstrap to one node';
+        'with their data; if this is a new cluster, pass --bootstrap to one node';
 }
 
 /** Returns the advice for `--initial-cluster`, listing the initial members that are missing. */

@@ -177,8 +177,8 @@ export class ClusterJoin {
   }
 
   onIdentified(clusterId: ClusterId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const pending = present(this.#pending, 'the disk must record a cluster id only on request');
-    assert(pending.clusterId === clusterId, 'the disk must record the requested cluster id');
+    const pending = present(this.#pending, 'a cluster id must not be persisted unless a write was requested');
+    assert(pending.clusterId === clusterId, 'the persisted cluster id must match the requested one');
     this.#context.clusterIdentity.bind(clusterId);
     if (pending.log === undefined) {
       this.#pending = undefined;

@@ -165,7 +165,10 @@ export class Gossip {
       return;
     }
     if (this.#requests.delete(requestId)) {
-      assert(outcome.kind !== 'joined' && outcome.kind !== 'left', 'the outcome must match the kind of the request');
+      assert(
+        outcome.kind !== 'joined' && outcome.kind !== 'left',
+        'the outcome of a gossip request must match the request type',
+      );
       reply(requestId, { kind: 'gossip', outcome }, effects);
       return;
     }
@@ -234,7 +237,7 @@ export class Gossip {
       }
       case 'tagsMissing': {
         const more = event.unwarned === 0 ? '' : ` (and ${event.unwarned} similar earlier failures)`;
-        warn(`failed to fetch all tags of node ${event.node}: ${event.reason}${more}`, effects);
+        warn(`failed to fetch the full set of tags for node ${event.node}: ${event.reason}${more}`, effects);
         return;
       }
       case 'keyringNotSaved':

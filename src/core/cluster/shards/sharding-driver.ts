@@ -411,7 +411,7 @@ export class ShardingDriver {
       case 'clocksApart': {
         const apart =
           "this node's clock and the leader's run at different rates " +
-          '(--clock-drift): this node serves no shards until the rates match';
+          '(--clock-drift): this node will not serve shards until the rates match';
         const text = event.isApart ? apart : "this node's clock and the leader's run at the same rate again";
         warn(text, effects);
         return;

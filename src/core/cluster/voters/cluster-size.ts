@@ -72,7 +72,7 @@ export class ClusterSize {
     this.#reported = count;
     const risk = count === 1 ? ', so writes are now stored on one disk only' : '';
     warn(
-      `the cluster shrank from ${shrunkFrom} voters to ${count} to keep its quorum while nodes were stopped${risk}. It grows again when nodes return; set --min-voters to prevent this`,
+      `the cluster shrank from ${shrunkFrom} voters to ${count} to keep its quorum while nodes were stopped${risk}. It will grow again when the nodes return; set --min-voters to prevent this`,
       effects,
     );
   }

@@ -17,7 +17,7 @@ const LEADERLESS_ELECTIONS = 3;
 const RENEWALS_MS = 250;
 const NO_DECISION =
   'the leader did not respond in time, so this node is stopping but remains a voter: ' +
-  'until it returns, the cluster tolerates one failure fewer';
+  'until it returns, the cluster can tolerate one less failure';
 
 export class GracefulLeave {
   readonly #context: ClusterContext;

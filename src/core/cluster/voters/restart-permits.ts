@@ -94,7 +94,7 @@ export class RestartPermits {
       return;
     }
     if (held.holder !== holder) {
-      done(refusal('REFUSED', `${held.holder} holds the permit, for node ${held.node}`), now, effects);
+      done(refusal('REFUSED', `${held.holder} holds the permit for node ${held.node}`), now, effects);
       return;
     }
     this.#end(held, now, effects);
@@ -140,7 +140,7 @@ export class RestartPermits {
     const { permit } = this.#context.ownMember.replica.state;
     if (permit !== undefined && permit.holder !== holder) {
       const leftMs = (this.#watched?.index === permit.index ? this.#watched.until : now + permit.leaseMs) - now;
-      return `${permit.holder} holds the permit, for node ${permit.node}, for at most ${formatExactDuration(Math.ceil(leftMs / 1_000) * 1_000)} more`;
+      return `${permit.holder} holds the permit for node ${permit.node}; it expires in at most ${formatExactDuration(Math.ceil(leftMs / 1_000) * 1_000)}`;
     }
     if (this.#pendingRequests.length >= PENDING_REQUESTS_MAX) return 'too many concurrent requests';
     // A holder may always extend its permit, because its node may currently be down.
