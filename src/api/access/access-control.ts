@@ -25,6 +25,8 @@ export interface AccessControl {
    * was allowed.
    */
   record(caller: Caller, method: string, refusal: Refusal | undefined): void;
+  /** True if the cached users are too old to allow a request without calling `settle` first. */
+  readonly isOutdated?: boolean;
   /** Returns the most recent records, oldest first. */
   audit(limit: number): readonly AuditRecord[];
   /**
@@ -114,7 +116,7 @@ export async function decide(
   caller: Caller,
   needs: readonly AccessRequirement[],
 ): Promise<Refusal | undefined> {
-  if (firstRefusal(access, caller, needs) === undefined) return undefined;
+  if (access.isOutdated !== true && firstRefusal(access, caller, needs) === undefined) return undefined;
   await access.settle(caller);
   return firstRefusal(access, caller, needs);
 }

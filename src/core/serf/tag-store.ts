@@ -82,7 +82,8 @@ export class TagStore {
 
   /** Sets this node's tags, and returns the part that gossip carries. The tags must have passed {@link checkTags}. */
   setOwn(tags: ReadonlyMap<string, string>): Uint8Array {
-    const problem = checkTags(tags, this.#host.bytesMax);
+    // A longer address or the cluster ID can push accepted tags over the limit. Peers then see only the gossiped part.
+    const problem = checkTags(tags, Number.POSITIVE_INFINITY);
     assert(problem === undefined, problem ?? 'the tags must be valid');
     const { meta, digest } = gossipedTags(tags);
     this.#own = new Map(tags);

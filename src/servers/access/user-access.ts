@@ -57,6 +57,9 @@ export interface UserAccessOptions {
   readonly audit?: AuditLog;
 }
 
+/** On a node that does not replicate the store, a request waits for a refresh if the last one is older than this. */
+const OUTDATED_MS = 10_000;
+
 export class UserAccess implements AccessControl, Logins {
   readonly #options: UserAccessOptions;
   readonly #passwords: Passwords = new Passwords();
@@ -67,6 +70,8 @@ export class UserAccess implements AccessControl, Logins {
   /** The time at which a leader last confirmed the view, or undefined if none has yet. */
   #confirmedAt: number | undefined;
   #refreshing: Promise<void> | undefined;
+  /** The wall-clock time at which the last refresh ended, whether or not it succeeded. */
+  #refreshedAt: number = Number.NEGATIVE_INFINITY;
   #signer: TokenSigner | undefined;
   #wasEnforced: boolean;
   isEnforced = true;
@@ -116,6 +121,11 @@ export class UserAccess implements AccessControl, Logins {
     const rights = this.#rightsOf(credential.user);
     if (rights.may(need)) return undefined;
     return { kind: 'forbidden', reason: `user ${credential.user.name} ${describeMissingPermission(need)}` };
+  }
+
+  get isOutdated(): boolean {
+    if (this.#options.followsStore || !this.#view.isEnabled) return false;
+    return Math.abs(this.#options.wall() - this.#refreshedAt) > OUTDATED_MS;
   }
 
   async settle(caller: Caller): Promise<void> {
@@ -212,6 +222,7 @@ export class UserAccess implements AccessControl, Logins {
       const { store, followsStore } = this.#options;
       store.ask({ kind: 'readAuth' }, (answer) => {
         this.#refreshing = undefined;
+        this.#refreshedAt = this.#options.wall();
         const isOld = answer.kind === 'refused' && answer.code === 'OLD_MEMBER';
         // If the leader's version does not support users, the cluster cannot have any.
         if (answer.kind === 'done' || isOld) this.#confirmedAt = performance.now();

@@ -61,7 +61,7 @@ describe('an error in a decoder', () => {
 });
 
 describe('a node whose tags are at the size limit', () => {
-  it('keeps running when it cannot publish that its disk is nearly full', () => {
+  it('keeps running when its disk is nearly full and when its address gets longer', () => {
     const { simulation, turn } = startNode();
     let requestId = 1_000_000;
     const accepts = (length: number): boolean => {
@@ -74,6 +74,9 @@ describe('a node whose tags are at the size limit', () => {
     assert.ok(length > 60_000 && length < 2 ** 16, `${length} bytes were accepted`);
     const effects = turn({ kind: 'diskSpace', diskSpace: 'low' });
     assert.ok(effects.some((effect) => effect.kind === 'notify' && effect.event.kind === 'storageRoomChanged'));
+    const gossip = { host: '10.100.100.100', port: 7946 };
+    const endpoints = new Map([['ep.raft', { ...gossip, port: 7947 }]]);
+    turn({ kind: 'request', requestId: requestId++ as RequestId, request: { kind: 'readdress', gossip, endpoints } });
     simulation.run(1_000);
     whole(simulation, 'serving', 1_000);
   });

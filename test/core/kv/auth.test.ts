@@ -161,9 +161,9 @@ test('a CA rotation advances through its phases, and only one can be in progress
   const store = new DrivenStore();
   const begin = (next: string): string =>
     change(store, { kind: 'exchangeAuthority', former: 'a', next, gossipKey: 'k' });
-  assert.match(change(store, { kind: 'signByNextAuthority', next: 'b' }), /is over/);
+  assert.match(change(store, { kind: 'signByNextAuthority', next: 'b' }), /has finished/);
   assert.deepEqual([begin('lost'), begin('b')], ['done', 'done']);
-  assert.match(change(store, { kind: 'signByNextAuthority', next: 'lost' }), /another one has taken its place/);
+  assert.match(change(store, { kind: 'signByNextAuthority', next: 'lost' }), /replaced by another one/);
   assert.equal(change(store, { kind: 'signByNextAuthority', next: 'b' }), 'done');
   assert.match(begin('c'), /rotation is already in progress/);
   store.restart();

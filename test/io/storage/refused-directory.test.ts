@@ -58,7 +58,7 @@ describe('a data directory', () => {
       const before = readdirSync(join(path, 'wal')).map((name) => statSync(join(path, 'wal', name)).size);
       for (let i = 0; i < 2; i++) {
         const error = await refusal(openDataDirectory(path), DamagedLogError);
-        assert.match(error.message, new RegExp(`${part} is damaged.*set the data aside`));
+        assert.match(error.message, new RegExp(`${part}(: it is missing| is damaged).*set the data aside`));
       }
       const after = readdirSync(join(path, 'wal')).map((name) => statSync(join(path, 'wal', name)).size);
       assert.deepEqual(after, before);

@@ -87,6 +87,17 @@ test('a node that does not follow the store queries other nodes', async () => {
   assert.equal(await outcome(later, certified('root')), 'allowed');
 });
 
+test('an idle node that does not follow the store rejects the first request of a deleted user', async () => {
+  const users = new Users();
+  await users.add('ann', 'read a');
+  await users.enforce();
+  const access = users.node({ followsStore: false });
+  assert.equal(await outcome(access, certified('ann')), 'allowed');
+  await users.change({ kind: 'deleteUser', user: 'ann' });
+  users.now += 11_000;
+  assert.equal(await outcome(access, certified('ann')), 'unknown');
+});
+
 test('a login token is valid on every node until it expires, the password changes or all tokens are revoked', async () => {
   const users = new Users();
   const [first, second] = [users.node({ tokenMs: 1_000 }), users.node({ tokenMs: 1_000 })];

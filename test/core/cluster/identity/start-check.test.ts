@@ -40,7 +40,7 @@ function bench(seekers: { zeroconf: boolean; join: boolean }): {
     serf: around,
     nodeState,
     config: { seekers },
-    clusterJoin: { openFirst: () => undefined },
+    clusterJoin: { openInitialLog: () => undefined },
   });
   const check = new StartCheck(context);
   check.begin(0);
