@@ -49,7 +49,7 @@ export function recordHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscri
     let note = toHistoryNote(event, handle);
     if (event.kind === 'shardMapChanged' && (!hasMap || !moves.isCaughtUp)) {
       const { shardCount, owners } = event.map;
-      const text = `first shard map seen by this node: ${shardCount} shards on ${owners.length} nodes`;
+      const text = `first shard map seen by this node: ${shardCount} shards on ${owners.length} ${owners.length === 1 ? 'node' : 'nodes'}`;
       note = { kind: 'map', what: 'first', text };
       hasMap = true;
     }
