@@ -114,7 +114,7 @@ export class NodeStore implements Store {
     for (let isRepeated = false; ; ) {
       const answer = await this.#attempt(loop, request, Math.min(ATTEMPT_MS, until - this.#timers.now()));
       if (answer.kind === 'done') {
-        assert(answer.result.kind === kind, 'the result must match the kind of the request');
+        assert(answer.result.kind === kind, 'the result type must match the request type');
         return { revision: answer.revision, result: answer.result as Done<Kind>['result'], isRepeated };
       }
       isRepeated ||= answer.kind === 'unknown';

@@ -65,7 +65,7 @@ function statusPairs(status: NodeStatus): [string, string][] {
 
 function certificateText({ certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue }: NodeStatus): string {
   if (leftMs <= 0)
-    return `expired ${formatLongDuration(-leftMs)} ago, so other nodes reject this one; see its log for why renewal failed`;
+    return `expired ${formatLongDuration(-leftMs)} ago, so other nodes reject this node; its log shows why renewal failed`;
   const left = `expires in ${formatDuration(leftMs)}`;
   return isOverdue ? `${left}; renewal is overdue, see this node's log` : left;
 }

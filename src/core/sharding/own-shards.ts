@@ -322,7 +322,7 @@ function slotsIn(map: Numbering | undefined, numbering: Numbering): (slot: numbe
 }
 
 /**
- * Returns the next status of a shard that may not be served. `byActive` is true if the active map still assigns it to
+ * Returns the next status of a shard that must not be served. `byActive` is true if the active map still assigns it to
  * this process.
  */
 function afterLoss(before: number, byActive: boolean): number {

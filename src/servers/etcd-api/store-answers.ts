@@ -110,6 +110,6 @@ export async function askStore<Kind extends StoreResult['kind']>(
   const answer = await new Promise<StoreAnswer>((resolve) => store.ask(request, resolve));
   if (answer.kind !== 'done') throw answerToEtcdError(answer);
   const { revision, result } = answer;
-  assert(result.kind === kind, 'the result must match the kind of the request');
+  assert(result.kind === kind, 'the result type must match the request type');
   return { revision, result: result as Extract<StoreResult, { kind: Kind }> };
 }

@@ -10,7 +10,7 @@ interface CanvasProps {
   readonly map: ShardMapState;
   /** Each owner's group, which determines the color of its shards. */
   readonly groups: readonly string[];
-  /** For each owner, whether to gray out its shards because they may not be served. */
+  /** For each owner, whether to gray out its shards because they might be unavailable. */
   readonly grayed: readonly boolean[];
   /** The highlighted group. All other groups are dimmed. */
   readonly lit: string | undefined;

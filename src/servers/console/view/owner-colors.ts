@@ -10,7 +10,7 @@ const GOLDEN_RATIO = 0.618034;
 const LIGHTNESS: readonly number[] = [0.62, 0.76, 0.52, 0.84];
 
 /**
- * Returns the gray used for shards that may not be served. It alternates between two shades, so that neighboring owners
+ * Returns the gray used for possibly unserved shards. It alternates between two shades, so that neighboring owners
  * can be told apart.
  */
 export function unservedColor(owner: number, opacity: number = 1): string {
