@@ -137,8 +137,8 @@ describe('an unusable certificate', { skip }, () => {
       second,
       /n2\.crt is not valid for both server and client use: issue it with .*serverAuth and clientAuth/,
     );
-    await logs(first, /certificate of n3 .*issued by CN=theirs.*: use the same --ca-file on all nodes/);
-    await logs(third, /certificate of n1 .*issued by CN=ours.*: use the same --ca-file on all nodes/);
+    await logs(first, /certificate presented by n3 .*issued by CN=theirs.*: use the same --ca-file on all nodes/);
+    await logs(third, /certificate presented by n1 .*issued by CN=ours.*: use the same --ca-file on all nodes/);
   });
 
   it('is rejected at startup if TLS cannot load it', async () => {

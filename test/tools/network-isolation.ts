@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { ROOT } from './source-tree.ts';
 
 /** The path of the runner's network namespace. It is set only if test files are isolated. */
-export const HOST_NETWORK = 'FUNKNODE_TEST_HOST_NETWORK';
+export const HOST_NETWORK = 'ISOLATION_HOST_NETWORK';
 
 /** Called by the runner. `run()` of node:test starts each file with `process.execPath`, which this replaces. */
 export function isolateTestFiles(): void {
@@ -17,7 +17,7 @@ export function isolateTestFiles(): void {
   const probe = ['--net', 'sh', '-c', `ip link set lo up && nsenter --net=${hostNetwork} true`];
   if (spawnSync('unshare', probe, { stdio: 'ignore' }).status !== 0) return;
   process.env[HOST_NETWORK] = hostNetwork;
-  process.env['FUNKNODE_TEST_NODE'] = process.execPath;
+  process.env['ISOLATION_NODE'] = process.execPath;
   process.execPath = join(ROOT, 'test', 'tools', 'isolated-node.sh');
 }
 
