@@ -16,7 +16,7 @@ export interface Term {
   held(): boolean;
 }
 
-export interface HoldOptions {
+export interface HoldDependencies {
   readonly name: string;
   readonly session: Session;
   readonly key: string;
@@ -38,13 +38,13 @@ export class Hold implements Term, AsyncDisposable {
   readonly key: string;
   /** The fencing token, which is higher than any previous holder's token. */
   readonly token: Revision;
-  readonly #parts: HoldOptions;
+  readonly #parts: HoldDependencies;
   readonly #lost: AbortController = new AbortController();
   readonly #unguard: () => void;
   readonly #onSessionLost = (): void => this.#lose(this.#parts.session.signal.reason as LostError);
   #isReleased = false;
 
-  constructor(parts: HoldOptions) {
+  constructor(parts: HoldDependencies) {
     this.name = parts.name;
     this.key = parts.key;
     this.token = parts.token;

@@ -22,7 +22,7 @@ const START_TIMEOUT_MS = 30_000;
 const RECORD_MS = 250;
 
 export interface TriggerOptions {
-  /** The schedule's namespace. It can be omitted if only one namespace has a schedule with this name. */
+  /** The schedule's namespace. Default: the only namespace that has a schedule with this name. */
   readonly namespace?: string | undefined;
 }
 

@@ -167,7 +167,7 @@ describe("the node's log", () => {
     assert.match(lineFor(voting), /: the leader n1 did not renew this node's lease in time$/);
     assert.match(
       lineFor({ kind: 'leaseLost' }),
-      /^warn .* \(the leader n1 has .*\): .* until .*; if this repeats, check/,
+      /^warn .* \(the leader n1 did not renew .*\): .* until .*; if this repeats, check/,
     );
     node.shown = { state: 'Operational', holdsLease: true, leader: 'n1' as NodeId };
     assert.equal(lineFor(voting), 'info stateChanged state Voting (was Operational)', 'the view is of a later state');

@@ -44,7 +44,7 @@ describe('--signal-upgrade', () => {
     const open = await Promise.all(folders.map((folder) => openDataDirectory(folder)));
     const config = resolveNodeConfig({ interface: '127.0.0.1', bootstrap: true });
     const said = await refusal(requestUpgrade({ ...config, dataRoot: join(root, 'state') }));
-    assert.match(said, /several nodes .* on .*1, .*2: .*--data-dir/);
+    assert.match(said, /several nodes .* in .*1, .*2: .*--data-dir/);
     await Promise.all(open.map((data) => data.release()));
   });
 });

@@ -40,7 +40,7 @@ export function registerKv(families: Families): void {
   );
   families.counters(
     'funknode_kv_reads_total',
-    'Reads served by this node, by consistency check: "quorum", "lease" or "nothing" (stale reads).',
+    'Reads served by this node, by consistency check: quorum, lease, or nothing (stale reads).',
     ['by'],
     ({ stats }) => [
       ['quorum', stats.kv.quorumReads],

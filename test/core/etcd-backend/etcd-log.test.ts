@@ -203,7 +203,7 @@ describe('a node that uses etcd for consensus', () => {
     [
       'an entry that is none',
       (world) => world.tamper({ puts: [{ key: layout.entry(4), value: utf8('?') }] }),
-      /cannot be read: unknown format 63/,
+      /cannot be decoded: unknown format 63/,
     ],
     [
       'an entry under the key of another',

@@ -184,7 +184,7 @@ describe('tags that are too large for gossip', () => {
       told.map(({ node }) => node),
       ['n1'],
     );
-    assert.match(told[0]?.reason ?? '', /size is \d+ bytes, but this node accepts at most 2000/);
+    assert.match(told[0]?.reason ?? '', /total \d+ bytes, but this node accepts at most 2000/);
   });
 
   it('are subject to a total limit across members, and are fetched once there is space', () => {

@@ -79,8 +79,8 @@ export const STORAGE_BUGS: readonly (readonly [name: string, tests: string, chan
     'rejects an intact snapshot',
     {
       file: SNAPSHOTS,
-      rule: 'const isReferred = equalBytes(file.sha256, reference.sha256);',
-      broken: 'const isReferred = true;',
+      rule: 'const hashMatches = equalBytes(file.sha256, reference.sha256);',
+      broken: 'const hashMatches = true;',
     },
   ],
   [
