@@ -100,7 +100,7 @@ async function observeCall(t: TestContext, method: Definition): Promise<readonly
   const client = new Client(address, credentials.createInsecure());
   const timers = t.mock.method(globalThis, 'setTimeout');
   await callOnce(client, method);
-  const timer = timers.mock.calls.find(({ stack }) => stack.stack?.includes('/management/rpc.'));
+  const timer = timers.mock.calls.find(({ stack }) => /[\\/]management[\\/]rpc\./.test(stack.stack ?? ''));
   timers.mock.restore();
   client.close();
   await server.close();
