@@ -5,6 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { brotliCompressSync, constants } from 'node:zlib';
@@ -16,6 +17,7 @@ import { brotliCompressSync, constants } from 'node:zlib';
 const CLIENT_ENTRIES = ['src/client.js', 'src/recipes.js', 'src/routing.js'];
 const NODE_WORKER = 'src/node/node-worker.js';
 const WAL_WORKER = 'src/io/storage/wal-worker.js';
+const BCRYPT_WORKER = 'src/io/bcrypt-worker.js';
 
 const OPTIONS = {
   bundle: true,
@@ -48,7 +50,7 @@ export async function bundleCode(esbuild, root, entries) {
   const { partOf, shared } = await assignParts(esbuild, dist, entries);
   const exported = await readExports(esbuild, dist, shared);
   const publicNames = new Set(entries.flatMap((name) => exported.get(name)));
-  const replacements = replacementModules(root);
+  const replacements = replacementModules(root, await bundleBcryptWorker(esbuild, root));
   const bundle = async (contents, { from = [], ...options } = {}) => {
     const plugin = { name: 'modules', setup: (build) => loadModules(build, dist, substitute, publicNames) };
     const substitute = (name) =>
@@ -139,7 +141,7 @@ function reexport(name, part, exports) {
  * Returns replacements for the modules that read files from the checkout. An application's bundle does not have those
  * files, so the package embeds their contents.
  */
-function replacementModules(root) {
+function replacementModules(root, bcryptWorker) {
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const folder = join(root, 'dist/src/servers/console/page');
   const page = readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'base64')]);
@@ -152,6 +154,7 @@ function replacementModules(root) {
       import { existsSync } from 'node:fs';
       import { isAbsolute } from 'node:path';
       export function workerSource(name) {
+        if (name === 'bcrypt') return { code: ${JSON.stringify(bcryptWorker)} };
         // Bundlers give a module no file name, or the name of the application's bundle.
         const own = /^(.*[\\\\/]bundle[\\\\/])(?:node|funknode)\\.cjs$/.exec(module.filename ?? '');
         const file = own && own[1] + name + '-worker.cjs';
@@ -159,6 +162,21 @@ function replacementModules(root) {
         return { code: name === 'node' ? require('./node-worker-packed.cjs') : require('./wal-worker-packed.cjs') };
       }`,
   };
+}
+
+/** Returns the bcrypt thread's script. It is small and rarely used, so it always starts from a compressed string. */
+async function bundleBcryptWorker(esbuild, root) {
+  const dist = join(root, 'dist');
+  const plugins = [{ name: 'modules', setup: (build) => loadModules(build, dist, () => undefined) }];
+  const input = { entryPoints: [BCRYPT_WORKER], absWorkingDir: dist, plugins };
+  const { outputFiles } = await esbuild.build({ ...OPTIONS, ...SHORT_NAMES, ...input });
+  const license = readFileSync(
+    createRequire(import.meta.url)
+      .resolve('bcryptjs')
+      .replace(/umd.index\.js$/, 'LICENSE'),
+    'utf8',
+  );
+  return `/* ${license} */${packedScript('bcrypt', outputFiles[0].text)}`;
 }
 
 function loadModules(build, dist, substitute, publicNames = new Set()) {
@@ -199,15 +217,17 @@ function withoutTopLevelAwait(code) {
   return `${code.slice(0, at)}void (async () => {\n${code.slice(at)}\n})();\n`;
 }
 
-/**
- * Returns a module that exports a worker thread's script as a string, which bundlers leave unchanged. The script
- * decompresses `code` and runs it.
- */
-function packedWorker(name, code) {
+/** Returns a script for a worker thread that decompresses `code` and runs it. */
+function packedScript(name, code) {
   const params = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 22 };
   const packed = brotliCompressSync(`(function (require, module) {${code}\n})`, { params }).toString('base64');
   const text = `require('node:zlib').brotliDecompressSync(Buffer.from('${packed}', 'base64')).toString()`;
-  const script = `require('node:vm').runInThisContext(${text}, { filename: 'funknode-${name}-worker.cjs' })(require, {});`;
+  return `require('node:vm').runInThisContext(${text}, { filename: 'funknode-${name}-worker.cjs' })(require, {});`;
+}
+
+/** Returns a module that exports a worker thread's script as a string, which bundlers leave unchanged. */
+function packedWorker(name, code) {
+  const script = packedScript(name, code);
   const comment = `// ${name}-worker.cjs with all that it imports, compressed with Brotli. It runs only in an application's bundle.`;
   return `${comment}\nmodule.exports = ${JSON.stringify(script)};\n`;
 }

@@ -1,7 +1,12 @@
-/** Hashes and verifies passwords. The store keeps salted hashes that are slow to brute-force. */
+/**
+ * Hashes and verifies passwords. The store keeps salted hashes that are slow to brute-force. New hashes use scrypt, and
+ * hashes that come from etcd use bcrypt.
+ */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { BusyError } from '../../api/kv/kv-errors.ts';
+import { verifyBcrypt } from '../../io/bcrypt.ts';
+import { isBcryptHash } from '../../model/bcrypt-hash.ts';
 
 interface Cost {
   readonly log2: number;
@@ -59,13 +64,10 @@ export class Passwords {
     if (password === '') return false;
     const mark = createHmac('sha256', this.#secret).update(`${storedHash}\0${password}`).digest('base64');
     if (this.#known.has(mark)) return true;
-    const [, log2, blockSize, parallelization, salt = '', hash = ''] = HASH_PATTERN.exec(storedHash) ?? [];
-    const cost = { log2: Number(log2), blockSize: Number(blockSize), parallelization: Number(parallelization) };
-    const computed = await this.#enqueue(() =>
-      deriveHash(password, Buffer.from(salt, 'base64'), hash === '' ? COST : cost),
+    const isCorrect = await this.#enqueue(() =>
+      isBcryptHash(storedHash) ? verifyBcrypt({ password, hash: storedHash }) : verifyScrypt(password, storedHash),
     );
-    const wanted = Buffer.from(hash, 'base64');
-    if (computed.length !== wanted.length || !timingSafeEqual(computed, wanted)) return false;
+    if (!isCorrect) return false;
     if (this.#known.size >= CACHE_ENTRIES_MAX) this.#known.clear();
     this.#known.add(mark);
     return true;
@@ -83,6 +85,14 @@ export class Passwords {
       this.#waiting -= 1;
     }
   }
+}
+
+async function verifyScrypt(password: string, storedHash: string): Promise<boolean> {
+  const [, log2, blockSize, parallelization, salt = '', hash = ''] = HASH_PATTERN.exec(storedHash) ?? [];
+  const cost = { log2: Number(log2), blockSize: Number(blockSize), parallelization: Number(parallelization) };
+  const computed = await deriveHash(password, Buffer.from(salt, 'base64'), hash === '' ? COST : cost);
+  const wanted = Buffer.from(hash, 'base64');
+  return computed.length === wanted.length && timingSafeEqual(computed, wanted);
 }
 
 async function deriveHash(password: string, salt: Uint8Array, cost: Cost): Promise<Buffer> {

@@ -2,6 +2,7 @@
  * Implements etcd's Auth service. Users and roles are cluster-wide, and also apply to the management and HTTP ports.
  */
 import type { AuthChange, AuthRole, AuthView, KeyPermission } from '../../model/auth.ts';
+import { BCRYPT_COST_MAX, BCRYPT_COST_MIN, isBcryptHash } from '../../model/bcrypt-hash.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { EtcdError } from './etcd-error.ts';
 import { leaderMethod } from './leader-relay.ts';
@@ -12,7 +13,7 @@ import { askStore } from './store-answers.ts';
 const SECURED =
   'etcdserver: authentication cannot be disabled in a secured cluster: ' +
   'for full access, use the admin credential (see "funkctl whoami")';
-const NO_HASHES = 'etcdserver: hashedPassword is not supported: send the password itself in the password field';
+const BAD_HASH = `etcdserver: hashedPassword must be a base64-encoded bcrypt hash with a cost from ${BCRYPT_COST_MIN} to ${BCRYPT_COST_MAX}`;
 
 const ALLOWED: readonly (readonly [KeyPermission['allows'], 'READ' | 'WRITE' | 'READWRITE'])[] = [
   ['read', 'READ'],
@@ -22,9 +23,12 @@ const ALLOWED: readonly (readonly [KeyPermission['allows'], 'READ' | 'WRITE' | '
 
 export function authService(context: ServiceContext): Service {
   const { store, header, logins, identity } = context;
-  /** Hashes a password. An empty password is stored as an empty hash, which disables password login. */
+  /**
+   * Returns the hash to store. As in etcd, `hashedPassword` is used only if `password` is empty. If both are empty, so
+   * is the hash, which disables password login.
+   */
   const hashPassword = async (password: string, hashedPassword: string): Promise<string> => {
-    if (password === '' && hashedPassword !== '') throw new EtcdError('invalidArgument', NO_HASHES);
+    if (password === '' && hashedPassword !== '') return parseHashedPassword(hashedPassword);
     if (password === '') return '';
     return await logins.hash(password).catch((error: unknown) => {
       throw asEtcdError(error);
@@ -101,6 +105,12 @@ export function authService(context: ServiceContext): Service {
       change({ kind: 'revokePermission', role, range: { key, rangeEnd } }),
     ),
   };
+}
+
+function parseHashedPassword(base64: string): string {
+  const hash = Buffer.from(base64, 'base64').toString('latin1');
+  if (!isBcryptHash(hash)) throw new EtcdError('invalidArgument', BAD_HASH);
+  return hash;
 }
 
 function permissionsOf({ permissions }: AuthRole): { permType: 'READ' | 'WRITE' | 'READWRITE'; key: Uint8Array }[] {

@@ -11,7 +11,7 @@ import type { NodeEvent } from '../../model/node-event.ts';
 import type { StoreRequest } from '../../model/store-request.ts';
 import { GrpcServer } from '../../io/grpc/grpc-server.ts';
 import { MessageWriter } from '../../wire/etcd/message-writer.ts';
-import { ETCD_VERSION } from './etcd-version.ts';
+import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from './etcd-version.ts';
 import { createGateway, type Page } from './http/gateway.ts';
 import { ReplyHeader } from './reply-header.ts';
 import { guardedMethods } from './guarded-methods.ts';
@@ -134,7 +134,7 @@ function createPages(
       async () => ({
         status: 200,
         contentType: json,
-        body: JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION }),
+        body: JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_CLUSTER_VERSION }),
       }),
     ],
     [

@@ -11,3 +11,11 @@ test('a password is stored as a salted hash that matches only that password', as
   assert.equal(await passwords.verify('Secret', kept), false);
   assert.equal(await passwords.verify('', ''), false, 'a user without a password has none that is right');
 });
+
+test('a bcrypt hash from etcd matches only its password', async () => {
+  // This hash was computed by libxcrypt.
+  const hash = '$2b$05$abcdefghijklmnopqrstuuZVEMa1pjhlynBQ1qXmSvGBJpN9h1w8G';
+  const passwords = new Passwords();
+  assert.equal(await passwords.verify('pässwörd', hash), true);
+  assert.equal(await passwords.verify('password', hash), false);
+});

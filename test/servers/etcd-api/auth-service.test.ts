@@ -45,12 +45,12 @@ test('authentication can be enabled once root has its role, and stays enabled un
   assert.equal((await reply(auth, '/etcdserverpb.Auth/AuthStatus', {})).enabled, false);
 });
 
-test('a hashed password is rejected, and an empty password is stored as no password', async () => {
+test('a hashed password must be a bcrypt hash, and an empty password is stored as no password', async () => {
   const context = createFakeContext();
   const auth = authService(context);
-  const hashedPassword = Buffer.from(`$2a$10$${'a'.repeat(53)}`).toString('base64');
+  const hashedPassword = btoa(`$2a$31$${'a'.repeat(53)}`);
   const hashes = (): string[] => context.store.auth.users.map(({ passwordHash }) => passwordHash);
-  const refusal = /^3 hashedPassword is not supported/;
+  const refusal = /^3 hashedPassword must be a base64-encoded bcrypt hash with a cost from 4 to 16/;
   assert.match(String(await replies(auth, '/etcdserverpb.Auth/UserAdd', { name: 'ann', hashedPassword })), refusal);
   await reply(auth, '/etcdserverpb.Auth/UserAdd', { name: 'ann', password: 'secret' });
   const before = hashes();
@@ -59,6 +59,9 @@ test('a hashed password is rejected, and an empty password is stored as no passw
     refusal,
   );
   assert.deepEqual(hashes(), before);
+  const hash = `$2a$10$${'a'.repeat(53)}`;
+  await reply(auth, '/etcdserverpb.Auth/UserChangePassword', { name: 'ann', hashedPassword: btoa(hash) });
+  assert.deepEqual(hashes(), [hash]);
   await reply(auth, '/etcdserverpb.Auth/UserChangePassword', { name: 'ann' });
   await reply(auth, '/etcdserverpb.Auth/UserAdd', { name: 'bob' });
   assert.deepEqual(hashes(), ['', '']);

@@ -1,6 +1,6 @@
 /**
- * Serves HTTP/1.1 on the etcd client port: etcd's JSON gateway at `/v3/...`, as well as `/version`, `/health` and
- * `/metrics`.
+ * Serves HTTP/1.1 on the etcd client port: etcd's JSON gateway at `/v3/...` and its older name
+ * `/v3beta/...`, as well as pages such as `/version`, `/health` and `/metrics`.
  *
  * Web pages must not be able to write through the gateway. Browsers skip the CORS preflight for plain-text bodies, and
  * these cannot simply be rejected because `curl` may send them too. The gateway therefore checks the `Origin` header,
@@ -94,7 +94,7 @@ function route(options: GatewayOptions, request: IncomingMessage, response: Serv
   // The previous response on this connection may have set a timeout, but a watch can be idle indefinitely.
   request.socket.setTimeout(0);
   response.setHeader('X-Content-Type-Options', 'nosniff');
-  const path = (request.url ?? '/').replace(/\?.*/s, '');
+  const path = (request.url ?? '/').replace(/\?.*/s, '').replace(/^\/v3beta\//, '/v3/');
   if (path.startsWith('/v3/')) callMethod(path, options, request, response);
   else sendPage(path, options, request, response);
 }

@@ -14,6 +14,7 @@ import {
 import { EtcdError } from '../etcd-error.ts';
 import { KV_TXN_PARTS_MAX } from '../../../wire/kv/limits.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
+import { exactValue } from './json-numbers.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -22,6 +23,9 @@ type Values = Readonly<Record<string, unknown>>;
  * nesting is reported as too many operations.
  */
 const DEPTH_MAX: number = 2 * (KV_TXN_PARTS_MAX + 1);
+
+const INT64: readonly [bigint, bigint] = [-(2n ** 63n), 2n ** 63n - 1n];
+const UINT64: readonly [bigint, bigint] = [0n, 2n ** 64n - 1n];
 
 /**
  * Converts JSON to a message for `encodeMessage`, ignoring unknown fields. Throws an {@link EtcdError} if it is
@@ -59,7 +63,8 @@ function parseFields(fields: readonly Field[], fieldName: string, json: unknown,
   return message;
 }
 
-function parseValue(field: Field, value: unknown, depth: number): unknown {
+function parseValue(field: Field, json: unknown, depth: number): unknown {
+  const value = exactValue(json);
   const { protoName: fieldName, type, values } = field;
   if (values !== undefined) {
     const name = typeof value === 'number' ? values[value] : values.find((one) => one === value);
@@ -76,25 +81,31 @@ function parseValue(field: Field, value: unknown, depth: number): unknown {
       if (typeof value !== 'boolean') throw invalidValueError(fieldName, 'true or false', value);
       return value;
     case 'int64-text':
-      return String(wholeNumber(fieldName, value, [-(2n ** 63n), 2n ** 63n - 1n]));
+      return String(wholeNumber(fieldName, value, INT64));
     case 'uint64-text':
-      return String(wholeNumber(fieldName, value, [0n, 2n ** 64n - 1n]));
+      return String(wholeNumber(fieldName, value, UINT64));
     case 'uint32':
       return Number(wholeNumber(fieldName, value, [0n, 2n ** 32n - 1n]));
     case 'int64':
+      return clamp(wholeNumber(fieldName, value, INT64));
     case 'uint64':
-      return Number(wholeNumber(fieldName, value, [-(2n ** 53n) + 1n, 2n ** 53n - 1n]));
+      return clamp(wholeNumber(fieldName, value, UINT64));
     default:
       return parseFields(field.fields(), fieldName, value, depth + 1);
   }
 }
 
 function wholeNumber(fieldName: string, value: unknown, [least, most]: readonly [bigint, bigint]): bigint {
-  const text = typeof value === 'number' || typeof value === 'string' ? String(value) : '';
+  const text = typeof value === 'number' || typeof value === 'string' || typeof value === 'bigint' ? String(value) : '';
   const number = /^-?\d{1,20}$/.test(text) ? BigInt(text) : undefined;
   if (number === undefined || number < least || number > most)
     throw invalidValueError(fieldName, `a whole number from ${least} to ${most}`, value);
   return number;
+}
+
+/** Clamps a limit, revision or TTL to the safe integers, as the protobuf decoder does. */
+function clamp(number: bigint): number {
+  return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(number)));
 }
 
 function parseBase64(fieldName: string, value: unknown): Uint8Array {
@@ -113,7 +124,8 @@ function parseBase64(fieldName: string, value: unknown): Uint8Array {
 function invalidValueError(fieldName: string, expected: string, value: unknown): EtcdError {
   // Do not stringify lists or objects, because `JSON.stringify` is recursive and they can be nested to any depth.
   const isNested = typeof value === 'object' && value !== null;
-  const given = isNested ? (Array.isArray(value) ? 'a list' : 'an object') : jsonText(value);
+  const scalar = (): string => (typeof value === 'bigint' ? String(value) : jsonText(value));
+  const given = isNested ? (Array.isArray(value) ? 'a list' : 'an object') : scalar();
   const shown = given.length > 60 ? `${given.slice(0, 60)}...` : given;
   return new EtcdError('invalidArgument', `${fieldName}: ${shown} is not ${expected}`);
 }

@@ -4,6 +4,7 @@ import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 import { encodeMessage } from '../../../wire/etcd/message-codec.ts';
 import { EtcdError } from '../etcd-error.ts';
 import { jsonToMessage } from './json-codec.ts';
+import { parseExactJson } from './json-numbers.ts';
 
 export const TOO_LARGE_TEXT = 'etcdserver: request is too large';
 /**
@@ -40,7 +41,7 @@ function splitMessages(body: string): string[] {
 function parseJson(text: string): unknown {
   if (text.trim() === '') return {};
   try {
-    return JSON.parse(text) as unknown;
+    return parseExactJson(text);
   } catch (error) {
     const message = (error as SyntaxError).message;
     throw new EtcdError('invalidArgument', message.startsWith('Unexpected end') ? 'unexpected EOF' : message);

@@ -135,3 +135,25 @@ test('a stream sends one response per line, with an error as the last line', asy
     ],
   );
 });
+
+test('64-bit JSON numbers keep all their digits', async () => {
+  for (const id of ['4021608128172777322', '9007199254740993', '-9223372036854775808', '9223372036854775807']) {
+    const [, body] = await post('/v3/lease/grant', `{"note": "a \\" 12345678901234567 \\\\", "ID":${id}}`);
+    assert.equal((JSON.parse(body) as { readonly ID: string }).ID, id);
+  }
+  const [, lines] = await post('/v3/lease/keepalive', '{"ID": 4021608128172777322}\n{"ID":\t4021608128172777323}');
+  assert.deepEqual(lines.match(/\d{19}/g), ['4021608128172777322', '4021608128172777323']);
+  const digits = '1234567890123456';
+  const [, put] = await post(
+    '/v3/kv/put',
+    `{"key": "${digits}", "other": [0.${digits}, 1e${digits}], "lease": ${digits}}`,
+  );
+  assert.deepEqual(JSON.parse(put), { prev_kv: { key: digits, lease: digits } });
+  assert.match((await post('/v3/kv/put', `{"key": ${digits}}`))[1], /key: 1234567890123456 is not a base64 string/);
+  assert.match((await post('/v3/lease/grant', '{"ID": 9223372036854775808}'))[1], /9223372036854775808 is not a whole/);
+  assert.match((await post('/v3/lease/grant', '{"TTL": 9223372036854775807}'))[1], /"TTL":"9007199254740991"/);
+});
+
+test('the gateway is also served at /v3beta/', async () => {
+  assert.deepEqual(await post('/v3beta/lease/grant', { TTL: 5 }), await post('/v3/lease/grant', { TTL: 5 }));
+});
