@@ -112,7 +112,7 @@ export function zeroStats(): NodeStats {
       connectionsRefused: 0,
       connectionsMalformed: 0,
     },
-    loop: { turns: 0, inputs: 0, delayP99Ms: 0, inboxDropped: 0 },
+    loop: { turns: 0, inputs: 0, delayP99Ms: 0, stallMaxMs: 0, stalls: 0, inboxDropped: 0 },
     routing: {
       requests: [],
       refusals: [],

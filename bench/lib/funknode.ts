@@ -22,6 +22,10 @@ export interface FunknodeOptions {
   readonly args: readonly string[];
   /** The credentials to use if the cluster is secured. */
   readonly credentials?: ClusterCredentials | undefined;
+  /** The `start.js` of another build. */
+  readonly main?: string | undefined;
+  /** Options for Node.js itself. */
+  readonly nodeArgs?: readonly string[];
 }
 
 /** The state of a node according to its log lines. */
@@ -59,10 +63,20 @@ export class Funknode extends Program {
    * The data is stored in the scratch directory under the node ID, so a process that is restarted with the same ID is
    * the same node.
    */
-  constructor({ id, cluster, args, credentials }: FunknodeOptions) {
+  constructor({ id, cluster, args, credentials, main = MAIN, nodeArgs = [] }: FunknodeOptions) {
     const watch: Watch = { lines: [], standing: INITIAL_STATE, errors: [], onLine: new Set() };
     const identity = ['--node-id', id, '--cluster-name', cluster, '--data-dir', dataDirectoryFor(cluster, id)];
-    const words = [process.execPath, MAIN, '--log-format', 'json', '--interface', '127.0.0.1', ...identity, ...args];
+    const words = [
+      process.execPath,
+      ...nodeArgs,
+      main,
+      '--log-format',
+      'json',
+      '--interface',
+      '127.0.0.1',
+      ...identity,
+      ...args,
+    ];
     super(words, (text, at) => handleLine(watch, text, at));
     this.id = id;
     this.#connect = { timeoutMs: CALL_MS, ...(credentials && { credentials }) };

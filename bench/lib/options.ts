@@ -14,7 +14,14 @@ export interface ChoiceOption {
   readonly choices: readonly [string, ...string[]];
 }
 
-type OptionSpecs = Readonly<Record<string, NumberOption | ChoiceOption>>;
+/** An option that takes any text, and is empty by default. */
+export interface TextOption {
+  /** What the text means. */
+  readonly text: string;
+}
+
+type Option = NumberOption | ChoiceOption | TextOption;
+type OptionSpecs = Readonly<Record<string, Option>>;
 type ParsedOptions<W extends OptionSpecs> = { readonly [K in keyof W]: W[K] extends NumberOption ? number : string };
 
 /** The first choice is the default. */
@@ -31,11 +38,8 @@ export function parseOptions<W extends OptionSpecs>(wanted: W): ParsedOptions<W>
   }
 }
 
-function parseValue(
-  name: string,
-  want: NumberOption | ChoiceOption,
-  text: string | boolean | undefined,
-): number | string {
+function parseValue(name: string, want: Option, text: string | boolean | undefined): number | string {
+  if ('text' in want) return String(text ?? '');
   if ('choices' in want) {
     const choice = text ?? want.choices[0];
     if (typeof choice === 'string' && want.choices.includes(choice)) return choice;
@@ -46,6 +50,7 @@ function parseValue(
   throw new Error(`--${name} must be a whole number from ${want.least} to ${want.most}`);
 }
 
-function describeOption(want: NumberOption | ChoiceOption): string {
+function describeOption(want: Option): string {
+  if ('text' in want) return `<${want.text}>`;
   return 'choices' in want ? want.choices.join('|') : `${want.least}..${want.most} (${want.fallback})`;
 }

@@ -15,6 +15,8 @@ export class SystemClock implements Clock {
   #armedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #wantedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #turn: () => void = () => {};
+  /** Called whenever the timer fires, with how late it is. */
+  onFired: ((latenessMs: number) => void) | undefined;
 
   monotonic(): MonotonicMs {
     const time = process.hrtime();
@@ -68,6 +70,7 @@ export class SystemClock implements Clock {
     this.#timer = undefined;
     const now = this.monotonic();
     this.#lateness = Math.max(0, now - this.#armedAt);
+    this.onFired?.(this.#lateness);
     this.#latenesses.push(this.#lateness);
     if (this.#latenesses.length > LATENESSES_MAX) this.#latenesses.shift();
     this.#armedAt = Number.POSITIVE_INFINITY;

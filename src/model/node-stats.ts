@@ -211,6 +211,10 @@ export interface LoopStats {
   inputs: number;
   /** The p99 event loop delay over the last 10 s. */
   delayP99Ms: number;
+  /** The longest time in the last five minutes for which the node's thread handled no timers or sockets. */
+  stallMaxMs: number;
+  /** The number of such stalls that took 50 ms or longer. */
+  stalls: number;
   inboxDropped: number;
 }
 

@@ -36,6 +36,7 @@ import { GossipSnapshot } from './gossip-snapshot.ts';
 import { LocalNodeHandle } from './local-node-handle.ts';
 import { createUserAccess, LocalStoreAccess } from './local-store-access.ts';
 import { LoopDelay } from '../io/loop-delay.ts';
+import { StallMeter } from '../io/stall-meter.ts';
 import { checkApplication } from './application-check.ts';
 import { NodeLoop } from './node-loop.ts';
 import type { NodeStorage } from '../io/storage/node-storage.ts';
@@ -348,6 +349,10 @@ export class LocalNode implements NodeRunner {
       loop.post({ kind: 'loopDelay', p99Ms });
     });
     this.#closers.push(async () => delay[Symbol.dispose]());
+    const stalls = new StallMeter(loop.stats);
+    clock.onFired = (latenessMs) => stalls.sample(latenessMs);
+    loop.onTurn(() => stalls.expectWork());
+    this.#closers.push(async () => stalls[Symbol.dispose]());
     return { handle, loop };
   }
 

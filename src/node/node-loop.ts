@@ -101,7 +101,7 @@ export class NodeLoop {
   #isInCore = false;
   #isStopped = false;
   #lastEvent: NodeEvent | undefined;
-  readonly #stats: LoopStats = { turns: 0, inputs: 0, delayP99Ms: 0, inboxDropped: 0 };
+  readonly #stats: LoopStats = { turns: 0, inputs: 0, delayP99Ms: 0, stallMaxMs: 0, stalls: 0, inboxDropped: 0 };
 
   /** `publish` is called in every turn before the effects are performed (O-5), and when the loop stops. */
   constructor(

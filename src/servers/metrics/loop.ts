@@ -14,4 +14,14 @@ export function registerLoop(families: Families): void {
     'Event loop delay: 99th percentile over the last 10 s.',
     ({ stats }) => stats.loop.delayP99Ms / 1_000,
   );
+  families.gauge(
+    'funknode_loop_stall_max_seconds',
+    "Longest time for which the node's thread was blocked or suspended, over the last 5 minutes.",
+    ({ stats }) => stats.loop.stallMaxMs / 1_000,
+  );
+  families.counter(
+    'funknode_loop_stalls_total',
+    "Number of times the node's thread was blocked or suspended for 50 ms or longer.",
+    ({ stats }) => stats.loop.stalls,
+  );
 }

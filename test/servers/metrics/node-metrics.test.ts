@@ -110,6 +110,8 @@ const FIELDS: Readonly<Record<string, (stats: ReturnType<typeof countingStats>) 
   funknode_loop_inputs_total: ({ loop }) => loop.inputs,
   funknode_loop_inbox_dropped_total: ({ loop }) => loop.inboxDropped,
   funknode_loop_delay_p99_seconds: ({ loop }) => loop.delayP99Ms / 1_000,
+  funknode_loop_stall_max_seconds: ({ loop }) => loop.stallMaxMs / 1_000,
+  funknode_loop_stalls_total: ({ loop }) => loop.stalls,
 };
 
 describe('metrics: scrape contents', () => {
