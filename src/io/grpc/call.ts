@@ -1,7 +1,10 @@
 /** A single gRPC call on a connection. It implements the gRPC rules on top of a bidirectional HTTP/2 stream. */
 import type { Peer } from '../../model/access.ts';
+import { ListExpiredError } from '../../model/item-list.ts';
+import { ChunkPump, type ChunkSink } from '../chunk-pump.ts';
 import { ERROR } from './http2/protocol.ts';
 import type { GrpcCall, GrpcMethod } from './grpc-call.ts';
+import { framedChunks, type LargeReply } from './large-reply.ts';
 import type { GrpcLimits } from './limits.ts';
 import { MessageReader, PREFIX_BYTES } from './message-reader.ts';
 import type { Metadata } from './metadata.ts';
@@ -16,7 +19,7 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
  * Replies up to this size are sent even to a client that has fallen behind. The limit on concurrent calls bounds their
  * total size.
  */
-const SMALL_REPLY_BYTES = 4_096;
+const SMALL_REPLY_BYTES = 65_536;
 const REPLY_DROPPED: GrpcStatus = {
   code: STATUS.resourceExhausted,
   message: 'the client is not reading its responses: the request was executed, but its response was dropped',
@@ -65,6 +68,8 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   #isEndReported = false;
   #isFull = false;
   #receivedAt: number;
+  /** Sends the large reply that is in progress, if any. */
+  #pump: ChunkPump<Uint8Array> | undefined = undefined;
 
   constructor(host: CallHost, head: RequestHead, method: GrpcMethod, stream: { id: number; window: number }) {
     this.id = stream.id;
@@ -137,7 +142,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   send(message: Uint8Array, front?: Uint8Array): boolean {
     if (this.isOver) return false;
     const { sender, limits } = this.#host;
-    if (sender.unsentBytes > limits.unreadBytes) {
+    if ((this.unsent?.size ?? 0) > limits.unreadBytesMax) {
       this.cancel({ code: STATUS.resourceExhausted, message: 'the client is not reading its responses' });
       return false;
     }
@@ -147,20 +152,48 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   }
 
   reply(message: Uint8Array): void {
-    const { sender, limits } = this.#host;
     if (this.isOver) return;
-    if (sender.unsentBytes > limits.unreadBytes && message.length > SMALL_REPLY_BYTES) {
+    if (this.#mustDrop(message.length)) {
       this.end(REPLY_DROPPED);
       return;
     }
     this.isOver = true;
-    sender.reply(this, message);
+    this.#host.sender.reply(this, message);
+  }
+
+  replyLarge(reply: LargeReply): void {
+    const { sender } = this.#host;
+    if (this.isOver || this.#mustDrop(reply.heldBytes)) {
+      reply.release();
+      this.end(REPLY_DROPPED);
+      return;
+    }
+    const sink: ChunkSink<Uint8Array> = {
+      isReady: () => sender.acceptsChunk(this),
+      write: (chunk) => sender.sendChunk(this, chunk),
+      end: () => {
+        this.#pump = undefined;
+        this.end();
+      },
+      fail: (error) => {
+        if (error instanceof ListExpiredError) this.cancel({ code: STATUS.aborted, message: error.message });
+        else this.fail(error);
+      },
+    };
+    sender.heldBytes += reply.heldBytes;
+    this.#pump = new ChunkPump(framedChunks(reply.parts), sink, () => {
+      sender.heldBytes -= reply.heldBytes;
+      reply.release();
+    });
   }
 
   end(status: GrpcStatus = OK): void {
     if (this.isOver) return;
     this.isOver = true;
-    this.#host.sender.end(this, status);
+    this.#pump?.stop();
+    // A status cannot follow a partial message.
+    if (this.#pump !== undefined && this.hasHead) this.#host.resetCall(this, ERROR.cancel);
+    else this.#host.sender.end(this, status);
   }
 
   fail(error: unknown): void {
@@ -176,6 +209,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     if (this.isOver) return;
     if (status === undefined) this.isOver = true;
     else this.end(status);
+    this.#pump?.stop();
     if (this.#isStarted) this.#run(() => this.onCancel?.());
   }
 
@@ -184,10 +218,9 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     const { limits, windows } = this.#host;
     // A client that is blocked by flow control cannot send, so do not let it time out.
     if (windows.isWaiting(this)) this.#receivedAt = now;
-    if (this.isOver) {
-      if (this.unsent !== undefined && now - this.unsent.movedAt >= limits.unreadMs)
-        this.#host.resetCall(this, ERROR.cancel);
-    } else if (now >= this.deadline) {
+    if (this.#isStalled) return this.#host.resetCall(this, ERROR.cancel);
+    if (this.isOver) return;
+    if (now >= this.deadline) {
       // Reset the stream if the client has unread messages, because a status cannot follow a partial message.
       if (this.unsent !== undefined) this.#host.resetCall(this, ERROR.cancel);
       else this.cancel({ code: STATUS.deadlineExceeded, message: 'context deadline exceeded' });
@@ -201,6 +234,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   }
 
   onDrained(): void {
+    this.#pump?.resume();
     if (!this.#isFull) return;
     this.#isFull = false;
     this.#run(() => this.onWritable?.());
@@ -213,6 +247,23 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     } catch (error) {
       this.fail(error);
     }
+  }
+
+  /**
+   * Whether the client has stopped reading this call for too long. A stream may pause indefinitely, unless the
+   * connection needs its memory.
+   */
+  get #isStalled(): boolean {
+    const { sender, limits } = this.#host;
+    const stalledMs = sender.stalledMs(this);
+    if (sender.isCongested && stalledMs >= limits.congestedMs) return true;
+    return (this.isOver || this.#pump !== undefined) && stalledMs >= limits.unreadMs;
+  }
+
+  /** Returns whether the connection has no memory left for a reply that is already in memory. */
+  #mustDrop(bytes: number): boolean {
+    const { sender, limits } = this.#host;
+    return bytes > SMALL_REPLY_BYTES && sender.unsentBytes + sender.heldBytes > limits.unreadBytesMax;
   }
 
   /** Whether a message is partially received, or a unary request has not arrived yet. */

@@ -25,7 +25,7 @@ import {
 } from './http2/protocol.ts';
 import { type GrpcLimits, RateLimit } from './limits.ts';
 import { ReceiveWindows } from './receive-windows.ts';
-import type { RequestHead } from './request-head.ts';
+import { OVERSIZED_HEAD, type RequestHead } from './request-head.ts';
 import { RequestHeads } from './request-heads.ts';
 import { Sender } from './sender.ts';
 import { type GrpcStatus, STATUS } from './status.ts';
@@ -48,7 +48,8 @@ interface OpenBlock {
   readonly id: number;
   readonly isEnd: boolean;
   readonly since: number;
-  block: Buffer;
+  readonly pieces: Buffer[];
+  size: number;
 }
 
 /** The interval at which timeouts other than call deadlines are checked. */
@@ -60,8 +61,8 @@ const TICK_MS = 1_000;
 const FINAL_GOAWAY_MS = 1_000;
 const PING_BYTES = 8;
 /**
- * A call that is canceled within this time counts as a rapid reset. Later cancellations, such as client-side timeouts,
- * are not treated as a flood.
+ * A call that is canceled within this time, and before any response, counts as a rapid reset. Other cancellations are
+ * not treated as a flood: clients time out, and Go's `KeepAliveOnce` cancels its stream after the first response.
  */
 const RAPID_RESET_MS = 500;
 
@@ -92,6 +93,8 @@ export class Connection implements CallHost, FrameSink {
   /** The highest stream ID that the client has used. */
   #lastId = 0;
   #idleSince: number;
+  /** The number of recently closed calls. A client's cancellation can cross the end of each of them. */
+  #closedCalls = 0;
   /** The time at which the first of the two GOAWAY frames was sent, or Infinity once the second has been sent. */
   #leavingSince: number | undefined = undefined;
 
@@ -101,7 +104,7 @@ export class Connection implements CallHost, FrameSink {
     this.peer = peer;
     this.#methods = methods;
     this.#onFault = onFault;
-    this.sender = new Sender(onOutput);
+    this.sender = new Sender(onOutput, limits.unreadBytes);
     this.sender.now = now;
     this.windows = new ReceiveWindows(limits.largeRequestBytes, (id, bytes) =>
       this.#writeNumbers(FRAME.windowUpdate, id, bytes),
@@ -215,6 +218,7 @@ export class Connection implements CallHost, FrameSink {
 
   closeCall(call: Call): void {
     this.#forget(call);
+    if (this.#closedCalls < this.limits.calls) this.#closedCalls += 1;
     if (!call.isInputClosed) this.#writeNumbers(FRAME.rstStream, call.id, ERROR.none);
   }
 
@@ -258,19 +262,27 @@ export class Connection implements CallHost, FrameSink {
     if (from > to) throw protocolError('HEADERS frame is too short');
     const isEnd = (flags & FLAG.endStream) !== 0;
     if ((flags & FLAG.endHeaders) !== 0) this.#onBlock(id, isEnd, bytes, from, to);
-    else this.#block = { id, isEnd, since: this.sender.now, block: Buffer.from(bytes.subarray(from, to)) };
+    else
+      this.#block = {
+        id,
+        isEnd,
+        since: this.sender.now,
+        pieces: [Buffer.from(bytes.subarray(from, to))],
+        size: to - from,
+      };
   }
 
   #onContinuation(flags: number, more: Buffer): void {
     const open = this.#block;
     if (open === undefined) throw protocolError('unexpected CONTINUATION frame');
     this.#countEmpty(1);
-    open.block = Buffer.concat([open.block, more]);
-    if (open.block.length > this.limits.headerBytes)
+    if (more.length > 0) open.pieces.push(Buffer.from(more));
+    open.size += more.length;
+    if (open.size > this.limits.headerBlockBytes)
       throw new Http2Fault(ERROR.enhanceYourCalm, 'the header block is too large');
     if ((flags & FLAG.endHeaders) === 0) return;
     this.#block = undefined;
-    this.#onBlock(open.id, open.isEnd, open.block, 0, open.block.length);
+    this.#onBlock(open.id, open.isEnd, Buffer.concat(open.pieces), 0, open.size);
   }
 
   #onBlock(id: number, isEnd: boolean, bytes: Buffer, from: number, to: number): void {
@@ -290,6 +302,7 @@ export class Connection implements CallHost, FrameSink {
     if (head === undefined) return this.#refuse(id, ERROR.protocol);
     const isLeaving = this.#leavingSince === Number.POSITIVE_INFINITY;
     if (isLeaving || this.#calls.size >= this.limits.calls) return this.#refuse(id, ERROR.refusedStream);
+    if (head === OVERSIZED_HEAD) this.#countReset();
     const method = this.#methods.get(head.path);
     if (head.httpStatus !== 200 || head.refusal !== undefined || method === undefined) {
       if (head.httpStatus !== 200) this.sender.headers.writeHttpStatus(id, head.httpStatus);
@@ -331,8 +344,12 @@ export class Connection implements CallHost, FrameSink {
     if (size !== 4) throw new Http2Fault(ERROR.frameSize, 'invalid RST_STREAM frame size');
     if (id === 0 || id > this.#lastId) throw protocolError('RST_STREAM for a stream that is not open');
     const call = this.#calls.get(id);
-    if (call === undefined) return this.#countEmpty(1);
-    if (this.sender.now - call.openedAt < RAPID_RESET_MS) this.#countReset();
+    if (call === undefined) {
+      if (this.#closedCalls > 0) this.#closedCalls -= 1;
+      else this.#countEmpty(1);
+      return;
+    }
+    if (!call.hasHead && this.sender.now - call.openedAt < RAPID_RESET_MS) this.#countReset();
     this.#forget(call);
     call.cancel();
   }

@@ -1,5 +1,6 @@
 /** The gRPC interfaces that services use. They describe a call and the map from paths to methods. */
 import type { Peer } from '../../model/access.ts';
+import type { LargeReply } from './large-reply.ts';
 import type { Metadata } from './metadata.ts';
 import type { GrpcStatus } from './status.ts';
 
@@ -43,6 +44,8 @@ export interface GrpcCall {
   send(message: Uint8Array, front?: Uint8Array): boolean;
   /** Sends a single response message and ends the call successfully. */
   reply(message: Uint8Array): void;
+  /** Like `reply`, but encodes the message in slices, and only as fast as the client reads it. */
+  replyLarge(reply: LargeReply): void;
   /** Ends the call once all queued messages have been sent. The default status is OK. */
   end(status?: GrpcStatus): void;
   /** Reports an unexpected error, ends the call with INTERNAL, and calls `onCancel`. Never throws. */

@@ -15,14 +15,21 @@ export interface GrpcLimits {
   readonly requestBytes: number;
   /** The maximum total size of the large messages in transit on one connection. Further large messages have to wait. */
   readonly largeRequestBytes: number;
-  /** The maximum size of a header block, and of its field list as measured by RFC 9113 6.5.2. */
+  /** The maximum size of a call's header list, as measured by RFC 9113 6.5.2. A call with larger headers fails. */
   readonly headerBytes: number;
+  /** The maximum size of an encoded header block. A block cannot be skipped, so a larger one ends the connection. */
+  readonly headerBlockBytes: number;
   /**
-   * The maximum total size of the replies that a client has not read on one connection. Above this limit, any call that
-   * tries to send fails with RESOURCE_EXHAUSTED.
+   * The total size of the unread replies on one connection above which the connection is congested. Large replies then
+   * pause, and calls that have stalled for `congestedMs` are reset.
    */
   readonly unreadBytes: number;
-  /** The allowed rate of calls that are refused, or that the client cancels right after opening them. */
+  /**
+   * The limit for the unread data that pausing cannot prevent, which is the results of concurrent writes on one
+   * connection, and the messages of one stream that ignores back-pressure.
+   */
+  readonly unreadBytesMax: number;
+  /** The allowed rate of calls that are refused, or that the client cancels immediately and before any response. */
   readonly resets: Rate;
   /** The allowed rate of frames that carry no call data. */
   readonly emptyFrames: Rate;
@@ -30,8 +37,10 @@ export interface GrpcLimits {
   readonly headersMs: number;
   /** The maximum time to wait for the next part of a partially received message. */
   readonly bodyMs: number;
-  /** The maximum time that a finished reply may remain stalled because the client is not reading. */
+  /** The maximum time that a call's last reply may remain stalled because the client is not reading. */
   readonly unreadMs: number;
+  /** The maximum time that any call may remain stalled while its connection is congested. */
+  readonly congestedMs: number;
   /** The idle timeout for a connection without calls. */
   readonly idleMs: number;
 }
@@ -45,12 +54,15 @@ export const DEFAULT_LIMITS: GrpcLimits = {
   requestBytes: 1.5 * MIB,
   largeRequestBytes: 16 * MIB,
   headerBytes: 16 * KIB,
+  headerBlockBytes: MIB,
   unreadBytes: 64 * MIB,
+  unreadBytesMax: 256 * MIB,
   resets: { burst: 1_000, perSecond: 200 },
   emptyFrames: { burst: 5_000, perSecond: 1_000 },
   headersMs: 5_000,
   bodyMs: 10_000,
   unreadMs: 30_000,
+  congestedMs: 5_000,
   idleMs: 30 * 60_000,
 };
 

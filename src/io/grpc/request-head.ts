@@ -14,6 +14,15 @@ export interface RequestHead {
   readonly refusal: GrpcStatus | undefined;
 }
 
+/** Stands for headers that were discarded because they exceed the size limit. */
+export const OVERSIZED_HEAD: RequestHead = {
+  path: '',
+  metadata: new Metadata([]),
+  timeoutMs: Number.POSITIVE_INFINITY,
+  httpStatus: 200,
+  refusal: { code: STATUS.resourceExhausted, message: "the request's headers are too large: send less metadata" },
+};
+
 const GRPC_TYPE = /^application\/grpc(?:$|[+;])/;
 const TIMEOUT = /^(\d{1,8})([HMSmun])$/;
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };

@@ -1,6 +1,6 @@
 /** Decodes a connection's header blocks. Clients send the same block for many calls, so decoded blocks are cached. */
 import { HpackDecoder } from './http2/hpack-decoder.ts';
-import { readRequestHead, type RequestHead } from './request-head.ts';
+import { OVERSIZED_HEAD, readRequestHead, type RequestHead } from './request-head.ts';
 
 interface KnownBlock {
   readonly block: Buffer;
@@ -27,7 +27,9 @@ export class RequestHeads {
     for (const known of this.#known)
       if (known.version === this.#decoder.version && isSame(known.block, bytes, from, to)) return known.head;
     const { version } = this.#decoder;
-    const head = readRequestHead(this.#decoder.decode(bytes, from, to));
+    const fields = this.#decoder.decode(bytes, from, to);
+    if (this.#decoder.isTruncated) return OVERSIZED_HEAD;
+    const head = readRequestHead(fields);
     if (this.#decoder.version === version && to - from <= KNOWN_BLOCK_BYTES_MAX) {
       this.#known[this.#oldest] = { block: Buffer.from(bytes.subarray(from, to)), version, head };
       this.#oldest = (this.#oldest + 1) % KNOWN_BLOCKS;

@@ -20,7 +20,7 @@ export interface Outgoing {
   unsent: Unsent | undefined;
   /** Called when the last frame has been written. */
   onSent(): void;
-  /** Called when all queued messages have been written. */
+  /** Called when all queued messages have been written, or when the congestion that the call waited for is over. */
   onDrained(): void;
 }
 
@@ -42,6 +42,8 @@ export class Sender {
   socketBytes = 0;
   /** The total number of bytes in the queues of all calls. */
   unsentBytes = 0;
+  /** The total of `heldBytes` over the large replies in progress. */
+  heldBytes = 0;
   /** The number of tiny frames since the connection last checked. */
   tinyFrames = 0;
   /**
@@ -57,13 +59,50 @@ export class Sender {
   /** The calls that have data to send and space in their own window. */
   readonly #ready: Set<Outgoing> = new Set();
 
-  constructor(onFilled: () => void) {
+  /** The calls that are waiting for the congestion to end. */
+  readonly #waiting: Set<Outgoing> = new Set();
+  readonly #congestedBytes: number;
+  /** The time at which the client last accepted queued data from any call. */
+  #movedAt = 0;
+
+  constructor(onFilled: () => void, congestedBytes: number = Number.POSITIVE_INFINITY) {
+    this.#congestedBytes = congestedBytes;
     this.output = new OutputBuffer(onFilled);
     this.headers = new ReplyHeaders(this.output);
   }
 
   get callWindow(): number {
     return this.#callWindow;
+  }
+
+  get isCongested(): boolean {
+    return this.unsentBytes > this.#congestedBytes;
+  }
+
+  /**
+   * Returns how long the client has not accepted any of a call's queued data. A call with an open window is only
+   * waiting for its turn, so it is not stalled as long as any other call makes progress.
+   */
+  stalledMs({ unsent, sendWindow }: Outgoing): number {
+    if (unsent === undefined) return 0;
+    return this.now - (sendWindow > 0 ? Math.max(unsent.movedAt, this.#movedAt) : unsent.movedAt);
+  }
+
+  /** Returns whether a call may produce another chunk. If not, its `onDrained` is called once it should check again. */
+  acceptsChunk(to: Outgoing): boolean {
+    if (to.unsent !== undefined) return false;
+    if (this.isCongested) this.#waiting.add(to);
+    return !this.isCongested;
+  }
+
+  /** Sends part of a message. The caller is responsible for the length prefix. */
+  sendChunk(to: Outgoing, chunk: Uint8Array): void {
+    if (!to.hasHead) this.headers.writeHead(to.id);
+    to.hasHead = true;
+    to.unsent ??= new Unsent(this.now);
+    to.unsent.pushChunk(chunk);
+    this.unsentBytes += chunk.length;
+    this.#makeReady(to);
   }
 
   /** Sends a single response message and the OK status, in one contiguous write if there is enough space. */
@@ -115,6 +154,9 @@ export class Sender {
     this.unsentBytes -= to.unsent?.size ?? 0;
     to.unsent = undefined;
     this.#ready.delete(to);
+    if (this.#waiting.size === 0) return;
+    this.#waiting.delete(to);
+    this.#wakeWaiting();
   }
 
   /** Increases the connection's window. */
@@ -152,6 +194,13 @@ export class Sender {
     }
   }
 
+  #wakeWaiting(): void {
+    if (this.#waiting.size === 0 || this.isCongested) return;
+    const waiting = [...this.#waiting];
+    this.#waiting.clear();
+    for (const to of waiting) to.onDrained();
+  }
+
   get #isSocketFull(): boolean {
     return this.output.size + this.socketBytes >= SOCKET_BYTES_MAX;
   }
@@ -172,10 +221,12 @@ export class Sender {
     writeFrameHeader(this.output.bytes, at, { type: FRAME.data, flags: 0, id: to.id, length });
     unsent.moveTo(this.output, length);
     unsent.movedAt = this.now;
+    this.#movedAt = this.now;
     this.hasSent = true;
     this.#window -= length;
     to.sendWindow -= length;
     this.unsentBytes -= length;
+    this.#wakeWaiting();
     if (unsent.size > 0) {
       if (length < TINY_BYTES) this.tinyFrames += 1;
       if (to.sendWindow > 0) this.#ready.add(to);

@@ -31,6 +31,12 @@ export class Unsent {
     this.size += at + message.length;
   }
 
+  /** Appends bytes that are part of a message. */
+  pushChunk(chunk: Uint8Array): void {
+    this.#pieces.push(chunk);
+    this.size += chunk.length;
+  }
+
   /** Moves the next `count` bytes to `output`. */
   moveTo(output: OutputBuffer, count: number): void {
     this.size -= count;

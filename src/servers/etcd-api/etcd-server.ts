@@ -21,6 +21,8 @@ import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** The grace period for in-flight calls when the node stops. */
 const CLOSE_GRACE_MS = 500;
+/** The idle time before the first TCP keep-alive probe, as in etcd. */
+const KEEP_ALIVE_MS = 30_000;
 
 export interface EtcdServerOptions {
   readonly handle: NodeHandle;
@@ -73,7 +75,7 @@ export class EtcdServer {
       admit,
       // HTTP/1.1 can be listed first, because gRPC clients offer only `h2`.
       tls: { identity, protocols: ['http/1.1', 'h2'] },
-      keepAlive: { keepAlive: true },
+      keepAlive: { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
       accept: (socket) => this.#grpc.accept(socket, peerOf(socket, identity)),
     });
     this.#unsubscribe = [

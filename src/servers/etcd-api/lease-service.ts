@@ -41,11 +41,18 @@ export function leaseService(context: ServiceContext): Service {
 function keepAlive(call: GrpcCall, context: ServiceContext): void {
   let inFlight = 0;
   let isInputClosed = false;
+  /** Whether the client has fallen behind in reading replies, in which case its requests are not read either. */
+  let isFull = false;
   let last: Promise<void> = Promise.resolve();
   const settle = (): void => {
     inFlight -= 1;
     if (inFlight === 0 && isInputClosed) call.end();
+    else if (isFull) call.pause();
     else call.resume();
+  };
+  call.onWritable = () => {
+    isFull = false;
+    if (inFlight < RENEWALS_MAX) call.resume();
   };
   call.onMessage = (message) => {
     inFlight += 1;
@@ -54,7 +61,7 @@ function keepAlive(call: GrpcCall, context: ServiceContext): void {
     const before = last;
     last = Promise.all([reply, before])
       .then(([bytes]) => {
-        call.send(bytes);
+        isFull = !call.send(bytes);
         settle();
       })
       .catch((error: unknown) => endWithError(call, error));

@@ -7,6 +7,7 @@ import { utf8 } from '../../base/bytes.ts';
 const INITIAL_BYTES = 4_096;
 /** The largest message that `finish` copies. A larger one takes ownership of the writer's buffer instead. */
 const COPIED_BYTES_MAX = 16_384;
+const VARINT_BYTES_MAX = 10;
 const TWO_32 = 0x1_0000_0000;
 
 export class MessageWriter {
@@ -21,9 +22,10 @@ export class MessageWriter {
 
   /**
    * Discards any bytes left by a failed encoding. The writer is shared, so those bytes would otherwise become part of
-   * another client's reply.
+   * another client's reply. If the size of the message is known, passing it avoids growing the buffer repeatedly.
    */
-  begin(): void {
+  begin(size = 0): void {
+    if (size + VARINT_BYTES_MAX > this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(size + VARINT_BYTES_MAX);
     this.#at = this.#bytes.length;
   }
 
@@ -44,7 +46,12 @@ export class MessageWriter {
 
   /** Completes a nested message. `sizeBefore` is the value of `size` before the message's fields were written. */
   message(field: number, sizeBefore: number): void {
-    this.#varint(this.size - sizeBefore);
+    this.prefix(field, this.size - sizeBefore);
+  }
+
+  /** Writes the tag and the length of a field that holds `length` bytes. */
+  prefix(field: number, length: number): void {
+    this.#varint(length);
     this.#varint(field * 8 + 2);
   }
 
@@ -87,7 +94,7 @@ export class MessageWriter {
   }
 
   #varint(value: number): void {
-    this.#reserve(10);
+    this.#reserve(VARINT_BYTES_MAX);
     const bytes = this.#bytes;
     if (value < 0x80) {
       bytes[--this.#at] = value;

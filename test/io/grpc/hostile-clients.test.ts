@@ -88,14 +88,39 @@ describe('a connection', () => {
     const coded = Buffer.from('8200016184ffffffff', 'hex');
     assert.match(faultOf([frame('headers', FLAG.endHeaders, 1, coded)]) ?? '', /^compression: /);
     const more = frame('continuation', 0, 1, Buffer.alloc(10_000));
-    assert.equal(faultOf([open, more, more]), 'enhanceYourCalm: the header block is too large');
+    assert.equal(faultOf([open, ...times(105, () => more)]), 'enhanceYourCalm: the header block is too large');
     const empty = times(6_000, () => frame('continuation', 0, 1));
     assert.equal(faultOf([open, ...empty]), 'enhanceYourCalm: too many empty frames');
+  });
+
+  it('stays open if the headers of one call are too large', () => {
     // The block repeats a 100-byte field, and each repetition after the first takes only one byte on the wire.
     const kept = block({ x: 'y'.repeat(100) });
     kept[0] = 0x40;
-    const bomb = Buffer.concat([kept, Buffer.alloc(200, 0xbe)]);
-    assert.match(faultOf([frame('headers', FLAG.endHeaders, 1, bomb)]) ?? '', /^enhanceYourCalm: the header list/);
+    const expanding = Buffer.concat([kept, Buffer.alloc(200, 0xbe)]);
+    const filler = Buffer.concat(times(100, () => block({ x: 'y'.repeat(100) })));
+    const client = FrameClient.open();
+    client.send(frame('headers', FLAG.endHeaders, 1, expanding), frame('headers', 0, 3, head(SAY)));
+    client.send(frame('continuation', 0, 3, filler), frame('continuation', FLAG.endHeaders, 3, filler));
+    // This call refers to the table entry that the first call added.
+    client.send(frame('headers', FLAG.endHeaders, 5, Buffer.concat([head(SAY), Buffer.of(0xbe)])));
+    client.send(frame('data', FLAG.endStream, 5, message('text')));
+    assert.equal(client.fault, undefined);
+    const ends = [...client.replies().values()].map(({ end, text }) => `${end} ${text}`);
+    const refusal = "8 the request's headers are too large: send less metadata";
+    assert.deepEqual(ends, [refusal, refusal, '0 ']);
+  });
+
+  it('stays open if calls are canceled after their first response or their end', () => {
+    const client = FrameClient.open();
+    client.send(frame('windowUpdate', 0, 0, numbers(1_000_000)));
+    for (let id = 1; id < 24_000; id += 4) {
+      client.send(headers(id, CHAT));
+      client.held.pop()?.send(Buffer.from('renewed'));
+      client.send(frame('rstStream', 0, id, numbers(ERROR.cancel)));
+      client.send(call(id + 2, SAY, 'text'), frame('rstStream', 0, id + 2, numbers(ERROR.cancel)));
+    }
+    assert.deepEqual([client.fault, client.connection.callCount], [undefined, 0]);
   });
 
   it('is closed on window overflows and other flow control violations', () => {
@@ -219,22 +244,5 @@ describe('a call', () => {
     client.wait(9_000);
     assert.equal(client.endOf(1), '4 the rest of the request did not arrive');
     assert.equal(client.connection.callCount, 1);
-  });
-
-  it('fails when its client does not read responses', () => {
-    const client = FrameClient.open({ unreadBytes: 100_000 });
-    client.send(setting(SETTING.initialWindowSize, 0), headers(1, CHAT));
-    const large = Buffer.alloc(60_000);
-    assert.equal(client.held[0]?.send(large), false);
-    client.held[0]?.send(large);
-    client.send(call(3, SAY, 'x'.repeat(5_000)), call(5, SAY, 'small'));
-    assert.match(client.endOf(3), /^8 the client is not reading its responses: the request was executed/);
-    assert.equal(client.endOf(5), 'undefined', 'a small reply, such as that of a put, waits for the client');
-    client.held[0]?.send(large);
-    assert.deepEqual(client.log, ['cancelled']);
-    assert.ok(client.connection.sender.unsentBytes < 130_000);
-    client.wait(31_000);
-    assert.equal(client.endOf(1), `reset ${ERROR.cancel}`);
-    assert.equal(client.connection.sender.unsentBytes, 0);
   });
 });

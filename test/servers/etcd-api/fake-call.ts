@@ -3,6 +3,9 @@ import type { Peer } from '../../../src/model/access.ts';
 import { Metadata } from '../../../src/io/grpc/metadata.ts';
 import type { GrpcCall } from '../../../src/io/grpc/grpc-call.ts';
 import { type GrpcStatus, INTERNAL_ERROR } from '../../../src/io/grpc/status.ts';
+import { inOneTurn } from '../../../src/base/steps.ts';
+import type { LargeReply } from '../../../src/io/grpc/large-reply.ts';
+import { chunksOf } from '../../../src/wire/etcd/message-parts.ts';
 import { failTest } from '../../fake-failures.ts';
 
 export class FakeCall implements GrpcCall {
@@ -38,6 +41,11 @@ export class FakeCall implements GrpcCall {
   reply(message: Uint8Array): void {
     this.send(message);
     this.end();
+  }
+
+  replyLarge(reply: LargeReply): void {
+    this.reply(Buffer.concat([...chunksOf(inOneTurn(reply.parts))]));
+    reply.release();
   }
 
   fail(error: unknown): void {

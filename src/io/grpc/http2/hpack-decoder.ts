@@ -50,6 +50,8 @@ export class HpackDecoder {
    * fields as long as this value is unchanged.
    */
   version = 0;
+  /** Whether the last block exceeded the limit, in which case the fields beyond the limit were discarded. */
+  isTruncated = false;
   readonly #listBytesMax: number;
   /** The dynamic table, oldest entry first. */
   readonly #table: HeaderField[] = [];
@@ -64,8 +66,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Decodes a block. Throws {@link Http2Fault} if it is malformed or exceeds the limit, because the two sides' tables
-   * would be out of sync afterward.
+   * Decodes a block. Throws {@link Http2Fault} if it is malformed, because the two sides' tables would be out of sync
+   * afterward.
    */
   decode(bytes: Buffer, from: number, to: number): HeaderField[] {
     this.#bytes = bytes;
@@ -76,15 +78,15 @@ export class HpackDecoder {
     while (this.#at < to) {
       const first = bytes[this.#at] as number;
       if ((first & 0xe0) === 0x20) {
-        if (fields.length > 0) throw compressionError('table size update after the first field');
+        if (listBytes > 0) throw compressionError('table size update after the first field');
         this.#resize(this.#integer(5));
         continue;
       }
       const field = this.#field(first);
       listBytes += sizeOf(field);
-      if (listBytes > this.#listBytesMax) throw new Http2Fault(ERROR.enhanceYourCalm, 'the header list is too large');
-      fields.push(field);
+      if (listBytes <= this.#listBytesMax) fields.push(field);
     }
+    this.isTruncated = listBytes > this.#listBytesMax;
     this.#bytes = NOTHING;
     return fields;
   }

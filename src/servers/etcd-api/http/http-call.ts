@@ -5,6 +5,10 @@ import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
+import type { LargeReply } from '../../../io/grpc/large-reply.ts';
+import { ChunkPump, type ChunkSink } from '../../../io/chunk-pump.ts';
+import { ListExpiredError } from '../../../model/item-list.ts';
+import { jsonChunks } from './json-chunks.ts';
 import { Metadata } from '../../../io/grpc/metadata.ts';
 import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from '../../../io/grpc/status.ts';
 import { decodeMessage } from '../../../wire/etcd/message-codec.ts';
@@ -41,6 +45,8 @@ export class HttpCall implements GrpcCall {
   #waiting: Uint8Array[] = [];
   #isPaused = false;
   #isEndReported = false;
+  /** Sends the large reply that is in progress, if any. */
+  #pump: ChunkPump<string> | undefined;
 
   constructor(
     path: keyof Methods,
@@ -57,9 +63,11 @@ export class HttpCall implements GrpcCall {
     response.on('close', () => {
       if (this.isOver) return;
       this.isOver = true;
+      this.#pump?.stop();
       this.#run(() => this.onCancel?.());
     });
     response.on('drain', () => {
+      this.#pump?.resume();
       if (!this.isOver) this.#run(() => this.onWritable?.());
     });
   }
@@ -100,10 +108,39 @@ export class HttpCall implements GrpcCall {
     this.end();
   }
 
+  replyLarge(reply: LargeReply): void {
+    if (this.isOver) return reply.release();
+    const response = this.#response;
+    const { response: name } = METHODS[this.path];
+    function* chunks(): Generator<string | void, void, undefined> {
+      yield* jsonChunks(name, yield* reply.parts);
+    }
+    const sink: ChunkSink<string> = {
+      isReady: () => !response.writableNeedDrain,
+      write: (text) => {
+        if (!response.headersSent) response.writeHead(200, { 'Content-Type': 'application/json' });
+        response.write(text);
+      },
+      end: () => {
+        this.#pump = undefined;
+        this.end();
+      },
+      fail: (error) => {
+        if (error instanceof ListExpiredError) this.#cancel({ code: STATUS.aborted, message: error.message });
+        else this.fail(error);
+      },
+    };
+    response.setTimeout(DEFAULT_LIMITS.unreadMs);
+    this.#pump = new ChunkPump(chunks(), sink, () => reply.release());
+  }
+
   end(status: GrpcStatus = OK): void {
     if (this.isOver) return;
     this.isOver = true;
     const response = this.#response;
+    this.#pump?.stop();
+    // An error cannot follow a partial message.
+    if (this.#pump !== undefined && response.headersSent) return void response.destroy();
     // Time out a client that stops reading, because the rest of the response would otherwise stay in memory.
     if (response.writableLength > 0) response.setTimeout(DEFAULT_LIMITS.unreadMs);
     if (status.code === OK.code) {

@@ -76,9 +76,12 @@ describe('header blocks', () => {
     assert.match(refused('0001 6181 00'), /^9 .*invalid Huffman encoding/);
   });
 
-  it('close the connection if they expand to too many bytes', () => {
+  it('are truncated if they expand to too many bytes, but still update the table', () => {
     const field = `40 01 61 7f a1 1e ${'78'.repeat(4_000)}`; // Adds one 4,000-byte field to the table.
-    assert.match(refused(`${field} ${'be'.repeat(10)}`), /^11 .*too large/);
+    const decoder = new HpackDecoder(LIMIT);
+    const fields = decode(decoder, `${field} ${'be'.repeat(10)} 4001 6201 32`);
+    assert.deepEqual([fields.length, decoder.isTruncated], [Math.floor(LIMIT / 4_033), true]);
+    assert.deepEqual([decode(decoder, 'be'), decoder.isTruncated], [['b: 2'], false]);
   });
 
   it('can contain Huffman codes of every length', () => {

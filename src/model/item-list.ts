@@ -1,0 +1,107 @@
+/** The long lists in the key-value store's results, which are read and encoded a few items at a time. */
+import type { KeyValue, KvResult } from './kv.ts';
+import type { StoreResult } from './store-request.ts';
+
+export interface ItemList<Item> {
+  readonly length: number;
+  /**
+   * Returns at least one item and at most `countMax`, starting at position `from`. It stops after the item that reaches
+   * `bytesMax`. The items' bytes are valid only until the node's next turn. Throws {@link ListExpiredError}.
+   */
+  read(from: number, countMax: number, bytesMax: number): readonly Item[];
+}
+
+/**
+ * The key-value pairs of a large read, which remain in the store until the caller has sent them. The `kvs` of the
+ * corresponding range results are empty.
+ */
+export interface PinnedLists {
+  listOf(result: KvResult): ItemList<KeyValue> | undefined;
+  /** Lets the store free the pairs. The caller must call it when it no longer needs them. */
+  release(): void;
+}
+
+/** The caller of a read. */
+export interface Reader {
+  /** Whether the caller is no longer waiting. A large read checks this before each step, and stops if it is set. */
+  readonly isOver: boolean;
+  /** Whether the caller accepts {@link PinnedLists}. Otherwise, the pairs are copied into the result. */
+  readonly acceptsLists?: boolean;
+}
+
+/** The store has released a list, because its caller took too long to read it. */
+export class ListExpiredError extends Error {
+  constructor() {
+    super('the response was read too slowly, and its revision has been compacted in the meantime');
+    this.name = 'ListExpiredError';
+  }
+}
+
+/** The size that is added for each item, so that a limit in bytes also limits the number of items. */
+export const ITEM_OVERHEAD_BYTES = 64;
+
+export function arrayList<Item>(items: readonly Item[], sizeOf: (item: Item) => number): ItemList<Item> {
+  return {
+    length: items.length,
+    read: (from, countMax, bytesMax) => {
+      const end = Math.min(items.length, from + countMax);
+      let to = from;
+      for (let bytes = 0; to < end && bytes < bytesMax; to++) bytes += sizeOf(items[to] as Item);
+      return items.slice(from, to);
+    },
+  };
+}
+
+/** Returns the pairs of a result, whether they are in the result itself or in `lists`. A transaction has none. */
+export function pairsOf(result: KvResult, lists: PinnedLists | undefined): ItemList<KeyValue> {
+  return lists?.listOf(result) ?? arrayList(pairsIn(result), sizeOfPair);
+}
+
+/**
+ * Returns the approximate size of a result, not counting pinned lists. Counting stops once the size exceeds `bytesMax`.
+ */
+export function sizeOfResult(result: StoreResult, bytesMax: number = Number.POSITIVE_INFINITY): number {
+  let size = ITEM_OVERHEAD_BYTES;
+  switch (result.kind) {
+    case 'put':
+      return result.prev === undefined ? size : size + sizeOfPair(result.prev);
+    case 'range':
+    case 'delete':
+      for (const kv of pairsIn(result)) {
+        size += sizeOfPair(kv) + ITEM_OVERHEAD_BYTES;
+        if (size > bytesMax) break;
+      }
+      return size;
+    case 'txn':
+      for (const part of result.results) size += sizeOfResult(part, bytesMax - size);
+      return size;
+    case 'lease':
+      for (const key of result.keys) {
+        size += key.length + ITEM_OVERHEAD_BYTES;
+        if (size > bytesMax) break;
+      }
+      return size;
+    case 'leases':
+      return size + result.ids.length * ITEM_OVERHEAD_BYTES;
+    default:
+      return size;
+  }
+}
+
+/** Results up to this size are encoded at once. */
+export const SMALL_RESULT_BYTES: number = 64 * 1024;
+
+/** Returns whether a result must be encoded in slices. */
+export function isLargeResult(result: StoreResult, lists: PinnedLists | undefined): boolean {
+  return lists !== undefined || sizeOfResult(result, SMALL_RESULT_BYTES) > SMALL_RESULT_BYTES;
+}
+
+function pairsIn(result: KvResult): readonly KeyValue[] {
+  if (result.kind === 'range') return result.kvs;
+  if (result.kind === 'delete') return result.prevs;
+  return result.kind === 'put' && result.prev !== undefined ? [result.prev] : [];
+}
+
+function sizeOfPair({ key, value }: KeyValue): number {
+  return key.length + value.length;
+}
