@@ -96,8 +96,10 @@ spec:
                 # stops.
                 command: [funkctl, restart-permit, acquire, --wait, 30s]
           # There is no CPU limit, because a leader that is throttled for 190 ms loses its own lease.
+          # The store's quota follows the memory limit: 170 MiB with 512Mi, and the full 512 MiB with 1Gi. The request
+          # equals the limit, because Kubernetes first evicts pods that use more memory than they requested.
           resources:
-            requests: { cpu: 100m, memory: 128Mi }
+            requests: { cpu: 100m, memory: 512Mi }
             limits: { memory: 512Mi }
           securityContext:
             allowPrivilegeEscalation: false

@@ -12,6 +12,9 @@ import type { Yielded } from '../model/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
 import { shardingConfig } from '../core/sharding/config.ts';
 import { declaredVotersMin, foundersOf } from './options/founding.ts';
+import { autoCompactionOf } from './options/client.ts';
+import { memoryLimit } from '../io/platform/memory-limit.ts';
+import { storeQuota } from './store-quota.ts';
 import { readGossipKeys } from './gossip-keys.ts';
 import { mayRunStandIns } from './stand-in-config.ts';
 
@@ -47,6 +50,7 @@ export function toClusterConfig(
   const { startsLoading, remembersPeers = false, gossipKeys, ...rest } = start;
   const keys = gossipKeys ?? readGossipKeys(config);
   if (typeof keys === 'string') throw new ConfigError([`keyring-file: ${keys}`]);
+  const { quotaBytes, capacityBytes } = storeQuota(config.quotaBackendBytes, memoryLimit());
   return {
     ...rest,
     nodeId: identity.nodeId,
@@ -61,7 +65,9 @@ export function toClusterConfig(
     votersMin: declaredVotersMin(config),
     leaderPriority: config.leaderPriority,
     hasLeaseReads: config.leaseReads,
-    quotaBytes: config.quotaBackendBytes === 0 ? undefined : config.quotaBackendBytes,
+    quotaBytes,
+    capacityBytes: config.kind === 'voter' ? capacityBytes : undefined,
+    autoCompaction: autoCompactionOf(config),
     resultKeysMax: Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_KEY),
     requestPatienceMs: config.clusterRequestTimeout,
     ownsShards: config.wantsShards,

@@ -19,7 +19,9 @@ import {
   readOption,
 } from './option-table.ts';
 import { kindOf, openEndpoints, serviceProblems } from './service-node.ts';
-import { quotaWarning } from './options/client.ts';
+import { compactionProblems } from './options/client.ts';
+import { quotaWarning } from './store-quota.ts';
+import { memoryLimit } from '../io/platform/memory-limit.ts';
 import { clusterProblems } from './options/cluster.ts';
 import { agentTiming, type CoalescingValues } from './options/coalescing.ts';
 import {
@@ -162,7 +164,7 @@ export function configWarnings(
 ): string[] {
   const exposed = isSecured ? undefined : exposureWarning(config);
   const shardingWarnings = warnShardingConfig(toShardingConfig(config), RAFT_PROFILES[config.raftProfile].electionMs);
-  const others = [exposed, founderWarning(config), quotaWarning(config)];
+  const others = [exposed, founderWarning(config), quotaWarning(config.quotaBackendBytes, memoryLimit())];
   return [...others.filter((text) => text !== undefined), ...shardingWarnings];
 }
 
@@ -231,6 +233,7 @@ function crossOptionProblems(
   return [
     ...clusterProblems(config, values, placeOf),
     ...storageProblems(config, placeOf),
+    ...compactionProblems(config, placeOf),
     ...bootstrapProblems(config, values, placeOf),
     ...advertiseProblems(config, placeOf),
     ...foundingProblems(config, values, placeOf),

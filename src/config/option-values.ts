@@ -101,6 +101,16 @@ export function duration(lowMs: number, highMs: number): Schema<number> {
   });
 }
 
+/** Accepts a whole number without a unit, or a duration string. */
+export function countOrDuration(lowMs: number): Schema<number | { readonly ms: number }> {
+  return new Schema<number | { readonly ms: number }>((value) => {
+    const text = typeof value === 'number' ? String(value) : plainText(value);
+    if (/^\d{1,15}$/.test(text)) return Number(text);
+    const ms = parseDuration(text);
+    return ms !== undefined && (ms === 0 || ms >= lowMs) ? { ms } : new Refusal();
+  });
+}
+
 /** Accepts a fraction such as `0.02`, or a percentage such as `2%`. */
 export function ratio(low: number, high: number): Schema<number> {
   return new Schema<number>((value) => {

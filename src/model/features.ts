@@ -9,8 +9,9 @@ import type { NodeId } from './ids.ts';
 /**
  * The names of the features. `store` covers etcd client requests to the key-value store, including history, leases and
  * nested transactions. `pause` covers pausing voluntary shard moves (pause.ts).
+ * `large-store` lets the store grow beyond 512 MiB.
  */
-export type FeatureName = 'store' | 'pause';
+export type FeatureName = 'store' | 'pause' | 'large-store';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -22,10 +23,15 @@ export interface Feature {
 export const FEATURES: readonly Feature[] = [
   { name: 'store', number: 1, since: '0.2.0' },
   { name: 'pause', number: 2, since: '0.2.0' },
+  { name: 'large-store', number: 3, since: '0.3.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */
 export const LAST_FEATURE: number = FEATURES.length;
+
+export function featureNumber(name: FeatureName): number {
+  return (FEATURES.find((feature) => feature.name === name) as Feature).number;
+}
 
 /** The state of a feature in a cluster, as one node sees it. */
 export interface FeatureState {

@@ -150,6 +150,13 @@ export interface HistoryLimits {
   readonly bytes: number;
 }
 
+/** The history retention that an operator has chosen, with the same meaning as in etcd. */
+export interface AutoCompaction {
+  readonly mode: 'periodic' | 'revision';
+  /** Milliseconds in `periodic` mode, and a number of revisions in `revision` mode. 0 disables compaction. */
+  readonly retention: number;
+}
+
 export interface KvEvent {
   readonly kind: 'put' | 'delete';
   /** The key and its value. For a deletion, it contains the key, and `modRevision` is the revision that deleted it. */
@@ -230,5 +237,9 @@ export interface KvStats {
   readonly bytes: number;
   /** The limit on `bytes`. Writes that would exceed it are rejected. */
   readonly bytesMax?: number;
+  /** The size of the superseded and deleted versions that the history retains. */
+  readonly historyBytes?: number;
+  /** The size that counts toward `bytesMax`. It includes the history if `--auto-compaction-retention` is set. */
+  readonly chargedBytes?: number;
   readonly sessions: number;
 }

@@ -59,6 +59,8 @@ export const TAG_HEALTH_PROBLEM = 'fn.ailment';
 export const TAG_PRIORITY = 'fn.priority';
 /** The minimum number of voters that is configured in a voter's options. It is absent if no minimum is configured. */
 export const TAG_MIN_VOTERS = 'fn.min';
+/** The largest quota, in bytes, that a voter has the memory for. It is absent if memory does not limit the quota. */
+export const TAG_CAPACITY = 'fn.capacity';
 
 /** Marks a stand-in (node/stand-ins.ts). The value is the ID of the node that runs it. */
 export const TAG_STAND_IN = 'fn.standin';

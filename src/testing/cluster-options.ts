@@ -25,6 +25,8 @@ export const SIZE_MAX = 100;
  */
 const SUPPORTED = [
   'ackTimeout',
+  'autoCompactionMode',
+  'autoCompactionRetention',
   'clusterName',
   'clusterRequestTimeout',
   'flapHold',

@@ -76,6 +76,8 @@ export interface Machine {
   votersMin: number;
   /** The `--deployment` for the next start. */
   deployment: string | undefined;
+  /** Settings that override the generated ones at the next start. */
+  settings?: Partial<ClusterConfig> | undefined;
 }
 
 export class Simulation implements ProcessHost {
@@ -408,6 +410,7 @@ export class Simulation implements ProcessHost {
       }),
       liveness: DEFAULT_LIVENESS_CONFIG,
       etcd: this.options.hasEtcd ? { prefix: '/simulated', ttlSeconds: 2, where: 'nowhere' } : undefined,
+      ...machine.settings,
     };
   }
 }

@@ -3,9 +3,9 @@
  * use for these options are also accepted.
  */
 import type { Endpoint } from '../../model/endpoint.ts';
-import { KV_BYTES_MAX } from '../../wire/kv/limits.ts';
-import type { NodeConfig } from '../node-config.ts';
-import { advertisedEndpoint, bindEndpoint, integerInRange } from '../option-values.ts';
+import type { AutoCompaction } from '../../model/kv.ts';
+import type { OptionKey } from '../option-table.ts';
+import { advertisedEndpoint, bindEndpoint, choice, countOrDuration, integerInRange } from '../option-values.ts';
 import {
   durationOption,
   type DurationOption,
@@ -28,10 +28,18 @@ export interface ClientOptions {
    */
   readonly clientEndpointAdvertise?: EndpointOption | undefined;
   /**
-   * The maximum total size of keys and values, in bytes. Writes that would exceed it are rejected. Default: 0, which
-   * means the store's maximum of 512 MiB.
+   * The maximum total size of keys and values, in bytes. Writes that would exceed it are rejected. The maximum is
+   * 2 GiB. Default: 0, which means 512 MiB, or less if the memory limit of the process requires it.
    */
   readonly quotaBackendBytes?: number | undefined;
+  /** Whether `autoCompactionRetention` is a time or a number of revisions. Default: `periodic`. */
+  readonly autoCompactionMode?: 'periodic' | 'revision' | undefined;
+  /**
+   * How much history to keep, as in etcd: a number of hours or a duration string in `periodic` mode, and a number of
+   * revisions in `revision` mode. 0 disables automatic compaction. If it is set, history counts toward the quota.
+   * Default: history is kept for 10 minutes to 1 hour, as far as it fits in the quota.
+   */
+  readonly autoCompactionRetention?: number | string | undefined;
   /**
    * How long a key-value request waits for a leader before it fails. Accepts milliseconds or a duration string, from
    * 100 ms to 10 min. Default: 4 s.
@@ -39,14 +47,23 @@ export interface ClientOptions {
   readonly clusterRequestTimeout?: DurationOption | undefined;
 }
 
-export interface ClientValues {
+export interface CompactionValues {
+  readonly autoCompactionMode: AutoCompaction['mode'];
+  /** A number without a unit, or a duration. */
+  readonly autoCompactionRetention: number | { readonly ms: number } | undefined;
+}
+
+export interface ClientValues extends CompactionValues {
   readonly clientEndpoint: Endpoint | undefined;
   readonly clientEndpointAdvertise: Endpoint | undefined;
-  /** The storage quota in bytes. 0 means the store's own limit. */
+  /** The storage quota in bytes. 0 means that it depends on the memory limit. */
   readonly quotaBackendBytes: number;
   /** The timeout in milliseconds. */
   readonly clusterRequestTimeout: number;
 }
+
+const RETENTION_MIN_MS = 1_000;
+const HOUR_MS = 3_600_000;
 
 export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
   clientEndpoint: endpointOption(bindEndpoint().optional(), {
@@ -63,10 +80,24 @@ export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
   }),
   quotaBackendBytes: option(integerInRange(0, Number.MAX_SAFE_INTEGER).default(0), {
     group: 'Data',
-    text: 'maximum total size of keys and values; use the same value on all nodes. Writes that would exceed the quota are rejected until keys are deleted; 0 selects the built-in limit of 512 MiB',
+    text: 'maximum total size of keys and values, up to 2 GiB; use the same value on all nodes. Writes that would exceed the quota are rejected until keys are deleted; 0 selects 512 MiB, or less if the memory limit requires it',
     expected: 'a whole number of bytes',
     valueName: 'bytes',
     fallback: '0',
+  }),
+  autoCompactionMode: option(choice(['periodic', 'revision']).default('periodic'), {
+    group: 'Data',
+    text: 'whether --auto-compaction-retention is a time or a number of revisions',
+    expected: 'periodic or revision',
+    valueName: 'mode',
+    fallback: 'periodic',
+  }),
+  autoCompactionRetention: option(countOrDuration(RETENTION_MIN_MS).optional(), {
+    group: 'Data',
+    text: 'how much history to keep, as in etcd; use the same value on all nodes. 0 disables automatic compaction. If it is set, history counts toward the quota',
+    expected: 'a number of hours or revisions, or a duration of at least 1s',
+    valueName: 'amount',
+    fallback: '10 minutes to 1 hour, as far as the history fits in the quota',
   }),
   clusterRequestTimeout: durationOption([100, 600_000], 4_000, {
     group: 'Data',
@@ -81,7 +112,14 @@ function endpointOption(
   return option(schema, { group: 'Endpoints', valueName: 'host:port', aliases: [{ name: alias }], ...described });
 }
 
-export function quotaWarning({ quotaBackendBytes: quota }: NodeConfig): string | undefined {
-  if (quota <= KV_BYTES_MAX) return undefined;
-  return `the quota for keys and values is ${quota} bytes, but the store holds at most ${KV_BYTES_MAX}`;
+export function compactionProblems(values: CompactionValues, placeOf: (key: OptionKey) => string): string[] {
+  if (values.autoCompactionMode !== 'revision' || typeof values.autoCompactionRetention !== 'object') return [];
+  return [`${placeOf('autoCompactionRetention')}: in revision mode, give a number of revisions, not a duration`];
+}
+
+export function autoCompactionOf(values: CompactionValues): AutoCompaction | undefined {
+  const { autoCompactionMode: mode, autoCompactionRetention: given } = values;
+  if (given === undefined) return undefined;
+  if (typeof given === 'object') return { mode, retention: given.ms };
+  return { mode, retention: mode === 'periodic' ? given * HOUR_MS : given };
 }

@@ -1,6 +1,7 @@
 /** The settings for the node's state machine. */
 import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
 import type { ClusterId, NodeId, DataId } from '../../model/ids.ts';
+import type { AutoCompaction } from '../../model/kv.ts';
 import type { NodeKind } from '../../model/node-state.ts';
 import type { Timing } from '../../model/timing.ts';
 import type { Yielded } from '../../model/yielded-cluster.ts';
@@ -90,9 +91,13 @@ export interface ClusterConfig {
   readonly hasLeaseReads?: boolean;
   /**
    * The storage quota. While this node is the leader, it rejects writes that would increase the total size of keys and
-   * values beyond this limit. Default: the store's own limit.
+   * values beyond this limit. Default: 512 MiB.
    */
   readonly quotaBytes?: number | undefined;
+  /** The largest quota that this node has the memory for, if it is below the maximum. The leader does not exceed it. */
+  readonly capacityBytes?: number | undefined;
+  /** The history retention that this node enforces as the leader. Default: the policy in kv/history.ts. */
+  readonly autoCompaction?: AutoCompaction | undefined;
   /**
    * The maximum number of keys that this node returns in one result. It also limits the number of leases that the node
    * grants as the leader. Default: 1,000,000.

@@ -11,6 +11,7 @@ import {
   TAG_CLUSTER_ID,
   TAG_DATA_ID,
   TAG_FEATURES,
+  TAG_CAPACITY,
   TAG_MIN_VOTERS,
   TAG_REMOVED,
   TAG_YIELDS,
@@ -103,6 +104,7 @@ export class OwnMember {
       [TAG_REMOVED, this.replica.state.hasRemoved(this.self) ? 'yes' : undefined],
       [TAG_FEATURES, reads === 0 ? undefined : String(reads)],
       [TAG_MIN_VOTERS, this.#context.config.votersMin?.toString()],
+      [TAG_CAPACITY, this.#context.config.capacityBytes?.toString()],
     ]);
   }
 

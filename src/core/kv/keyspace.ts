@@ -92,6 +92,16 @@ export class Keyspace {
     return this.#bytes;
   }
 
+  /** The size of the superseded versions and deletions that are in memory, measured like {@link bytes}. */
+  get historyBytes(): number {
+    return this.#records.contentBytes + this.#records.count * KEY_OVERHEAD_BYTES - this.#bytes;
+  }
+
+  /** The total size of all versions that have ever been superseded or deleted, including the deletions. */
+  get supersededBytes(): number {
+    return this.#written - this.#bytes;
+  }
+
   get sum(): number {
     return this.#sum;
   }

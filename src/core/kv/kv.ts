@@ -22,15 +22,24 @@ import { DecodeError } from '../../base/errors.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { AuthView } from '../../model/auth.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type { KvStats, Lease, LeaseId, RangeQuery, Revision, SessionMark, StoreOperation } from '../../model/kv.ts';
+import type {
+  HistoryLimits,
+  KvStats,
+  Lease,
+  LeaseId,
+  RangeQuery,
+  Revision,
+  SessionMark,
+  StoreOperation,
+} from '../../model/kv.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import { writeLimits } from '../../wire/kv/batch.ts';
-import { KV_BATCH_ITEMS_MAX, KV_BYTES_MAX, LEASE_SECONDS_MAX } from '../../wire/kv/limits.ts';
+import { KV_BATCH_ITEMS_MAX, KV_BYTES_MAX, KV_LARGE_BYTES_MAX, LEASE_SECONDS_MAX } from '../../wire/kv/limits.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { Auth, readAuthPart } from './auth.ts';
 import { type KvImage, readKvImage, writeKvImage } from './image.ts';
-import { FIRST_REVISION, Keyspace } from './keyspace.ts';
+import { FIRST_REVISION, KEY_OVERHEAD_BYTES, Keyspace } from './keyspace.ts';
 import type { KvBatch, KvItem, KvReply, KvResult } from './messages.ts';
 import { NO_RESULT, ResultBudget, ResultLimits, SESSION_RESULT } from './result-budget.ts';
 import { Retention } from './retention.ts';
@@ -47,7 +56,7 @@ import {
   type Refused,
 } from './transaction.ts';
 
-export { ResultLimits };
+export { KEY_OVERHEAD_BYTES, ResultLimits };
 
 /** A decoded image. */
 export interface RestoredKv extends KvImage {
@@ -96,6 +105,8 @@ export class Kv {
   readonly #sessions: Sessions = new Sessions();
   readonly #quotaOverride: number | undefined;
   #timeMs = 0;
+  /** Whether the `large-store` feature is enabled. */
+  isLarge = false;
 
   /** Tests can pass `bytesMax` to override the cluster's quota. */
   constructor(bytesMax?: number) {
@@ -103,7 +114,9 @@ export class Kv {
   }
 
   get #bytesMax(): number {
-    return this.#quotaOverride ?? (this.#retention.isOn ? KV_BYTES_MAX : BYTES_MAX_WITHOUT_HISTORY);
+    if (this.#quotaOverride !== undefined) return this.#quotaOverride;
+    if (!this.#retention.isOn) return BYTES_MAX_WITHOUT_HISTORY;
+    return this.isLarge ? KV_LARGE_BYTES_MAX : KV_BYTES_MAX;
   }
 
   get revision(): Revision {
@@ -118,6 +131,19 @@ export class Kv {
   get stats(): KvStats {
     const { revision, size, bytes } = this.#keys;
     return { revision, keys: size, bytes, bytesMax: this.#bytesMax, sessions: this.#sessions.size };
+  }
+
+  /** The figures that determine when the history is compacted. */
+  get position(): Pick<
+    Keyspace,
+    'revision' | 'compacted' | 'eventsFrom' | 'bytes' | 'historyBytes' | 'supersededBytes'
+  > {
+    return this.#keys;
+  }
+
+  /** The limits beyond which every replica compacts the history without being told to. */
+  get historyLimits(): HistoryLimits {
+    return this.#retention.limits;
   }
 
   /** Whether the store is still in its initial state, with no requests applied. */

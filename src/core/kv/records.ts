@@ -48,10 +48,21 @@ export class Records {
   #copies: CopyBuffer = newCopyBuffer(0);
   /** The length of the common prefix found by the last call to {@link compareKey}. */
   equal = 0;
+  #count = 0;
+  #contentBytes = 0;
 
   /** The allocated memory, including free space for more records. */
   get bytes(): number {
     return this.#cells.bytes;
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  /** The combined length of all keys and values. */
+  get contentBytes(): number {
+    return this.#contentBytes;
   }
 
   /** Adds a record with a copy of the key and value. `previous` is the key's preceding record. */
@@ -74,10 +85,14 @@ export class Records {
     const start = cellOffset * 8 + HEADER_BYTES;
     bytes.set(key, start);
     bytes.set(value, start + key.length);
+    this.#count += 1;
+    this.#contentBytes += key.length + value.length;
     return address;
   }
 
   free(address: CellAddress): void {
+    this.#count -= 1;
+    this.#contentBytes -= this.length(address);
     this.#cells.free(address);
   }
 

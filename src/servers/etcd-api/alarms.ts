@@ -12,6 +12,6 @@ const THRESHOLD_FRACTION_MAX = 1 / 2;
  * Returns whether the store is too full to accept a maximum-size request. In that state, some requests that add keys or
  * values are rejected, but deletions are still accepted.
  */
-export function isShortOfSpace({ bytes, bytesMax = Number.POSITIVE_INFINITY }: KvStats): boolean {
-  return bytesMax - bytes < Math.min(KV_REQUEST_BYTES_MAX, bytesMax * THRESHOLD_FRACTION_MAX);
+export function isShortOfSpace({ bytes, chargedBytes = bytes, bytesMax = Number.POSITIVE_INFINITY }: KvStats): boolean {
+  return bytesMax - chargedBytes < Math.min(KV_REQUEST_BYTES_MAX, bytesMax * THRESHOLD_FRACTION_MAX);
 }

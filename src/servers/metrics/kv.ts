@@ -14,6 +14,11 @@ export function registerKv(families: Families): void {
     ({ stats }) => stats.kv.bytes,
   );
   families.gauge(
+    'funknode_kv_history_bytes',
+    'Total size of the superseded and deleted versions that the history retains.',
+    ({ stats }) => stats.kv.historyBytes ?? 0,
+  );
+  families.gauge(
     'funknode_kv_quota_bytes',
     'Upper limit for funknode_kv_bytes; writes that would exceed it are rejected (--quota-backend-bytes).',
     ({ stats }) => stats.kv.bytesMax ?? 0,

@@ -7,10 +7,11 @@
 export const KV_REQUEST_BYTES_MAX: number = 1_536 * 1024;
 /**
  * The maximum total size of keys, values and their overhead. It applies once the store keeps history, which implies
- * that every member supports this size. A member that installs a snapshot of this size needs three times as much memory
- * for a few seconds.
+ * that every member supports this size.
  */
 export const KV_BYTES_MAX: number = 512 * 1024 * 1024;
+/** The limit that replaces {@link KV_BYTES_MAX} once the `large-store` feature is enabled. */
+export const KV_LARGE_BYTES_MAX: number = 2 * 1024 * 1024 * 1024;
 export const KV_KEY_BYTES_MAX: number = 16 * 1024;
 /** The maximum number of comparisons in a transaction, and of operations in each of its branches. */
 export const KV_TXN_PARTS_MAX = 128;

@@ -22,6 +22,7 @@ import { HISTORY } from './history.ts';
 import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { beyondQuota } from './quota.ts';
+import { StoreSpace } from './store-space.ts';
 
 /** The maximum total size of the requests in one entry, unless a single request is larger. */
 const BATCH_BYTES = 512 * 1024;
@@ -38,6 +39,7 @@ export class KvProposals {
   readonly #pending: PendingRequests;
   readonly #pace: Pace = new Pace();
   readonly limits: ResultLimits;
+  readonly space: StoreSpace;
   #queued: OpenRequest[] = [];
   /**
    * The estimated cost of the first queued request, as a fraction of the limits, if it has to wait for earlier
@@ -57,6 +59,7 @@ export class KvProposals {
     this.#context = context;
     this.#pending = pending;
     this.limits = new ResultLimits(context.config.resultKeysMax);
+    this.space = new StoreSpace(context, pending, (request) => this.add(request));
   }
 
   /** Returns the time at which {@link flush} should be called. */
@@ -80,6 +83,7 @@ export class KvProposals {
 
   /** Proposes the queued requests at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.space.flush(now, effects);
     if (now < this.nextDeadline()) return;
     this.#pace.onSent(now);
     if (this.#hasStoreRequests) this.#openStore(now, effects);
@@ -127,11 +131,14 @@ export class KvProposals {
   }
 
   #withinQuota(requests: OpenRequest[]): OpenRequest[] {
-    const { config, ownMember } = this.#context;
-    const refusals = beyondQuota(ownMember.replica.state.kv, requests, config.quotaBytes);
+    const { quotaBytes, chargedHistoryBytes } = this.space;
+    const refusals = beyondQuota(this.#context.ownMember.replica.state.kv, requests, quotaBytes, chargedHistoryBytes);
     if (refusals.length === 0) return requests;
     // Do not use the store's own error code, because it would imply that no earlier attempt in the session took effect.
-    const reason = `keys and values have reached the quota of ${config.quotaBytes} bytes: delete some keys`;
+    const reason =
+      chargedHistoryBytes === undefined
+        ? `keys and values have reached the quota of ${quotaBytes} bytes: delete some keys`
+        : `keys, values and their history have reached the quota of ${quotaBytes} bytes: delete some keys, and compact the history`;
     for (const { asker } of refusals) this.#pending.answer(asker, refused('STORAGE_FULL', reason));
     return requests.filter((request) => !refusals.includes(request));
   }

@@ -83,10 +83,14 @@ export class KvService {
   get stats(): KvDeskStats {
     const { batches, items } = this.#proposals;
     const { quorum, lease, stale } = this.#reads.counts;
-    const { bytesMax = KV_BYTES_MAX, ...store } = this.#context.ownMember.replica.state.kv.stats;
+    const { kv } = this.#context.ownMember.replica.state;
+    const { bytesMax = KV_BYTES_MAX, ...store } = kv.stats;
+    const { quotaBytes, chargedHistoryBytes = 0 } = this.#proposals.space;
     return {
       ...store,
-      bytesMax: Math.min(bytesMax, this.#context.config.quotaBytes ?? bytesMax),
+      bytesMax: kv.keepsHistory ? quotaBytes : Math.min(bytesMax, quotaBytes),
+      historyBytes: kv.position.historyBytes,
+      chargedBytes: store.bytes + chargedHistoryBytes,
       waiting: this.#pending.open,
       proposed: items,
       batches,

@@ -18,6 +18,7 @@ import {
   TAG_EP_LIVENESS,
   TAG_EP_RAFT,
   TAG_FEATURES,
+  TAG_CAPACITY,
   TAG_MIN_VOTERS,
   TAG_PRIORITY,
   TAG_ROLE,
@@ -71,6 +72,8 @@ export interface Peer {
   readonly priority: number;
   /** The minimum number of voters configured on the peer, or 0 if it is not set. */
   readonly votersMin: number;
+  /** The largest quota that the peer has the memory for, if that is limited. */
+  readonly capacityBytes?: number | undefined;
 }
 
 /** The reason that joining through an address failed. */
@@ -465,6 +468,7 @@ export class Peers {
       reads: parseFeaturesTag(member.tags.get(TAG_FEATURES)),
       priority: parsePriorityTag(member.tags.get(TAG_PRIORITY)),
       votersMin: Number(/^[1-7]$/.exec(member.tags.get(TAG_MIN_VOTERS) ?? '')?.[0] ?? 0),
+      capacityBytes: parseCapacityTag(member.tags.get(TAG_CAPACITY)),
     };
   }
 }
@@ -487,6 +491,10 @@ function isPresent(member: Member): boolean {
 
 function parseClusterIdTag(text: string | undefined): ClusterId | undefined {
   return text !== undefined && isClusterId(text) ? text : undefined;
+}
+
+function parseCapacityTag(text: string | undefined): number | undefined {
+  return /^[1-9]\d{7,14}$/.test(text ?? '') ? Number(text) : undefined;
 }
 
 function parseFeaturesTag(text: string | undefined): number {

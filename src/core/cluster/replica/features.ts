@@ -5,7 +5,14 @@
  * cannot read. They resume once they are upgraded.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { FEATURES, type Feature, type FeatureName, type FeatureState, LAST_FEATURE } from '../../../model/features.ts';
+import {
+  FEATURES,
+  type Feature,
+  type FeatureName,
+  type FeatureState,
+  featureNumber,
+  LAST_FEATURE,
+} from '../../../model/features.ts';
 import { type MemberId, type NodeId, nodeIdOf, type RequestId, type Term } from '../../../model/ids.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
@@ -68,6 +75,12 @@ export class Features {
     if (this.#proposing === requestId && raft !== undefined) this.#appended = { number, term: raft.term };
     this.#proposing = undefined;
     return undefined;
+  }
+
+  /** Returns true if every node that receives the log supports the feature, whether or not it is enabled. */
+  isSupported(name: FeatureName): boolean {
+    const number = featureNumber(name);
+    return this.needed >= number || this.#laggards(number).length === 0;
   }
 
   /** Returns an error message if the member does not support the feature, or undefined if it does. */

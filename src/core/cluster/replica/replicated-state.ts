@@ -9,6 +9,7 @@ import { crc32c } from '../../../base/crc32c.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
 import { Kv, readKv, type RestoredKv, type WantedResults } from '../../kv/kv.ts';
+import { featureNumber } from '../../../model/features.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../../model/ids.ts';
 import { isClusterId, isMemberId, isNodeId, memberId, nodeIdOf, NO_INDEX, NO_TERM } from '../../../model/ids.ts';
 import type { KvReply } from '../../../model/kv.ts';
@@ -254,6 +255,7 @@ export class ReplicatedState {
     this.#features.clear();
     for (const feature of features) this.#features.add(feature);
     this.#highestFeature = Math.max(0, ...features);
+    this.kv.isLarge = this.#features.has(featureNumber('large-store'));
     if (kv === undefined) this.kv.clear();
     else this.kv.replaceBy(kv);
     this.#appliedIndex = meta.lastLog.index;
@@ -319,6 +321,7 @@ export class ReplicatedState {
       case 'feature':
         this.#features.add(command.number);
         this.#highestFeature = Math.max(this.#highestFeature, command.number);
+        this.kv.isLarge = this.#features.has(featureNumber('large-store'));
         return { kind: 'feature' };
       case 'harmless':
         return { kind: 'nothing' };

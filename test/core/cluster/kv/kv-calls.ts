@@ -1,6 +1,7 @@
 /** Helpers that create clusters and send requests to them for the tests in this directory. */
 import assert from 'node:assert/strict';
 import { utf8 } from '../../../../src/base/bytes.ts';
+import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
 import type { KvConsistency, StoreOperation } from '../../../../src/model/kv.ts';
 import type { StoreAnswer, StoreRequest, StoreResult } from '../../../../src/model/store-request.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
@@ -11,11 +12,16 @@ import { Trace } from '../../../sim/trace.ts';
 
 export function cluster(
   seed: number,
-  { voters = 3, nonVoters = 0 }: { voters?: number; nonVoters?: number } = {},
+  {
+    voters = 3,
+    nonVoters = 0,
+    settings = [],
+  }: { voters?: number; nonVoters?: number; settings?: readonly Partial<ClusterConfig>[] } = {},
 ): Simulation {
   const simulation = new Simulation(quietOptions(seed, { voters, nonVoters }), new Trace());
   for (let i = 0; i < voters; i++) simulation.addMachine('voter');
   for (let i = 0; i < nonVoters; i++) simulation.addMachine('non-voter');
+  for (const [at, machine] of simulation.machines.entries()) machine.settings = settings[at];
   for (const machine of simulation.machines) simulation.start(machine);
   mustBecome(simulation, 'being whole', () => missing(simulation), 60_000);
   mustBecome(simulation, 'voters', () => missingVoters(simulation), 60_000);

@@ -200,7 +200,7 @@ describe('a node with an older version that joins after a feature was enabled', 
 
 describe('a node whose version supports some features but not the newest', () => {
   it('learns which version to install from the voter that it contacts', () => {
-    const known = [...FEATURES, { name: 'store', number: 3, since: '0.9.0' } as const];
+    const known = [...FEATURES.slice(0, 2), { name: 'store', number: 3, since: '0.9.0' } as const];
     const sent: PeerMessage[] = [];
     const replica = { state: { features: new Set([1, 3]), highestFeature: 3 } };
     const peers = { peer: () => peer(B) };

@@ -1,0 +1,102 @@
+/**
+ * Keeps the store within its quota. It determines the quota that is in force and, on the leader, proposes the log
+ * entries that compact the history and that raise the store's size limit.
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import { nodeIdOf } from '../../../model/ids.ts';
+import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
+import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
+import type { ClusterContext } from '../context.ts';
+import { warn } from '../effects.ts';
+import type { ClusterEffect } from '../messages.ts';
+import { CompactionSchedule, HISTORY, UNLIMITED_HISTORY } from './history.ts';
+import type { OpenRequest, PendingRequests } from './pending-requests.ts';
+
+/** The interval at which the versions and memory limits of the other nodes are checked. */
+const REVIEW_MS = 1_000;
+/** A compaction that has not been applied after this long is considered lost. */
+const RETRY_MS = 1_000;
+const WARNING_INTERVAL_MS = 600_000;
+
+export class StoreSpace {
+  readonly #context: ClusterContext;
+  readonly #pending: PendingRequests;
+  readonly #propose: (request: OpenRequest) => void;
+  readonly #schedule: CompactionSchedule;
+  #quotaBytes: number;
+  #reviewAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #proposed = { revision: 0, retryAt: Number.NEGATIVE_INFINITY };
+  #warnAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: ClusterContext, pending: PendingRequests, propose: (request: OpenRequest) => void) {
+    this.#context = context;
+    this.#pending = pending;
+    this.#propose = propose;
+    this.#schedule = new CompactionSchedule(context.config.autoCompaction);
+    this.#quotaBytes = Math.min(context.config.quotaBytes ?? KV_BYTES_MAX, KV_BYTES_MAX);
+  }
+
+  /** This node's quota, or less if a member of the Raft group does not have the memory for it. */
+  get quotaBytes(): number {
+    return this.#quotaBytes;
+  }
+
+  /**
+   * The size of the history if it counts toward the quota. As in etcd, it does if the operator has chosen the
+   * retention, because the history is then never compacted early.
+   */
+  get chargedHistoryBytes(): number | undefined {
+    const { config, ownMember } = this.#context;
+    const { kv } = ownMember.replica.state;
+    return config.autoCompaction !== undefined && kv.keepsHistory ? kv.position.historyBytes : undefined;
+  }
+
+  /** Called in every turn. It needs no timer, because heartbeats keep a leader's turns coming. */
+  flush(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { replica } = this.#context.ownMember;
+    const { kv } = replica.state;
+    const mayPropose = replica.isLeader && replica.raft?.isReady === true && replica.yieldsTo === undefined;
+    if (now >= this.#reviewAt && !kv.isUntouched) this.#review(mayPropose, now, effects);
+    if (!kv.keepsHistory) return;
+    const store = kv.position;
+    this.#schedule.observe(store, now);
+    if (!mayPropose || (store.compacted < this.#proposed.revision && now < this.#proposed.retryAt)) return;
+    const compaction = this.#schedule.next(store, this.#quotaBytes, now);
+    if (compaction === undefined) return;
+    const { revision, isEarly } = compaction;
+    this.#proposed = { revision, retryAt: now + RETRY_MS };
+    this.#add({ kind: 'compact', revision }, now);
+    if (!isEarly || now < this.#warnAt) return;
+    this.#warnAt = now + WARNING_INTERVAL_MS;
+    warn(
+      `compacting history that is less than 10 minutes old, because it does not fit in the quota of ` +
+        `${this.#quotaBytes} bytes: reads and watches at older revisions will fail. To keep more history, raise ` +
+        '--quota-backend-bytes',
+      effects,
+    );
+  }
+
+  #review(mayPropose: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { config, peers, ownMember } = this.#context;
+    const { replica, features } = ownMember;
+    const { kv } = replica.state;
+    const { voters, learners } = replica.configuration;
+    const own = config.quotaBytes ?? KV_BYTES_MAX;
+    this.#reviewAt = now + REVIEW_MS;
+    const isUpgraded = (mayPropose || own > KV_BYTES_MAX) && features.isSupported('large-store');
+    const capacities = [...voters, ...learners].map((member) => peers.peer(nodeIdOf(member))?.capacityBytes ?? own);
+    this.#quotaBytes = Math.min(own, isUpgraded ? KV_LARGE_BYTES_MAX : KV_BYTES_MAX, ...capacities);
+    if (!mayPropose || !kv.keepsHistory) return;
+    const limits = isUpgraded ? UNLIMITED_HISTORY : HISTORY;
+    if (kv.historyLimits.revisions !== limits.revisions) this.#add({ kind: 'keepHistory', limits }, now);
+    // The feature prevents a downgrade, so it is enabled only when the store is about to need it.
+    if (this.#quotaBytes > KV_BYTES_MAX && kv.position.bytes > KV_BYTES_MAX / 2)
+      features.enable('large-store', now, effects);
+  }
+
+  #add(item: KvItem, now: MonotonicMs): void {
+    this.#pending.open += 1;
+    const request = { kind: 'item', item: encodeKvItem(item) } as const;
+    this.#propose({ asker: { kind: 'nobody' }, request, hops: 0, deadline: now });
+  }
+}
