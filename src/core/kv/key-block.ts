@@ -4,6 +4,7 @@
  * records are scattered, so a search compares heads first and reads records only to break ties.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
+import type { Revision } from '../../model/kv.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import type { Records } from './records.ts';
 
@@ -21,6 +22,8 @@ export class KeyBlock {
   size = 0;
   /** The number of keys that are not deleted. */
   live = 0;
+  /** An upper bound on the last revision that created or deleted a key in this block. */
+  liveChangedAt: Revision = 0;
 
   constructor(records: Records, lowest: Uint8Array) {
     this.#records = records;
@@ -76,6 +79,7 @@ export class KeyBlock {
     block.addresses.set(this.addresses.subarray(from, this.size), block.size);
     block.size += this.size - from;
     this.size = from;
+    block.liveChangedAt = Math.max(block.liveChangedAt, this.liveChangedAt);
     for (const changed of [this, block]) changed.#recompute();
   }
 

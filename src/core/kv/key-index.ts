@@ -4,6 +4,7 @@
  * compacted.
  */
 import { compareBytes, EMPTY_BYTES } from '../../base/bytes.ts';
+import type { Revision } from '../../model/kv.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import { BLOCK_MAX, KeyBlock } from './key-block.ts';
 import type { Records } from './records.ts';
@@ -18,7 +19,18 @@ export interface KeyPosition {
   readonly newest: CellAddress;
 }
 
+/** The keys of a range that are in one block, from position `first` (inclusive) to `stop` (exclusive). */
+export interface IndexPart {
+  readonly block: KeyBlock;
+  readonly first: number;
+  readonly stop: number;
+  /** The key that separates this part from the rest of the range, or undefined if there is no other part. */
+  readonly boundary: Uint8Array | undefined;
+}
+
 export class KeyIndex {
+  /** An upper bound on the last revision that created or deleted a key. */
+  liveChangedAt: Revision = 0;
   readonly #records: Records;
   /** There is always at least one block, and a block may be empty only if it is the only one. */
   readonly #blocks: KeyBlock[];
@@ -61,19 +73,19 @@ export class KeyIndex {
   replace({ block: number, at, newest }: KeyPosition, address: CellAddress): void {
     const block = this.#blocks[number] as KeyBlock;
     block.addresses[at] = address;
-    this.#count(block, Number(!this.#records.isDeletion(address)) - Number(!this.#records.isDeletion(newest)));
+    this.#count(block, Number(!this.#records.isDeletion(address)) - Number(!this.#records.isDeletion(newest)), address);
   }
 
   /** Inserts a key, which must not be in the index yet. */
   insert(position: KeyPosition, address: CellAddress): void {
     const { block, at } = this.#splitIfFull(position, address);
     block.insert(at, address);
-    this.#count(block, Number(!this.#records.isDeletion(address)));
+    this.#count(block, Number(!this.#records.isDeletion(address)), address);
   }
 
   remove({ block: number, at, newest }: KeyPosition): void {
     const block = this.#blocks[number] as KeyBlock;
-    this.#count(block, -Number(!this.#records.isDeletion(newest)));
+    this.#count(block, -Number(!this.#records.isDeletion(newest)), newest);
     block.remove(at);
     const next = this.#blocks[number + 1];
     const before = this.#blocks[number - 1];
@@ -106,6 +118,28 @@ export class KeyIndex {
       return found.length < countMax;
     });
     return found;
+  }
+
+  /** Returns the part of [`from`, `end`) with the smallest keys. It is valid until the next insertion or removal. */
+  firstPart(from: Uint8Array, end: Uint8Array | undefined): IndexPart {
+    const number = this.#blockOf(from);
+    const block = this.#blocks[number] as KeyBlock;
+    const next = this.#blocks[number + 1]?.lowest;
+    const first = block.positionOf(from);
+    if (end === undefined || (next !== undefined && compareBytes(next, end) < 0))
+      return { block, first, stop: block.size, boundary: next };
+    return { block, first, stop: block.positionOf(end), boundary: undefined };
+  }
+
+  /** Like `firstPart`, but returns the part with the largest keys. */
+  lastPart(from: Uint8Array, end: Uint8Array | undefined): IndexPart {
+    let number = end === undefined ? this.#blocks.length - 1 : this.#blockOf(end);
+    if (number > 0 && end !== undefined && compareBytes((this.#blocks[number] as KeyBlock).lowest, end) === 0)
+      number -= 1;
+    const block = this.#blocks[number] as KeyBlock;
+    const stop = end === undefined ? block.size : block.positionOf(end);
+    if (number > 0 && compareBytes(block.lowest, from) > 0) return { block, first: 0, stop, boundary: block.lowest };
+    return { block, first: block.positionOf(from), stop, boundary: undefined };
   }
 
   /** Returns the number of keys in [`from`, `end`) that are not deleted. */
@@ -145,8 +179,11 @@ export class KeyIndex {
     }
   }
 
-  #count(block: KeyBlock, change: number): void {
+  /** Accounts for a key that the record at `address` has created or deleted. */
+  #count(block: KeyBlock, change: number, address: CellAddress): void {
     if (change === 0) return;
+    block.liveChangedAt = Math.max(block.liveChangedAt, this.#records.modRevision(address));
+    this.liveChangedAt = Math.max(this.liveChangedAt, block.liveChangedAt);
     this.#liveBefore = undefined;
     block.live += change;
     this.#live += change;

@@ -11,23 +11,22 @@
  * Readers see a compaction immediately, but the memory is freed incrementally during subsequent writes.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
+import { inOneTurn, type Steps, type Work } from '../../base/steps.ts';
 import type { KeyRange, KeyValue, KvEvent, LeaseId, Revision, StoreOperation, StoreQuery } from '../../model/kv.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import { EventLog } from './event-log.ts';
 import { KeyIndex, type KeyPosition } from './key-index.ts';
 import { Leases } from './leases.ts';
-import { isLimitedFirst, filterAndSort, needsFullScan } from './listing.ts';
 import type { KvResult } from './messages.ts';
+import { toUpperBound } from './range-cursor.ts';
+import { KEY_OVERHEAD_BYTES, LATEST, RangeReader } from './range-reader.ts';
 import { type NewRecord, Records } from './records.ts';
 import type { ResultBudget } from './result-budget.ts';
 
 /** The revision of an empty store, as in etcd. */
 export const FIRST_REVISION = 1;
-/**
- * The overhead that is charged for each key in addition to its bytes, so that the quota also limits many small keys.
- */
-export const KEY_OVERHEAD_BYTES = 64;
+export { KEY_OVERHEAD_BYTES };
 /**
  * The number of records freed per step, which takes a few milliseconds. Each step also frees twice as many records as
  * were written since the previous step.
@@ -38,19 +37,12 @@ const FREED_PER_STEP = 2_048;
 const NO_END = new Uint8Array(1);
 const DELETION = { value: EMPTY_BYTES, createRevision: 0, version: 0, lease: NO_LEASE } as const;
 
-interface Selection {
-  readonly found: readonly CellAddress[];
-  readonly more: boolean;
-  readonly count: number;
-}
-
-const NO_SELECTION: Selection = { found: [], more: false, count: 0 };
-
 export class Keyspace {
   readonly leases: Leases = new Leases();
   readonly #records: Records = new Records();
   readonly #index: KeyIndex = new KeyIndex(this.#records);
   readonly #events: EventLog = new EventLog(this.#records);
+  readonly reader: RangeReader = new RangeReader(this.#index, this.#records);
   #revision: Revision;
   #compacted: Revision;
   /** The first revision whose events are all retained. */
@@ -259,13 +251,26 @@ export class Keyspace {
    * is exceeded when the call returns.
    */
   range(query: StoreQuery, budget: ResultBudget): Extract<KvResult, { kind: 'range' }> {
-    const { found, more, count } = this.#select(query, budget);
-    return { kind: 'range', kvs: this.#records.readAll(found, query.keysOnly), more, count };
+    const work = { left: Number.POSITIVE_INFINITY };
+    if (query.rangeEnd.length > 0) return inOneTurn(this.rangeSteps(query, budget, work));
+    const { address, count } = this.reader.selectKey(query, query.revision || LATEST, budget, work);
+    return {
+      kind: 'range',
+      kvs: address === NO_CELL ? [] : this.#records.readAll([address], query.keysOnly),
+      more: false,
+      count,
+    };
+  }
+
+  /** Like `range`, but in steps. Without a revision, it sees the write in progress, so no other write may intervene. */
+  *rangeSteps(query: StoreQuery, budget: ResultBudget, work: Work): Steps<Extract<KvResult, { kind: 'range' }>> {
+    const { found, more, count } = yield* this.reader.select(query, query.revision || LATEST, budget, work);
+    return { kind: 'range', kvs: yield* this.reader.copy(found, query.keysOnly, work), more, count };
   }
 
   /** Counts the result of a range against the budget without building it. */
   measure(query: StoreQuery, budget: ResultBudget): void {
-    this.#select(query, budget);
+    inOneTurn(this.reader.select(query, query.revision || LATEST, budget, { left: Number.POSITIVE_INFINITY }));
   }
 
   /** Returns the number of keys in a range. */
@@ -350,35 +355,10 @@ export class Keyspace {
     return true;
   }
 
-  /**
-   * Finds the records that a range request returns, and counts them against the budget. Returns an empty selection if
-   * the budget is exceeded.
-   */
-  #select(query: StoreQuery, budget: ResultBudget): Selection {
-    if (budget.isExceeded) return NO_SELECTION;
-    const { key, rangeEnd, limit, countOnly } = query;
-    const revision = this.#isNewest(query.revision) ? undefined : query.revision;
-    const isCountedByIndex = revision === undefined && rangeEnd.length > 0;
-    const first = isLimitedFirst(query) ? limit + 1 : Number.POSITIVE_INFINITY;
-    // Fetch at most one record more than the budget allows, which is enough to detect that it is exceeded.
-    const wanted =
-      isCountedByIndex && !needsFullScan(query) ? Math.min(first, budget.keysLeft + 1) : Number.POSITIVE_INFINITY;
-    const isListed = !(countOnly && isCountedByIndex);
-    const visible = isListed ? this.#visible(query, revision, Math.min(wanted, budget.scansLeft + 1)) : [];
-    if (!budget.scan(visible.length)) return NO_SELECTION;
-    const count = isCountedByIndex ? this.#index.count(key, toUpperBound(rangeEnd)) : visible.length;
-    if (countOnly) return { found: [], more: false, count };
-    const all = filterAndSort(visible.slice(0, first), query, this.#records);
-    const more = limit > 0 && all.length > limit;
-    const found = more ? all.slice(0, limit) : all;
-    return this.#fits(found, budget, query) ? { found, more, count } : NO_SELECTION;
-  }
-
-  #fits(found: readonly CellAddress[], budget: ResultBudget, query?: StoreQuery): boolean {
+  #fits(found: readonly CellAddress[], budget: ResultBudget): boolean {
     if (!budget.add(found.length, 0)) return false;
     let bytes = 0;
-    for (const address of found)
-      bytes += this.#chargedSize(address) - (query?.keysOnly === true ? this.#records.valueLength(address) : 0);
+    for (const address of found) bytes += this.#chargedSize(address);
     return budget.add(0, bytes);
   }
 
@@ -498,8 +478,4 @@ export class StoredEvent {
       address = this.#records.previous(address);
     return address === NO_CELL || this.#records.isDeletion(address) ? undefined : this.#records.read(address);
   }
-}
-
-function toUpperBound(rangeEnd: Uint8Array): Uint8Array | undefined {
-  return rangeEnd.length === 1 && rangeEnd[0] === 0 ? undefined : rangeEnd;
 }

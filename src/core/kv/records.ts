@@ -46,7 +46,7 @@ interface CopyBuffer {
 export class Records {
   readonly #cells: Cells = new Cells();
   #copies: CopyBuffer = newCopyBuffer(0);
-  /** The length of the common prefix found by the last call to {@link compareKey}. */
+  /** The length of the common prefix found by the last call to {@link compareKey} or {@link compareValues}. */
   equal = 0;
   #count = 0;
   #contentBytes = 0;
@@ -168,6 +168,21 @@ export class Records {
     while (i < shorter && bytes[start + i] === key[i]) i += 1;
     this.equal = i;
     return i < shorter ? (bytes[start + i] as number) - (key[i] as number) : length - key.length;
+  }
+
+  /** Compares the values of two records, and stores the length of their common prefix in {@link equal}. */
+  compareValues(a: CellAddress, b: CellAddress): number {
+    const bytesA = this.#cells.pageOf(a).bytes;
+    const bytesB = this.#cells.pageOf(b).bytes;
+    const startA = offsetInPage(a) * 8 + HEADER_BYTES + this.#keyLength(a);
+    const startB = offsetInPage(b) * 8 + HEADER_BYTES + this.#keyLength(b);
+    const lengthA = this.valueLength(a);
+    const lengthB = this.valueLength(b);
+    const shorter = Math.min(lengthA, lengthB);
+    let i = 0;
+    while (i < shorter && bytesA[startA + i] === bytesB[startB + i]) i += 1;
+    this.equal = i;
+    return i < shorter ? (bytesA[startA + i] as number) - (bytesB[startB + i] as number) : lengthA - lengthB;
   }
 
   hasKey(address: CellAddress, key: Uint8Array): boolean {

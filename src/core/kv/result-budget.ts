@@ -28,6 +28,8 @@ export class ResultBudget {
   keys = 0;
   bytes = 0;
   scanned = 0;
+  /** The memory that the request uses for lists of addresses. It does not count against the limit. */
+  listedBytes = 0;
 
   constructor(limit: ResultSize) {
     this.#limit = limit;
@@ -40,10 +42,6 @@ export class ResultBudget {
 
   get keysLeft(): number {
     return this.#limit.keys - this.keys;
-  }
-
-  get scansLeft(): number {
-    return this.#limit.scanned - this.scanned;
   }
 
   /** An error message that states which limit was exceeded and how to avoid it. */
