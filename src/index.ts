@@ -86,8 +86,12 @@ export {
   HandOverRefusedError,
   type HookEnd,
   HookOverError,
+  type LostShard,
+  type OwnershipEnd,
+  OwnershipEndedError,
   type ReleasedShard,
   type ShardAcquisition,
   type ShardHooks,
+  type ShardLoss,
   type ShardRelease,
 } from './model/ports/shard-hooks.ts';

@@ -35,6 +35,7 @@ import { doneOrError } from '../src/api/kv/kv-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../src/api/node-handle.ts';
 import type { RequestAnswer, RequestInput, RequestName } from '../src/api/node-requests.ts';
 import { zeroStats } from './fake-node-stats.ts';
+import { Ownerships } from '../src/node/ownerships.ts';
 
 export interface FakeCall {
   readonly name: RequestName | 'confirmShardMap' | 'released' | 'discovered';
@@ -54,6 +55,7 @@ export type FakeAnswers = Partial<Answers> & {
 };
 
 export class FakeNodeHandle extends NodeHandle {
+  readonly ownerships: Ownerships = new Ownerships();
   readonly calls: FakeCall[] = [];
   readonly reports: RoutingReport[] = [];
   readonly answers: FakeAnswers;
@@ -124,7 +126,7 @@ export class FakeNodeHandle extends NodeHandle {
     if (shardMap === undefined || !holdsLease) return undefined;
     const owner = shardMap.owners[shardMap.ownerOf[shard] ?? -1];
     if (owner === undefined || owner.node !== id || owner.boot !== boot) return undefined;
-    return { shard, epoch: (shardMap.epochs[shard] ?? 0) as LogIndex };
+    return this.ownerships.of(shard, (shardMap.epochs[shard] ?? 0) as LogIndex);
   }
 
   released(version: number): void {

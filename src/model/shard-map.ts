@@ -117,6 +117,12 @@ export interface Ownership {
   readonly shard: ShardId;
   /** The fencing token. Within one cluster ID, it increases every time the shard changes owner. */
   readonly epoch: LogIndex;
+  /**
+   * Aborted with an `OwnershipEndedError` when this node must no longer work on the shard: as soon as its lease
+   * expires or it stops, and at the end of a graceful release, after `onRelease` has resolved. If the node serves the
+   * shard again later, `owns` returns a new ownership with a new signal. This property is not enumerable.
+   */
+  readonly signal: AbortSignal;
 }
 
 /**

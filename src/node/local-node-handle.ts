@@ -29,6 +29,7 @@ import { doneOrError, type KvDone } from '../api/kv/kv-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../api/node-handle.ts';
 import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../api/node-requests.ts';
 import type { NodeLoop } from './node-loop.ts';
+import { Ownerships } from './ownerships.ts';
 import { RoutingTally } from './routing-tally.ts';
 import type { SystemClock } from '../io/system-clock.ts';
 import { contained, type ReportFailure } from '../model/contained-failures.ts';
@@ -53,14 +54,20 @@ export class LocalNodeHandle extends NodeHandle {
   readonly #loop: NodeLoop;
   readonly #clock: SystemClock;
   readonly #io: IoStats;
+  readonly #ownerships: Ownerships;
   #routing: RoutingTally = new RoutingTally();
   #reportFailure: ReportFailure | undefined;
 
-  constructor(loop: NodeLoop, clock: SystemClock, io: IoStats) {
+  constructor(loop: NodeLoop, clock: SystemClock, io: IoStats, ownerships: Ownerships = new Ownerships()) {
     super();
     this.#loop = loop;
     this.#clock = clock;
     this.#io = io;
+    this.#ownerships = ownerships;
+    ownerships.attach({
+      servedEpoch: (slot) => this.#servedEpoch(slot),
+      isStopping: () => this.view().state === 'Stopping',
+    });
   }
 
   /**
@@ -98,11 +105,16 @@ export class LocalNodeHandle extends NodeHandle {
   }
 
   owns(shard: ShardId): Ownership | undefined {
+    const epoch = this.#servedEpoch(shard);
+    return epoch === undefined ? undefined : this.#ownerships.of(shard, epoch);
+  }
+
+  #servedEpoch(shard: ShardId): LogIndex | undefined {
     if (this.#loop.isStopped) return undefined;
     const epoch = this.#loop.cluster.serving(shard);
     if (epoch === undefined) return undefined;
     const isHeld = this.#clock.monotonic() + this.#loop.watch.peek() < this.#loop.cluster.mayServeUntil;
-    return isHeld ? { shard, epoch } : undefined;
+    return isHeld ? epoch : undefined;
   }
 
   released(version: number, states: readonly ShardState[] = []): void {

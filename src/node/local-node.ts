@@ -323,7 +323,7 @@ export class LocalNode implements NodeRunner {
     });
     const loop = new NodeLoop(cluster, clock, performer, this.#failures, this.#hooks.publish);
     const io = { peers: () => links.stats, storage: () => this.#storage?.stats };
-    this.#handle = new LocalNodeHandle(loop, clock, io);
+    this.#handle = new LocalNodeHandle(loop, clock, io, this.#hooks.ownerships);
     const handle = this.#handle.forServers(this.#failures.reporter('other'));
     this.#loop = loop;
     this.#currentStorage.watch({

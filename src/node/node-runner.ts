@@ -11,6 +11,7 @@ import type { ShardState } from '../model/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';
+import type { Ownerships } from './ownerships.ts';
 
 /** The application's callbacks. They are all called in the application's thread. */
 export interface NodeRunnerHooks {
@@ -19,6 +20,8 @@ export interface NodeRunnerHooks {
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
   /** Whether shards are served as soon as they start, without waiting for `onAcquire`. */
   readonly servesBeforeAcquired?: boolean;
+  /** Tracks the ownerships that the node's handle returns. */
+  readonly ownerships?: Ownerships;
   /** Called when an operator requests a reload through the management API. */
   readonly onReloadRequested?: () => Promise<ReloadReport>;
   /** Receives every event, in order. It must not throw. */

@@ -59,8 +59,8 @@ class TestNodeHandle extends LocalNodeHandle {
   override readonly timers: Timers;
   readonly #loop: NodeLoop;
 
-  constructor(loop: NodeLoop, clock: ProcessClock) {
-    super(loop, clock, { peers: () => NO_PEER_STATS, storage: () => undefined });
+  constructor(loop: NodeLoop, clock: ProcessClock, { ownerships }: NodeRunnerHooks) {
+    super(loop, clock, { peers: () => NO_PEER_STATS, storage: () => undefined }, ownerships);
     this.timers = clock;
     this.#loop = loop;
   }
@@ -88,7 +88,7 @@ export class NodeProcess implements NodeRunner {
     const failures = new ContainedFailures(logger.child('node'), () => clock.now());
     const performer = { perform: (effect: IoEffect) => this.#perform(effect) };
     this.loop = new NodeLoop(createCore(config, hooks, environment), clock, performer, failures);
-    this.handle = new TestNodeHandle(this.loop, clock);
+    this.handle = new TestNodeHandle(this.loop, clock, hooks);
     this.#socket = network.attach(host, (input) => clock.run(() => this.loop.post(input)));
     const shardHooks = new ShardHookCalls(inRealTime(hooks, clusterClock), this.handle, logger.child('shards'));
     this.loop.subscribe((event) => {

@@ -69,8 +69,8 @@ export class TestNode {
     const hooks: unknown = setup?.(this.node);
     refusePromise(hooks, 'options.setup');
     checkCall({ 'the result of options.setup': optional(HOOKS) }, hooks);
-    const { logger, onAcquire, onRelease, servesBeforeAcquired } = (hooks ?? {}) as FunkNodeHooks;
-    Object.assign(this.#hooks, { logger, onAcquire, onRelease, servesBeforeAcquired });
+    const { logger, onAcquire, onRelease, onLost, servesBeforeAcquired } = (hooks ?? {}) as FunkNodeHooks;
+    Object.assign(this.#hooks, { logger, onAcquire, onRelease, onLost, servesBeforeAcquired });
   }
 
   createStore(): NodeStore {

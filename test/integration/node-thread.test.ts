@@ -20,6 +20,7 @@ import {
   type NodeOptions,
   NodeThreadError,
   NotRunningError,
+  type Ownership,
   RefusedError,
   resolveNodeConfig,
   type ShardId,
@@ -210,6 +211,30 @@ for (const thread of ['own', 'caller'] as const) {
       release();
       await until(() => mine(b) === 5_000);
       await Promise.all([a.stop(), b.stop()]);
+    });
+
+    it('aborts the signals and calls onLost when it loses its majority', async () => {
+      const losses: string[] = [];
+      const a = await operational({ thread, shards: 4 }, { onLost: ({ reason }) => void losses.push(reason) });
+      const join = formatEndpoint(a.view().endpoints.get('ep.serf') ?? assert.fail());
+      const { clusterName } = a;
+      const b = new FunkNode(options({ thread, clusterName, nodeId: 'b', bootstrap: false, role: 'non-voter', join }), {
+        onLost: ({ reason, shards }) => void losses.push(`b ${reason} ${shards.length}`),
+      });
+      const signals = [0, 1, 2, 3].map((shard) => a.owns(shard)?.signal);
+      await b.start();
+      const owned = (): Ownership[] => [0, 1, 2, 3].flatMap((shard) => b.owns(shard) ?? []);
+      await until(() => owned().length === 2);
+      const moved = owned();
+      assert.ok(moved.every(({ shard }) => signals[shard]?.aborted));
+      await a.stop();
+      await until(() => moved.every(({ signal }) => signal.aborted) && owned().length === 0);
+      assert.deepEqual(
+        moved.map(({ signal }) => signal.reason.reason),
+        ['leaseLost', 'leaseLost'],
+      );
+      assert.ok(losses.some((loss) => loss.startsWith('b leaseLost')));
+      await b.stop();
     });
 
     it('passes hand-over data to the next application, and serves the shards that it has acquired', async () => {

@@ -6,6 +6,7 @@ import { describe, it } from 'node:test';
 import type { LogIndex, NodeId, ShardId, Boot } from '../../src/model/ids.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { ShardState } from '../../src/model/shard-map.ts';
+import { Ownerships } from '../../src/node/ownerships.ts';
 import { ShardHookCalls } from '../../src/node/shard-hook-calls.ts';
 import {
   HandOverRefusedError,
@@ -49,7 +50,7 @@ function rig(hooks: ShardHooks) {
   const told: string[] = [];
   const states: ShardState[] = [];
   const calls = new ShardHookCalls(
-    hookCalls(hooks),
+    hookCalls(hooks, new Ownerships()),
     {
       released: (version, given) => {
         told.push(`released ${version}`);

@@ -62,8 +62,34 @@ export interface ShardAcquisition {
   readonly shards: readonly AcquiredShard[];
   /** Whether the shards were about to be released, but remain on this node with the same epoch. */
   readonly isResumed: boolean;
-  /** Aborted with a {@link HookOverError} when this node has lost all of these shards, or has stopped. */
+  /**
+   * Aborted with a {@link HookOverError} when this node must release the last of these shards, or has stopped, even if
+   * the hook has resolved by then. To detect an expired lease, use `onLost` or the signal that `owns` returns.
+   */
   readonly signal: AbortSignal;
+}
+
+/** A shard that this node no longer serves. */
+export interface LostShard {
+  readonly shard: ShardId;
+  /** The fencing token that this node held for the shard. */
+  readonly epoch: LogIndex;
+}
+
+/**
+ * The reason why an ownership ended:
+ *
+ * - `released`: The application has released the shard gracefully.
+ * - `leaseLost`: The node's lease has expired, so another node may take over the shard at any moment.
+ * - `moved`: The shard was taken away while the application's thread was too busy to be notified.
+ * - `stopped`: The node has stopped.
+ */
+export type OwnershipEnd = 'released' | 'leaseLost' | 'moved' | 'stopped';
+
+/** The shards that this node has stopped serving without a graceful release. */
+export interface ShardLoss {
+  readonly shards: readonly LostShard[];
+  readonly reason: Exclude<OwnershipEnd, 'released'>;
 }
 
 export interface ShardHooks {
@@ -82,6 +108,13 @@ export interface ShardHooks {
    * are served immediately.
    */
   readonly onAcquire?: (acquisition: ShardAcquisition) => Promise<void>;
+  /**
+   * Called as soon as this node stops serving shards without a graceful release, even if it is cut off from the
+   * cluster. Stop all work on the shards, because nothing waits for this hook. If the shards then move, `onRelease`
+   * follows when the node learns of it. If the lease is renewed first, the node serves them again with the same epoch,
+   * and `onAcquire` is not called. Default: only the ownerships' signals report the loss.
+   */
+  readonly onLost?: (loss: ShardLoss) => void;
   /** If true, `owns` reports new shards as owned immediately, while `onAcquire` is still running. Default: false. */
   readonly servesBeforeAcquired?: boolean;
 }
@@ -95,6 +128,24 @@ export class HookOverError extends FunkError {
 
   constructor(reason: HookEnd) {
     super(`this hook call was cancelled: ${reason}`);
+    this.reason = reason;
+  }
+}
+
+const OWNERSHIP_ENDS: Readonly<Record<OwnershipEnd, string>> = {
+  released: 'it was released',
+  leaseLost: "the node's lease has expired",
+  moved: 'it has moved',
+  stopped: 'the node has stopped',
+};
+
+/** The abort reason of an ownership's signal. */
+export class OwnershipEndedError extends FunkError {
+  readonly code = 'FUNK_OWNERSHIP_ENDED';
+  readonly reason: OwnershipEnd;
+
+  constructor(reason: OwnershipEnd) {
+    super(`this node no longer serves the shard: ${OWNERSHIP_ENDS[reason]}`);
     this.reason = reason;
   }
 }

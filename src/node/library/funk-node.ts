@@ -43,6 +43,7 @@ import {
   type ShardReadings,
   shardReadings,
 } from './shard-api.ts';
+import { Ownerships } from '../ownerships.ts';
 import { ThreadNode } from '../thread/thread-node.ts';
 
 /** The timeout for closing the key-value store's sessions. Sessions that stay open expire after an hour. */
@@ -87,6 +88,7 @@ export class FunkNode implements AsyncDisposable {
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
+  #ownerships: Ownerships | undefined;
   #streams: NodeStreams | undefined;
   /** The ID is cached because it never changes, and reading it from the node's thread takes tens of microseconds. */
   #id: NodeId | undefined;
@@ -303,13 +305,13 @@ export class FunkNode implements AsyncDisposable {
   /**
    * Checks whether this node is serving `shard` at this moment. If so, it returns the fencing token, which you should
    * include in your writes to external storage. Otherwise, it returns undefined. The process may be paused right after
-   * the call, and only the token protects against that.
+   * the call, and only the token protects against that. The result's `signal` is aborted when the ownership ends.
    *
    * Use `shardOfString` to compute a key's shard. A shard number that is out of range for the map has no owner.
    * @throws {InvalidArgumentError} if `shard` is not a non-negative integer.
    */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined {
-    return checkOwnership(this.#runner?.handle, shard, of);
+    return checkOwnership(this.#runner?.handle, this.#ownerships, shard, of);
   }
 
   /**
@@ -322,7 +324,10 @@ export class FunkNode implements AsyncDisposable {
     return ownerOfKey(this.#runner?.handle?.view().shardMap, key);
   }
 
-  readonly shards: ShardReadings = shardReadings(() => this.#runner?.handle);
+  readonly shards: ShardReadings = shardReadings(
+    () => this.#runner?.handle,
+    () => this.#ownerships,
+  );
 
   /** User events and queries. Its methods throw {@link NotRunningError} before `start`. */
   readonly gossip: NodeGossip = new NodeGossip(() => this.handle);
@@ -421,11 +426,15 @@ export class FunkNode implements AsyncDisposable {
 
   async #makeRunner(): Promise<NodeRunner> {
     const { logger } = this.#hooks;
+    const ownerships = new Ownerships(this.#hooks);
+    this.#ownerships = ownerships;
     const hooks: NodeRunnerHooks = {
       ...(logger !== undefined && { logger: guardLogger(logger) }),
-      ...hookCalls(this.#hooks),
+      ...hookCalls(this.#hooks, ownerships),
+      ownerships,
       onReloadRequested: () => this.reload(),
       onEvent: (event) => {
+        ownerships.onEvent(event);
         for (const listener of this.#listeners) callListener(listener, event);
       },
     };

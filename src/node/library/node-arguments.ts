@@ -32,6 +32,7 @@ export const HOOKS: Check = fields({
   onReload: optional(callback),
   onRelease: optional(callback),
   onAcquire: optional(callback),
+  onLost: optional(callback),
   servesBeforeAcquired: optional(booleanValue),
 });
 

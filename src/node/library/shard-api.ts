@@ -4,6 +4,7 @@ import type { NodeId, ShardId } from '../../model/ids.ts';
 import { ShardKeyError, shardOfBytes, shardOfInteger, shardOfString } from '../../model/shard-functions.ts';
 import { type Ownership, type ShardMap, slotOf, standbysOf } from '../../model/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import type { Ownerships } from '../ownerships.ts';
 
 export interface ShardNumbering {
   /**
@@ -35,7 +36,10 @@ export interface ShardReadings {
 export type ShardKey = string | Uint8Array | number | bigint;
 
 /** Creates the shard API for a node. `getHandle` returns undefined until the node has started. */
-export function shardReadings(getHandle: () => NodeHandle | undefined): ShardReadings {
+export function shardReadings(
+  getHandle: () => NodeHandle | undefined,
+  getOwnerships: () => Ownerships | undefined,
+): ShardReadings {
   const getMap = (): ShardMap | undefined => getHandle()?.view().shardMap;
   return {
     ownerOf: (shard, of) => {
@@ -50,7 +54,7 @@ export function shardReadings(getHandle: () => NodeHandle | undefined): ShardRea
       const slot = map === undefined ? undefined : slotOf(map, shard, of?.shardCount);
       return map === undefined || slot === undefined ? [] : standbysOf(map, slot).map(({ node }) => node);
     },
-    owns: (shard, of) => checkOwnership(getHandle(), shard, of),
+    owns: (shard, of) => checkOwnership(getHandle(), getOwnerships(), shard, of),
     get count() {
       return getMap()?.shardCount ?? 0;
     },
@@ -77,6 +81,7 @@ function shardOfKey(key: ShardKey, shardCount: number): ShardId {
 /** Checks whether the node is currently serving a shard in the given numbering. */
 export function checkOwnership(
   handle: NodeHandle | undefined,
+  ownerships: Ownerships | undefined,
   shard: number,
   of?: ShardNumbering,
 ): Ownership | undefined {
@@ -92,5 +97,6 @@ export function checkOwnership(
   // different shard.
   const after = handle.view().shardMap;
   const isSame = after?.shardCount === before?.shardCount && after?.nextShardCount === before?.nextShardCount;
-  return isSame ? { ...ownership, shard: shard as ShardId } : undefined;
+  if (!isSame) return undefined;
+  return slot === shard ? ownership : ownerships?.ofNext(shard as ShardId, ownership.epoch);
 }

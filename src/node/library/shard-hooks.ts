@@ -14,6 +14,7 @@ import {
   type ReleasedShard,
   type ShardHooks,
 } from '../../model/ports/shard-hooks.ts';
+import type { Ownerships } from '../ownerships.ts';
 
 /** Returns the reason why a call's signal was aborted. */
 export function hookEndOf(signal: AbortSignal): HookEnd {
@@ -21,7 +22,10 @@ export function hookEndOf(signal: AbortSignal): HookEnd {
 }
 
 /** Returns the functions that a `NodeRunner` calls. */
-export function hookCalls({ onRelease, onAcquire, servesBeforeAcquired }: ShardHooks): {
+export function hookCalls(
+  { onRelease, onAcquire, servesBeforeAcquired }: ShardHooks,
+  ownerships: Ownerships,
+): {
   readonly onRelease?: (call: ReleaseCall) => Promise<readonly ShardState[]>;
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
   readonly servesBeforeAcquired?: boolean;
@@ -33,10 +37,14 @@ export function hookCalls({ onRelease, onAcquire, servesBeforeAcquired }: ShardH
         const handOver = (shard: ShardId, state: Uint8Array): void => states.put(shard, state);
         const shards = call.shards.map(({ shard }) => shard);
         await onRelease(shards, call.deadlineMs, { ...call, handOver });
+        // If the release was canceled, the shards have resumed or another release covers them.
+        if (!call.signal.aborted || hookEndOf(call.signal) === 'lost') ownerships.onReleased(call.shards);
         return states.states();
       },
     }),
-    ...(onAcquire !== undefined && { onAcquire: async (call: AcquireCall) => await onAcquire(call) }),
+    ...(onAcquire !== undefined && {
+      onAcquire: async (call: AcquireCall) => await onAcquire({ ...call, signal: ownerships.acquisitionSignal(call) }),
+    }),
     ...(servesBeforeAcquired !== undefined && { servesBeforeAcquired }),
   };
 }

@@ -97,6 +97,7 @@ export class OwnershipReader {
   readonly #clock: ReadableClock;
   readonly #number: NumberInWords = new NumberInWords();
   #isCallFlagSet = false;
+  #isCallFlagKept = false;
 
   /** The monotonic time of `clock` must not be behind the writer's. See `ThreadClock`. */
   constructor(memory: SharedArrayBuffer, clock: ReadableClock) {
@@ -105,7 +106,7 @@ export class OwnershipReader {
   }
 
   /** Checks whether the node is currently serving `shard` (O-1, O-2). */
-  owns(shard: ShardId): Ownership | undefined {
+  owns(shard: ShardId): Pick<Ownership, 'shard' | 'epoch'> | undefined {
     if (!Number.isInteger(shard) || shard < 0 || shard >= SHARDS_MAX) return undefined;
     if (!this.#isCallFlagSet) this.#setCallFlag();
     for (let tries = 0; tries < TRIES_MAX; tries++) {
@@ -126,6 +127,26 @@ export class OwnershipReader {
     return undefined;
   }
 
+  /** Returns the time until the lease expires, which is not positive if there is no lease. */
+  leaseLeftMs(): number {
+    for (let tries = 0; tries < TRIES_MAX; tries++) {
+      const sequence = Atomics.load(this.#words, SEQUENCE);
+      const until = this.#number.read(this.#words, UNTIL);
+      const ahead = this.#number.read(this.#words, AHEAD);
+      if (sequence % 2 !== 0) Atomics.wait(this.#words, SEQUENCE, sequence, 1);
+      else if (Atomics.load(this.#words, SEQUENCE) === sequence)
+        return until - this.#clock.monotonic() - jumpBeyond(this.#clock, ahead);
+    }
+    return 0;
+  }
+
+  /** Makes every future release wait for the application's thread, so that its signals are aborted first. */
+  keepCallFlag(): void {
+    this.#isCallFlagKept = true;
+    this.#isCallFlagSet = true;
+    Atomics.store(this.#words, OWNS_CALLED, 1);
+  }
+
   /**
    * Sets the `OWNS_CALLED` flag until the next `setImmediate` callback, which runs after all synchronous work that
    * follows the call.
@@ -134,6 +155,7 @@ export class OwnershipReader {
     this.#isCallFlagSet = true;
     Atomics.store(this.#words, OWNS_CALLED, 1);
     setImmediate(() => {
+      if (this.#isCallFlagKept) return;
       this.#isCallFlagSet = false;
       Atomics.store(this.#words, OWNS_CALLED, 0);
     }).unref();

@@ -19,6 +19,9 @@ import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../../api/node-handle.ts';
 import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../../api/node-requests.ts';
 import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
+import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
+import type { Timer } from '../../model/ports/timers.ts';
+import { Ownerships } from '../ownerships.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
 import type { SyncResponse, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
@@ -66,15 +69,31 @@ export class ThreadNodeHandle extends NodeHandle {
    */
   #seen = 0;
   #isOver = false;
+  readonly #ownerships: Ownerships;
+  /** Whether the application uses signals or `onLost`, in which case this thread times the lease itself. */
+  #isWatched = false;
+  #isStopping = false;
+  #leaseTimer: Timer | undefined;
   #lastEvent: NodeEvent | undefined;
 
-  constructor(link: ThreadLink, { view, stats }: ViewAndStats) {
+  constructor(link: ThreadLink, { view, stats }: ViewAndStats, ownerships: Ownerships = new Ownerships()) {
     super();
     this.#link = link;
     this.#clock = link.clock;
     this.#ownership = new OwnershipReader(link.memory.ownership, this.#clock);
     this.#views.take(view);
     this.#stats = stats;
+    this.#ownerships = ownerships;
+    ownerships.attach({
+      servedEpoch: (slot) => this.#ownership.owns(slot)?.epoch,
+      isStopping: () => this.#isStopping,
+      onWatched: () => {
+        if (this.#isWatched) return;
+        this.#isWatched = true;
+        this.#ownership.keepCallFlag();
+        this.#checkLeaseIn(this.#ownership.leaseLeftMs());
+      },
+    });
   }
 
   view(): NodeView {
@@ -102,7 +121,28 @@ export class ThreadNodeHandle extends NodeHandle {
   }
 
   owns(shard: ShardId): Ownership | undefined {
-    return this.#isOver ? undefined : this.#ownership.owns(shard);
+    const served = this.#isOver ? undefined : this.#ownership.owns(shard);
+    if (served === undefined) return undefined;
+    if (this.#isWatched && this.#leaseTimer === undefined) this.#checkLease();
+    return this.#ownerships.of(shard, served.epoch);
+  }
+
+  /** Detects the lease's expiry without the node's thread, which cannot report it while it is stalled. */
+  #checkLease(): void {
+    this.#leaseTimer = undefined;
+    if (this.#isOver) return;
+    const leftMs = this.#ownership.leaseLeftMs();
+    if (leftMs <= 0) {
+      this.#ownerships.onLeaseEnded();
+      return;
+    }
+    this.#ownerships.onLeaseValid();
+    this.#checkLeaseIn(leftMs);
+  }
+
+  #checkLeaseIn(ms: number): void {
+    this.#leaseTimer = SYSTEM_TIMERS.after(Math.max(1, Math.ceil(ms)), () => this.#checkLease());
+    this.#leaseTimer.keepAlive(false);
   }
 
   released(version: number, states: readonly ShardState[] = []): void {
@@ -159,6 +199,8 @@ export class ThreadNodeHandle extends NodeHandle {
 
   deliver(seq: number, event: NodeEvent): void {
     this.#seen = Math.max(this.#seen, seq);
+    if (event.kind === 'stateChanged') this.#isStopping = event.to === 'Stopping';
+    if (event.kind === 'leaseGained' && this.#isWatched && this.#leaseTimer === undefined) this.#checkLease();
     const isLast = event.kind === 'stopped';
     if (isLast) this.#lastEvent = event;
     for (const { listener, after } of this.#subscriptions) if (seq > after || isLast) callListener(listener, event);
@@ -179,6 +221,7 @@ export class ThreadNodeHandle extends NodeHandle {
   end(last: ViewAndStats | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
+    this.#leaseTimer?.cancel();
     if (last !== undefined) {
       this.#views.take(last.view);
       this.#stats = last.stats;

@@ -232,7 +232,7 @@ export class ThreadNode implements NodeRunner {
       post: (message: ToThread): void => this.#post(message),
       read: (syncRequest: SyncRequest) => this.#syncCalls?.ask(syncRequest),
     };
-    this.#handle = new ThreadNodeHandle(link, notice);
+    this.#handle = new ThreadNodeHandle(link, notice, this.#hooks.ownerships);
     this.#dataDir = notice.dataDir;
   }
 

@@ -16,7 +16,7 @@ import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { Ownership } from '../../model/shard-map.ts';
 import { OwnerSessions } from './owner-sessions.ts';
 import { HEADER_EPOCH, HEADER_SHARD } from '../../api/routing/route-headers.ts';
-import { type GrpcRoute, RoutedCall } from './routed-call.ts';
+import { type GrpcRoute, RoutedCall, SERVED_OWNERSHIPS } from './routed-call.ts';
 import { GRPC_ARGUMENTS } from './routing-arguments.ts';
 import type { ShardRouter } from './shard-router.ts';
 
@@ -152,13 +152,22 @@ export class GrpcRouting implements Disposable {
 }
 
 /**
- * Returns the shard and fencing token of a routed call. Pass `call.metadata` from within the handler. Returns undefined
- * for methods that are not routed.
+ * Returns the shard, fencing token and signal of a routed call. Pass `call.metadata` from within the handler.
+ * Returns undefined for methods that are not routed.
  */
 export function servedOwnership(metadata: Metadata): Ownership | undefined {
   checkCall({ metadata: fields({ get: callback }) }, metadata);
+  const served = SERVED_OWNERSHIPS.get(metadata);
+  if (served !== undefined) return served;
+  // A copy of the metadata still has the headers, but cannot be traced back to its call.
   const shard = metadata.get(HEADER_SHARD)[0];
   const epoch = metadata.get(HEADER_EPOCH)[0];
   if (shard === undefined || epoch === undefined) return undefined;
-  return { shard: Number(shard) as ShardId, epoch: Number(epoch) as LogIndex };
+  const get = (): never => {
+    throw new InvalidArgumentError(
+      "metadata: the signal is available only from the call's own metadata, not from a copy",
+    );
+  };
+  const ownership = { shard: Number(shard) as ShardId, epoch: Number(epoch) as LogIndex };
+  return Object.defineProperty(ownership, 'signal', { get }) as Ownership;
 }

@@ -39,6 +39,10 @@ import {
 } from '../../api/routing/route-headers.ts';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { type Here, forRetry, retryBackoffMs, type RouteAsk, type ShardRouter } from './shard-router.ts';
+import type { Ownership } from '../../model/shard-map.ts';
+
+/** The ownership under which each call is served, keyed by the metadata that its handler receives. */
+export const SERVED_OWNERSHIPS: WeakMap<Metadata, Ownership> = new WeakMap();
 
 /** A routed method. */
 export interface GrpcRoute {
@@ -293,6 +297,7 @@ export class RoutedCall extends ServerInterceptingCall {
     // Overwrite the caller's values, so that the handler can trust these headers.
     metadata.set(HEADER_SHARD, String(served.ownership.shard));
     metadata.set(HEADER_EPOCH, String(served.ownership.epoch));
+    SERVED_OWNERSHIPS.set(metadata, served.ownership);
     this.#notifyHandler(() => this.#listener?.onReceiveMetadata(metadata));
   }
 

@@ -95,6 +95,13 @@ describe('error handling in gRPC routing', { timeout: 60_000 }, () => {
     assert.deepEqual([answer['grpc-status'], answer['grpc-message'], answer.date], ['99', 'shop.test+a+b', 'today']);
   });
 
+  it("gives the owner's handler the ownership's signal", async (t) => {
+    const { owner, client } = await grpcPair(t);
+    owner.handlers.say = ({ metadata }, callback) =>
+      callback(null, owner.echo(metadata, `aborted: ${servedOwnership(metadata)?.signal.aborted}`));
+    assert.equal((await client.say(1, 'hello')).echo?.text, 'aborted: false');
+  });
+
   it('gives an unrouted method no fencing token, even if the caller supplies one', async (t) => {
     const { client } = await grpcPair(t);
     const metadata = new Metadata();

@@ -1,0 +1,240 @@
+/**
+ * Tracks the ownerships that the application holds, and notifies it when they end (docs/ownership.md section 9). It
+ * runs in the application's thread. If the node has its own thread, events arrive later than the results of `owns`, so
+ * a signal may be aborted although the shard is served again. The next call to `owns` then returns a new ownership.
+ */
+import { setMaxListeners } from 'node:events';
+import { callGuarded } from '../api/guarded-calls.ts';
+import type { LogIndex, ShardId } from '../model/ids.ts';
+import type { NodeEvent } from '../model/node-event.ts';
+import {
+  type AcquireCall,
+  HookOverError,
+  type LostShard,
+  OwnershipEndedError,
+  type ShardHooks,
+  type ShardLoss,
+} from '../model/ports/shard-hooks.ts';
+import type { Ownership, ShardMap } from '../model/shard-map.ts';
+
+/** The node that serves the shards. */
+export interface OwnershipHost {
+  /** Returns the epoch under which the node is serving the shard at this moment, if it is. */
+  servedEpoch(slot: ShardId): LogIndex | undefined;
+  isStopping(): boolean;
+  /** Called when the application starts to depend on notifications, by using a signal or the `onLost` hook. */
+  onWatched?(): void;
+}
+
+/** One ownership. Its signal is created on first use, because most callers only need the epoch. */
+class Tenure {
+  readonly ownership: Ownership;
+  /** Another tenure of the same shard, which was handed out under the shard's number during a resize. */
+  twin: Tenure | undefined;
+  #controller: AbortController | undefined;
+  #ended: OwnershipEndedError | undefined;
+
+  constructor(shard: ShardId, epoch: LogIndex, onWatched: () => void) {
+    const get = (): AbortSignal => {
+      if (this.#controller === undefined) {
+        this.#controller = new AbortController();
+        // All requests for the shard share this signal.
+        setMaxListeners(0, this.#controller.signal);
+        if (this.#ended === undefined) onWatched();
+        else this.#controller.abort(this.#ended);
+      }
+      return this.#controller.signal;
+    };
+    // The signal is not enumerable, so an ownership can still be compared, logged and cloned as plain data.
+    this.ownership = Object.defineProperty({ shard, epoch }, 'signal', { get }) as Ownership;
+  }
+
+  end(error: OwnershipEndedError): void {
+    this.#ended ??= error;
+    this.#controller?.abort(error);
+    this.twin?.end(error);
+  }
+}
+
+/** A call to `onAcquire`, with the number of its shards that the node still has. */
+interface Acquisition {
+  readonly controller: AbortController;
+  left: number;
+}
+
+export class Ownerships {
+  readonly #hooks: Pick<ShardHooks, 'onLost' | 'onRelease'>;
+  readonly #tenures: Map<ShardId, Tenure> = new Map();
+  /** The tenures in the new numbering during a resize, keyed by their number in it. */
+  readonly #nextTenures: Map<ShardId, Tenure> = new Map();
+  /** The epoch of each slot that has started and has not been released. It is kept only for `onLost`. */
+  #assigned: Map<ShardId, LogIndex> = new Map();
+  #acquisitions: Map<ShardId, Acquisition> = new Map();
+  #numbering: Pick<ShardMap, 'shardCount' | 'nextShardCount'> = { shardCount: 0 };
+  #host: OwnershipHost | undefined;
+  #hasLease = false;
+  readonly #onWatched = (): void => this.#host?.onWatched?.();
+
+  constructor(hooks: Pick<ShardHooks, 'onLost' | 'onRelease'> = {}) {
+    this.#hooks = hooks;
+  }
+
+  attach(host: OwnershipHost): void {
+    this.#host = host;
+    if (this.#hooks.onLost !== undefined) this.#onWatched();
+  }
+
+  /** Returns the ownership of a shard that the node is serving under `epoch`. */
+  of(shard: ShardId, epoch: LogIndex): Ownership {
+    return this.#findOrStart(this.#tenures, shard, epoch);
+  }
+
+  /** Works like `of`, for a shard in the new numbering during a resize. */
+  ofNext(shard: ShardId, epoch: LogIndex): Ownership {
+    return this.#findOrStart(this.#nextTenures, shard, epoch);
+  }
+
+  onEvent(event: NodeEvent): void {
+    if (event.kind === 'leaseGained') this.#hasLease = true;
+    else if (event.kind === 'leaseLost') this.onLeaseEnded();
+    else if (event.kind === 'shardsStarted') this.#onStarted(event.shards, event.epoch);
+    else if (event.kind === 'shardsReleasing') this.#onReleasing(event.shards, event.epochs);
+    else if (event.kind === 'shardMapChanged') this.#renumber(event.map);
+    else if (event.kind === 'eventsForgotten') this.#revalidate();
+    else if (event.kind === 'stopped') this.#onStopped();
+  }
+
+  /** Called when the lease is known to be valid, which the events do not report if it was renewed just in time. */
+  onLeaseValid(): void {
+    this.#hasLease = true;
+  }
+
+  onLeaseEnded(): void {
+    const isIdle = this.#tenures.size + this.#nextTenures.size + this.#assigned.size === 0;
+    if (isIdle) this.#hasLease = false;
+    else this.#endAll(this.#host?.isStopping() === true ? 'stopped' : 'leaseLost');
+  }
+
+  /** Ends the ownership of shards that the application has finished releasing. */
+  onReleased(shards: readonly LostShard[]): void {
+    this.#end(shards, new OwnershipEndedError('released'));
+  }
+
+  /** Returns a signal for `onAcquire` that, unlike the call's own signal, remains in effect after the hook resolves. */
+  acquisitionSignal({ shards, signal }: AcquireCall): AbortSignal {
+    const acquisition = { controller: new AbortController(), left: shards.length };
+    for (const { shard } of shards) this.#acquisitions.set(shard, acquisition);
+    const abort = (): void => acquisition.controller.abort(signal.reason);
+    if (signal.aborted) abort();
+    else signal.addEventListener('abort', abort, { once: true });
+    return acquisition.controller.signal;
+  }
+
+  #findOrStart(tenures: Map<ShardId, Tenure>, shard: ShardId, epoch: LogIndex): Ownership {
+    const known = tenures.get(shard);
+    if (known?.ownership.epoch === epoch) return known.ownership;
+    const tenure = new Tenure(shard, epoch, this.#onWatched);
+    tenures.set(shard, tenure);
+    known?.end(new OwnershipEndedError('moved'));
+    return tenure.ownership;
+  }
+
+  #onStarted(slots: readonly ShardId[], epoch: LogIndex): void {
+    if (this.#hooks.onLost !== undefined) for (const slot of slots) this.#assigned.set(slot, epoch);
+  }
+
+  #onReleasing(slots: readonly ShardId[], epochs: readonly LogIndex[]): void {
+    for (const slot of slots) {
+      const acquisition = this.#acquisitions.get(slot);
+      if (acquisition === undefined) continue;
+      this.#acquisitions.delete(slot);
+      acquisition.left -= 1;
+      if (acquisition.left === 0) acquisition.controller.abort(new HookOverError('lost'));
+    }
+    if (this.#hooks.onRelease === undefined)
+      this.onReleased(slots.map((shard, i) => ({ shard, epoch: epochs[i] as LogIndex })));
+  }
+
+  #end(shards: readonly LostShard[], error: OwnershipEndedError): void {
+    const { shardCount, nextShardCount } = this.#numbering;
+    for (const { shard: slot, epoch } of shards) {
+      if (this.#assigned.get(slot) === epoch) this.#assigned.delete(slot);
+      endTenure(this.#tenures, { shard: slot, epoch }, error);
+      if (nextShardCount !== undefined && slot >= shardCount)
+        endTenure(this.#nextTenures, { shard: (slot - shardCount) as ShardId, epoch }, error);
+    }
+  }
+
+  #endAll(reason: ShardLoss['reason']): void {
+    const tenures = [...this.#tenures.values(), ...this.#nextTenures.values()];
+    const hadLease = this.#hasLease;
+    this.#hasLease = false;
+    this.#tenures.clear();
+    this.#nextTenures.clear();
+    const error = new OwnershipEndedError(reason);
+    for (const tenure of tenures) tenure.end(error);
+    if (hadLease) this.#reportLoss(listShards(this.#assigned), reason);
+  }
+
+  #onStopped(): void {
+    this.#endAll('stopped');
+    this.#assigned.clear();
+    const over = new HookOverError('stopped');
+    for (const { controller } of new Set(this.#acquisitions.values())) controller.abort(over);
+    this.#acquisitions.clear();
+  }
+
+  /** Catches up after events were dropped, by comparing what is tracked with what the node is serving. */
+  #revalidate(): void {
+    const { shardCount, nextShardCount = 0 } = this.#numbering;
+    const tracked = new Map(this.#assigned);
+    for (const [slot, { ownership }] of this.#tenures) tracked.set(slot, ownership.epoch);
+    const lost = listShards(tracked).filter(({ shard, epoch }) => this.#host?.servedEpoch(shard) !== epoch);
+    this.#end(lost, new OwnershipEndedError('moved'));
+    for (let slot = 0 as ShardId; slot < shardCount + nextShardCount; slot++) {
+      const epoch = this.#host?.servedEpoch(slot);
+      if (epoch === undefined) continue;
+      this.#hasLease = true;
+      this.#onStarted([slot], epoch);
+    }
+    this.#reportLoss(lost, 'moved');
+  }
+
+  #reportLoss(shards: readonly LostShard[], reason: ShardLoss['reason']): void {
+    if (shards.length > 0) callGuarded(() => this.#hooks.onLost?.({ shards, reason }));
+  }
+
+  /** Follows the end of a resize, after which the shards of the new numbering occupy the first slots. */
+  #renumber({ shardCount, nextShardCount }: ShardMap): void {
+    const before = this.#numbering;
+    this.#numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
+    if (before.nextShardCount !== shardCount) return;
+    this.#assigned = shiftSlots(this.#assigned, before.shardCount);
+    this.#acquisitions = shiftSlots(this.#acquisitions, before.shardCount);
+    for (const [shard, tenure] of this.#nextTenures) {
+      const known = this.#tenures.get(shard);
+      if (known === undefined) this.#tenures.set(shard, tenure);
+      else known.twin = tenure;
+    }
+    this.#nextTenures.clear();
+  }
+}
+
+function endTenure(tenures: Map<ShardId, Tenure>, { shard, epoch }: LostShard, error: OwnershipEndedError): void {
+  const tenure = tenures.get(shard);
+  if (tenure === undefined || tenure.ownership.epoch > epoch) return;
+  tenures.delete(shard);
+  tenure.end(error);
+}
+
+function listShards(epochs: ReadonlyMap<ShardId, LogIndex>): LostShard[] {
+  return Array.from(epochs, ([shard, epoch]) => ({ shard, epoch }));
+}
+
+/**
+ * Moves the entries of the new numbering to the front. The old numbering has been released by now, so an entry below
+ * `by` belongs to a shard that started with the new map and already has its final slot.
+ */
+function shiftSlots<Value>(bySlot: ReadonlyMap<ShardId, Value>, by: number): Map<ShardId, Value> {
+  return new Map(Array.from(bySlot, ([slot, value]) => [(slot < by ? slot : slot - by) as ShardId, value]));
+}

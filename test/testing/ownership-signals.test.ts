@@ -1,0 +1,105 @@
+/** Tests how an application learns that it has lost shards (ownership.md section 9). */
+import assert from 'node:assert/strict';
+import { describe, it, type TestContext } from 'node:test';
+import { type FunkNode, type Ownership, OwnershipEndedError, type ShardLoss } from '../../src/index.ts';
+import { startCluster, type TestCluster, type TestClusterOptions } from '../../src/testing.ts';
+import { until } from '../support/until.ts';
+
+const SHARDS = 12;
+
+async function start(t: TestContext, options: TestClusterOptions): Promise<TestCluster> {
+  const cluster = await startCluster({ nodeOptions: { shards: SHARDS }, ...options });
+  t.after(() => cluster.stop());
+  return cluster;
+}
+
+function listOwned(node: FunkNode, shardCount: number = SHARDS): Ownership[] {
+  return Array.from({ length: shardCount }, (_, shard) => node.owns(shard, { shardCount }) ?? []).flat();
+}
+
+function listEnds(ownerships: readonly Ownership[]): (string | undefined)[] {
+  return ownerships.map(({ signal: { reason } }) => (reason instanceof OwnershipEndedError ? reason.reason : reason));
+}
+
+describe("an ownership's signal", () => {
+  for (const role of ['leader', 'follower']) {
+    it(`is aborted on a ${role} that is cut off, before another node serves the shard`, async (t) => {
+      const losses = new Map<string, ShardLoss[]>();
+      const cluster = await start(t, {
+        setup: ({ id }) => ({ onLost: (loss) => void losses.set(id, [...(losses.get(id) ?? []), loss]) }),
+      });
+      const node = cluster.nodes.find((one) => (one === cluster.leader) === (role === 'leader')) ?? assert.fail();
+      const owned = listOwned(node);
+      const servedAtAbort: boolean[] = [];
+      for (const { shard, signal } of owned)
+        signal.onabort = () => servedAtAbort.push(cluster.nodes.some((one) => one.owns(shard)));
+      assert.equal(node.owns(owned[0]?.shard ?? -1), owned[0]);
+      losses.clear();
+      await cluster.partition(node);
+      assert.deepEqual(servedAtAbort, [false, false, false, false]);
+      assert.deepEqual(listEnds(owned), Array(4).fill('leaseLost'));
+      assert.deepEqual(losses.get(node.id), [{ shards: owned, reason: 'leaseLost' }]);
+      await cluster.heal();
+      assert.deepEqual(listEnds(listOwned(node)), Array(4).fill(undefined));
+      assert.equal(losses.get(node.id)?.length, 1);
+    });
+  }
+
+  it('is aborted at the end of a release, and only for the shards that move', async (t) => {
+    let owned: Ownership[] = [];
+    const during: unknown[] = [];
+    const cluster = await start(t, {
+      size: 1,
+      setup: () => ({ onRelease: async () => void during.push(...listEnds(owned)) }),
+    });
+    const node = cluster.leader;
+    owned = listOwned(node);
+    await cluster.add();
+    assert.deepEqual(during, Array(SHARDS).fill(undefined));
+    assert.deepEqual(
+      listEnds(owned),
+      owned.map(({ shard }) => (node.owns(shard) ? undefined : 'released')),
+    );
+    assert.equal(listOwned(node).length, SHARDS / 2);
+  });
+
+  it('is aborted without a release hook, and when the node stops', async (t) => {
+    const cluster = await start(t, { size: 1 });
+    const node = cluster.leader;
+    const owned = listOwned(node);
+    await cluster.add();
+    await cluster.kill(node);
+    assert.deepEqual(listEnds(owned).sort(), [...Array(6).fill('released'), ...Array(6).fill('stopped')]);
+  });
+
+  it('outlives the end of a resize if its shard does', async (t) => {
+    const cluster = await start(t, { size: 1 });
+    const node = cluster.leader;
+    await node.handle.configureShards({ resize: { kind: 'begin', to: 4 } });
+    await until(() => listOwned(node, 4).length === 4);
+    const [older, newer] = [listOwned(node), listOwned(node, 4)];
+    await node.handle.configureShards({ resize: { kind: 'done' } });
+    await until(() => node.shards.count === 4);
+    assert.deepEqual([listEnds(older), listEnds(newer)], [Array(SHARDS).fill('released'), Array(4).fill(undefined)]);
+    await cluster.add();
+    assert.deepEqual(
+      listEnds(newer),
+      newer.map(({ shard }) => (node.owns(shard) ? undefined : 'released')),
+    );
+  });
+});
+
+describe("onAcquire's signal", () => {
+  it('is aborted after the hook has resolved, when the last of its shards must be released', async (t) => {
+    const signals: AbortSignal[] = [];
+    const cluster = await start(t, {
+      size: 1,
+      setup: () => ({ onAcquire: async ({ signal }) => void signals.push(signal) }),
+    });
+    const node = cluster.leader;
+    await cluster.add();
+    assert.equal(signals[0]?.aborted, false);
+    await node.handle.drain();
+    assert.deepEqual([signals[0]?.reason.reason, signals[1]?.aborted], ['lost', false]);
+  });
+});
