@@ -4,6 +4,8 @@ import type { ClusterConfig } from '../core/cluster/config.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../core/liveness/config.ts';
 import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
 import type { Endpoint } from '../model/endpoint.ts';
+import { KV_REQUEST_BYTES_MAX } from '../wire/kv/limits.ts';
+import { effectiveRequestBytesMax } from './options/client.ts';
 import type { NodeConfig } from './node-config.ts';
 import { ConfigError } from './config-error.ts';
 import { RAFT_PROFILES } from '../core/raft/config.ts';
@@ -68,6 +70,9 @@ export function toClusterConfig(
     quotaBytes,
     capacityBytes: config.kind === 'voter' ? capacityBytes : undefined,
     autoCompaction: autoCompactionOf(config),
+    // The etcd API server enforces a lower limit, which must not apply to the node's own writes.
+    requestBytesMax: Math.max(KV_REQUEST_BYTES_MAX, effectiveRequestBytesMax(config)),
+    txnPartsMax: config.maxTxnOps,
     resultKeysMax: Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_KEY),
     requestPatienceMs: config.clusterRequestTimeout,
     ownsShards: config.wantsShards,

@@ -19,7 +19,7 @@ import {
   readOption,
 } from './option-table.ts';
 import { kindOf, openEndpoints, serviceProblems } from './service-node.ts';
-import { compactionProblems } from './options/client.ts';
+import { compactionProblems, requestSizeWarning } from './options/client.ts';
 import { quotaWarning } from './store-quota.ts';
 import { memoryLimit } from '../io/platform/memory-limit.ts';
 import { clusterProblems } from './options/cluster.ts';
@@ -164,7 +164,12 @@ export function configWarnings(
 ): string[] {
   const exposed = isSecured ? undefined : exposureWarning(config);
   const shardingWarnings = warnShardingConfig(toShardingConfig(config), RAFT_PROFILES[config.raftProfile].electionMs);
-  const others = [exposed, founderWarning(config), quotaWarning(config.quotaBackendBytes, memoryLimit())];
+  const others = [
+    exposed,
+    founderWarning(config),
+    quotaWarning(config.quotaBackendBytes, memoryLimit()),
+    requestSizeWarning(config),
+  ];
   return [...others.filter((text) => text !== undefined), ...shardingWarnings];
 }
 

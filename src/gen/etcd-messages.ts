@@ -260,19 +260,19 @@ export interface WatchCreateRequest {
   readonly progressNotify: boolean;
   readonly filters: readonly ('NOPUT' | 'NODELETE')[];
   readonly prevKv: boolean;
-  readonly watchId: number;
+  readonly watchId: string;
   readonly fragment: boolean;
 }
 
 export interface WatchCancelRequest {
-  readonly watchId: number;
+  readonly watchId: string;
 }
 
 export type WatchProgressRequest = Record<string, never>;
 
 export interface WatchResponse {
   readonly header?: ResponseHeader | undefined;
-  readonly watchId: number;
+  readonly watchId: string;
   readonly created: boolean;
   readonly canceled: boolean;
   readonly compactRevision: number;
@@ -721,10 +721,10 @@ export const FIELDS: Readonly<Record<keyof Messages, readonly string[]>> = {
   'etcdserverpb.CompactionRequest': ['1 revision int64', '2 physical bool'],
   'etcdserverpb.CompactionResponse': ['1 header etcdserverpb.ResponseHeader'],
   'etcdserverpb.WatchRequest': ['1 create_request ?etcdserverpb.WatchCreateRequest', '2 cancel_request ?etcdserverpb.WatchCancelRequest', '3 progress_request ?etcdserverpb.WatchProgressRequest'],
-  'etcdserverpb.WatchCreateRequest': ['1 key bytes', '2 range_end bytes', '3 start_revision int64', '4 progress_notify bool', '5 filters *etcdserverpb.WatchCreateRequest.FilterType', '6 prev_kv bool', '7 watch_id int64', '8 fragment bool'],
-  'etcdserverpb.WatchCancelRequest': ['1 watch_id int64'],
+  'etcdserverpb.WatchCreateRequest': ['1 key bytes', '2 range_end bytes', '3 start_revision int64', '4 progress_notify bool', '5 filters *etcdserverpb.WatchCreateRequest.FilterType', '6 prev_kv bool', '7 watch_id int64-text', '8 fragment bool'],
+  'etcdserverpb.WatchCancelRequest': ['1 watch_id int64-text'],
   'etcdserverpb.WatchProgressRequest': [],
-  'etcdserverpb.WatchResponse': ['1 header etcdserverpb.ResponseHeader', '2 watch_id int64', '3 created bool', '4 canceled bool', '5 compact_revision int64', '6 cancel_reason string', '7 fragment bool', '11 events *mvccpb.Event'],
+  'etcdserverpb.WatchResponse': ['1 header etcdserverpb.ResponseHeader', '2 watch_id int64-text', '3 created bool', '4 canceled bool', '5 compact_revision int64', '6 cancel_reason string', '7 fragment bool', '11 events *mvccpb.Event'],
   'etcdserverpb.LeaseGrantRequest': ['1 TTL int64', '2 ID int64-text'],
   'etcdserverpb.LeaseGrantResponse': ['1 header etcdserverpb.ResponseHeader', '2 ID int64-text', '3 TTL int64', '4 error string'],
   'etcdserverpb.LeaseRevokeRequest': ['1 ID int64-text'],

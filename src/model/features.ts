@@ -10,8 +10,9 @@ import type { NodeId } from './ids.ts';
  * The names of the features. `store` covers etcd client requests to the key-value store, including history, leases and
  * nested transactions. `pause` covers pausing voluntary shard moves (pause.ts).
  * `large-store` lets the store grow beyond 512 MiB.
+ * `etcd-3.5` covers raised alarms, and requests that exceed etcd's default size and transaction limits.
  */
-export type FeatureName = 'store' | 'pause' | 'large-store';
+export type FeatureName = 'store' | 'pause' | 'large-store' | 'etcd-3.5';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -24,6 +25,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'store', number: 1, since: '0.2.0' },
   { name: 'pause', number: 2, since: '0.2.0' },
   { name: 'large-store', number: 3, since: '0.3.0' },
+  { name: 'etcd-3.5', number: 4, since: '0.3.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

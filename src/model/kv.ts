@@ -1,6 +1,7 @@
 /**
  * The types of the key-value store, used by callers and by the state machine. The store has the same semantics as etcd.
  */
+import type { Alarm } from './alarm.ts';
 
 /**
  * The revision of the whole store. It starts at 1, increases by one with every write that changes something, and stays
@@ -126,6 +127,8 @@ export interface StoreTransaction {
   readonly compares: readonly StoreCompare[];
   readonly success: readonly StoreOperation[];
   readonly failure: readonly StoreOperation[];
+  /** Set on an outermost transaction that exceeds the default operation limit, which older versions cannot read. */
+  readonly isLarge?: true;
 }
 
 export interface Lease {
@@ -242,4 +245,6 @@ export interface KvStats {
   /** The size that counts toward `bytesMax`. It includes the history if `--auto-compaction-retention` is set. */
   readonly chargedBytes?: number;
   readonly sessions: number;
+  /** The alarms that etcd clients have raised. It is absent if there are none. */
+  readonly alarms?: readonly Alarm[];
 }

@@ -2,6 +2,7 @@
  * The requests that etcd clients send to the key-value store, and the responses. `kv.ts` defines the operations and
  * results.
  */
+import type { AlarmChange } from './alarm.ts';
 import type { AuthChange, AuthView } from './auth.ts';
 import type { KeyRange, KvConsistency, KvEvent, KvRefusal, KvResult, LeaseId, Revision, StoreOperation } from './kv.ts';
 
@@ -21,13 +22,14 @@ export type StoreRequest =
   | { readonly kind: 'listLeases' }
   /** Computes a checksum of this node's keys up to a revision. 0 means the latest revision. */
   | { readonly kind: 'hash'; readonly revision: Revision }
+  | { readonly kind: 'changeAlarm'; readonly change: AlarmChange }
   | { readonly kind: 'changeAuth'; readonly change: AuthChange }
   /** Reads the authentication state, including every change that was acknowledged earlier. */
   | { readonly kind: 'readAuth' };
 
 export type StoreResult =
   | KvResult
-  /** The result of `compact`, `revokeLease` and `changeAuth`. */
+  /** The result of `compact`, `revokeLease`, `changeAlarm` and `changeAuth`. */
   | { readonly kind: 'done' }
   /**
    * The result of granting, renewing or reading a lease. `ttlSeconds` is the granted TTL, which may be longer than

@@ -7,6 +7,7 @@ import type { Cluster } from '../core/cluster/cluster.ts';
 import { present } from '../base/assert.ts';
 import type { Discovery } from '../servers/discovery/discovery.ts';
 import type { UserAccess } from '../servers/access/user-access.ts';
+import { effectiveRequestBytesMax } from '../config/options/client.ts';
 import { EtcdServer } from '../servers/etcd-api/etcd-server.ts';
 import { createManagementServer, type ManagementServer } from '../servers/management/server.ts';
 import type { HttpServer } from '../servers/metrics/http-server.ts';
@@ -413,8 +414,22 @@ export class LocalNode implements NodeRunner {
     const source = this.#metrics;
     const metrics = source && (() => source.render('text'));
     const [identity, admit] = [this.#secured?.identity, this.#connections.gate('etcd')];
+    const settings = {
+      requestBytesMax: effectiveRequestBytesMax(this.#config),
+      progressIntervalMs: this.#config.watchProgressNotifyInterval,
+    };
     const clients = await bindAny('client-endpoint', this.#config.endpoints.client, (endpoint) =>
-      EtcdServer.listen({ handle, store, access, endpoint, metrics, identity, failures: this.#failures, admit }),
+      EtcdServer.listen({
+        handle,
+        store,
+        access,
+        endpoint,
+        metrics,
+        identity,
+        failures: this.#failures,
+        admit,
+        ...settings,
+      }),
     );
     this.#closers.push(() => clients.close());
     return clients;

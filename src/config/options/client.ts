@@ -7,6 +7,14 @@ import type { AutoCompaction } from '../../model/kv.ts';
 import type { OptionKey } from '../option-table.ts';
 import { advertisedEndpoint, bindEndpoint, choice, countOrDuration, integerInRange } from '../option-values.ts';
 import {
+  KV_REQUEST_BYTES_MAX,
+  KV_TXN_PARTS_MAX,
+  LARGE_REQUEST_BYTES_MAX,
+  LARGE_TXN_PARTS_MAX,
+} from '../../wire/kv/limits.ts';
+import type { NodeConfig } from '../node-config.ts';
+import {
+  countOption,
   durationOption,
   type DurationOption,
   type EndpointOption,
@@ -45,6 +53,21 @@ export interface ClientOptions {
    * 100 ms to 10 min. Default: 4 s.
    */
   readonly clusterRequestTimeout?: DurationOption | undefined;
+  /**
+   * The maximum size of a request from an etcd client, in bytes. The minimum is 1,024, and values above 10 MiB are
+   * treated as 10 MiB. Default: 1,572,864 (1.5 MiB).
+   */
+  readonly maxRequestBytes?: number | undefined;
+  /**
+   * The maximum number of comparisons in a transaction from an etcd client, and of operations in each of its branches,
+   * from 1 to 65,536. Default: 128.
+   */
+  readonly maxTxnOps?: number | undefined;
+  /**
+   * The interval between progress notifications to idle etcd watches that request them. Accepts milliseconds or a
+   * duration string, from 100 ms to 1 day. Default: 10 min.
+   */
+  readonly watchProgressNotifyInterval?: DurationOption | undefined;
 }
 
 export interface CompactionValues {
@@ -60,6 +83,10 @@ export interface ClientValues extends CompactionValues {
   readonly quotaBackendBytes: number;
   /** The timeout in milliseconds. */
   readonly clusterRequestTimeout: number;
+  readonly maxRequestBytes: number;
+  readonly maxTxnOps: number;
+  /** The interval in milliseconds. */
+  readonly watchProgressNotifyInterval: number;
 }
 
 const RETENTION_MIN_MS = 1_000;
@@ -103,6 +130,22 @@ export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
     group: 'Data',
     text: 'how long a key-value request waits for a leader before the request fails',
   }),
+  maxRequestBytes: option(integerInRange(1_024, Number.MAX_SAFE_INTEGER).default(KV_REQUEST_BYTES_MAX), {
+    group: 'Data',
+    text: 'maximum size of a request from an etcd client; values above 10 MiB are treated as 10 MiB',
+    expected: 'a whole number of bytes, at least 1024',
+    valueName: 'bytes',
+    fallback: String(KV_REQUEST_BYTES_MAX),
+  }),
+  maxTxnOps: countOption([1, LARGE_TXN_PARTS_MAX], KV_TXN_PARTS_MAX, {
+    group: 'Data',
+    text: 'maximum number of operations in a transaction from an etcd client',
+  }),
+  watchProgressNotifyInterval: durationOption([100, 86_400_000], 600_000, {
+    group: 'Data',
+    text: 'interval between progress notifications to idle etcd watches that request them',
+    aliases: [{ name: 'experimental-watch-progress-notify-interval' }],
+  }),
 };
 
 function endpointOption(
@@ -122,4 +165,13 @@ export function autoCompactionOf(values: CompactionValues): AutoCompaction | und
   if (given === undefined) return undefined;
   if (typeof given === 'object') return { mode, retention: given.ms };
   return { mode, retention: mode === 'periodic' ? given * HOUR_MS : given };
+}
+
+export function effectiveRequestBytesMax({ maxRequestBytes }: NodeConfig): number {
+  return Math.min(maxRequestBytes, LARGE_REQUEST_BYTES_MAX);
+}
+
+export function requestSizeWarning({ maxRequestBytes }: NodeConfig): string | undefined {
+  if (maxRequestBytes <= LARGE_REQUEST_BYTES_MAX) return undefined;
+  return `--max-request-bytes is ${maxRequestBytes}, but requests are limited to ${LARGE_REQUEST_BYTES_MAX} bytes`;
 }

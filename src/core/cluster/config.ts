@@ -98,6 +98,10 @@ export interface ClusterConfig {
   readonly capacityBytes?: number | undefined;
   /** The history retention that this node enforces as the leader. Default: the policy in kv/history.ts. */
   readonly autoCompaction?: AutoCompaction | undefined;
+  /** The maximum size of an encoded write from this node's etcd clients. Default and minimum: 1.5 MiB. */
+  readonly requestBytesMax?: number | undefined;
+  /** The maximum number of operations in a transaction from this node's etcd clients. Default: 128. */
+  readonly txnPartsMax?: number | undefined;
   /**
    * The maximum number of keys that this node returns in one result. It also limits the number of leases that the node
    * grants as the leader. Default: 1,000,000.

@@ -20,6 +20,7 @@ import { ByteWriter } from '../../base/bytes.ts';
 import { inOneTurn, type Steps } from '../../base/steps.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { crc32c } from '../../base/crc32c.ts';
+import type { Alarm } from '../../model/alarm.ts';
 import type { AuthView } from '../../model/auth.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type {
@@ -37,6 +38,7 @@ import { writeLimits } from '../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX, KV_BYTES_MAX, KV_LARGE_BYTES_MAX, LEASE_SECONDS_MAX } from '../../wire/kv/limits.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
+import { changeAlarms, readAlarmsPart, writeAlarmsPart } from './alarms.ts';
 import { Auth, readAuthPart } from './auth.ts';
 import { type KvImage, readKvImage, writeKvImage } from './image.ts';
 import { FIRST_REVISION, KEY_OVERHEAD_BYTES, Keyspace } from './keyspace.ts';
@@ -61,6 +63,7 @@ export { KEY_OVERHEAD_BYTES, ResultLimits };
 /** A decoded image. */
 export interface RestoredKv extends KvImage {
   readonly auth: Auth;
+  readonly alarms?: readonly Alarm[];
 }
 
 /**
@@ -71,8 +74,9 @@ const STEP_MAX = 500;
 
 /** Reads an image in steps, for {@link Kv.replaceBy}. Throws {@link DecodeError}. */
 export function* readKv(bytes: Uint8Array): Steps<RestoredKv> {
-  const { auth, rest } = readAuthPart(bytes);
-  return { auth, ...(yield* readKvImage(rest, STEP_MAX)) };
+  const { alarms, rest: afterAlarms } = readAlarmsPart(bytes);
+  const { auth, rest } = readAuthPart(afterAlarms);
+  return { alarms, auth, ...(yield* readKvImage(rest, STEP_MAX)) };
 }
 
 /**
@@ -102,6 +106,7 @@ export class Kv {
   readonly watchers: Watchers = new Watchers(() => this.#keys);
   #retention: Retention = new Retention();
   #auth: Auth = new Auth();
+  #alarms: readonly Alarm[] = [];
   readonly #sessions: Sessions = new Sessions();
   readonly #quotaOverride: number | undefined;
   #timeMs = 0;
@@ -210,6 +215,11 @@ export class Kv {
     return this.#auth.view;
   }
 
+  /** The alarms that etcd clients have raised. */
+  get alarms(): readonly Alarm[] {
+    return this.#alarms;
+  }
+
   /** Whether old revisions can be read. */
   get keepsHistory(): boolean {
     return this.#retention.isOn;
@@ -256,6 +266,7 @@ export class Kv {
       writeLimits(out, this.#retention.limits);
     }
     if (this.#auth.isUsed) out.u32(this.#auth.sum);
+    writeAlarmsPart(out, this.#alarms);
     return crc32c(out.finish());
   }
 
@@ -269,6 +280,7 @@ export class Kv {
    */
   *imageSteps(out: ByteWriter, stepMax: number = STEP_MAX): Steps<void> {
     const retention = this.#isExtended ? this.#retention : undefined;
+    writeAlarmsPart(out, this.#alarms);
     if (this.#auth.isUsed) this.#auth.writePart(out);
     yield* writeKvImage(out, this.#keys, this.#sessions, { timeMs: this.#timeMs, retention, stepMax });
   }
@@ -287,7 +299,8 @@ export class Kv {
    * Replaces the whole state with the result of {@link readKv}. The store takes ownership of that object, so it must
    * not be reused.
    */
-  replaceBy({ auth, keys, timeMs, sessions, trace, retention }: RestoredKv): void {
+  replaceBy({ alarms = [], auth, keys, timeMs, sessions, trace, retention }: RestoredKv): void {
+    this.#alarms = alarms;
     this.#auth = auth;
     this.#keys = keys;
     this.#retention = retention;
@@ -297,6 +310,7 @@ export class Kv {
   }
 
   clear(): void {
+    this.#alarms = [];
     this.#auth = new Auth();
     this.#keys = new Keyspace();
     this.#retention = new Retention();
@@ -367,6 +381,12 @@ export class Kv {
         if (item.term !== term) return EMPTY_RESULT;
         for (const { id, remainingMs } of item.leases) keys.leases.setRemaining(id, remainingMs);
         return EMPTY_RESULT;
+      case 'alarm': {
+        const changed = changeAlarms(this.#alarms, item.change);
+        if (typeof changed === 'string') return invalid(changed);
+        this.#alarms = changed;
+        return EMPTY_RESULT;
+      }
       case 'auth': {
         const refusal = this.#auth.apply(item.change);
         return refusal === undefined ? EMPTY_RESULT : invalid(refusal);

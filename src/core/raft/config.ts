@@ -44,7 +44,7 @@ export const DEFAULT_RAFT_CONFIG: RaftConfig = {
   appendEntriesMax: 1024,
   inflightMessagesMax: 64,
   inflightBytesMax: 4 * 1024 * 1024,
-  commandBytesMax: 2 * 1024 * 1024,
+  commandBytesMax: 10.5 * 1024 * 1024,
   uncommittedBytesMax: 32 * 1024 * 1024,
   uncommittedEntriesMax: 20_000,
   unappliedBytesMax: 32 * 1024 * 1024,

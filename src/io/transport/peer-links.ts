@@ -35,8 +35,8 @@ const UNUSED_MS = 30_000;
 const SWEEP_MS = 250;
 /** The minimum interval between echoes from the receiver. It is well below `ECHO_TIMEOUT_MS`. */
 const ECHO_MS = 250;
-/** The maximum number of bytes queued per link. Further frames are dropped. */
-const QUEUED_BYTES_MAX = 8 * 1024 * 1024;
+/** The maximum number of bytes queued per link. Further frames are dropped. It exceeds the largest frame. */
+const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
 const LINKS_MAX = 4_096;
 /** The maximum time that a deferred frame waits for another frame to the same peer before it is sent. */
 const DEFER_MS = 2;

@@ -1,8 +1,10 @@
 /**
  * Implements etcd's Auth service. Users and roles are cluster-wide, and also apply to the management and HTTP ports.
  */
+import { compareBytes } from '../../base/bytes.ts';
 import type { AuthChange, AuthRole, AuthView, KeyPermission } from '../../model/auth.ts';
 import { BCRYPT_COST_MAX, BCRYPT_COST_MIN, isBcryptHash } from '../../model/bcrypt-hash.ts';
+import type { KeyRange } from '../../model/kv.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { EtcdError } from './etcd-error.ts';
 import { leaderMethod } from './leader-relay.ts';
@@ -98,6 +100,7 @@ export function authService(context: ServiceContext): Service {
     ...unary('/etcdserverpb.Auth/RoleGrantPermission', ({ name, perm }) => {
       if (perm === undefined) throw new EtcdError('invalidArgument', 'etcdserver: permission not given');
       const { key, rangeEnd, permType } = perm;
+      if (isEmptyRange(perm)) throw new EtcdError('invalidArgument', AUTH_ERRORS.rootIsNeeded);
       const allows = ALLOWED.find(([, type]) => type === permType)?.[0] ?? 'read';
       return change({ kind: 'grantPermission', role: name, permission: { allows, key, rangeEnd } });
     }),
@@ -105,6 +108,12 @@ export function authService(context: ServiceContext): Service {
       change({ kind: 'revokePermission', role, range: { key, rangeEnd } }),
     ),
   };
+}
+
+/** Returns whether a range cannot contain any key. */
+function isEmptyRange({ key, rangeEnd }: KeyRange): boolean {
+  if (rangeEnd.length === 0) return key.length === 0;
+  return compareBytes(key, rangeEnd) >= 0 && !(rangeEnd.length === 1 && rangeEnd[0] === 0);
 }
 
 function parseHashedPassword(base64: string): string {

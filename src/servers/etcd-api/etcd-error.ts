@@ -1,16 +1,21 @@
 /** Converts errors to gRPC statuses. etcd clients recognize errors by their messages. */
 import { DecodeError, FunkError } from '../../base/errors.ts';
-import { type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
+import { encodeStatusMessage, type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
+
+/** The trailer that explains an error. Clients compare the whole message, so nothing can be appended to it. */
+const REASON_TRAILER = 'funknode-reason';
+const REASON_LENGTH_MAX = 300;
 
 /** An error that a service throws to fail a call with a specific gRPC status. */
 export class EtcdError extends Error {
   readonly status: GrpcStatus;
 
-  constructor(code: keyof typeof STATUS, message: string) {
+  constructor(code: keyof typeof STATUS, message: string, reason?: string) {
     super(message);
     this.name = 'EtcdError';
-    this.status = { code: STATUS[code], message };
+    const trailers = reason && { [REASON_TRAILER]: encodeStatusMessage(reason.slice(0, REASON_LENGTH_MAX).trim()) };
+    this.status = { code: STATUS[code], message, ...(trailers && { trailers }) };
   }
 }
 

@@ -1,5 +1,4 @@
 /** The server for etcd clients, which serves gRPC and HTTP/1.1 on the same port. */
-import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import type { AccessControl, Logins } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
@@ -8,11 +7,13 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
-import type { StoreRequest } from '../../model/store-request.ts';
 import { GrpcServer } from '../../io/grpc/grpc-server.ts';
 import { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from './etcd-version.ts';
-import { createGateway, type Page } from './http/gateway.ts';
+import { healthMethods } from './health-service.ts';
+import { createGateway, type PageHandler } from './http/gateway.ts';
+import { healthPages } from './http/health-pages.ts';
+import { LeaderRequirement } from './leader-requirement.ts';
 import { ReplyHeader } from './reply-header.ts';
 import { guardedMethods } from './guarded-methods.ts';
 import { methodsOf } from './services.ts';
@@ -36,9 +37,12 @@ export interface EtcdServerOptions {
   readonly identity?: TlsIdentity | undefined;
   readonly failures: ContainedFailures;
   readonly admit: AdmitConnection;
+  readonly requestBytesMax: number;
+  /** The interval between progress notifications to an idle watch. */
+  readonly progressIntervalMs: number;
 }
 
-/** The events that can change the reply header. */
+/** The events that can change the reply header or the leader. */
 const HEADER_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>([
   'roleChanged',
   'leaderChanged',
@@ -54,23 +58,30 @@ export class EtcdServer {
   readonly #http: ReturnType<typeof createGateway>;
   readonly #unsubscribe: readonly (() => void)[];
 
-  private constructor({ handle, store, access, metrics, identity, failures, admit }: EtcdServerOptions) {
+  private constructor(options: EtcdServerOptions) {
+    const { handle, store, access, identity, failures, admit, requestBytesMax, progressIntervalMs } = options;
     const writer = new MessageWriter();
     const view = handle.view();
     const header = new ReplyHeader(view);
-    const methods = guardedMethods(
-      { handle, store, header, writer, logins: access, identity, leaderClients: new Map() },
-      access,
-      methodsOf,
-    );
+    const leader = new LeaderRequirement();
+    leader.update(view.leader !== undefined);
+    const context = { handle, store, header, writer, logins: access, identity, requestBytesMax, progressIntervalMs };
+    const guarded = guardedMethods({ ...context, leaderClients: new Map() }, access, methodsOf);
+    const methods = new Map([...leader.guard(guarded), ...healthMethods()]);
     this.#http = createGateway({
       methods,
-      pages: createPages(store, metrics),
+      pages: createPages(options),
+      requestBytesMax,
       access,
       identity,
       reportFailure: failures.reporter('etcd_http'),
     });
-    this.#grpc = new GrpcServer({ methods, http: this.#http, reportFailure: failures.reporter('etcd_grpc') });
+    this.#grpc = new GrpcServer({
+      methods,
+      http: this.#http,
+      limits: { requestBytes: requestBytesMax },
+      reportFailure: failures.reporter('etcd_grpc'),
+    });
     this.#listener = new TcpListener({
       admit,
       // HTTP/1.1 can be listed first, because gRPC clients offer only `h2`.
@@ -81,7 +92,10 @@ export class EtcdServer {
     this.#unsubscribe = [
       store.onTurn(() => this.#grpc.flush()),
       handle.subscribe(({ kind }) => {
-        if (HEADER_EVENTS.has(kind)) header.update(handle.view());
+        if (!HEADER_EVENTS.has(kind)) return;
+        const current = handle.view();
+        header.update(current);
+        leader.update(current.leader !== undefined);
       }),
     ];
   }
@@ -118,39 +132,10 @@ export class EtcdServer {
   }
 }
 
-/** As in etcd, the node is healthy if it can serve a linearizable read. */
-const HEALTH: StoreRequest = {
-  kind: 'store',
-  operation: { kind: 'range', key: utf8('health'), rangeEnd: EMPTY_BYTES, limit: 1, keysOnly: true, countOnly: true },
-  consistency: 'linearizable',
-};
-
-function createPages(
-  store: StoreAccess,
-  metrics: EtcdServerOptions['metrics'],
-): ReadonlyMap<string, () => Promise<Page>> {
-  const json = 'application/json';
-  const pages = new Map<string, () => Promise<Page>>([
-    [
-      '/version',
-      async () => ({
-        status: 200,
-        contentType: json,
-        body: JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_CLUSTER_VERSION }),
-      }),
-    ],
-    [
-      '/health',
-      () =>
-        new Promise((resolve) => {
-          store.ask(HEALTH, ({ kind }) => {
-            const isHealthy = kind === 'done';
-            const body = JSON.stringify({ health: String(isHealthy) });
-            resolve({ status: isHealthy ? 200 : 503, contentType: 'text/plain; charset=utf-8', body });
-          });
-        }),
-    ],
-  ]);
+function createPages({ handle, store, metrics }: EtcdServerOptions): ReadonlyMap<string, PageHandler> {
+  const body = JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_CLUSTER_VERSION });
+  const pages = new Map(healthPages({ handle, store }));
+  pages.set('/version', async () => ({ status: 200, contentType: 'application/json', body }));
   if (metrics !== undefined) pages.set('/metrics', async () => ({ status: 200, ...(await metrics()) }));
   return pages;
 }

@@ -7,11 +7,12 @@ import { type AccessControl, decide } from '../../api/access/access-control.ts';
 import { callerOf } from '../../api/access/forwarded-caller.ts';
 import type { Caller, ManagementRight, AccessRequirement } from '../../model/access.ts';
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
-import { STATUS } from '../../io/grpc/status.ts';
+import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { decodeMessage } from '../../wire/etcd/message-codec.ts';
-import { endWithError } from './etcd-error.ts';
+import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError, GuardedStore } from './guarded-store.ts';
 import { LeaseGrants } from './lease-grants.ts';
+import { OpenCalls } from './open-calls.ts';
 import type { ServiceContext } from './service.ts';
 
 /**
@@ -84,7 +85,11 @@ const LONG_RUNNING: readonly string[] = [
   '/v3electionpb.Election/Campaign',
   '/v3electionpb.Election/Observe',
 ];
-const SWEEP_THRESHOLD_MIN = 1_000;
+const NOW_ENFORCED: GrpcStatus = new EtcdError(
+  'unavailable',
+  'etcdserver: server stopped',
+  'authentication is now required',
+).status;
 /** The maximum number of callers whose guarded methods are cached for reuse. */
 const CALLERS_MAX = 1_000;
 
@@ -105,7 +110,12 @@ export function guardedMethods(
   const storesOfStreams: WeakMap<GrpcCall, GuardedStore> = new WeakMap();
   const plain = methodsOf({ ...context, storeFor: (call) => storesOfStreams.get(call) });
   const grants = new LeaseGrants();
-  const unchecked = new UncheckedCalls(access);
+  // Long-running calls that started before authentication was enforced are ended when it is enabled, which forces
+  // their clients to call again and be authenticated.
+  const unchecked = new OpenCalls();
+  access.onChange(() => {
+    if (access.isEnforced) unchecked.endAll(NOW_ENFORCED);
+  });
   let methodsByCaller: Map<string, GrpcMethods> = new Map();
   const methodsFor = (caller: Caller): GrpcMethods =>
     methodsOf({ ...context, store: new GuardedStore(context.store, access, caller, grants) });
@@ -189,42 +199,6 @@ export function guardedMethods(
         if (!isOpen) call.pause();
       },
     };
-  }
-}
-
-/**
- * Tracks long-running calls that started before authentication was enforced. They are terminated when it is enabled,
- * which forces their clients to call again and be authenticated.
- */
-class UncheckedCalls {
-  readonly #calls: Set<GrpcCall> = new Set();
-  /**
-   * The set size that triggers a sweep of finished calls. A sweep is needed because calls do not report when they
-   * finish.
-   */
-  #sizeMax: number = SWEEP_THRESHOLD_MIN;
-
-  constructor(access: AccessControl) {
-    access.onChange(() => {
-      if (access.isEnforced) this.#endAll();
-    });
-  }
-
-  add(call: GrpcCall): void {
-    this.#calls.add(call);
-    if (this.#calls.size <= this.#sizeMax) return;
-    for (const one of this.#calls) if (one.isOver) this.#calls.delete(one);
-    this.#sizeMax = 2 * this.#calls.size + SWEEP_THRESHOLD_MIN;
-  }
-
-  #endAll(): void {
-    for (const call of this.#calls) {
-      if (call.isOver) continue;
-      const { onCancel } = call;
-      call.end({ code: STATUS.unavailable, message: 'etcdserver: server stopped: authentication is now required' });
-      onCancel?.();
-    }
-    this.#calls.clear();
   }
 }
 

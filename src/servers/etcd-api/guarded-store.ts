@@ -196,6 +196,7 @@ function requirementsForRequest(request: StoreRequest): readonly AccessRequireme
     case 'store':
       return request === FRESH_READ ? KNOWN : permissionsForOperation(request.operation);
     case 'hash':
+    case 'changeAlarm':
     case 'changeAuth':
     case 'compact':
       return ADMIN;
@@ -233,6 +234,7 @@ const METHODS: Readonly<Record<Exclude<StoreRequest['kind'], 'store'>, string>> 
   readLease: 'etcdserverpb.Lease/LeaseTimeToLive',
   listLeases: 'etcdserverpb.Lease/LeaseLeases',
   hash: 'etcdserverpb.Maintenance/HashKV',
+  changeAlarm: 'etcdserverpb.Maintenance/Alarm',
   changeAuth: 'etcdserverpb.Auth',
   readAuth: 'etcdserverpb.Auth',
 };

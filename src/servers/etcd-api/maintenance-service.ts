@@ -1,25 +1,21 @@
 /** Implements etcd's Maintenance service. */
-import type { AlarmMember } from '../../gen/etcd-messages.ts';
-import { nodeIdOf } from '../../model/ids.ts';
-import { isShortOfSpace } from './alarms.ts';
+import type { AlarmRequest } from '../../gen/etcd-messages.ts';
+import type { Alarm } from '../../model/alarm.ts';
+import { activeAlarms, includesAlarm } from './alarms.ts';
 import { EtcdError } from './etcd-error.ts';
 import { ETCD_VERSION } from './etcd-version.ts';
-import { memberOf } from './members.ts';
+import { isLearner, memberOf } from './members.ts';
 import { asEtcdError } from './node-errors.ts';
 import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { sendSnapshot } from './maintenance-snapshot.ts';
-import { askStore } from './store-answers.ts';
+import { askStore, FRESH_READ } from './store-answers.ts';
 
 /** The size reported for an empty store. It counts the store's revision and limits as if they were one key. */
 const EMPTY_STORE_BYTES = 64;
 
 export function maintenanceService(context: ServiceContext): Service {
   const { handle, store, header } = context;
-  const alarms = (): AlarmMember[] => {
-    const { kv } = handle.stats();
-    return isShortOfSpace(kv) ? [{ memberID: etcdIdOf(handle.view().id), alarm: 'NOSPACE' }] : [];
-  };
   const hash = async (revision: number): Promise<{ hash: number; compactRevision: number; at: number }> => {
     const answer = await askStore(store, { kind: 'hash', revision }, 'hash');
     return { hash: answer.result.hash, compactRevision: answer.result.compacted, at: answer.revision };
@@ -27,9 +23,10 @@ export function maintenanceService(context: ServiceContext): Service {
 
   return {
     ...unary('/etcdserverpb.Maintenance/Status', () => {
-      const { id, leader, term, commitIndex, appliedIndex, configuration } = handle.view();
+      const view = handle.view();
+      const { leader, term, commitIndex, appliedIndex } = view;
       const size = EMPTY_STORE_BYTES + handle.stats().kv.bytes;
-      const errors = alarms().map(({ memberID, alarm }) => `memberID:${memberID} alarm:${alarm} `);
+      const errors = activeAlarms(handle).map(({ memberId, type }) => `memberID:${memberId} alarm:${type} `);
       return {
         header: header.at(store.revision),
         version: ETCD_VERSION,
@@ -40,24 +37,16 @@ export function maintenanceService(context: ServiceContext): Service {
         raftTerm: term,
         raftAppliedIndex: appliedIndex,
         errors: leader === undefined ? ['etcdserver: no leader', ...errors] : errors,
-        isLearner: configuration.learners.some((member) => nodeIdOf(member) === id),
+        isLearner: isLearner(view),
       };
     }),
 
-    ...unary('/etcdserverpb.Maintenance/Alarm', ({ action, alarm, memberID }) => {
-      const present = alarms().filter(
-        (one) => (alarm === 'NONE' || alarm === one.alarm) && (memberID === '0' || memberID === one.memberID),
-      );
-      if (action === 'ACTIVATE')
-        throw new EtcdError(
-          'failedPrecondition',
-          'etcdserver: alarms cannot be raised manually: they reflect the state of the store',
-        );
-      if (action === 'DEACTIVATE' && present.length > 0) {
-        const advice = 'delete some keys, and the alarm will clear automatically';
-        throw new EtcdError('failedPrecondition', `etcdserver: the store is still low on space: ${advice}`);
-      }
-      return { header: header.at(store.revision), alarms: present };
+    ...unary('/etcdserverpb.Maintenance/Alarm', async (request) => {
+      const alarms = await performAlarmRequest(context, request);
+      return {
+        header: header.at(store.revision),
+        alarms: alarms.map(({ type, memberId }) => ({ alarm: type, memberID: memberId })),
+      };
     }),
 
     // This is a no-op, because the store never needs defragmentation.
@@ -91,12 +80,31 @@ export function maintenanceService(context: ServiceContext): Service {
       return { header: header.at(store.revision) };
     }),
 
-    ...unary('/etcdserverpb.Maintenance/Downgrade', () => {
-      const advice = 'install the other version on one node at a time';
-      throw new EtcdError(
-        'unimplemented',
-        `etcdserver: a funknode cluster does not need to be prepared for a downgrade: ${advice}`,
-      );
+    ...unary('/etcdserverpb.Maintenance/Downgrade', ({ action, version }) => {
+      if (action === 'CANCEL') throw new EtcdError('failedPrecondition', 'etcdserver: no inflight downgrade job');
+      if (!/^\d+\.\d+(?:\.\d+(?:[-+].+)?)?$/.test(version))
+        throw new EtcdError('invalidArgument', 'etcdserver: wrong downgrade target version format');
+      const reason = 'funknode cannot run as another etcd version: to downgrade funknode, restart one node at a time';
+      throw new EtcdError('invalidArgument', 'etcdserver: invalid downgrade target version', reason);
     }),
   };
+}
+
+/** Returns the alarms that the request listed, raised or cleared. */
+async function performAlarmRequest(
+  { handle, store }: ServiceContext,
+  { action, alarm: type, memberID }: AlarmRequest,
+): Promise<readonly Alarm[]> {
+  if (action !== 'ACTIVATE') await askStore(store, FRESH_READ, 'range');
+  if (action === 'GET') return activeAlarms(handle).filter((alarm) => type === 'NONE' || alarm.type === type);
+  if (type === 'NONE') return [];
+  const alarm: Alarm = { type, memberId: memberID };
+  if (action === 'ACTIVATE' || includesAlarm(handle.stats().kv.alarms ?? [], alarm)) {
+    await askStore(store, { kind: 'changeAlarm', change: { alarm, isRaised: action === 'ACTIVATE' } }, 'done');
+    return [alarm];
+  }
+  if (!activeAlarms(handle).some((one) => one.type === type && [one.memberId, '0'].includes(memberID))) return [];
+  const advice = handle.view().room === 'full' ? 'free some disk space' : 'delete some keys';
+  const problem = `the store is still low on space: ${advice}, and the alarm will clear automatically`;
+  throw new EtcdError('failedPrecondition', `etcdserver: ${problem}`);
 }

@@ -21,6 +21,10 @@ export function membersOf(view: NodeView, identity?: TlsIdentity): GroupMember[]
   return [...toGroupMembers(view, voters, scheme), ...toGroupMembers(view, learners, scheme).map(asLearner)];
 }
 
+export function isLearner({ id, configuration }: NodeView): boolean {
+  return configuration.learners.some((member) => nodeIdOf(member) === id);
+}
+
 export function memberOf(view: NodeView, id: string, identity?: TlsIdentity): GroupMember | undefined {
   return membersOf(view, identity).find((member) => member.ID === id);
 }

@@ -20,6 +20,6 @@ export function asEtcdError(error: unknown): unknown {
   if (error instanceof BusyError) return new EtcdError('resourceExhausted', 'etcdserver: too many requests');
   if (error instanceof StoppedError) return new EtcdError('unavailable', 'etcdserver: server stopped');
   if (error instanceof OutcomeUnknownError)
-    return new EtcdError('unavailable', `etcdserver: request timed out: ${error.message}`);
+    return new EtcdError('unavailable', 'etcdserver: request timed out', error.message);
   return new EtcdError('failedPrecondition', `etcdserver: ${error.message}`);
 }

@@ -32,6 +32,10 @@ export interface ServiceContext {
    * connection.
    */
   readonly leaderClients?: LeaderClients;
+  /** The maximum request size. Default: 1.5 MiB. */
+  readonly requestBytesMax?: number;
+  /** The interval between progress notifications to an idle watch. Default: 10 min. */
+  readonly progressIntervalMs?: number;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
 }

@@ -20,6 +20,7 @@ const CODES: ReadonlyMap<string, Code> = new Map<string, Code>([
   [STORE_ERRORS.compacted, 'outOfRange'],
   [STORE_ERRORS.futureRevision, 'outOfRange'],
   [STORE_ERRORS.leaseTooLong, 'outOfRange'],
+  [STORE_ERRORS.corrupt, 'dataLoss'],
   [STORE_ERRORS.leaseNotFound, 'notFound'],
   [STORE_ERRORS.leaseExists, 'failedPrecondition'],
   [AUTH_ERRORS.userExists, 'failedPrecondition'],
@@ -45,7 +46,7 @@ export function codeOf(text: string): Code {
  * A linearizable read of an arbitrary key. When it completes, this node has applied everything that was committed
  * before it started.
  */
-export const FRESH_READ: StoreRequest = {
+export const FRESH_READ: Extract<StoreRequest, { kind: 'store' }> = {
   kind: 'store',
   operation: {
     kind: 'range',
@@ -75,8 +76,8 @@ const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefine
 };
 
 /**
- * Converts a failed store response to an error. If etcd's message alone does not explain the failure, our reason is
- * appended.
+ * Converts a failed store response to an error. Where etcd has a message for the failure, that message is used
+ * unchanged, and our reason is sent in a trailer.
  */
 export function answerToEtcdError(answer: Exclude<StoreAnswer, { kind: 'done' }>): EtcdError {
   const { reason } = answer;
@@ -86,11 +87,12 @@ export function answerToEtcdError(answer: Exclude<StoreAnswer, { kind: 'done' }>
       'dataLoss',
       `etcdserver: the write was committed, but its response cannot be returned: ${reason}`,
     );
-  if (answer.kind === 'unknown') return new EtcdError('unavailable', `etcdserver: request timed out: ${reason}`);
+  if (answer.kind === 'unknown') return new EtcdError('unavailable', 'etcdserver: request timed out', reason);
   if (isResultLimitText(reason)) return new EtcdError('invalidArgument', `etcdserver: ${reason}`);
   const [code, text] = REFUSALS[answer.code] ?? [codeOf(reason), reason];
-  const isExplained = answer.code === 'OLD_MEMBER' || answer.code === 'NOT_A_MEMBER';
-  return new EtcdError(code, isExplained ? `${text}: ${reason}` : text);
+  // The operator has to act on this reason, which names the nodes to upgrade, and `etcdctl` does not print trailers.
+  if (answer.code === 'OLD_MEMBER') return new EtcdError(code, `${text}: ${reason}`);
+  return new EtcdError(code, text, text === reason ? undefined : reason);
 }
 
 interface Done<Kind extends StoreResult['kind']> {

@@ -5,13 +5,14 @@
  */
 import type { Revision } from '../../model/kv.ts';
 import type { WatchOutcome } from '../../model/store-request.ts';
+import { KV_REQUEST_BYTES_MAX } from '../../wire/kv/limits.ts';
 import { encodeEvent, encodeWatchId, encodeWatchReply } from './codec/watch-replies.ts';
 import type { ServiceContext } from './service.ts';
 
 /** The target size of a reply. Once it is reached, the reply ends at the next revision boundary. */
 const REPLY_BYTES = 1024 * 1024;
-/** The fragment size. As in etcd, it is the maximum request size plus an allowance for overhead. */
-const FRAGMENT_BYTES: number = 2 * 1024 * 1024;
+/** As in etcd, the fragment size is the maximum request size plus this allowance. */
+const FRAGMENT_OVERHEAD_BYTES: number = 512 * 1024;
 
 export type WatchedEvents = Extract<WatchOutcome, { kind: 'events' }>;
 
@@ -36,13 +37,15 @@ type Send = (message: Uint8Array, front: Uint8Array) => void;
 
 export class WatchReplies {
   readonly #context: Pick<ServiceContext, 'header' | 'writer'>;
+  readonly #fragmentBytes: number;
   #encoded: { readonly outcome: WatchedEvents; readonly parts: readonly Part[] } | undefined;
 
-  constructor(context: Pick<ServiceContext, 'header' | 'writer'>) {
+  constructor(context: Pick<ServiceContext, 'header' | 'writer' | 'requestBytesMax'>) {
+    this.#fragmentBytes = (context.requestBytesMax ?? KV_REQUEST_BYTES_MAX) + FRAGMENT_OVERHEAD_BYTES;
     this.#context = context;
   }
 
-  idField(watchId: number): Uint8Array {
+  idField(watchId: string): Uint8Array {
     return encodeWatchId(this.#context.writer, watchId);
   }
 
@@ -50,7 +53,7 @@ export class WatchReplies {
   forEach(outcome: WatchedEvents, to: Recipient, send: Send): void {
     if (this.#encoded?.outcome !== outcome) this.#encoded = { outcome, parts: this.#splitIntoParts(outcome) };
     for (const part of this.#encoded.parts) {
-      if (to.acceptsFragments && part.size >= FRAGMENT_BYTES && part.events.length > 1)
+      if (to.acceptsFragments && part.size >= this.#fragmentBytes && part.events.length > 1)
         this.#sendFragments(part, to, send);
       else send(this.#wholeReply(part), to.idField);
     }
@@ -72,7 +75,7 @@ export class WatchReplies {
       let to = from;
       for (; to < events.length; to++) {
         size += (events[to] as Uint8Array).length;
-        if (to > from && size >= FRAGMENT_BYTES) break;
+        if (to > from && size >= this.#fragmentBytes) break;
       }
       send(this.#encode(revision, events.slice(from, to), to < events.length), idField);
       from = to;

@@ -8,17 +8,17 @@ import type { WatchCreateRequest, WatchResponse } from '../../gen/etcd-messages.
 import type { StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
 import type { KvEvent, Revision } from '../../model/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
-import { type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
+import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
-import { endWithError } from './etcd-error.ts';
+import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
 import type { ServiceContext } from './service.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
 import type { Recipient, WatchReplies } from './watch-replies.ts';
 
 /** The watch ID for replies that do not belong to a single watch. */
-const NO_WATCH = -1;
+const NO_WATCH = '-1';
 /**
  * The watches are paused when a slow client has more unread data than this. The limit is high enough for a burst of
  * events to a thousand watches.
@@ -40,7 +40,7 @@ const REASONS = {
 } as const;
 
 interface OpenWatch extends Recipient {
-  readonly watchId: number;
+  readonly watchId: string;
   readonly watch: StoreWatch;
   readonly startRevision: Revision;
   readonly wantsProgress: boolean;
@@ -57,7 +57,7 @@ export class WatchStream {
   readonly #call: GrpcCall;
   readonly #context: Pick<ServiceContext, 'store' | 'header'>;
   readonly #replies: WatchReplies;
-  readonly #watches: Map<number, OpenWatch> = new Map();
+  readonly #watches: Map<string, OpenWatch> = new Map();
   #waiting: QueuedRequest[] = [];
   #nextId = 0;
   /** The number of bytes sent since the client last caught up. */
@@ -174,7 +174,7 @@ export class WatchStream {
       this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason: problem }, this.#revision);
       return;
     }
-    const watchId = request.watchId === 0 ? this.#freeId() : request.watchId;
+    const watchId = request.watchId === '0' ? this.#freeId() : request.watchId;
     const without = [...new Set(filters)].map((filter): KvEvent['kind'] => (filter === 'NOPUT' ? 'put' : 'delete'));
     let watch: StoreWatch;
     try {
@@ -196,20 +196,21 @@ export class WatchStream {
     this.#reply({ watchId, created: true }, request.startRevision === 0 ? startRevision - 1 : this.#revision);
   }
 
-  #findProblem(key: Uint8Array, { rangeEnd, watchId }: WatchCreateRequest): string | undefined {
+  #findProblem(key: Uint8Array, { rangeEnd, watchId, startRevision }: WatchCreateRequest): string | undefined {
+    if (startRevision < 0) return STORE_ERRORS.compacted;
     const hasEnd = rangeEnd.length > 1 || (rangeEnd.length === 1 && rangeEnd[0] !== 0);
     if (hasEnd && compareBytes(key, rangeEnd) >= 0) return REASONS.emptyRange;
     if (this.#watches.size >= WATCHES_MAX) return REASONS.tooMany;
-    return watchId !== 0 && this.#watches.has(watchId) ? REASONS.duplicateId : undefined;
+    return watchId !== '0' && this.#watches.has(watchId) ? REASONS.duplicateId : undefined;
   }
 
-  #freeId(): number {
-    while (this.#watches.has(this.#nextId)) this.#nextId += 1;
+  #freeId(): string {
+    while (this.#watches.has(String(this.#nextId))) this.#nextId += 1;
     this.#nextId += 1;
-    return this.#nextId - 1;
+    return String(this.#nextId - 1);
   }
 
-  #cancel(watchId: number): void {
+  #cancel(watchId: string): void {
     const open = this.#watches.get(watchId);
     if (open === undefined) return;
     this.#watches.delete(watchId);
@@ -225,7 +226,7 @@ export class WatchStream {
     }
     if (outcome.kind === 'ended') {
       // Close the whole stream, so that the client reopens all its watches on another node.
-      this.end({ code: STATUS.unavailable, message: `etcdserver: server stopped: ${outcome.reason}` });
+      this.end(new EtcdError('unavailable', 'etcdserver: server stopped', outcome.reason).status);
       return;
     }
     const { watchId } = open;
@@ -244,10 +245,10 @@ export class WatchStream {
    */
   #answerProgress(): void {
     const revision = this.#revision;
+    // One response covers all progress requests that are pending.
+    clearTimeout(this.#progressTimer);
     for (const open of this.#watches.values()) {
       if (hasReached(open, revision)) continue;
-      // One response covers all progress requests that arrive in the meantime.
-      clearTimeout(this.#progressTimer);
       this.#progressTimer = setTimeout(() => this.#guard(() => this.#answerProgress()), PROGRESS_CHECK_MS).unref();
       return;
     }

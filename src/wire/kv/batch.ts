@@ -7,6 +7,7 @@ import { unreachable } from '../../base/assert.ts';
 import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
+import type { AlarmChange } from '../../model/alarm.ts';
 import type { AuthChange } from '../../model/auth.ts';
 import type {
   HistoryLimits,
@@ -17,11 +18,17 @@ import type {
   SessionMark,
   StoreOperation,
 } from '../../model/kv.ts';
+import { readAlarm, writeAlarm } from './alarm.ts';
 import { readAuthChange, writeAuthChange } from './auth-change.ts';
 import { readLease, writeLease } from './lease.ts';
-import { KV_BATCH_ITEMS_MAX, KV_REQUEST_BYTES_MAX, LEASE_CHECKPOINTS_MAX } from './limits.ts';
+import { KV_BATCH_ITEMS_MAX, KV_REQUEST_BYTES_MAX, LARGE_REQUEST_BYTES_MAX, LEASE_CHECKPOINTS_MAX } from './limits.ts';
 import { readMutation, startsWithPut, writeMutation } from './operation.ts';
-import { readStoreOperation, startsWithPutOfValue, writeStoreOperation } from './store-operation.ts';
+import {
+  isLargeTransactionType,
+  readStoreOperation,
+  startsWithPutOfValue,
+  writeStoreOperation,
+} from './store-operation.ts';
 
 const FORMAT = 1;
 
@@ -42,6 +49,8 @@ const REVOKE_LEASE = 10;
 const EXPIRE_LEASE = 11;
 const CHECKPOINT_LEASES = 12;
 const AUTH = 13;
+/** This type requires the `etcd-3.5` feature. */
+const ALARM = 14;
 
 export type KvItem =
   | { readonly kind: 'mutate'; readonly mutation: KvMutation; readonly session: SessionMark | undefined }
@@ -68,6 +77,7 @@ export type KvItem =
    * entry's term differs from `term`.
    */
   | { readonly kind: 'checkpointLeases'; readonly term: number; readonly leases: readonly LeaseCheckpoint[] }
+  | { readonly kind: 'alarm'; readonly change: AlarmChange }
   /** A change to users or roles. */
   | { readonly kind: 'auth'; readonly change: AuthChange };
 
@@ -124,6 +134,9 @@ export function encodeKvItem(item: KvItem, pool?: BytePool): Uint8Array {
         out.varint(remainingMs);
       }
       break;
+    case 'alarm':
+      writeAlarm(out.u8(ALARM).bool(item.change.isRaised), item.change.alarm);
+      break;
     case 'auth':
       writeAuthChange(out.u8(AUTH), item.change);
       break;
@@ -136,6 +149,17 @@ export function encodeKvItem(item: KvItem, pool?: BytePool): Uint8Array {
 /** Returns whether an encoded item is a request from an etcd client, or another item that belongs to the etcd API. */
 export function isStoreItem(item: Uint8Array): boolean {
   return (item[0] ?? 0) >= STORE;
+}
+
+/** Returns whether an encoded item requires the `etcd-3.5` feature. */
+export function isEtcd35Item(item: Uint8Array): boolean {
+  if (item[0] !== STORE) return item[0] === ALARM;
+  return item.length > KV_REQUEST_BYTES_MAX || isLargeTransactionType(item[1]);
+}
+
+/** Returns the size limit for an item that starts with this byte. Only operations from etcd clients can be large. */
+export function itemBytesMax(firstByte: number | undefined): number {
+  return firstByte === STORE ? LARGE_REQUEST_BYTES_MAX : KV_REQUEST_BYTES_MAX;
 }
 
 /** Returns whether an encoded item changes users, roles or tokens. */
@@ -189,7 +213,7 @@ export function decodeKvBatch(bytes: Uint8Array): KvBatch {
   const items: KvItem[] = [];
   for (let i = 0; i < count; i++) {
     const end = reader.varint() + reader.at;
-    if (end - reader.at > KV_REQUEST_BYTES_MAX) throw new DecodeError('a request in a batch is too large');
+    if (end - reader.at > itemBytesMax(bytes[reader.at])) throw new DecodeError('a request in a batch is too large');
     items.push(readItem(reader));
     if (reader.at !== end) throw new DecodeError("a batched request's length does not match its header");
   }
@@ -226,6 +250,8 @@ function readItem(reader: ByteReader): KvItem {
       return { kind: 'revokeLease', id: readLease(reader), term: reader.varint() };
     case CHECKPOINT_LEASES:
       return { kind: 'checkpointLeases', term: reader.varint(), leases: readCheckpoints(reader) };
+    case ALARM:
+      return { kind: 'alarm', change: { isRaised: reader.bool(), alarm: readAlarm(reader) } };
     case AUTH:
       return { kind: 'auth', change: readAuthChange(reader) };
     default:

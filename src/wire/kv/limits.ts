@@ -3,8 +3,13 @@
  * transaction.
  */
 
-/** The maximum size of an encoded request. Together with its envelope, it fits in a command of 2 MiB. */
+/** The maximum size of an encoded request from `node.kv`, and the default limit for etcd clients. */
 export const KV_REQUEST_BYTES_MAX: number = 1_536 * 1024;
+/**
+ * The highest limit that `--max-request-bytes` can set, which is also the highest that etcd recommends. Such a request
+ * must fit in a command, a log entry and a peer frame.
+ */
+export const LARGE_REQUEST_BYTES_MAX: number = 10 * 1024 * 1024;
 /**
  * The maximum total size of keys, values and their overhead. It applies once the store keeps history, which implies
  * that every member supports this size.
@@ -15,6 +20,8 @@ export const KV_LARGE_BYTES_MAX: number = 2 * 1024 * 1024 * 1024;
 export const KV_KEY_BYTES_MAX: number = 16 * 1024;
 /** The maximum number of comparisons in a transaction, and of operations in each of its branches. */
 export const KV_TXN_PARTS_MAX = 128;
+/** The highest limit that `--max-txn-ops` can set. */
+export const LARGE_TXN_PARTS_MAX = 65_536;
 /** The maximum number of requests in one log entry. */
 export const KV_BATCH_ITEMS_MAX = 1_024;
 /** The maximum lease TTL, which is about 285 years, as in etcd. */

@@ -10,6 +10,7 @@ import { NO_LEASE } from '../../model/kv.ts';
 import type { StoreResult } from '../../model/store-request.ts';
 import { readAuthView, readList, writeAuthView } from './auth-view.ts';
 import { readLease, writeLease } from './lease.ts';
+import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from './limits.ts';
 
 const STATE_REFUSALS: readonly KvStateRefusal[] = [
   'SESSION_EXPIRED',
@@ -30,8 +31,6 @@ const REFUSALS: readonly (KvRefusal | 'OLD_MEMBER')[] = [
   'OLD_MEMBER',
 ];
 const REASON_BYTES_MAX = 512;
-/** The maximum number of results in a transaction, and the maximum nesting depth of transactions. */
-const RESULTS_MAX = 128;
 /** This is added to a result's type number if each key is followed by its lease. */
 const WITH_LEASES = 16;
 
@@ -167,7 +166,8 @@ function readResult(reader: ByteReader, depth: number): KvResult {
     case 4: {
       const succeeded = reader.bool();
       const count = reader.varint();
-      if (depth > RESULTS_MAX || count > RESULTS_MAX) throw new DecodeError('a transaction has too many results');
+      if (depth > KV_TXN_PARTS_MAX || count > LARGE_TXN_PARTS_MAX)
+        throw new DecodeError('a transaction has too many results');
       return { kind: 'txn', succeeded, results: Array.from({ length: count }, () => readResult(reader, depth + 1)) };
     }
     case 5:

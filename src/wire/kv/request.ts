@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { KvRequest, StoreOperation } from '../../model/kv.ts';
 import type { StoreRequest } from '../../model/store-request.ts';
-import { decodeKvItem, encodeKvItem, isStoreItem, type KvItem } from './batch.ts';
+import { decodeKvItem, encodeKvItem, isEtcd35Item, isStoreItem, type KvItem } from './batch.ts';
 import { readLease, writeLease } from './lease.ts';
 import { readQuery, writeQuery } from './operation.ts';
 import { isReadOnly } from './store-checks.ts';
@@ -18,6 +18,9 @@ const RENEW_LEASE = 4;
 const READ_LEASE = 5;
 const LIST_LEASES = 6;
 const READ_AUTH = 7;
+
+/** The size of the largest read that always fits in a frame for version 0.2.0. */
+const OLD_READ_BYTES_MAX: number = 4 * 1024 * 1024;
 
 /** The requests that only the leader can serve, because it tracks the remaining time of leases. */
 export type LeaderLeaseRequest = Extract<StoreRequest, { kind: 'renewLease' | 'readLease' | 'listLeases' }>;
@@ -37,6 +40,14 @@ export type ForwardedKvRequest =
  */
 export function isEtcdApiRequest(request: ForwardedKvRequest): boolean {
   return request.kind === 'item' ? isStoreItem(request.item) : request.kind !== 'read';
+}
+
+/** Returns whether only nodes that support the `etcd-3.5` feature can decode the request. */
+export function isEtcd35Request(request: ForwardedKvRequest): boolean {
+  if (request.kind === 'item') return isEtcd35Item(request.item);
+  if (request.kind !== 'store') return false;
+  const { operation } = request;
+  return (operation.kind === 'txn' && operation.isLarge === true) || sizeOfRead(operation) > OLD_READ_BYTES_MAX;
 }
 
 /** Returns the approximate size of an encoded request. */
@@ -135,6 +146,7 @@ function isAllowedFromPeer(item: KvItem): boolean {
     case 'store':
     case 'compact':
     case 'grantLease':
+    case 'alarm':
     case 'auth':
     // Peers may submit this item because the cluster's first watch enables history, and that watch can start on any
     // node.

@@ -4,18 +4,24 @@
  */
 import { binaryText } from '../../base/bytes.ts';
 import { type KeyRange, NO_LEASE, type StoreOperation, type StoreTransaction } from '../../model/kv.ts';
-import { KV_TXN_PARTS_MAX } from './limits.ts';
+import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from './limits.ts';
 import { STORE_ERRORS } from './store-errors.ts';
 
 /** Returns etcd's error message for an invalid request, or undefined if it is valid. */
 export function validateStoreRequest(
   operation: StoreOperation,
-  partsMax: number = KV_TXN_PARTS_MAX,
+  partsMax: number = operation.kind === 'txn' && operation.isLarge === true ? LARGE_TXN_PARTS_MAX : KV_TXN_PARTS_MAX,
 ): string | undefined {
   const problem = validateOperation(operation, partsMax);
   if (problem !== undefined || operation.kind !== 'txn') return problem;
   const hasDuplicates = [operation.success, operation.failure].some((branch) => collectWrites(branch) === undefined);
   return hasDuplicates ? STORE_ERRORS.duplicateKey : undefined;
+}
+
+/** Sets `isLarge` on a valid transaction that exceeds the default operation limit. */
+export function markIfLarge(operation: StoreOperation): StoreOperation {
+  if (operation.kind !== 'txn' || validateTransaction(operation, KV_TXN_PARTS_MAX) === undefined) return operation;
+  return { ...operation, isLarge: true };
 }
 
 /** Returns whether the request can be served without a log entry. */
@@ -36,6 +42,9 @@ function validateOperation(operation: StoreOperation, partsMax: number): string 
 function validateTransaction({ compares, success, failure }: StoreTransaction, partsMax: number): string | undefined {
   const parts = Math.max(compares.length, success.length, failure.length);
   if (parts > partsMax) return STORE_ERRORS.tooManyOperations;
+  // The check for duplicate keys takes quadratic time in the number of nested transactions.
+  if (parts > KV_TXN_PARTS_MAX && [success, failure].some((branch) => countTransactions(branch) > KV_TXN_PARTS_MAX))
+    return STORE_ERRORS.tooManyOperations;
   if (compares.some(({ key }) => key.length === 0)) return STORE_ERRORS.emptyKey;
   for (const operation of [...success, ...failure]) {
     // Nested transactions get a smaller limit, which also bounds the depth.
@@ -43,6 +52,10 @@ function validateTransaction({ compares, success, failure }: StoreTransaction, p
     if (problem !== undefined) return problem;
   }
   return undefined;
+}
+
+function countTransactions(branch: readonly StoreOperation[]): number {
+  return branch.filter(({ kind }) => kind === 'txn').length;
 }
 
 interface Writes {

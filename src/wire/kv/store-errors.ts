@@ -9,6 +9,7 @@ export const STORE_ERRORS = {
   compacted: 'etcdserver: mvcc: required revision has been compacted',
   futureRevision: 'etcdserver: mvcc: required revision is a future revision',
   noSpace: 'etcdserver: mvcc: database space exceeded',
+  corrupt: 'etcdserver: corrupt cluster',
   leaseNotFound: 'etcdserver: requested lease not found',
   leaseExists: 'etcdserver: lease already exists',
   leaseTooLong: 'etcdserver: too large lease TTL',

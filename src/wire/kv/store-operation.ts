@@ -9,12 +9,14 @@ import { DecodeError } from '../../base/errors.ts';
 import type { KvRelation, StoreCompare, StoreOperation, StoreQuery, StoreTransaction } from '../../model/kv.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import { readLease, writeLease } from './lease.ts';
-import { KV_TXN_PARTS_MAX } from './limits.ts';
+import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from './limits.ts';
 
 const PUT = 1;
 const DELETE = 2;
 const RANGE = 3;
 const TXN = 4;
+/** A transaction with a higher operation limit. It requires the `etcd-3.5` feature. */
+const LARGE_TXN = 5;
 
 const RELATIONS: readonly KvRelation[] = ['equal', 'notEqual', 'less', 'greater'];
 const COMPARE_TARGETS: readonly StoreCompare['target'][] = [
@@ -43,7 +45,7 @@ export function writeStoreOperation(out: ByteWriter, operation: StoreOperation):
       writeStoreQuery(out.u8(RANGE), operation);
       return;
     case 'txn':
-      writeTransaction(out.u8(TXN), operation);
+      writeTransaction(out.u8(operation.isLarge === true ? LARGE_TXN : TXN), operation);
       return;
     default:
       unreachable(operation);
@@ -54,7 +56,7 @@ export function writeStoreOperation(out: ByteWriter, operation: StoreOperation):
  * Reads an operation. Keys and values are views into the reader's buffer. Throws {@link DecodeError} if the data is
  * malformed.
  */
-export function readStoreOperation(reader: ByteReader, depth = 0): StoreOperation {
+export function readStoreOperation(reader: ByteReader, depth = 0, partsMax: number = KV_TXN_PARTS_MAX): StoreOperation {
   const kind = reader.u8();
   switch (kind) {
     case PUT: {
@@ -71,7 +73,10 @@ export function readStoreOperation(reader: ByteReader, depth = 0): StoreOperatio
       return { kind: 'range', ...readStoreQuery(reader) };
     case TXN:
       if (depth > KV_TXN_PARTS_MAX) throw new DecodeError('transactions are nested too deeply');
-      return readTransaction(reader, depth + 1);
+      return readTransaction(reader, depth + 1, partsMax);
+    case LARGE_TXN:
+      if (depth > 0) throw new DecodeError('a nested transaction must not set its own operation limit');
+      return { ...readTransaction(reader, 1, LARGE_TXN_PARTS_MAX), isLarge: true };
     default:
       throw new DecodeError(`unknown key operation ${kind}`);
   }
@@ -80,6 +85,11 @@ export function readStoreOperation(reader: ByteReader, depth = 0): StoreOperatio
 /** Reads the start of an encoded operation, and returns whether it is a put that includes its value. */
 export function startsWithPutOfValue(reader: ByteReader): boolean {
   return reader.u8() === PUT && (reader.u8() & 2) === 0;
+}
+
+/** Returns whether the first byte of an encoded operation marks a transaction with `isLarge`. */
+export function isLargeTransactionType(firstByte: number | undefined): boolean {
+  return firstByte === LARGE_TXN;
 }
 
 export function writeStoreQuery(out: ByteWriter, query: StoreQuery): void {
@@ -121,10 +131,10 @@ function writeTransaction(out: ByteWriter, { compares, success, failure }: Store
   }
 }
 
-function readTransaction(reader: ByteReader, depth: number): StoreTransaction {
-  const compares = readList(reader, () => readCompare(reader));
-  const success = readList(reader, () => readStoreOperation(reader, depth));
-  const failure = readList(reader, () => readStoreOperation(reader, depth));
+function readTransaction(reader: ByteReader, depth: number, partsMax: number): StoreTransaction {
+  const compares = readList(reader, partsMax, () => readCompare(reader));
+  const success = readList(reader, partsMax, () => readStoreOperation(reader, depth, partsMax));
+  const failure = readList(reader, partsMax, () => readStoreOperation(reader, depth, partsMax));
   return { kind: 'txn', compares, success, failure };
 }
 
@@ -147,9 +157,9 @@ function readCompare(reader: ByteReader): StoreCompare {
     : { ...range, target, operand: reader.f64() };
 }
 
-function readList<T>(reader: ByteReader, readOne: () => T): T[] {
+function readList<T>(reader: ByteReader, partsMax: number, readOne: () => T): T[] {
   const count = reader.varint();
-  if (count > KV_TXN_PARTS_MAX) throw new DecodeError(`too many comparisons or operations in a transaction: ${count}`);
+  if (count > partsMax) throw new DecodeError(`too many comparisons or operations in a transaction: ${count}`);
   const parts: T[] = [];
   for (let i = 0; i < count; i++) parts.push(readOne());
   return parts;

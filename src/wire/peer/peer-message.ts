@@ -16,10 +16,10 @@ import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from 
 import { readClaim, writeClaim } from './cluster-claim.ts';
 
 /**
- * Both sides reject larger frames. The limit is well above the size of an append (512 KiB) or a snapshot chunk (256
- * KiB).
+ * Both sides reject larger frames. The limit fits the largest log entry. Version 0.2.0 accepts only 5 MiB, and never
+ * receives such entries because they require a feature that it does not support.
  */
-export const PEER_FRAME_BYTES_MAX: number = 5 * 1024 * 1024;
+export const PEER_FRAME_BYTES_MAX: number = 12 * 1024 * 1024;
 const ENTRIES_MAX = 10_000;
 /**
  * The maximum number of state pieces in a frame. It is more than the number of one-byte pieces that fit in a handover

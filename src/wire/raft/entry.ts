@@ -10,10 +10,10 @@ import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
 import type { Configuration, Entry, EntryKind, LogId } from '../../model/log.ts';
 
 /**
- * The maximum size of an entry's data. It fits the largest possible command (2 MiB) and its envelope. See
+ * The maximum size of an entry's data. It fits the largest possible command (10.5 MiB) and its envelope. See
  * raft.md section 15.
  */
-export const ENTRY_DATA_BYTES_MAX: number = 4 * 1024 * 1024;
+export const ENTRY_DATA_BYTES_MAX: number = 11 * 1024 * 1024;
 /**
  * The maximum length of each list in a configuration. Real configurations have up to seven voters and four learners, so
  * this only guards against malicious input.

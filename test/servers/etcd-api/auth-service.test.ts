@@ -11,6 +11,8 @@ test('users have roles, and roles have permissions', async () => {
   await reply(auth, '/etcdserverpb.Auth/RoleAdd', { name: 'reader' });
   const perm = { permType: 'READWRITE', key: utf8('a'), rangeEnd: utf8('b') } as const;
   await reply(auth, '/etcdserverpb.Auth/RoleGrantPermission', { name: 'reader', perm });
+  const backward = { name: 'reader', perm: { ...perm, key: utf8('c') } };
+  assert.equal(await replies(auth, '/etcdserverpb.Auth/RoleGrantPermission', backward), '3 invalid auth management');
   await reply(auth, '/etcdserverpb.Auth/UserAdd', { name: 'ann', options: { noPassword: true } });
   await reply(auth, '/etcdserverpb.Auth/UserGrantRole', { user: 'ann', role: 'reader' });
   assert.deepEqual((await reply(auth, '/etcdserverpb.Auth/UserGet', { name: 'ann' })).roles, ['reader']);

@@ -50,6 +50,8 @@ export class FakeStoreAccess implements StoreAccess {
         return request.operation.kind === 'range'
           ? answerOf(this.kv.read(request.operation))
           : answerOf(this.#apply({ kind: 'store', operation: request.operation }));
+      case 'changeAlarm':
+        return answerOf(this.#apply({ kind: 'alarm', change: request.change }), { kind: 'done' });
       case 'changeAuth':
         return answerOf(this.#apply({ kind: 'auth', change: request.change }), { kind: 'done' });
       case 'readAuth':

@@ -153,7 +153,9 @@ test('a watch receives what its user may read, and is notified when it loses acc
     return call.sent.splice(0).map((bytes) => {
       const { watchId, created, canceled, cancelReason, events } = decodeMessage('etcdserverpb.WatchResponse', bytes);
       const keys = events.map(({ kv }) => fromUtf8(kv?.key ?? b));
-      return [watchId, created && 'created', canceled && 'canceled', cancelReason, ...keys].filter(Boolean).join(' ');
+      return [Number(watchId), created && 'created', canceled && 'canceled', cancelReason, ...keys]
+        .filter(Boolean)
+        .join(' ');
     });
   };
   const denied = 'canceled rpc error: code = PermissionDenied desc = etcdserver: permission denied';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { EMPTY_BYTES, concatBytes, utf8 } from '../../../src/base/bytes.ts';
+import { ByteWriter, EMPTY_BYTES, concatBytes, utf8 } from '../../../src/base/bytes.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { Backup } from '../../../src/model/backup.ts';
 import type { ClusterId, LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
@@ -121,4 +121,42 @@ test('a snapshot has the size and checksum that etcdctl expects, and is a valid 
     assert.deepEqual([read.image, read.clusterName], [backup(size).image, 'demo']);
     assert(decodeBackup(file.with(-40, 1)) instanceof FormatFault);
   }
+});
+
+test('a client can raise and disarm alarms, which survive a snapshot', async () => {
+  const context = createFakeContext();
+  const { kv } = context.store;
+  const request = async (
+    action: 'GET' | 'ACTIVATE' | 'DEACTIVATE',
+    alarm: 'NONE' | 'NOSPACE' | 'CORRUPT',
+  ): Promise<string[]> => {
+    context.handle.setStats({ kv: { ...context.handle.stats().kv, alarms: kv.alarms } });
+    const { alarms } = await reply(serviceOf(context), '/etcdserverpb.Maintenance/Alarm', {
+      action,
+      alarm,
+      memberID: '7',
+    });
+    return alarms.map((one) => `${one.memberID} ${one.alarm}`);
+  };
+  assert.deepEqual(await request('ACTIVATE', 'NONE'), []);
+  for (const alarm of ['NOSPACE', 'CORRUPT', 'CORRUPT'] as const)
+    assert.deepEqual(await request('ACTIVATE', alarm), [`7 ${alarm}`]);
+  assert.deepEqual(await request('GET', 'NONE'), ['7 NOSPACE', '7 CORRUPT']);
+  assert.deepEqual(await request('GET', 'CORRUPT'), ['7 CORRUPT']);
+  const [image, restored] = [new ByteWriter(), new Kv()];
+  kv.writeImage(image);
+  restored.restore(image.finish());
+  assert.deepEqual([restored.alarms, restored.digest()], [kv.alarms, kv.digest()]);
+  assert.deepEqual(await request('DEACTIVATE', 'NOSPACE'), ['7 NOSPACE']);
+  assert.deepEqual(await request('DEACTIVATE', 'NOSPACE'), []);
+  assert.deepEqual(await request('GET', 'NONE'), ['7 CORRUPT']);
+  assert.notEqual(restored.digest(), kv.digest());
+});
+
+test('downgrade requests are rejected with the errors that etcd uses', async () => {
+  const downgrade = (action: 'VALIDATE' | 'ENABLE' | 'CANCEL', version: string): Promise<unknown> =>
+    replies(serviceOf(createFakeContext()), '/etcdserverpb.Maintenance/Downgrade', { action, version });
+  assert.equal(await downgrade('VALIDATE', 'three'), '3 wrong downgrade target version format');
+  assert.equal(await downgrade('ENABLE', '3.4'), '3 invalid downgrade target version');
+  assert.equal(await downgrade('CANCEL', ''), '9 no inflight downgrade job');
 });

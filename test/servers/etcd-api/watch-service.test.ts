@@ -5,12 +5,10 @@ import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import type { WatchRequest, WatchResponse } from '../../../src/gen/etcd-messages.ts';
 import type { NodeHandle } from '../../../src/api/node-handle.ts';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
-import type { NodeEvent } from '../../../src/model/node-event.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../../src/wire/etcd/message-codec.ts';
 import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
 import { watchService } from '../../../src/servers/etcd-api/watch-service.ts';
-import { LeaderPresence } from '../../../src/servers/etcd-api/watch-leader.ts';
 import { FAKE_LOGINS } from './fake-logins.ts';
 import { FakeCall } from './fake-call.ts';
 import { MemoryStore } from './memory-store.ts';
@@ -82,17 +80,26 @@ describe('a watch stream', () => {
     client
       .watch('a')
       .watch('b', { startRevision: 1 })
-      .ask({ cancelRequest: { watchId: 0 } })
-      .watch('c', { watchId: 7 });
+      .ask({ cancelRequest: { watchId: '0' } })
+      .watch('c', { watchId: '7' });
     assert.deepEqual(await client.heard(), []);
     client.store.hasLeader = true;
     client.store.put('x');
     assert.deepEqual(await client.heard(), ['0@2 created', '1@2 created', '0@2 canceled', '7@2 created']);
   });
 
+  it('keeps all 64 bits of a watch ID that the client chooses', async () => {
+    const [first, second] = ['1766745000000000001', '1766745000000000002'];
+    const client = new Client().watch('a', { watchId: first }).watch('a', { watchId: second });
+    client.ask({ cancelRequest: { watchId: first } });
+    assert.deepEqual(await client.heard(), [`${first}@1 created`, `${second}@1 created`, `${first}@1 canceled`]);
+    client.store.put('a');
+    assert.deepEqual(await client.heard(), [`${second}@2 +a2`]);
+  });
+
   it('assigns watch IDs from 0, skips IDs chosen by the client, and rejects invalid ranges', async () => {
     const client = new Client();
-    client.watch('a', { watchId: 1 }).watch('a').watch('a').watch('a', { watchId: 2 });
+    client.watch('a', { watchId: '1' }).watch('a').watch('a').watch('a', { watchId: '2' });
     client
       .watch('b', { rangeEnd: utf8('a') })
       .watch('b', { rangeEnd: utf8('b') })
@@ -121,10 +128,9 @@ describe('a watch stream', () => {
       '1@5 created',
       '2@5 created',
       '3@5 created',
-      '4@5 created',
+      `-1@5 created canceled ${COMPACTED}`,
       '0@5 +a4',
       `3@5 canceled from 3 ${COMPACTED}`,
-      `4@5 canceled from 3 ${COMPACTED}`,
     ]);
     for (const key of ['a', 'a']) client.store.put(key);
     assert.deepEqual(await client.heard(), ['0@6 +a6', '1@6 +a6', '0@7 +a7', '1@7 +a7', '2@7 +a7']);
@@ -173,10 +179,10 @@ describe('a watch stream', () => {
     client.store.delete('a');
     const replies = await client.replies();
     const before = replies.flatMap(({ watchId, events }) =>
-      watchId === 0 ? events.map(({ prevKv }) => prevKv && fromUtf8(prevKv.value)) : [],
+      watchId === '0' ? events.map(({ prevKv }) => prevKv && fromUtf8(prevKv.value)) : [],
     );
     assert.deepEqual(before, [undefined, '2', '3']);
-    const filtered = replies.filter(({ watchId, created }) => watchId > 0 && !created).map(summarizeReply);
+    const filtered = replies.filter(({ watchId, created }) => watchId !== '0' && !created).map(summarizeReply);
     assert.deepEqual(filtered, ['2@4 +a4', '1@5 -a5']);
   });
 
@@ -237,7 +243,7 @@ describe('a watch stream', () => {
     client.onWritable?.();
     const rest = await client.replies();
     for (const id of [0, 1]) {
-      const seen = [...held, ...rest].flatMap(({ watchId, events }) => (watchId === id ? events : []));
+      const seen = [...held, ...rest].flatMap(({ watchId, events }) => (watchId === String(id) ? events : []));
       assert.deepEqual(
         seen.map(({ kv }) => kv?.modRevision),
         Array.from({ length: 40 }, (_, i) => i + 2),
@@ -249,8 +255,8 @@ describe('a watch stream', () => {
     const client = new Client().watch('a').watch('b');
     await client.replies();
     client.store.stop('the node has stopped');
-    const message = 'etcdserver: server stopped: the node has stopped';
-    assert.deepEqual(await client.status, { code: 14, message });
+    const trailers = { 'funknode-reason': 'the node has stopped' };
+    assert.deepEqual(await client.status, { code: 14, message: 'etcdserver: server stopped', trailers });
     const other = new Client().watch('a');
     await other.replies();
     assert.equal(other.store.watchCount, 1);
@@ -260,33 +266,4 @@ describe('a watch stream', () => {
     broken.onMessage?.(Uint8Array.of(8));
     assert.equal((await broken.status).code, 13);
   });
-});
-
-it('closes a call that requires a leader after a period without one', (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] });
-  let tell: (event: NodeEvent) => void = () => undefined;
-  let listeners = 0;
-  const handle = {
-    view: () => ({ leader: 'a' }),
-    subscribe: (listener: typeof tell) => {
-      tell = listener;
-      listeners += 1;
-      return () => (listeners -= 1);
-    },
-  } as unknown as NodeHandle;
-  const leaders = new LeaderPresence(handle);
-  const ended: string[] = [];
-  const leave = leaders.watch(() => ended.push('left'));
-  const release = leaders.watch(() => ended.push('stayed'));
-  const event = { leader: 'a' as NodeId, term: 1 as Term };
-  tell({ kind: 'leaderLost', ...event });
-  tell({ kind: 'leaderChanged', ...event });
-  t.mock.timers.tick(3_000);
-  assert.deepEqual(ended, []);
-  leave();
-  tell({ kind: 'leaderLost', ...event });
-  t.mock.timers.tick(3_000);
-  assert.deepEqual(ended, ['stayed']);
-  release();
-  assert.equal(listeners, 0);
 });

@@ -14,10 +14,11 @@ import type { RaftOutcome } from '../../raft/messages.ts';
 import { encodeKvCommand } from '../../../wire/command/command.ts';
 import { encodeKvItem } from '../../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX } from '../../../wire/kv/limits.ts';
-import { isEtcdApiRequest } from '../../../wire/kv/request.ts';
+import { isEtcd35Request, isEtcdApiRequest } from '../../../wire/kv/request.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { assessWrite } from './admission.ts';
+import { refusalByAlarm } from './alarm-checks.ts';
 import { HISTORY } from './history.ts';
 import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
@@ -86,7 +87,10 @@ export class KvProposals {
     this.space.flush(now, effects);
     if (now < this.nextDeadline()) return;
     this.#pace.onSent(now);
-    if (this.#hasStoreRequests) this.#openStore(now, effects);
+    if (this.#hasStoreRequests) {
+      this.#openStore(now, effects);
+      this.#enableEtcd35(now, effects);
+    }
     const { admitted, shares } = this.#admit();
     const gathered = this.#withinQuota(admitted);
     for (let from = 0; from < gathered.length; ) {
@@ -108,7 +112,9 @@ export class KvProposals {
     this.#waitingShare = 0;
     for (const open of this.#queued) {
       const share = open.request.kind === 'item' ? assessWrite(kv, open.request.item, this.limits) : 0;
+      const refusal = typeof share === 'number' ? refusalByAlarm(kv.alarms, open) : undefined;
       if (typeof share !== 'number') this.#pending.answer(open.asker, share);
+      else if (refusal !== undefined) this.#pending.answer(open.asker, refusal);
       else if (fitsWithinLimits(total, share)) {
         admitted.push(open);
         if (share > 0) shares.set(open, share);
@@ -209,6 +215,16 @@ export class KvProposals {
       const item = encodeKvItem({ kind: 'keepHistory', limits: HISTORY });
       this.#queued.unshift({ asker: { kind: 'nobody' }, request: { kind: 'item', item }, hops: 0, deadline: now });
     }
+  }
+
+  /** Enables the `etcd-3.5` feature if a queued request needs it, or else rejects those requests. */
+  #enableEtcd35(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (!this.#queued.some(({ request }) => isEtcd35Request(request))) return;
+    const reason = this.#context.ownMember.features.enable('etcd-3.5', now, effects);
+    if (reason === undefined) return;
+    const unreadable = this.#queued.filter(({ request }) => isEtcd35Request(request));
+    this.#queued = this.#queued.filter(({ request }) => !isEtcd35Request(request));
+    for (const { asker } of unreadable) this.#pending.answer(asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
   }
 
   #propose({ requests, share }: Omit<Batch, 'term'>, now: MonotonicMs, effects: ClusterEffect[]): void {

@@ -17,13 +17,14 @@ import type { Entry } from '../../../model/log.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
-import { decodeKvItem, encodeKvItem, isAuthItem } from '../../../wire/kv/batch.ts';
+import { decodeKvItem, encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import {
   toForwardedRequest,
   type ForwardedKvRequest,
   checkForwardedRequest,
+  isEtcd35Request,
   isEtcdApiRequest,
 } from '../../../wire/kv/request.ts';
 import type { KvMessage } from '../../../wire/peer/peer-message.ts';
@@ -91,6 +92,7 @@ export class KvService {
       bytesMax: kv.keepsHistory ? quotaBytes : Math.min(bytesMax, quotaBytes),
       historyBytes: kv.position.historyBytes,
       chargedBytes: store.bytes + chargedHistoryBytes,
+      ...(kv.alarms.length > 0 && { alarms: kv.alarms }),
       waiting: this.#pending.open,
       proposed: items,
       batches,
@@ -265,8 +267,17 @@ export class KvService {
     effects: ClusterEffect[],
   ): void {
     if (request.kind === 'item' && request.item.length > KV_REQUEST_BYTES_MAX) {
-      const reason = `a request must not exceed ${KV_REQUEST_BYTES_MAX} bytes`;
-      return this.#pending.answerUncounted(asker, refused('TOO_LARGE', reason));
+      // As in etcd, only the node that a client is connected to applies its own limit.
+      const { requestBytesMax = KV_REQUEST_BYTES_MAX } = this.#context.config;
+      const bytesMax = Math.min(
+        itemBytesMax(request.item[0]),
+        asker.kind === 'peer' ? Number.POSITIVE_INFINITY : requestBytesMax,
+      );
+      if (request.item.length > bytesMax)
+        return this.#pending.answerUncounted(
+          asker,
+          refused('TOO_LARGE', `a request must not exceed ${bytesMax} bytes`),
+        );
     }
     if (this.#pending.open >= WAITING_MAX)
       return this.#pending.answerUncounted(
@@ -311,7 +322,9 @@ export class KvService {
     }
     const to = isInGroup ? replica.raft?.leader : this.#outsideTarget(open, now);
     if (to === undefined || to === self) return false;
-    const reason = isEtcdApiRequest(request) ? features.refusalBy(to, 'store') : undefined;
+    const reason = isEtcdApiRequest(request)
+      ? features.refusalBy(to, isEtcd35Request(request) ? 'etcd-3.5' : 'store')
+      : undefined;
     if (reason !== undefined) {
       this.#pending.answer(open.asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
       return true;

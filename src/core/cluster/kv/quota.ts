@@ -4,7 +4,7 @@
  * in the log but not yet applied are not counted, so under load the store may exceed the quota by a few MiB.
  */
 import type { StoreOperation } from '../../../model/kv.ts';
-import { decodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
+import { decodeKvItem, isEtcd35Item, type KvItem } from '../../../wire/kv/batch.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import { KEY_OVERHEAD_BYTES, type Kv } from '../../kv/kv.ts';
 import type { OpenRequest } from './pending-requests.ts';
@@ -53,5 +53,7 @@ function putBytes(operation: StoreOperation): number {
 }
 
 function sizeOf(request: ForwardedKvRequest): number {
-  return request.kind === 'item' ? request.item.length : 0;
+  if (request.kind !== 'item') return 0;
+  // A transaction with more operations has more overhead, so it must always be measured.
+  return isEtcd35Item(request.item) ? Number.POSITIVE_INFINITY : request.item.length;
 }

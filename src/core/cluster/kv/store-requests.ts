@@ -7,9 +7,9 @@ import type { StoreRequest, StoreResult } from '../../../model/store-request.ts'
 import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { leaseOfWords } from '../../../wire/kv/lease.ts';
-import { LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts';
+import { KV_TXN_PARTS_MAX, LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
-import { isReadOnly, validateStoreRequest } from '../../../wire/kv/store-checks.ts';
+import { isReadOnly, markIfLarge, validateStoreRequest } from '../../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import type { ClusterContext } from '../context.ts';
 
@@ -30,14 +30,16 @@ const DONE: StoreResult = { kind: 'done' };
 export function toForwardedStoreRequest(
   request: Exclude<StoreRequest, { kind: 'hash' }>,
   ttlMin: number,
-  { random, pool }: Pick<ClusterContext, 'random' | 'pool'>,
+  { random, pool, config }: Pick<ClusterContext, 'random' | 'pool' | 'config'>,
 ): ForwardedStoreRequest | string {
   switch (request.kind) {
     case 'store': {
-      const { operation } = request;
-      const problem = validateStoreRequest(operation);
+      const { txnPartsMax = KV_TXN_PARTS_MAX } = config;
+      const problem = validateStoreRequest(request.operation, txnPartsMax);
       if (problem !== undefined) return problem;
-      return { request: isReadOnly(operation) ? request : toItemRequest({ kind: 'store', operation }, pool) };
+      const operation = txnPartsMax > KV_TXN_PARTS_MAX ? markIfLarge(request.operation) : request.operation;
+      if (!isReadOnly(operation)) return { request: toItemRequest({ kind: 'store', operation }, pool) };
+      return { request: operation === request.operation ? request : { ...request, operation } };
     }
     case 'compact':
       return { request: toItemRequest({ kind: 'compact', revision: asRevision(request.revision) }), done: DONE };
@@ -50,6 +52,8 @@ export function toForwardedStoreRequest(
     }
     case 'revokeLease':
       return { request: toItemRequest({ kind: 'revokeLease', id: request.id, term: undefined }), done: DONE };
+    case 'changeAlarm':
+      return { request: toItemRequest({ kind: 'alarm', change: request.change }), done: DONE };
     case 'changeAuth':
       return (
         validateAuthChange(request.change) ?? {

@@ -24,9 +24,9 @@ export function encodeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): Ui
 }
 
 /** Encodes the WatchResponse field that holds the watch ID. */
-export function encodeWatchId(out: MessageWriter, watchId: number): Uint8Array {
+export function encodeWatchId(out: MessageWriter, watchId: string): Uint8Array {
   out.begin();
-  if (watchId !== 0) out.number(2, watchId);
+  if (watchId !== '0') out.numberText(2, watchId);
   // Copy the bytes. They live as long as the watch, and would otherwise keep a buffer that is shared with other
   // messages from being freed.
   return new Uint8Array(out.finish());

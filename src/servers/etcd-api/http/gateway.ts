@@ -29,23 +29,27 @@ export interface Page {
   readonly body: string;
 }
 
+export type PageHandler = (query: URLSearchParams) => Promise<Page>;
+
 export interface GatewayOptions extends HttpCallOptions {
   readonly methods: GrpcMethods;
   /** The handlers for `GET` requests, by path. */
-  readonly pages: ReadonlyMap<string, () => Promise<Page>>;
+  readonly pages: ReadonlyMap<string, PageHandler>;
+  /** The maximum size of a request in protobuf encoding. Default: 1.5 MiB. */
+  readonly requestBytesMax?: number;
   /** Controls access to the pages, which are public by default. The methods perform their own checks. */
   readonly access?: AccessControl;
 }
 
 /** The pages that do not require credentials, as in etcd. */
-const OPEN_PAGES: readonly string[] = ['/version', '/health'];
+const OPEN_PAGES = /^\/(?:version|health|livez|readyz)(?:\/|$)/;
 
 const HEADERS_TIMEOUT_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_MS = 30_000;
 const HEADER_BYTES_MAX = 8_192;
-/** The body limit is higher than the request limit, because base64 encoding increases the size by a third. */
-const BODY_BYTES_MAX: number = 2 * DEFAULT_LIMITS.requestBytes;
+/** The body limit as a multiple of the request limit. Base64 encoding alone increases the size by a third. */
+const BODY_FACTOR = 2;
 
 /**
  * The body limit for unauthenticated methods. It is small because anyone could otherwise stall the node by making it
@@ -102,16 +106,16 @@ function route(options: GatewayOptions, request: IncomingMessage, response: Serv
 function sendPage(
   path: string,
   { pages, access = OPEN_ACCESS, identity, reportFailure }: GatewayOptions,
-  { method, headers, socket }: IncomingMessage,
+  { method, headers, socket, url = '' }: IncomingMessage,
   response: ServerResponse,
 ): void {
   const page = pages.get(path);
   if (page === undefined) return send(response, NOT_FOUND);
   if (method !== 'GET' && method !== 'HEAD') return send(response, NOT_ALLOWED);
   const allowed = async (): Promise<Page> => {
-    const isOpen = OPEN_PAGES.includes(path);
+    const isOpen = OPEN_PAGES.test(path);
     const refused = isOpen ? undefined : await checkPageAccess(access, () => peerOf(socket, identity), headers, path);
-    if (refused === undefined) return await page();
+    if (refused === undefined) return await page(new URLSearchParams(url.slice(path.length)));
     if (refused.status === 401) response.setHeader('WWW-Authenticate', AUTHENTICATE);
     return { ...refused, contentType: TEXT };
   };
@@ -136,7 +140,8 @@ function callMethod(url: string, options: GatewayOptions, request: IncomingMessa
   if (request.method !== 'POST') return send(response, NOT_ALLOWED);
   if (request.headers.origin !== undefined) return refuse(request, response, BROWSER_REJECTED);
   const call = new HttpCall(path, request, response, options);
-  const bytesMax = isOpenToAnybody(path) ? OPEN_BODY_BYTES_MAX : BODY_BYTES_MAX;
+  const { requestBytesMax = DEFAULT_LIMITS.requestBytes } = options;
+  const bytesMax = Math.max(OPEN_BODY_BYTES_MAX, isOpenToAnybody(path) ? 0 : BODY_FACTOR * requestBytesMax);
   answer(call, options, () => readBody(request, response, bytesMax)).catch((error: unknown) =>
     endWithError(call, error),
   );
@@ -151,7 +156,7 @@ async function answer(call: HttpCall, options: GatewayOptions, read: () => Promi
   if (access.isEnforced && !isOpenToAnybody(path)) await authenticate(call, access, method.kind);
   const body = await read();
   if (body === undefined || call.isOver) return;
-  const messages = parseBody(path, body);
+  const messages = parseBody(path, body, options.requestBytesMax ?? DEFAULT_LIMITS.requestBytes);
   if (method.kind === 'unary') return method.handle(call, messages[0] ?? new Uint8Array(0));
   method.open(call);
   call.deliver(messages);

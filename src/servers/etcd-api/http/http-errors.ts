@@ -24,7 +24,8 @@ function statusCodeOf(grpcCode: number): number {
   return CODES.get(grpcCode) ?? 500;
 }
 
-export function sendError(response: ServerResponse, { code, message }: GrpcStatus): void {
+export function sendError(response: ServerResponse, { code, message, trailers = {} }: GrpcStatus): void {
+  for (const [name, value] of Object.entries(trailers)) response.setHeader(`Grpc-Trailer-${name}`, value);
   response.writeHead(statusCodeOf(code), { 'Content-Type': 'application/json' });
   response.end(jsonText({ error: message, message, code }));
 }

@@ -1,6 +1,5 @@
 /** Converts the body of a JSON gateway request to protobuf messages. */
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
-import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 import { encodeMessage } from '../../../wire/etcd/message-codec.ts';
 import { EtcdError } from '../etcd-error.ts';
 import { jsonToMessage } from './json-codec.ts';
@@ -17,12 +16,11 @@ const MESSAGES_MAX = 10_000;
  * Parses the body as a single request, or as one request per line for a client-streaming method. An empty body is
  * treated as an empty request. Throws an {@link EtcdError} if the body is invalid.
  */
-export function parseBody(path: keyof Methods, body: string): Uint8Array[] {
+export function parseBody(path: keyof Methods, body: string, requestBytesMax: number): Uint8Array[] {
   const { request, streams } = METHODS[path];
   const texts = streams.startsWith('client') ? splitMessages(body) : [body];
   const messages = texts.map((text) => encodeMessage(request, jsonToMessage(request, parseJson(text)) as never));
-  if (messages.some(({ length }) => length > DEFAULT_LIMITS.requestBytes))
-    throw new EtcdError('invalidArgument', TOO_LARGE_TEXT);
+  if (messages.some(({ length }) => length > requestBytesMax)) throw new EtcdError('invalidArgument', TOO_LARGE_TEXT);
   return messages;
 }
 

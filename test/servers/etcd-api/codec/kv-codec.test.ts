@@ -148,9 +148,9 @@ test('encodes events', () => {
     { kind: 'delete', kv: deleted, prev: kv('a', 6) },
   ] as const;
   const encoded = events.map((event) => encodeEvent(out, event));
-  const message = Buffer.concat([encodeWatchId(out, 3), encodeWatchReply(out, header, {}, 7, encoded)]);
+  const message = Buffer.concat([encodeWatchId(out, '3'), encodeWatchReply(out, header, {}, 7, encoded)]);
   const reply = decodeMessage('etcdserverpb.WatchResponse', message);
-  assert.deepEqual([reply.header, reply.watchId, reply.fragment], [header.at(7), 3, false]);
+  assert.deepEqual([reply.header, reply.watchId, reply.fragment], [header.at(7), '3', false]);
   assert.deepEqual(reply.events, [
     { type: 'PUT', kv: toWireKeyValue(kv('a', 6)), prevKv: undefined },
     { type: 'DELETE', kv: toWireKeyValue(deleted), prevKv: toWireKeyValue(kv('a', 6)) },

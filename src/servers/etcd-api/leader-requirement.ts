@@ -1,0 +1,80 @@
+/**
+ * Fails calls that require a leader (`hasleader` in their metadata) while the node has none, so that their clients can
+ * try another node.
+ *
+ * A funknode notices a lost leader sooner than etcd does, and accepts calls while it is still starting. It therefore
+ * tolerates a short gap. Otherwise, a Go client that reconnects during an ordinary election would close its watches.
+ */
+import { METHODS, type Methods } from '../../gen/etcd-messages.ts';
+import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
+import { type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
+import { OpenCalls } from './open-calls.ts';
+
+/** How long the leader must be missing before unary calls are rejected. This is etcd's election timeout. */
+const UNARY_GRACE_MS = 1_000;
+/** How long the leader must be missing before streams are ended. As in etcd, this is three election timeouts. */
+const STREAM_GRACE_MS = 3_000;
+const NO_LEADER: GrpcStatus = { code: STATUS.unavailable, message: 'etcdserver: no leader' };
+
+export class LeaderRequirement {
+  readonly #streams: OpenCalls = new OpenCalls();
+  #rejects: 'nothing' | 'unary' | 'all' = 'nothing';
+  /** The timers that run from the loss of the leader. The list is empty while there is a leader. */
+  #timers: NodeJS.Timeout[] = [];
+
+  /** Call this at the start, and whenever the leader may have changed. */
+  update(hasLeader: boolean): void {
+    if (hasLeader) {
+      for (const timer of this.#timers.splice(0)) clearTimeout(timer);
+      this.#rejects = 'nothing';
+    } else if (this.#timers.length === 0) {
+      const rejectUnary = (): void => {
+        this.#rejects = 'unary';
+      };
+      const rejectAll = (): void => {
+        this.#rejects = 'all';
+        this.#streams.endAll(NO_LEADER);
+      };
+      this.#timers = [setTimeout(rejectUnary, UNARY_GRACE_MS).unref(), setTimeout(rejectAll, STREAM_GRACE_MS).unref()];
+    }
+  }
+
+  /** Wraps etcd's methods with the check. */
+  guard(methods: GrpcMethods): GrpcMethods {
+    return new Map([...methods].map(([path, method]) => [path, this.#guarded(path as keyof Methods, method)]));
+  }
+
+  #guarded(path: keyof Methods, method: GrpcMethod): GrpcMethod {
+    if (method.kind === 'stream')
+      return {
+        kind: 'stream',
+        open: (call) => {
+          if (this.#admitStream(call)) method.open(call);
+        },
+      };
+    const isStream = METHODS[path].streams !== '';
+    return {
+      kind: 'unary',
+      handle: (call, request) => {
+        if (isStream ? this.#admitStream(call) : this.#admitUnary(call)) method.handle(call, request);
+      },
+    };
+  }
+
+  #admitUnary(call: GrpcCall): boolean {
+    if (this.#rejects === 'nothing' || !requiresLeader(call)) return true;
+    call.end(NO_LEADER);
+    return false;
+  }
+
+  #admitStream(call: GrpcCall): boolean {
+    if (!requiresLeader(call)) return true;
+    if (this.#rejects === 'all') call.end(NO_LEADER);
+    else this.#streams.add(call);
+    return !call.isOver;
+  }
+}
+
+function requiresLeader({ metadata }: GrpcCall): boolean {
+  return metadata.get('hasleader') === 'true';
+}

@@ -1,0 +1,55 @@
+/** Tests calls that have `hasleader` in their metadata. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { GrpcCall, GrpcMethod } from '../../../src/io/grpc/grpc-call.ts';
+import { LeaderRequirement } from '../../../src/servers/etcd-api/leader-requirement.ts';
+import { FakeCall } from './fake-call.ts';
+
+const RANGE = '/etcdserverpb.KV/Range';
+const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
+const OBSERVE = '/v3electionpb.Election/Observe';
+
+test('calls that require a leader fail only once it has been missing for longer than an election', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  let cancellations = 0;
+  const open = (call: GrpcCall): void => {
+    call.onCancel = () => (cancellations += 1);
+  };
+  const leader = new LeaderRequirement();
+  const methods = leader.guard(
+    new Map<string, GrpcMethod>([
+      [RANGE, { kind: 'unary', handle: open }],
+      [OBSERVE, { kind: 'unary', handle: open }],
+      [KEEP_ALIVE, { kind: 'stream', open }],
+    ]),
+  );
+  const start = (path: string, metadata: Record<string, string> = { hasleader: 'true' }): FakeCall => {
+    const [call, method] = [new FakeCall(metadata), methods.get(path)];
+    if (method?.kind === 'stream') method.open(call);
+    else method?.handle(call, new Uint8Array(0));
+    return call;
+  };
+  const streams = [start(KEEP_ALIVE), start(OBSERVE)];
+  const indifferent = start(KEEP_ALIVE, {});
+
+  leader.update(false);
+  t.mock.timers.tick(999);
+  assert.equal(start(RANGE).isOver, false);
+  leader.update(true);
+  t.mock.timers.tick(5_000);
+
+  leader.update(false);
+  t.mock.timers.tick(1_000);
+  assert.deepEqual(await start(RANGE).status, { code: 14, message: 'etcdserver: no leader' });
+  streams.push(start(KEEP_ALIVE));
+  leader.update(false);
+  assert.equal(cancellations, 0);
+  t.mock.timers.tick(2_000);
+  for (const { status } of [...streams, start(KEEP_ALIVE), start(RANGE)])
+    assert.deepEqual(await status, { code: 14, message: 'etcdserver: no leader' });
+  assert.equal(cancellations, streams.length);
+  assert.deepEqual([indifferent.isOver, start(RANGE, {}).isOver], [false, false]);
+
+  leader.update(true);
+  assert.deepEqual([start(RANGE).isOver, start(OBSERVE).isOver], [false, false]);
+});
