@@ -1,6 +1,6 @@
 /**
- * Walks over the keys of a range as of one revision. It remembers its position as a key, so the store may change between
- * two calls, as long as the revision is retained.
+ * Walks over the keys of a range as of one revision. It remembers its position as a key, so the store may change
+ * between two calls, as long as the revision is retained.
  */
 import type { Work } from '../../base/steps.ts';
 import type { KeyRange, Revision } from '../../model/kv.ts';
