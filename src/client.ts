@@ -24,7 +24,8 @@ export type {
   UserChange,
   WatchOptions,
 } from './client/client-options.ts';
-export type { EventFilter, EventQuestion, OperationsClient } from './client/operations-client.ts';
+export type { ClusterTiming, EventFilter, EventQuestion, OperationsClient } from './client/operations-client.ts';
+export type { TimingChange } from './model/timing.ts';
 export { logIn, type LoginOptions } from './client/login.ts';
 export { type Credential, CredentialFileError, readCredential } from './io/tls/credential-file.ts';
 export { NodeNotReachedError, WrongAuthorityError } from './io/tls/presented-authority.ts';

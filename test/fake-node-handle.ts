@@ -195,6 +195,7 @@ export class FakeNodeHandle extends NodeHandle {
       const pause = { holder, reason, endsAt: this.monotonicMs + forMs, voters: 3, index: 1 as LogIndex };
       this.change({ pauses: [...(this.#view.pauses ?? []), pause] });
     },
+    setTiming: () => this.#requireLeader(),
     resume: ({ holder }) => {
       this.#requireLeader();
       this.change({ pauses: (this.#view.pauses ?? []).filter((pause) => pause.holder !== holder) });

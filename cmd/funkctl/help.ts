@@ -41,6 +41,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     undrain: 'let a drained node own shards again',
     pause: 'pause voluntary shard moves and voter changes',
     resume: 'end a pause',
+    timing: 'show or change the lease, heartbeat and election timeout',
     'step-down': 'transfer leadership to another voter',
     'restart-permit': 'restart nodes safely, one at a time',
     reload: "reload a node's settings, keys and certificates",

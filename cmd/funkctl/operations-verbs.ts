@@ -1,6 +1,7 @@
 /** Declares the commands for operating a running cluster. */
 import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import type { Limits } from './checks.ts';
+import type { TimingFlags } from './commands/timing.ts';
 import { EXIT_UNKNOWN } from './exit-codes.ts';
 import { parseCount, parseTimeout } from './options.ts';
 import { collectValues, globals, verb } from './verbs.ts';
@@ -38,6 +39,17 @@ export function addOperationsVerbs(funkctl: Command): void {
     .action(async (flags: { readonly holder?: string; readonly all: boolean }, command) => {
       const { resumeMoves } = await import('./commands/pause.ts');
       await resumeMoves(flags, globals(command));
+    });
+  verb(funkctl, 'timing', "change the cluster's lease, heartbeat and election timeout; without options, show them")
+    .addOption(new Option('--profile <name>', 'use the values of a Raft profile').choices(['fast', 'steady']))
+    .option('--lease <duration>', 'duration of a shard lease, from 300ms to 60s', parseTimeout)
+    .option('--heartbeat <duration>', 'heartbeat interval, from 20ms to a fifth of the election timeout', parseTimeout)
+    .option('--election-timeout <duration>', 'election timeout, from 150ms to 10s', parseTimeout)
+    .option('--adaptive', 'let the cluster adapt its timing to its size and load; without it, the timing stays fixed')
+    .option('--fixed', 'stop adapting, and keep the current values')
+    .action(async (flags: TimingFlags, command) => {
+      const { showOrSetTiming } = await import('./commands/timing.ts');
+      await showOrSetTiming(flags, globals(command));
     });
   addCheckVerb(funkctl);
   verb(funkctl, 'events', 'list past failures, elections, shard moves and their causes, commands and denied requests')

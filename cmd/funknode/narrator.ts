@@ -10,6 +10,7 @@ import type { HealthProblem } from '../../src/model/health-problem.ts';
 import type { LogLevel } from '../../src/model/ports/logger.ts';
 import { formatList } from '../../src/model/text/lists.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
+import { formatTimingChange } from '../../src/model/text/timing-text.ts';
 import { toDetail } from './details.ts';
 import type { Log } from './logging.ts';
 
@@ -330,6 +331,8 @@ export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | '
       return info(`${KEY_MESSAGES[event.operation]}; the keyring has ${event.keys} keys`);
     case 'storageRoomChanged':
       return diskLine(event.room, node?.dataDir);
+    case 'timingChanged':
+      return { level: event.timing.cause === 'instability' ? 'warn' : 'info', text: formatTimingChange(event.timing) };
     case 'ailmentChanged':
       return healthLine(event.ailment, node?.dataDir);
     case 'warning':

@@ -22,9 +22,10 @@ import { isNodeId, type NodeId } from '../model/ids.ts';
 import type { KvRequest } from '../model/kv.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
 import type { ShardSettings } from '../model/shard-settings.ts';
+import type { TimingChange } from '../model/timing.ts';
 import { kvRequest } from './kv/kv-arguments.ts';
 import type { KvDone } from './kv/kv-errors.ts';
-import { count, endpoint, number, signalOptions } from './shared-checks.ts';
+import { count, endpoint, number, signalOptions, timingChange } from './shared-checks.ts';
 
 export interface PermitRequest {
   /** The name of the holder, from 1 to 64 bytes long. The same name is needed to release the permit. */
@@ -56,6 +57,7 @@ export interface NodeRequests {
   releasePermit(input: { readonly holder: string }): void;
   pause(input: { readonly holder: string; readonly reason: string; readonly forMs: number }): void;
   resume(input: { readonly holder: string }): void;
+  setTiming(input: { readonly change: TimingChange }): void;
   planShards(input: { readonly question: ShardWhatIf }): ShardPlanReport;
   configureShards(input: { readonly change: ShardSettingsChange }): ShardSettings;
   copy(input: object): Backup;
@@ -127,6 +129,7 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   releasePermit: { holder: text },
   pause: { holder: text, reason: text, forMs: count },
   resume: { holder: text },
+  setTiming: { change: timingChange },
   planShards: { question: fields({ without: nodes, joined: nodes, change: settingsChange }) },
   configureShards: { change: settingsChange },
   copy: {},

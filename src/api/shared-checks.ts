@@ -1,5 +1,6 @@
 /** Checks that are shared by several argument tables. */
 import {
+  booleanValue,
   type Check,
   either,
   fields,
@@ -31,3 +32,13 @@ export function checkShard(shard: number, of?: { readonly shardCount?: number })
   if (!Number.isInteger(shard) || shard < 0) count(shard, 'shard');
   if (of !== undefined) numbering(of, 'of');
 }
+
+/** Only ensures that a duration fits into its protobuf field. The leader checks the ranges. */
+const timingMs: Check = optional(wholeNumber(1, 2 ** 32 - 1));
+
+export const timingChange: Check = fields({
+  leaseMs: timingMs,
+  heartbeatMs: timingMs,
+  electionMs: timingMs,
+  isAdaptive: optional(booleanValue),
+});

@@ -1,9 +1,11 @@
 /** Operational calls for a running cluster, available as `client.operations`. */
+import type { ClusterTiming__Output } from '../gen/funk/v1/ClusterTiming.ts';
 import type { ReadEventsResponse__Output } from '../gen/funk/v1/ReadEventsResponse.ts';
 import type { ReloadResponse__Output } from '../gen/funk/v1/ReloadResponse.ts';
+import type { TimingChange } from '../model/timing.ts';
 import { fields, listOf, optional, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
-import { count } from '../api/shared-checks.ts';
+import { count, timingChange } from '../api/shared-checks.ts';
 import type { Protos } from '../api/management/protos.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
 import { CALL_OPTIONS } from './client-arguments.ts';
@@ -24,6 +26,9 @@ export interface EventFilter {
 /** @deprecated Use {@link EventFilter}. */
 export interface EventQuestion extends EventFilter {}
 
+/** A cluster's lease, heartbeat interval and election timeout, and the cause of their last change. */
+export type ClusterTiming = ClusterTiming__Output;
+
 type Call = <Request, Response>(
   method: CallableMethod<Request, Response>,
   request: Request,
@@ -43,6 +48,7 @@ export class OperationsClient {
         },
         pause: { pause: fields({ holder: text, reason: text, forMs: count }), options: CALL_OPTIONS },
         resume: { holder: text, options: CALL_OPTIONS },
+        setTiming: { change: timingChange, options: CALL_OPTIONS },
         reload: { node: optional(text), options: CALL_OPTIONS },
       },
       throwing: {},
@@ -84,6 +90,16 @@ export class OperationsClient {
   /** Ends a holder's pause, and resolves with the leader's ID. Moves resume when the last pause has ended. */
   async resume(holder: string, options?: ManagementCallOptions): Promise<string> {
     return (await this.#call(this.#methods.Resume, { holder }, options)).leaderId;
+  }
+
+  /**
+   * Changes the cluster's timing, and resolves with the new values. The timing then stays fixed unless `isAdaptive` is
+   * true. Every node must run version 0.3.0 or newer.
+   */
+  async setTiming(change: TimingChange, options?: ManagementCallOptions): Promise<ClusterTiming> {
+    const { leaseMs = 0, heartbeatMs = 0, electionMs = 0, isAdaptive = false } = change;
+    const request = { leaseMs, heartbeatMs, electionMs, isAdaptive };
+    return (await this.#call(this.#methods.SetTiming, request, options)).timing as ClusterTiming;
   }
 
   /** Makes the connected node, or `node`, reload its settings, keys and certificates. */

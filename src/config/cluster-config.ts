@@ -97,6 +97,7 @@ export function toClusterConfig(
       config.tuning.profile,
     ),
     raft: { ...RAFT_PROFILES[config.raftProfile], clockDrift: config.clockDrift },
+    isTimingAdaptive: config.isTimingAdaptive === true,
     etcd: config.etcd && { ...config.etcd, where: config.etcd.endpoints.join(', ') },
     sharding: shardingConfig({
       shardCount: config.shards,

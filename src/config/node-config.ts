@@ -86,6 +86,8 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   /** The parent directory of the default data directories: `$XDG_STATE_HOME` or `~/.local/state`. */
   readonly dataRoot: string;
   readonly leaseMs: number;
+  /** Whether a cluster that this node creates adapts its timing, which it does unless a timing option was given. */
+  readonly isTimingAdaptive?: boolean;
   readonly ackTimeoutMs: number;
   readonly flapHoldMs: number;
   readonly restartGraceMs: number;
@@ -148,7 +150,8 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   }
   const on: HostInterface =
     typeof chosen === 'string' ? { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' } : chosen;
-  const config = complete(values, on, { host, kind: kindOf(values, options) });
+  const isTimingAdaptive = values.lease === undefined && (options.raftProfile ?? undefined) === undefined;
+  const config = { ...complete(values, on, { host, kind: kindOf(values, options) }), isTimingAdaptive };
   problems.push(...crossOptionProblems(config, values, placeOf, nameOf));
   if (problems.length > 0) throw new ConfigError(problems);
   return config;

@@ -1161,6 +1161,42 @@ export const DEFINITIONS: object = {
          "rule": "repeated",
          "type": "string",
          "id": 46
+        },
+        "timing": {
+         "type": "ClusterTiming",
+         "id": 47
+        }
+       }
+      },
+      "ClusterTiming": {
+       "fields": {
+        "leaseMs": {
+         "type": "uint32",
+         "id": 1
+        },
+        "heartbeatMs": {
+         "type": "uint32",
+         "id": 2
+        },
+        "electionMs": {
+         "type": "uint32",
+         "id": 3
+        },
+        "clockDrift": {
+         "type": "double",
+         "id": 4
+        },
+        "isAdaptive": {
+         "type": "bool",
+         "id": 5
+        },
+        "cause": {
+         "type": "string",
+         "id": 6
+        },
+        "changedMs": {
+         "type": "int64",
+         "id": 7
         }
        }
       },
@@ -2507,6 +2543,10 @@ export const DEFINITIONS: object = {
          "requestType": "ResumeRequest",
          "responseType": "ResumeResponse"
         },
+        "SetTiming": {
+         "requestType": "SetTimingRequest",
+         "responseType": "SetTimingResponse"
+        },
         "Reload": {
          "requestType": "ReloadRequest",
          "responseType": "ReloadResponse"
@@ -2550,6 +2590,38 @@ export const DEFINITIONS: object = {
         "leaderId": {
          "type": "string",
          "id": 1
+        }
+       }
+      },
+      "SetTimingRequest": {
+       "fields": {
+        "leaseMs": {
+         "type": "uint32",
+         "id": 1
+        },
+        "heartbeatMs": {
+         "type": "uint32",
+         "id": 2
+        },
+        "electionMs": {
+         "type": "uint32",
+         "id": 3
+        },
+        "isAdaptive": {
+         "type": "bool",
+         "id": 4
+        }
+       }
+      },
+      "SetTimingResponse": {
+       "fields": {
+        "leaderId": {
+         "type": "string",
+         "id": 1
+        },
+        "timing": {
+         "type": "ClusterTiming",
+         "id": 2
         }
        }
       },

@@ -11,8 +11,9 @@ import type { NodeId } from './ids.ts';
  * nested transactions. `pause` covers pausing voluntary shard moves (pause.ts).
  * `large-store` lets the store grow beyond 512 MiB.
  * `etcd-3.5` covers raised alarms, and requests that exceed etcd's default size and transaction limits.
+ * `timing` covers changes of the lease, the heartbeat interval and the election timeout (timing.ts).
  */
-export type FeatureName = 'store' | 'pause' | 'large-store' | 'etcd-3.5';
+export type FeatureName = 'store' | 'pause' | 'large-store' | 'etcd-3.5' | 'timing';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -26,6 +27,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'pause', number: 2, since: '0.2.0' },
   { name: 'large-store', number: 3, since: '0.3.0' },
   { name: 'etcd-3.5', number: 4, since: '0.3.0' },
+  { name: 'timing', number: 5, since: '0.3.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

@@ -7,6 +7,7 @@ import type { Member } from './member.ts';
 import type { NodeRole, NodeState } from './node-state.ts';
 import type { RestartPermit } from './restart-permit.ts';
 import type { FormerOwner, OwnerPair, ReleaseEnd, ShardMap } from './shard-map.ts';
+import type { TimingView } from './timing.ts';
 import type { DiskSpace } from './disk-space.ts';
 
 export type NodeEvent =
@@ -79,6 +80,8 @@ export type NodeEvent =
   | { readonly kind: 'leaseGained' | 'leaseLost' }
   /** A restart permit was acquired. If `permit` is undefined, the permit was released or has expired. */
   | { readonly kind: 'restartPermitChanged'; readonly permit: RestartPermit | undefined }
+  /** The cluster's timing has changed. `isEarlier` is true if the change was made before this node started. */
+  | { readonly kind: 'timingChanged'; readonly timing: TimingView; readonly isEarlier: boolean }
   | { readonly kind: 'livenessChanged'; readonly node: NodeId; readonly alive: boolean }
   /** A query from a member changed the gossip keyring. `keys` is the number of keys in the keyring. */
   | { readonly kind: 'keysChanged'; readonly operation: 'install' | 'use' | 'remove'; readonly keys: number }

@@ -10,6 +10,7 @@ import type { Pause } from './pause.ts';
 import type { RestartPermit } from './restart-permit.ts';
 import type { ShardMap } from './shard-map.ts';
 import type { ShardSettings } from './shard-settings.ts';
+import type { TimingView } from './timing.ts';
 import type { DiskSpace } from './disk-space.ts';
 
 /**
@@ -66,6 +67,8 @@ export interface NodeView {
    * there are none.
    */
   readonly pauses?: readonly Pause[];
+  /** The cluster's lease, heartbeat interval and election timeout. It is undefined until the node knows them. */
+  readonly timing?: TimingView | undefined;
   /**
    * The features that the log may use once all nodes support them. The list is absent or empty until the node knows
    * their state.

@@ -153,7 +153,7 @@ class StandIns {
 
   #searchIfDue(view: NodeView, now: number): void {
     const outageMs = now - this.#since;
-    const { electionMs } = RAFT_PROFILES[this.#host.config().raftProfile];
+    const { electionMs } = view.timing ?? RAFT_PROFILES[this.#host.config().raftProfile];
     if (outageMs < Math.max(LEADERLESS_MS, LEADERLESS_ELECTIONS * electionMs)) return;
     if (this.#search !== undefined || now < this.#searchAt || !lacksVoters(view)) return;
     this.#searchAt = now + Math.min(SEARCH_MS_MAX, Math.max(SEARCH_MS_MIN, outageMs / 4));

@@ -23,6 +23,7 @@ import {
   TAG_ROLE,
   TAG_SERVICE_NAME,
 } from '../../src/model/tags.ts';
+import { formatTimingChange } from '../../src/model/text/timing-text.ts';
 import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../src/core/raft/config.ts';
 import { serfConfig } from '../../src/core/serf/config.ts';
@@ -487,6 +488,8 @@ function formatEvent(event: NodeEvent): string | undefined {
     case 'warning':
     case 'waiting':
       return `${event.kind}: ${event.text}`;
+    case 'timingChanged':
+      return formatTimingChange(event.timing);
     case 'ailmentChanged':
       return event.ailment === undefined
         ? 'healthy enough to be the leader'

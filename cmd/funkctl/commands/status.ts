@@ -6,6 +6,7 @@ import { formatLongDuration, formatDuration } from '../../../src/model/text/dura
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printPairs } from '../output.ts';
 import { pausesText } from './pause.ts';
+import { timingText } from './timing.ts';
 
 export async function showStatus(options: GlobalOptions): Promise<void> {
   const { status, yourAddress } = await withNode(options, (client) => client.status());
@@ -39,6 +40,7 @@ function statusPairs(status: NodeStatus): [string, string][] {
     ...(status.voterCount === 0 ? [] : ([['Voters', votersText(status, raftCount)]] satisfies [string, string][])),
     ...sizePairs(status),
     ['Shards', shardsText(status)],
+    ...(status.timing === null ? [] : ([['Timing', timingText(status.timing)]] satisfies [string, string][])),
     ...drainedPairs(status),
     // Omit features that are disabled only because they have not been needed yet.
     ...status.features

@@ -125,6 +125,7 @@ export const METHODS: MethodTable = {
   'funk.v1.Operations': {
     ReadEvents: { permission: 'read', mutates: false },
     Reload: { permission: 'operate', mutates: true },
+    SetTiming: { permission: 'operate', mutates: true },
     Pause: { permission: 'operate', mutates: true, console: 'own-node' },
     Resume: { permission: 'operate', mutates: true, console: 'own-node' },
   },

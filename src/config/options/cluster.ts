@@ -48,8 +48,8 @@ export interface ClusterOptions {
    */
   readonly leaderPriority?: number | undefined;
   /**
-   * The heartbeat and election timing, which cannot be changed after the cluster is created. `fast` elects a leader
-   * within half a second. `steady` is intended for busy hosts and geographically distant sites. Default: `fast`.
+   * Gives a new cluster a fixed timing. `fast` elects a leader within half a second. `steady` is intended for busy
+   * hosts and geographically distant sites. Default: the cluster starts with `fast`, and adapts its timing.
    */
   readonly raftProfile?: 'fast' | 'steady' | undefined;
   /**
@@ -166,7 +166,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   }),
   raftProfile: option(choice(['fast', 'steady']).default('fast'), {
     group: 'Cluster',
-    text: 'Raft timing profile: "fast" elects a new leader within half a second, and "steady" is intended for busy or shared hosts and for high-latency links. This setting cannot be changed after the cluster is created',
+    text: 'Raft timing profile: "fast" elects a new leader within half a second, and "steady" is intended for busy or shared hosts and for high-latency links. Setting it gives a new cluster a fixed timing, which otherwise adapts; change it later with `funkctl timing`',
     expected: 'fast or steady',
     valueName: 'profile',
     fallback: 'fast',

@@ -2,6 +2,7 @@
 import type { RaftProfile } from '../../core/raft/config.ts';
 import { type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shard-settings.ts';
+import { TIMING_PROFILES } from '../../model/timing.ts';
 import type { NodeConfig } from '../node-config.ts';
 import { decimal, duration, ratio } from '../option-values.ts';
 import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
@@ -12,14 +13,15 @@ export interface ShardOptions {
   /** This node's share of the shards relative to other nodes, from 0.01 to 1000. Default: 1. */
   readonly shardWeight?: number | undefined;
   /**
-   * How long a node keeps serving its shards without contact with the leader. It cannot be changed after the cluster is
-   * created. Accepts milliseconds or a duration string, from 300 ms to 1 min. Default: 900 ms, or 3300 ms with the
-   * `steady` profile.
+   * How long a node keeps serving its shards without contact with the leader. It applies to a new cluster, and turns
+   * adaptive timing off. Accepts milliseconds or a duration string, from 300 ms to 1 min. Default: 900 ms, or 3300 ms
+   * with the `steady` profile.
    */
   readonly lease?: DurationOption | undefined;
   /**
-   * The maximum difference between the clock rates of any two machines, as a fraction from 0 to 0.2 or a percentage
-   * such as `'2%'`. It cannot be changed after the cluster is created. Default: 0.02.
+   * How much faster or slower than real time each machine's clock may run, as a fraction from 0 to 0.2 or a percentage
+   * such as `'2%'`. Two clocks may differ by twice as much. It cannot be changed after the cluster is created. Default:
+   * 0.02.
    */
   readonly clockDrift?: number | string | undefined;
   /** Prevents this node from owning any shards. Default: false. */
@@ -58,7 +60,10 @@ export interface ShardValues {
  * The default lease duration for each Raft profile, in milliseconds. It is longer than a normal election takes
  * (docs/ownership.md section 6).
  */
-export const LEASE_MS: Readonly<Record<RaftProfile, number>> = { fast: 900, steady: 3_300 };
+export const LEASE_MS: Readonly<Record<RaftProfile, number>> = {
+  fast: TIMING_PROFILES.fast.leaseMs,
+  steady: TIMING_PROFILES.steady.leaseMs,
+};
 
 export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   shards: countOption([1, 65_535], 10_000, {
@@ -74,14 +79,14 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   lease: option(duration(300, 60_000).optional(), {
     group: 'Shards',
-    text: 'how long a node keeps serving its shards without contact with the leader; this setting cannot be changed after the cluster is created',
+    text: 'how long a node keeps serving its shards without contact with the leader. Setting it gives a new cluster a fixed timing; change it later with `funkctl timing`',
     expected: 'a duration from 300ms to 60s',
     valueName: 'duration',
     fallback: `${LEASE_MS.fast}ms, or ${LEASE_MS.steady}ms with --raft-profile steady`,
   }),
   clockDrift: option(ratio(0, 0.2).default(0.02), {
     group: 'Shards',
-    text: 'maximum difference in clock rate between any two hosts; this setting cannot be changed after the cluster is created',
+    text: "how much faster or slower than real time each host's clock may run, so two clocks may differ by twice as much; this setting cannot be changed after the cluster is created",
     expected: 'a percentage from 0% to 20%',
     valueName: 'percentage',
     fallback: '2%',
@@ -89,7 +94,7 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
   ackTimeout: durationOption([50, 60_000], 500, {
     group: 'Shards',
-    text: 'how long a node may take to release shards that are being moved to another node; a node that takes longer loses its lease and all its shards',
+    text: 'how long a node may take to release shards that are being moved to another node; a node that takes longer loses its lease and all its shards. While the lease is longer than when the cluster was created, the timeout is at least half the lease',
   }),
   flapHold: durationOption([0, 600_000], 5_000, {
     group: 'Shards',

@@ -427,6 +427,8 @@ export class Cluster {
     size.evaluate(effects);
     permits.tick(now, effects);
     pauses.evaluate(now, effects);
+    this.#context.ownMember.timing.report(effects);
+    this.#context.ownMember.timingChanges.evaluate(now, effects);
     shardingDriver.refresh(now, effects);
     if (replica.stopReason !== undefined)
       effects.push({ kind: 'stop', reason: replica.stopReason, exitCode: replica.stopCode });

@@ -77,6 +77,8 @@ export interface ClusterConfig {
   readonly startedAt: number;
   readonly serf: SerfConfig;
   readonly raft: RaftConfig;
+  /** Whether a cluster that this node creates adapts its timing automatically. Default: false. */
+  readonly isTimingAdaptive?: boolean;
   /** The snapshot policy. Default: a snapshot every 10,000 entries or 32 MiB, with 5,000 entries retained. */
   readonly snapshots?: SnapshotPolicy;
   /**

@@ -7,6 +7,7 @@ import type { MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
 import { memberId, type RequestId } from '../../model/ids.ts';
 import type { RecoveredLog } from '../../model/log.ts';
+import type { Timing } from '../../model/timing.ts';
 import { Serf } from '../serf/serf.ts';
 import type { ClusterConfig } from './config.ts';
 import { DiskSpaceWatch } from './health/disk-space.ts';
@@ -83,6 +84,11 @@ export class ClusterContext {
     this.livenessWatch = new LivenessWatch(this);
     this.shardHolds = new ShardHolds(this);
     this.ownMember = new OwnMember(this, memberId(config.nodeId, config.dataId), mintBoot(random), config.startedAt);
+  }
+
+  /** The cluster's timing. It can change in any turn, so components must not keep it. */
+  get timing(): Timing {
+    return this.ownMember.timing.current;
   }
 
   /** Throws if the state of any component is inconsistent. */

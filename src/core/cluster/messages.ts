@@ -20,6 +20,7 @@ import type { ShardSettings } from '../../model/shard-settings.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-request.ts';
 import type { Yielded } from '../../model/yielded-cluster.ts';
+import type { TimingChange } from '../../model/timing.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
 
 /** Identifies one of the node's two UDP sockets. */
@@ -171,6 +172,8 @@ export type ClusterRequest =
   /** Pauses or resumes voluntary shard moves and voter changes. These requests must be sent to the leader. */
   | { readonly kind: 'pause'; readonly holder: string; readonly reason: string; readonly forMs: number }
   | { readonly kind: 'resume'; readonly holder: string }
+  /** Changes the cluster's timing. This request must be sent to the leader. */
+  | { readonly kind: 'setTiming'; readonly change: TimingChange }
   /** Copies this node's replicated state, for a backup. */
   | { readonly kind: 'copy' }
   | { readonly kind: 'gossip'; readonly request: GossipRequest }

@@ -28,6 +28,8 @@ import { NumberRecords } from './replica/number-records.ts';
 import { Replica } from './replica/replica.ts';
 import type { Applied } from './replica/replicated-state.ts';
 import { ShardingDriver } from './shards/sharding-driver.ts';
+import { ClusterTiming } from './timing/cluster-timing.ts';
+import { TimingChanges } from './timing/timing-changes.ts';
 import { Autopilot } from './voters/autopilot.ts';
 import { ClusterSize } from './voters/cluster-size.ts';
 import { Pauses } from './voters/pauses.ts';
@@ -46,6 +48,8 @@ export class OwnMember {
   readonly size: ClusterSize;
   readonly permits: RestartPermits;
   readonly pauses: Pauses;
+  readonly timing: ClusterTiming;
+  readonly timingChanges: TimingChanges;
   readonly kv: KvService;
   readonly watches: KvWatches;
   readonly #context: ClusterContext;
@@ -61,6 +65,8 @@ export class OwnMember {
     this.size = new ClusterSize(context);
     this.permits = new RestartPermits(context);
     this.pauses = new Pauses(context);
+    this.timing = new ClusterTiming(context);
+    this.timingChanges = new TimingChanges(context);
     this.kv = new KvService(context);
     this.watches = new KvWatches(context);
     this.#shardingDriver = this.#createShardingDriver(boot, now);
@@ -85,6 +91,7 @@ export class OwnMember {
     const before = this.#shardingDriver;
     before.step({ kind: 'stopping' }, now, effects);
     this.#shardingDriver = this.#createShardingDriver(boot, now);
+    this.#shardingDriver.step(this.timing.shardingInput, now, effects);
     this.#shardingDriver.continueFrom(before, now, effects);
   }
 
@@ -155,6 +162,7 @@ export class OwnMember {
     this.#context.hasChanged = true;
     if (this.features.onRaftReply(requestId, outcome)) return;
     if (this.pauses.onRaftReply(requestId, outcome, now, effects)) return;
+    if (this.timingChanges.onRaftReply(requestId, outcome, now, effects)) return;
     if (this.autopilot.onRaftReply(requestId, outcome, now, effects)) return;
     this.#context.requests.onRaftReply(requestId, outcome, effects);
   }
@@ -162,6 +170,8 @@ export class OwnMember {
   /** Called in the step that applied `entry`, before the next entry is applied. */
   onCommand(entry: Entry, applied: Applied, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (applied.kind !== 'kv') this.#context.hasChanged = true;
+    if (applied.kind === 'created' || applied.kind === 'timing' || applied.kind === 'exclusions')
+      this.timing.adopt(now, effects);
     if (applied.kind === 'shard') this.#shardingDriver.onShardCommand(entry, applied.bytes, now, effects);
     else if (applied.kind === 'kv') this.kv.onReplies(entry, applied.replies, now);
     else if (applied.kind === 'permit') this.permits.onApplied(now, effects);
@@ -182,6 +192,7 @@ export class OwnMember {
    */
   onSnapshot(index: LogIndex, shardImage: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#context.hasChanged = true;
+    this.timing.adopt(now, effects);
     this.#shardingDriver.step({ kind: 'imageInstalled', index, image: shardImage }, now, effects);
     this.kv.onSnapshot(index, now);
     this.#context.gossip.onRemovals(now, effects);

@@ -40,7 +40,13 @@ const OWN_TAGS: readonly string[] = [
 const NO_CLUSTER_ID: string = '0'.repeat(22);
 
 /** The requests that a cluster rejects after it has yielded to another. */
-const CHANGES: ReadonlySet<ClusterRequest['kind']> = new Set(['configureShards', 'takePermit', 'pause', 'addNode']);
+const CHANGES: ReadonlySet<ClusterRequest['kind']> = new Set([
+  'configureShards',
+  'takePermit',
+  'pause',
+  'addNode',
+  'setTiming',
+]);
 
 type LeaderRequest =
   | 'addNode'
@@ -51,7 +57,8 @@ type LeaderRequest =
   | 'takePermit'
   | 'releasePermit'
   | 'pause'
-  | 'resume';
+  | 'resume'
+  | 'setTiming';
 
 export class Requests {
   readonly #context: ClusterContext;
@@ -115,6 +122,7 @@ export class Requests {
       case 'releasePermit':
       case 'pause':
       case 'resume':
+      case 'setTiming':
         this.#onLeaderRequest(requestId, request, now, effects);
         return;
       case 'gossip':
@@ -153,7 +161,7 @@ export class Requests {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    const { self, replica, autopilot, permits, pauses } = this.#context.ownMember;
+    const { self, replica, autopilot, permits, pauses, timingChanges } = this.#context.ownMember;
     const done = (outcome: ClusterOutcome, _now: MonotonicMs, out: ClusterEffect[]): void => {
       reply(requestId, outcome, out);
     };
@@ -173,6 +181,7 @@ export class Requests {
     else if (request.kind === 'takePermit') permits.take(request, done, now, effects);
     else if (request.kind === 'releasePermit') permits.release(request.holder, done, now, effects);
     else if (request.kind === 'pause' || request.kind === 'resume') pauses.request(request, done, now, effects);
+    else if (request.kind === 'setTiming') timingChanges.request(request.change, done, now, effects);
     else this.#handOver(requestId, request.to, now, effects);
   }
 

@@ -45,6 +45,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     pauses: context.ownMember.pauses
       .active(now)
       .map((pause) => ({ ...pause, endsAt: pause.endsAt - context.wallMs(0) })),
+    timing: replica.state.creation === undefined ? undefined : ownMember.timing.view,
     features: features.states(),
     waiting: withCause(deriveWaiting(input), peers.addressLost),
     room: context.diskSpace.state,

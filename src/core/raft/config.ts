@@ -94,7 +94,7 @@ export function validateRaftConfig(config: RaftConfig): string[] {
  * Returns the leader lease duration, LL = E·(1 − d)/(1 + d). After a heartbeat round is acknowledged, the voters will
  * not vote for another node for this long, measured from when the round was sent (raft.md 7.2).
  */
-export function leaderLeaseMs(config: RaftConfig): number {
+export function leaderLeaseMs(config: Pick<RaftConfig, 'electionMs' | 'clockDrift'>): number {
   return (config.electionMs * (1 - config.clockDrift)) / (1 + config.clockDrift);
 }
 

@@ -16,6 +16,8 @@ export interface FollowerTransition {
   readonly leader: MemberId | undefined;
   /** The reason for stepping down, if this node was the leader. It is included in the event and reported to clients. */
   readonly reason: string;
+  /** Set if a leader steps down for a reason other than a lost quorum or a newer term. */
+  readonly isVoluntary?: true;
 }
 
 export function becomeFollower(state: RaftState, following: FollowerTransition): void {
@@ -27,7 +29,7 @@ export function becomeFollower(state: RaftState, following: FollowerTransition):
     state.timeoutMs = state.randomElectionTimeout();
     state.restartTimer();
   }
-  if (was.kind === 'leader') was.onSteppedDown(following.reason);
+  if (was.kind === 'leader') was.onSteppedDown(following.reason, following.isVoluntary === true);
 }
 
 /**
@@ -82,7 +84,7 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
     // Truncate only on a conflict. A shorter append is a delayed message, not a correction (P-7).
     if (entry.index <= state.log.lastIndex) truncateFrom(state, entry.index);
     const before = state.log.latest;
-    state.log.append(entry);
+    state.append(entry);
     if (state.log.latest !== before) state.announceConfiguration();
   }
   // Commit only up to the last entry that this message has verified, because the rest of the log may come from another
@@ -155,6 +157,8 @@ function truncateFrom(state: RaftState, index: LogIndex): void {
   const before = state.log.latest;
   state.outbox.markTruncated(index);
   state.log.truncateFrom(index);
+  state.timing.onTruncated(index);
+  state.followTiming();
   if (state.log.latest !== before) state.announceConfiguration();
 }
 

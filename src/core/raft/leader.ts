@@ -144,9 +144,11 @@ export class Leadership {
    */
   leaseUntil(): MonotonicMs {
     if (!this.isReady || this.transfer.hasSentTimeoutNow) return Number.NEGATIVE_INFINITY;
-    const round = this.#quorumRound();
+    const { config, timing } = this.#state;
+    // A voter that lacks the committed timing entry may still be using a shorter election timeout (raft.md 7.5).
+    const round = this.#quorumRound(timing.committedIndex);
     const from = round === Number.POSITIVE_INFINITY ? this.#state.clock.now : this.rounds.leaseFrom(round);
-    return from + leaderLeaseMs(this.#state.config);
+    return from + leaderLeaseMs({ electionMs: timing.promisedMs, clockDrift: config.clockDrift });
   }
 
   propose(requestId: RequestId, items: readonly Uint8Array[]): void {
@@ -363,15 +365,16 @@ export class Leadership {
       // Send the commit index to the peers first, because they would otherwise need an election to learn it (E-9,
       // P-33).
       for (const peer of this.#peers) replicateTo(state, this, peer, true);
-      becomeFollower(state, { term: state.term, leader: undefined, reason: 'no longer a voter' });
+      becomeFollower(state, { term: state.term, leader: undefined, reason: 'no longer a voter', isVoluntary: true });
     }
   }
 
   /** Reports the step-down and responds to all pending requests (I-22, P-65). The role has already changed. */
-  onSteppedDown(reason: string): void {
+  onSteppedDown(reason: string, isVoluntary: boolean): void {
     const state = this.#state;
     state.counters.stepDowns += 1;
-    state.notify({ kind: 'steppedDown', term: state.term, reason });
+    const isDeposed = !isVoluntary && !this.transfer.isUnderWay;
+    state.notify({ kind: 'steppedDown', term: state.term, reason, ...(isDeposed && { isDeposed }) });
     for (const proposal of this.#proposals) {
       if (proposal.last <= state.commitIndex) this.#replyCommitted(proposal);
       else state.reply(proposal.requestId, { kind: 'unknown', reason: `leadership was lost: ${reason}` });
@@ -415,7 +418,7 @@ export class Leadership {
   #append(kind: EntryKind, data: Uint8Array): LogIndex {
     const { log, term } = this.#state;
     const index = (log.lastIndex + 1) as LogIndex;
-    log.append({ index, term, kind, data });
+    this.#state.append({ index, term, kind, data });
     return index;
   }
 
@@ -455,12 +458,17 @@ export class Leadership {
     return member === this.#state.self ? this.#selfMatch : (this.#byId.get(member)?.match ?? 0);
   }
 
-  /** Returns the latest round that a quorum has acknowledged, or Infinity if this node is the only voter. */
-  #quorumRound(): number {
+  /**
+   * Returns the latest round that a quorum has acknowledged, or Infinity if this node is the only voter. Only voters
+   * that have stored the log up to `minMatch` are counted.
+   */
+  #quorumRound(minMatch = 0): number {
     const { self, configuration } = this.#state;
-    return quorumValue(configuration, (member) =>
-      member === self ? Number.POSITIVE_INFINITY : (this.#byId.get(member)?.echoedRound ?? 0),
-    );
+    return quorumValue(configuration, (member) => {
+      if (member === self) return Number.POSITIVE_INFINITY;
+      const peer = this.#byId.get(member);
+      return peer !== undefined && peer.match >= minMatch ? peer.echoedRound : 0;
+    });
   }
 
   /**

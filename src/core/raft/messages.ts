@@ -56,8 +56,11 @@ export type RaftInput =
    * 12.3).
    */
   | { readonly kind: 'loopDelay'; readonly p99Ms: number }
-  /** The cluster's timing settings, which override the node's own. */
-  | { readonly kind: 'timing'; readonly timing: Timing }
+  /**
+   * The timing in the applied state, which the core cannot read from a snapshot or a creation record. `index` is the
+   * index of its entry, or 0 for the timing that the cluster was created with.
+   */
+  | { readonly kind: 'timing'; readonly timing: Timing; readonly index: LogIndex }
   /**
    * The wall clock has jumped forward relative to the monotonic clock, which shortens the leader lease (raft.md 7.4).
    */
@@ -130,7 +133,8 @@ export type RaftEvent =
       readonly priorLeaseHolder: MemberId | undefined;
       readonly noopIndex: LogIndex;
     }
-  | { readonly kind: 'steppedDown'; readonly term: Term; readonly reason: string }
+  /** `isDeposed` is set if the leader lost its quorum or was replaced, rather than giving up the leadership. */
+  | { readonly kind: 'steppedDown'; readonly term: Term; readonly reason: string; readonly isDeposed?: true }
   /** The leader is about to step down because it could not commit (raft.md 4.7). */
   | { readonly kind: 'commitStalled'; readonly reason: string }
   | { readonly kind: 'leaderChanged'; readonly leader: MemberId | undefined; readonly term: Term }

@@ -60,7 +60,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   constructor(config: RaftConfig, self: MemberId, recovered: RecoveredLog, random: Random, now: MonotonicMs) {
     this.#state = new RaftState(config, self, recovered, random, now);
     this.#forwarded = new ForwardedReads(this.#state);
-    this.#tornWriteGuard = createTornWriteGuard(recovered.tornTail, config.electionMs);
+    this.#tornWriteGuard = createTornWriteGuard(recovered.tornTail, this.#state.config.electionMs);
     // A sole voter campaigns immediately, because there is no other leader that it could disrupt.
     if (this.#state.isOnlyVoter) this.#state.timeoutMs = 0;
   }
@@ -288,7 +288,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
         state.timeoutFactor = Math.min(TIMEOUT_FACTOR_MAX, Math.max(1, input.p99Ms / state.config.heartbeatMs));
         return;
       case 'timing':
-        return state.setTiming(input.timing);
+        state.timing.adopt({ ...input.timing, index: input.index });
+        return state.followTiming();
       case 'clockJumped':
         if (role.kind === 'leader') role.rounds.shiftBack(input.byMs);
         return;
@@ -458,7 +459,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   #stop(reason: string): void {
     const state = this.#state;
     if (state.role.kind === 'leader') {
-      becomeFollower(state, { term: state.term, leader: undefined, reason });
+      becomeFollower(state, { term: state.term, leader: undefined, reason, isVoluntary: true });
     }
     this.#forwarded.abandon('STOPPED', reason);
     state.isStopped = true;

@@ -64,6 +64,8 @@ export function onSnapshotInstalled(state: RaftState, meta: SnapshotMeta): void 
   assert(index >= state.commitIndex, 'I-21: installing a snapshot must not lower the commit index');
   state.install = undefined;
   state.log.resetTo(meta);
+  state.timing.onTruncated(0);
+  state.followTiming();
   state.outbox.resetTo(index);
   state.commitIndex = index;
   state.emittedIndex = index;

@@ -6,13 +6,13 @@ import { assert } from '../../base/assert.ts';
 import type { Random } from '../../base/random.ts';
 import { randomBetween } from '../../base/random.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
-import type { RecoveredLog, SnapshotMeta } from '../../model/log.ts';
-import type { Timing } from '../../model/timing.ts';
+import type { Entry, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { RaftConfig } from './config.ts';
 import { HealthyClock } from './healthy-clock.ts';
 import type { Leadership } from './leader.ts';
 import { Log } from './log.ts';
+import { LogTiming } from './log-timing.ts';
 import type { RaftEffect, RaftEvent, RaftMessage, RaftOutcome, RaftRefusal, RaftRole } from './messages.ts';
 import type { Held } from './outbox.ts';
 import { Outbox } from './outbox.ts';
@@ -49,6 +49,7 @@ export class RaftState {
   readonly self: MemberId;
   readonly random: Random;
   readonly log: Log;
+  readonly timing: LogTiming;
   readonly outbox: Outbox;
   readonly clock: HealthyClock;
   readonly counters: Counters = {
@@ -131,6 +132,10 @@ export class RaftState {
     this.commitIndex = this.log.snapshotIndex;
     this.emittedIndex = this.commitIndex;
     this.appliedIndex = this.commitIndex;
+    this.timing = new LogTiming(config);
+    for (const entry of recovered.entries) this.timing.onAppended(entry);
+    this.timing.onCommitted(this.#settledIndex);
+    this.config = { ...config, ...this.timing.effective };
     this.timeoutMs = this.randomElectionTimeout();
   }
 
@@ -151,10 +156,19 @@ export class RaftState {
     return randomBetween(this.random, this.config.electionMs, 2 * this.config.electionMs);
   }
 
-  /** Overrides the node's own timing settings with the cluster's. */
-  setTiming({ clockDrift, heartbeatMs, electionMs }: Timing): void {
-    this.config = { ...this.config, clockDrift, heartbeatMs, electionMs };
-    if (!this.isOnlyVoter) this.timeoutMs = this.randomElectionTimeout();
+  append(entry: Entry): void {
+    this.log.append(entry);
+    if (this.timing.onAppended(entry)) this.followTiming();
+  }
+
+  /**
+   * Updates the settings after `timing` has changed. A campaign includes this node's own vote, so the election timer
+   * must not fire while stickiness applies.
+   */
+  followTiming(): void {
+    const before = this.config.electionMs;
+    this.config = { ...this.config, ...this.timing.effective };
+    if (this.config.electionMs !== before && !this.isOnlyVoter) this.timeoutMs = this.randomElectionTimeout();
   }
 
   restartTimer(): void {
@@ -290,6 +304,7 @@ export class RaftState {
       this.abstainsUntil = 0;
     }
     this.commitIndex = index;
+    if (this.timing.onCommitted(index)) this.followTiming();
     for (const record of settled) this.notify({ kind: 'configurationChanged', ...record, committed: true });
   }
 

@@ -1,6 +1,8 @@
 /** The settings of the shard ownership protocol. docs/ownership.md section 6 explains how they depend on each other. */
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
-import { formatExactDuration } from '../../model/text/durations.ts';
+import { electionWarning, type Timing, type TimingRecord } from '../../model/timing.ts';
+
+export { LEASE_MARGIN_MS } from '../../model/timing.ts';
 
 export interface ShardingConfig {
   /** The number of shards in a cluster's first map, which later maps inherit. Defaults to 10000, as in clusterfunk. */
@@ -12,6 +14,14 @@ export interface ShardingConfig {
   readonly wantsShards: boolean;
   /** The lease duration `L`, measured from when the renewal request was sent. Defaults to 900 ms. */
   readonly leaseMs: number;
+  /** The longest lease that a holder may be relying on (O-25). It exceeds `leaseMs` while the lease is being shortened. */
+  readonly longestLeaseMs: number;
+  /** The lease that the cluster was created with, which applies to grants that do not state a duration (O-24). */
+  readonly initialLeaseMs: number;
+  /** Whether the timing has been changed since the cluster was created. Defaults to false. */
+  readonly hasTimingChanged: boolean;
+  /** Whether failover is delayed when many owners fall silent at once (O-27). Defaults to false. */
+  readonly delaysMassFailover: boolean;
   /**
    * If true, a shard that a commit assigns to this process is served only after the `acquired` input. Defaults to
    * false.
@@ -71,6 +81,10 @@ export function shardingConfig(settings: Partial<ShardingConfig> = {}): Sharding
     shardCount: 10_000,
     wantsShards: true,
     ...leaseTiming(settings.leaseMs ?? 900),
+    longestLeaseMs: settings.leaseMs ?? 900,
+    initialLeaseMs: settings.leaseMs ?? 900,
+    hasTimingChanged: false,
+    delaysMassFailover: false,
     startsLoading: false,
     clockDrift: 0.02,
     ackTimeoutMs: 500,
@@ -90,7 +104,7 @@ export function shardingConfig(settings: Partial<ShardingConfig> = {}): Sharding
  * Derives the intervals that depend on the lease duration: a renewal interval that tolerates two lost renewals, and the
  * timeouts after which a holder that has not renewed is considered silent.
  */
-export function leaseTiming(
+function leaseTiming(
   leaseMs: number,
 ): Pick<ShardingConfig, 'leaseMs' | 'renewIntervalMs' | 'silentAfterMs' | 'predecessorGraceMs'> {
   return {
@@ -101,17 +115,40 @@ export function leaseTiming(
   };
 }
 
+/** The cluster's timing, as the sharding core needs it. */
+export interface ShardingTiming {
+  /** The timing that the cluster was created with. */
+  readonly initial: Pick<Timing, 'leaseMs' | 'clockDrift'>;
+  /** The latest applied timing entry, if there is one. */
+  readonly record: TimingRecord | undefined;
+  readonly isAdaptive: boolean;
+}
+
+/** Returns a node's own settings, overridden with the cluster's timing. */
+export function withClusterTiming(
+  own: ShardingConfig,
+  { initial, record, isAdaptive }: ShardingTiming,
+): ShardingConfig {
+  const { leaseMs, clockDrift } = record?.timing ?? initial;
+  return {
+    ...own,
+    ...(leaseMs !== own.leaseMs && leaseTiming(leaseMs)),
+    clockDrift,
+    longestLeaseMs: record?.longestLeaseMs ?? leaseMs,
+    initialLeaseMs: initial.leaseMs,
+    hasTimingChanged: record !== undefined,
+    delaysMassFailover: isAdaptive,
+    // The delays that call for a longer lease also delay acknowledgements, and a missed one costs the lease (O-20).
+    ackTimeoutMs: leaseMs > initial.leaseMs ? Math.max(own.ackTimeoutMs, leaseMs / 2) : own.ackTimeoutMs,
+  };
+}
+
 /**
  * The longest gap between renewals, as a multiple of the renewal interval. A Raft member that hears from the leader
  * piggybacks its renewals on its responses, which wake up the leader anyway. It sends a separate renewal only after
  * this gap. Two 50 ms heartbeat intervals take slightly more than 100 ms, and the defaults allow 107 ms.
  */
 export const RENEWAL_LATEST = 1.05;
-/**
- * A holder stops serving this long before its lease expires, because clock jumps smaller than this are not detected
- * (docs/ownership.md section 1).
- */
-export const LEASE_MARGIN_MS = 5;
 /** The fraction of the acknowledgement timeout that the application has for releasing shards (O-5). */
 export const RELEASE_SHARE = 0.8;
 
@@ -120,7 +157,7 @@ export const RELEASE_SHARE = 0.8;
  * lease has definitely expired on its holder's clock (docs/ownership.md section 1).
  */
 export function leaderWaitMs(config: ShardingConfig): number {
-  return (config.leaseMs * (1 + config.clockDrift)) / (1 - config.clockDrift);
+  return (config.longestLeaseMs * (1 + config.clockDrift)) / (1 - config.clockDrift);
 }
 
 /** The inclusive lower and upper bounds of each numeric setting. */
@@ -165,19 +202,8 @@ export function validateShardingConfig(config: ShardingConfig): string[] {
   return problems;
 }
 
-/**
- * Returns warnings about settings that are safe but reduce availability. Shards that do not move should be served
- * throughout an election, so the lease time that remains when the leader dies must cover a worst-case first election
- * and one retry (docs/ownership.md section 6).
- */
-export function warnShardingConfig(config: ShardingConfig, electionTimeoutMs: number): string[] {
-  const d = config.clockDrift;
-  const left = (config.leaseMs - LEASE_MARGIN_MS) / (1 + d) - RENEWAL_LATEST * config.renewIntervalMs;
-  const needed = (2 * electionTimeoutMs) / (1 - d) + electionTimeoutMs + 10;
-  if (left >= needed) return [];
-  const enough = Math.ceil((needed + RENEWAL_LATEST * config.renewIntervalMs) * (1 + d) + LEASE_MARGIN_MS);
-  return [
-    `lease ${formatExactDuration(config.leaseMs)} is too short for an election timeout of ${formatExactDuration(electionTimeoutMs)}: nodes stop serving shards during ` +
-      `elections. Set --lease to ${enough}ms or more`,
-  ];
+/** Returns warnings about settings that are safe but reduce availability. */
+export function warnShardingConfig(config: ShardingConfig, electionMs: number): string[] {
+  const warning = electionWarning({ ...config, electionMs }, RENEWAL_LATEST * config.renewIntervalMs);
+  return warning === undefined ? [] : [warning];
 }

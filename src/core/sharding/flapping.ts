@@ -44,6 +44,11 @@ export class Flapping {
     return forMs > 0 ? { node, deaths, forMs } : undefined;
   }
 
+  /** Forgets all failures, which ends all holds. */
+  clear(): void {
+    this.#histories.clear();
+  }
+
   /** Returns the time at which the node's hold ends, or -Infinity if it has not failed recently. */
   heldUntil(node: NodeId): number {
     const past = this.#histories.get(node);

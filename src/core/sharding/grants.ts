@@ -11,8 +11,10 @@ import type { LeaseRefusalReason, LeaseRelease, LeaseRenew } from '../../wire/sh
 import { leaderWaitMs, type ShardingConfig } from './config.ts';
 import { Flapping } from './flapping.ts';
 import { type Holder, Holders, keyOf } from './holders.ts';
+import { MASS_SILENCE_LEASES, MassSilence } from './mass-silence.ts';
 import type { ShardingEffect } from './messages.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
+import type { Strain } from './strain.ts';
 
 /** The information that this leader has at the time of its election. */
 export interface Election {
@@ -51,11 +53,13 @@ export class Grants {
   readonly #self: OwnerPair & { readonly dirLocked: boolean };
   readonly #rules: OwnershipRules;
   readonly #stats: ShardingStats;
+  readonly #strain: Strain;
   readonly #election: Election;
   readonly #holders: Holders;
   readonly #leftOut: Map<string, OwnerPair> = new Map();
   readonly #reportedGone: Set<string> = new Set();
   readonly #flapping: Flapping;
+  readonly #massSilence: MassSilence = new MassSilence();
   /** Owners that have sent `LeaseRelease`. */
   readonly #leftGracefully: Set<string> = new Set();
   /**
@@ -78,7 +82,12 @@ export class Grants {
    * last such report (O-19).
    */
   constructor(
-    settings: { readonly config: ShardingConfig; readonly rules: OwnershipRules; readonly stats: ShardingStats },
+    settings: {
+      readonly config: ShardingConfig;
+      readonly rules: OwnershipRules;
+      readonly stats: ShardingStats;
+      readonly strain: Strain;
+    },
     self: OwnerPair & { readonly dirLocked: boolean },
     election: Election,
     reportedDeadAt: ReadonlyMap<NodeId, number>,
@@ -86,6 +95,7 @@ export class Grants {
     this.#config = settings.config;
     this.#rules = settings.rules;
     this.#stats = settings.stats;
+    this.#strain = settings.strain;
     this.#self = self;
     this.#election = election;
     this.#reportedDeadAt = reportedDeadAt;
@@ -112,6 +122,16 @@ export class Grants {
 
   get hasChanged(): boolean {
     return this.#hasChanged;
+  }
+
+  /** The number of processes that renew their leases with this leader. */
+  get holderCount(): number {
+    return this.#holders.size;
+  }
+
+  /** Called when the lease has become longer. Failures under the shorter lease no longer count against a node. */
+  onLongerLease(): void {
+    this.#flapping.clear();
   }
 
   /** Returns true if anything that may affect the plan has changed since the last call. */
@@ -159,8 +179,11 @@ export class Grants {
   onActive(version: LogIndex, owners: readonly Owner[]): void {
     assert(version >= this.#activeVersion, 'SO-8: the active map version must not decrease within a term');
     this.#activeVersion = version;
-    this.#reportedGone.clear();
-    this.#leftGracefully.clear();
+    // An owner that is gone can still be in this map, if it was proposed earlier. It must not count as failing twice.
+    const kept = new Set(this.#reportedGone.size + this.#leftGracefully.size > 0 ? owners.map(keyOf) : []);
+    for (const keys of [this.#reportedGone, this.#leftGracefully]) {
+      for (const key of keys) if (!kept.has(key)) keys.delete(key);
+    }
     for (const [key, pair] of this.#leftOut) {
       if (!owners.some((owner) => owner.node === pair.node && owner.boot === pair.boot)) this.#leftOut.delete(key);
     }
@@ -188,6 +211,7 @@ export class Grants {
       return;
     }
     const before = this.#holders.get(renew.node);
+    if (!this.#holders.hasEnded(renew)) this.#strain.onRenewal(renew, before, this.#voters, now);
     const wantedShardsBefore = before?.wantsShards;
     const wasSilent = before === undefined || this.#isSilent(before, now);
     const heard = this.#holders.hear(renew, now);
@@ -254,10 +278,14 @@ export class Grants {
    */
   candidates(owners: readonly Owner[], now: number, effects: ShardingEffect[]): Candidates {
     this.#settleClaims(now, effects);
+    const silent = this.#config.delaysMassFailover
+      ? owners.filter((one) => this.#isSilent(one, now) && !this.#hasEnded(one))
+      : [];
+    this.#massSilence.update(silent, owners.length);
     const statuses = owners.map((owner) => this.#statusOf(owner, now));
     let nextChangeAt = this.#ownPinnedUntil > now ? this.#ownPinnedUntil : Number.POSITIVE_INFINITY;
     const watch = (pair: OwnerPair): void => {
-      for (const at of [this.#silentAt(pair), this.#goneAt(pair) + STRICTLY_LATER_MS]) {
+      for (const at of [this.#silentAt(pair), this.#replacedAt(pair) + STRICTLY_LATER_MS]) {
         if (at > now && at < nextChangeAt) nextChangeAt = at;
       }
     };
@@ -346,7 +374,8 @@ export class Grants {
       holder.grantedAt = now;
       this.#stats.grantsGiven += 1;
       const { node, boot, seq } = renew;
-      const message = { kind: 'grant', node, boot, seq, term: this.#election.term, leaderNow: now } as const;
+      const grant = { kind: 'grant', node, boot, seq, term: this.#election.term, leaderNow: now } as const;
+      const message = this.#config.hasTimingChanged ? { ...grant, leaseMs: this.#config.leaseMs } : grant;
       effects.push({ kind: 'sendToHolder', node, message });
     }
   }
@@ -437,6 +466,11 @@ export class Grants {
     return this.#rules.lastGrantAt({ electedAt: this.#election.electedAt, recordedAt }) + leaderWaitMs(this.#config);
   }
 
+  /** Returns the time after which plans take the shards of a process that has stopped renewing (O-27). */
+  #replacedAt(pair: OwnerPair): number {
+    return this.#goneAt(pair) + (this.#massSilence.affects(pair) ? MASS_SILENCE_LEASES * this.#config.leaseMs : 0);
+  }
+
   /**
    * Returns the time at which the process will be considered silent unless it is heard from first (O-19). A report from
    * the liveness checker can bring this time forward.
@@ -475,7 +509,8 @@ export class Grants {
     this.#reportedGone.add(key);
     this.#stats.holdersGone += 1;
     effects.push({ kind: 'notify', event: { kind: 'holderGone', node: owner.node, boot: owner.boot } });
-    const hold = this.#leftGracefully.has(key) ? undefined : this.#flapping.onDeath(owner.node, now);
+    const isBlameless = this.#leftGracefully.has(key) || this.#massSilence.affects(owner);
+    const hold = isBlameless ? undefined : this.#flapping.onDeath(owner.node, now);
     if (hold !== undefined) effects.push({ kind: 'notify', event: { kind: 'held', ...hold } });
   }
 
@@ -489,7 +524,7 @@ export class Grants {
     if (this.#isSelf(owner)) return this.#ownStatus(now);
     if (this.#isAwaited(owner, now)) return 'pinned';
     if (this.#hasEnded(owner)) return 'gone';
-    const isTimedOut = now > this.#goneAt(owner);
+    const isTimedOut = now > this.#replacedAt(owner);
     if (isTimedOut) return 'gone';
     if (this.#leftOut.has(keyOf(owner))) return 'pinned';
     if (this.#isSilent(owner, now)) return this.#isExempt(owner) ? 'gone' : 'pinned';

@@ -60,6 +60,10 @@ export class Holders {
     this.#term = term;
   }
 
+  get size(): number {
+    return this.#accepted.size;
+  }
+
   get(node: NodeId): Holder | undefined {
     return this.#accepted.get(node);
   }

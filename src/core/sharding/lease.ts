@@ -34,6 +34,7 @@ export interface HolderReport {
   readonly appliedIndex: LogIndex;
   readonly releasedVersion: LogIndex;
   readonly wantsShards: boolean;
+  readonly incidents?: number;
 }
 
 export class HolderLease {
@@ -168,7 +169,15 @@ export class HolderLease {
     // The leader's clock may run faster than this node's, so it could consider a grant expired before this node does.
     if (this.#rates.isApart) return;
     const from = this.#rules.grantCountsFrom({ sentAt, receivedAt: now });
-    this.#grantUntil = Math.max(this.#grantUntil, from + this.#config.leaseMs - LEASE_MARGIN_MS);
+    const { initialLeaseMs: initial, leaseMs: applied } = this.#config;
+    const leaseMs = this.#rules.grantDuration({ stated: grant.leaseMs, initial, applied });
+    this.#grantUntil = Math.max(this.#grantUntil, from + leaseMs - LEASE_MARGIN_MS);
+  }
+
+  /** Discards the grant, because it was measured with this node's own lease option instead of the cluster's lease. */
+  discardGrant(now: number): void {
+    this.#grantUntil = NEVER;
+    this.renewNow(now);
   }
 
   onRefusal(refusal: LeaseRefusal, now: number): void {

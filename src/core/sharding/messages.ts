@@ -3,6 +3,7 @@ import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
 import type { FormerOwner, OwnerPair, ReleaseEnd, ShardMap } from '../../model/shard-map.ts';
 import type { LeaseMessage, LeaseRefusalReason } from '../../wire/sharding/lease.ts';
 import type { ShardCommand, WrittenShardCommand } from '../../wire/sharding/map-entry.ts';
+import type { ShardingTiming } from './config.ts';
 import type { FailingApplications } from './failing-applications.ts';
 import type { NodeTraits } from './targets.ts';
 import type { Hold } from './flapping.ts';
@@ -83,8 +84,10 @@ export type ShardingInput =
   /** A map acknowledgement from clusterfunk, which does not include a boot ID. See `Sharding.confirm`. */
   | { readonly kind: 'confirmed'; readonly node: NodeId; readonly version: LogIndex }
   | { readonly kind: 'clockJumped'; readonly byMs: number }
-  /** The cluster's lease and clock drift, which override the node's own settings. */
-  | { readonly kind: 'timing'; readonly leaseMs: number; readonly clockDrift: number }
+  /** The cluster's timing, which overrides the node's own settings. It is sent in the step that applies a change. */
+  | ({ readonly kind: 'timing' } & ShardingTiming)
+  /** This node has lost the leadership without giving it up. */
+  | { readonly kind: 'deposed' }
   /** Starts or cancels moving this node's shards to other nodes (O-23). */
   | { readonly kind: 'drain' | 'undrain' }
   /**

@@ -15,6 +15,15 @@ export interface OwnershipRules {
   mayServe(byActive: boolean, byPending: boolean | undefined): boolean;
   /** Returns the time from which a granted lease is measured (O-2). */
   grantCountsFrom(grant: { readonly sentAt: number; readonly receivedAt: number }): number;
+  /**
+   * Returns the duration of a granted lease (O-24). `stated` is the duration in the grant, `initial` is the one that
+   * the cluster was created with, and `applied` is the latest that the holder has applied.
+   */
+  grantDuration(ms: {
+    readonly stated: number | undefined;
+    readonly initial: number;
+    readonly applied: number;
+  }): number;
   /** Returns true if a new leader keeps its grant or its outstanding renewals when it becomes ready (O-3). */
   keepsAtReadiness(what: 'grant' | 'openRequests'): boolean;
   /** Returns true if the leader may grant leases (O-9). */
@@ -35,6 +44,11 @@ export interface OwnershipRules {
   }): boolean;
   /** Returns the latest time at which this leader or an earlier one may have granted the holder a lease (O-14). */
   lastGrantAt(times: { readonly electedAt: number; readonly recordedAt: number | undefined }): number;
+  /**
+   * Returns the time after which no holder relies on a longer lease than the current one (O-26). `since` is the time
+   * from which this leader has granted only the current lease.
+   */
+  longLeasesEndAt(times: { readonly since: number; readonly waitMs: number }): number;
   /** Returns true if `released`, as reported by a holder, acknowledges the map `version` (O-17). */
   isAcknowledged(released: LogIndex, version: LogIndex): boolean;
 }
@@ -43,10 +57,12 @@ export const OWNERSHIP_RULES: OwnershipRules = {
   isSameOwner: (a, b) => a.node === b.node && a.boot === b.boot,
   mayServe: (byActive, byPending) => byActive && byPending !== false,
   grantCountsFrom: (grant) => grant.sentAt,
+  grantDuration: (ms) => ms.stated ?? ms.initial,
   keepsAtReadiness: () => false,
   mayGrant: (leader) => leader.isReady && !leader.isSuspended && leader.holdsLease,
   floor: (versions) => (versions.active > versions.appended ? versions.active : versions.appended),
   isProvenDead: (oldBoot) => oldBoot.newLocked && oldBoot.isVoter && oldBoot.seenAfter,
   lastGrantAt: (times) => Math.max(times.electedAt, times.recordedAt ?? Number.NEGATIVE_INFINITY),
+  longLeasesEndAt: (times) => times.since + times.waitMs,
   isAcknowledged: (released, version) => released === version,
 };

@@ -27,7 +27,7 @@ import type { ShardingStats } from '../../model/node-stats.ts';
 import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
-import { leaseTiming, RELEASE_SHARE, type ShardingConfig } from './config.ts';
+import { leaderWaitMs, RELEASE_SHARE, type ShardingConfig, type ShardingTiming, withClusterTiming } from './config.ts';
 import { Coordinator } from './coordinator.ts';
 import { Grants } from './grants.ts';
 import { HolderLease } from './lease.ts';
@@ -44,6 +44,7 @@ import { OwnShards } from './own-shards.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from './rules.ts';
 import { changedSettings, type SettingsProblem } from './settings-change.ts';
 import { emptyStats } from './stats.ts';
+import { Strain } from './strain.ts';
 
 export { countLoads, type Plan, planShards } from './planner.ts';
 
@@ -70,6 +71,10 @@ export { MapState };
 export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** All components share this object, so the cluster's timing settings take effect in all of them at once. */
   readonly #config: { -readonly [Setting in keyof ShardingConfig]: ShardingConfig[Setting] };
+  readonly #ownConfig: ShardingConfig;
+  readonly #strain: Strain;
+  /** The time at which this node last applied a change of the lease or became a ready leader. */
+  #timingSince: MonotonicMs;
   readonly #self: ShardingSelf;
   readonly #rules: OwnershipRules;
   readonly #maps: MapState = new MapState();
@@ -106,6 +111,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     rules: OwnershipRules = OWNERSHIP_RULES,
   ) {
     this.#config = { ...config };
+    this.#ownConfig = config;
+    this.#strain = new Strain(this.#config, self.node);
+    this.#timingSince = now;
     this.#self = self;
     this.#rules = rules;
     this.#now = now;
@@ -174,6 +182,26 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    */
   get answeredAt(): number {
     return this.#lease.answeredAt;
+  }
+
+  /** How long a node may take to release shards under the current timing. */
+  get ackTimeoutMs(): number {
+    return this.#config.ackTimeoutMs;
+  }
+
+  /**
+   * The time after which this leader may complete a change to a shorter lease (O-26). It is Infinity unless this node
+   * is a ready leader.
+   */
+  get longLeasesEndAt(): MonotonicMs {
+    if (this.#leading?.grants.isReady !== true) return Number.POSITIVE_INFINITY;
+    return this.#rules.longLeasesEndAt({ since: this.#timingSince, waitMs: leaderWaitMs(this.#config) });
+  }
+
+  /** On the leader, returns the evidence for adapting the timing. The gaps cover the time since the last call. */
+  takeObservations(now: MonotonicMs): Readonly<Record<'holders' | 'incidents' | 'renewalMs' | 'roundMs', number>> {
+    const holders = (this.#leading?.grants.holderCount ?? 0) + 1;
+    return { holders, incidents: this.#strain.incidents(now), ...this.#strain.takeLongestGaps() };
   }
 
   activeMap(): ShardMap | undefined {
@@ -272,6 +300,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'leaderLease':
         this.#leaderUntil = input.until;
         this.#lease.onLeaderLease(input.until);
+        this.#strain.onLeaderLease(input.until, now);
         return this.#leading?.grants.onLeaderLease(input.until, now, effects);
       case 'suspended':
         this.#isSuspended = input.active;
@@ -317,11 +346,13 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'clockJumped':
         this.#jumpedMs += input.byMs;
         this.#lease.onJump(input.byMs);
+        this.#strain.onClockJumped();
         if (this.#hasLease && this.#lease.until <= now) this.#lease.renewNow(now);
         return;
       case 'timing':
-        Object.assign(this.#config, leaseTiming(input.leaseMs), { clockDrift: input.clockDrift });
-        return;
+        return this.#onTiming(input, now);
+      case 'deposed':
+        return this.#strain.onDeposed(now);
       case 'drain':
         this.#drain ??= { sinceSeq: this.#lease.lastSeq, isReported: false };
         this.#lease.renewNow(now);
@@ -337,6 +368,18 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     }
   }
 
+  #onTiming(timing: ShardingTiming, now: number): void {
+    const before = { ...this.#config };
+    const config = Object.assign(this.#config, withClusterTiming(this.#ownConfig, timing));
+    if (config.initialLeaseMs < before.initialLeaseMs) this.#lease.discardGrant(now);
+    if (config.leaseMs !== before.leaseMs) {
+      this.#timingSince = now;
+      this.#strain.onTimingChanged();
+    }
+    if (config.leaseMs > before.leaseMs) this.#leading?.grants.onLongerLease();
+    this.#leading?.grants.noteChange();
+  }
+
   #onLeadership(input: Extract<ShardingInput, { kind: 'leadership' }>, now: number, effects: ShardingEffect[]): void {
     this.#lease.onLeadership(input, now);
     if (!input.isLeader) {
@@ -344,16 +387,18 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       this.#leaderUntil = Number.NEGATIVE_INFINITY;
       return;
     }
-    const leading = this.#leading?.term === input.term ? this.#leading : this.#lead(input);
+    const leading = this.#leading?.term === input.term ? this.#leading : this.#lead(input, now);
     this.#leading = leading;
     if (!input.isReady || leading.grants.isReady) return;
+    this.#timingSince = now;
     leading.grants.onReady(now, effects);
     leading.coordinator.onReady(now);
   }
 
-  #lead(input: Extract<ShardingInput, { kind: 'leadership' }>): LeaderState {
+  #lead(input: Extract<ShardingInput, { kind: 'leadership' }>, now: number): LeaderState {
     const { term, electedAt, priorLeaseHolder, predecessor } = input;
-    const settings = { config: this.#config, rules: this.#rules, stats: this.#stats };
+    this.#strain.onElected(term, predecessor !== undefined, now);
+    const settings = { config: this.#config, rules: this.#rules, stats: this.#stats, strain: this.#strain };
     const grants = new Grants(
       settings,
       this.#self,
@@ -445,7 +490,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'release':
         return this.#leading?.grants.onRelease(message, now);
       case 'grant':
-        if (message.node === this.#self.node) this.#lease.onGrant(message, now, effects);
+        if (message.node !== this.#self.node) return;
+        this.#lease.onGrant(message, now, effects);
+        this.#strain.onAnswered();
         return;
       case 'refusal':
         if (message.node !== this.#self.node || message.boot !== this.#self.boot) return;
@@ -487,10 +534,12 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   #renew(now: number, effects: ShardingEffect[]): void {
+    const incidents = this.#strain.reported(now);
     const report = {
       appliedIndex: this.#appliedIndex,
       releasedVersion: this.#shards.releasedVersion,
       wantsShards: this.#wantsShards(),
+      ...(incidents > 0 && { incidents }),
     };
     this.#stats.renewalsSent += 1;
     effects.push({ kind: 'sendToLeader', message: this.#lease.renew(report, now) });

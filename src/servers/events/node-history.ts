@@ -8,6 +8,7 @@ import type { History } from '../../model/ports/history.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { ShardMoves } from '../../model/shard-moves.ts';
+import { formatTimingChange } from '../../model/text/timing-text.ts';
 
 type Note = Omit<HistoryRecord, 'at'>;
 
@@ -136,6 +137,8 @@ function toHistoryNote(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note
       };
     case 'storageRoomChanged':
       return { kind: 'node', what: 'disk', text: DISK_SPACE_TEXTS[event.room] };
+    case 'timingChanged':
+      return event.isEarlier ? undefined : { kind: 'node', what: 'timing', text: formatTimingChange(event.timing) };
     case 'ailmentChanged':
       return { kind: 'node', what: 'health', text: HEALTH_TEXTS[event.ailment ?? 'none'] };
     case 'warning':

@@ -13,6 +13,8 @@ import type { MemberView, NodeView, Waiting } from '../../model/node-view.ts';
 import type { RestartPermit } from '../../model/restart-permit.ts';
 import { NO_STANDBY, type ShardMap } from '../../model/shard-map.ts';
 import { TAG_DRAINED, TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_ROLE } from '../../model/tags.ts';
+import type { TimingView } from '../../model/timing.ts';
+import type { ClusterTiming } from '../../gen/funk/v1/ClusterTiming.ts';
 import { aliveCount, raftStates, shardCounts } from './clusterfunk-messages.ts';
 import { encodeMap } from '../../wire/sharding/map-image.ts';
 import { endpointOf } from './endpoint-directory.ts';
@@ -58,6 +60,7 @@ export function statusMessage(view: NodeView, now: number): Status {
       reason,
       endsInMs: Math.max(0, Math.round(endsAt - now)),
     })),
+    timing: timingMessage(view.timing),
     ailment: view.ailment ?? '',
     features: (view.features ?? []).map((feature) => ({ ...feature, lagging: [...feature.lagging] })),
     isRemoved: view.isRemoved === true,
@@ -66,6 +69,10 @@ export function statusMessage(view: NodeView, now: number): Status {
     waiting: view.waiting === undefined ? null : waitingMessage(view.waiting, now),
     endpoints: [...view.endpoints].map(([name, endpoint]) => ({ name, value: formatEndpoint(endpoint) })),
   };
+}
+
+export function timingMessage(timing: TimingView | undefined): ClusterTiming | null {
+  return timing === undefined ? null : { ...timing, cause: timing.cause ?? '', changedMs: timing.changedMs ?? 0 };
 }
 
 function votersDown(view: NodeView): number {

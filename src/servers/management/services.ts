@@ -43,6 +43,7 @@ import { closeSession, openSession } from './handlers/kv/sessions.ts';
 import { transact } from './handlers/kv/txn.ts';
 import { pause, resume } from './handlers/operations/pause.ts';
 import { readEvents } from './handlers/operations/read-events.ts';
+import { setTiming } from './handlers/operations/set-timing.ts';
 import { reload } from './handlers/operations/reload.ts';
 import { createToken, listTokens, revokeTokens } from './handlers/security/tokens.ts';
 import { finishSecuring } from './handlers/security/finish-securing.ts';
@@ -153,6 +154,7 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
     'funk.v1.Operations': {
       ReadEvents: readEvents,
       Reload: reload,
+      SetTiming: setTiming,
       Pause: pause,
       Resume: resume,
     },

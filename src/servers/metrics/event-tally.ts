@@ -132,6 +132,7 @@ function perEvent(): Record<NodeEvent['kind'], number> {
     keysChanged: 0,
     storageRoomChanged: 0,
     ailmentChanged: 0,
+    timingChanged: 0,
     waiting: 0,
     dropped: 0,
     warning: 0,

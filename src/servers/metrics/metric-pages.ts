@@ -14,6 +14,7 @@ import { registerRouting } from './routing.ts';
 import { registerSerf } from './serf.ts';
 import { registerServices } from './services.ts';
 import { registerSharding } from './sharding.ts';
+import { registerTiming } from './timing.ts';
 import { registerStorage } from './storage.ts';
 import { registerSwim } from './swim.ts';
 
@@ -65,6 +66,7 @@ export class MetricPages {
       registerRaft,
       registerKv,
       registerSharding,
+      registerTiming,
       registerLiveness,
       registerStorage,
       registerPeers,

@@ -7,6 +7,7 @@ import type { AgentEvent } from '../../model/agent-event.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
 import { printable } from '../../model/text/printed-text.ts';
+import { formatTimingChange } from '../../model/text/timing-text.ts';
 
 /** The number of recent lines to keep, which is the same as in a Serf agent. */
 const LINES_MAX = 512;
@@ -127,6 +128,8 @@ function describeEvent(event: NodeEvent): readonly [RpcLogLevel, string, string]
       return ['WARN', 'funknode', event.text];
     case 'storageRoomChanged':
       return [event.room === 'enough' ? 'INFO' : 'WARN', 'funknode', `free space for the log: ${event.room}`];
+    case 'timingChanged':
+      return [event.timing.cause === 'instability' ? 'WARN' : 'INFO', 'funknode', formatTimingChange(event.timing)];
     case 'ailmentChanged':
       return event.ailment === undefined
         ? ['INFO', 'funknode', 'healthy enough to be the leader again']

@@ -10,9 +10,17 @@ import type { Boot, LogIndex, MemberId, NodeId } from '../../model/ids.ts';
 import { isMemberId, isNodeId } from '../../model/ids.ts';
 import { PAUSE_HOLDER_BYTES_MAX, PAUSE_REASON_BYTES_MAX } from '../../model/pause.ts';
 import { PERMIT_HOLDER_BYTES_MAX } from '../../model/restart-permit.ts';
-import type { Timing } from '../../model/timing.ts';
+import type { Timing, TimingRecord } from '../../model/timing.ts';
 import { readId } from '../decoded.ts';
 import { writeKvBatch } from '../kv/batch.ts';
+import {
+  readTiming,
+  readTimingRecord,
+  SET_TIMING,
+  SET_TIMING_SINCE,
+  writeTiming,
+  writeTimingRecord,
+} from './timing-record.ts';
 
 const CREATE = 1;
 /** The body is defined in wire/sharding/map-entry.ts. */
@@ -38,6 +46,7 @@ const FEATURE = 64;
 const PAUSE = 65;
 const RESUME = 66;
 const PAUSE_SINCE = '0.2.0';
+// Type 67 is defined in timing-record.ts.
 /**
  * Commands with this type number or higher are safe to skip. They do not change the replicated state, so a member that
  * cannot read one ignores it. Members running version 0.1.0 halt at such a command instead, so it may be written only
@@ -98,6 +107,8 @@ export type Command =
       readonly voters: number;
     }
   | { readonly kind: 'resume'; readonly holder: string; readonly timeMs: number }
+  /** Changes the cluster's timing (docs/ownership.md section 12). */
+  | { readonly kind: 'timing'; readonly record: TimingRecord }
   /** A command from a newer version, which is skipped. `bytes` holds everything after the type byte. */
   | { readonly kind: 'harmless'; readonly type: number; readonly bytes: Uint8Array };
 
@@ -140,6 +151,11 @@ export function encodeCommand(command: Command): Uint8Array {
     }
     case 'resume':
       return new ByteWriter(128).u8(RESUME).text(PAUSE_SINCE).text(command.holder).u64(command.timeMs).finish();
+    case 'timing': {
+      const out = new ByteWriter(64).u8(SET_TIMING).text(SET_TIMING_SINCE);
+      writeTimingRecord(out, command.record);
+      return out.finish();
+    }
     case 'harmless':
       return concatBytes([Uint8Array.of(command.type), command.bytes]);
   }
@@ -202,6 +218,9 @@ export function decodeCommand(bytes: Uint8Array): Command {
     case RESUME:
       readVersion(reader);
       return { kind: 'resume', holder: reader.text(PAUSE_HOLDER_BYTES_MAX), timeMs: reader.u64() };
+    case SET_TIMING:
+      readVersion(reader);
+      return { kind: 'timing', record: readTimingRecord(reader) };
     default: {
       if (type >= HARMLESS) return { kind: 'harmless', type, bytes: reader.raw(reader.left) };
       const since = type >= WITH_VERSION ? readVersion(reader) : undefined;
@@ -234,29 +253,4 @@ function readVersion(reader: ByteReader): string | undefined {
     if (error instanceof DecodeError) return undefined;
     throw error;
   }
-}
-
-const MILLIONTHS = 1_000_000;
-const TIMING_MS_MAX = 3_600_000;
-
-export function writeTiming(out: ByteWriter, { leaseMs, clockDrift, heartbeatMs, electionMs }: Timing): void {
-  out
-    .varint(leaseMs)
-    .varint(Math.round(clockDrift * MILLIONTHS))
-    .varint(heartbeatMs)
-    .varint(electionMs);
-}
-
-/** Reads the timing settings. Throws {@link DecodeError} if a value is out of range. */
-export function readTiming(reader: ByteReader): Timing {
-  const leaseMs = reader.varint();
-  const millionths = reader.varint();
-  const heartbeatMs = reader.varint();
-  const electionMs = reader.varint();
-  const isUsable =
-    Math.max(leaseMs, heartbeatMs, electionMs) <= TIMING_MS_MAX &&
-    Math.min(leaseMs, heartbeatMs, electionMs) >= 1 &&
-    millionths < MILLIONTHS / 2;
-  if (!isUsable) throw new DecodeError('a timing setting is out of range');
-  return { leaseMs, clockDrift: millionths / MILLIONTHS, heartbeatMs, electionMs };
 }

@@ -41,6 +41,11 @@ export interface LeaseRenew {
    */
   readonly answeredTerm: Term;
   readonly answeredSeq: number;
+  /**
+   * Set by a former leader that has just been deposed. It is the length of the series of incidents that this ended,
+   * from 1 to {@link INCIDENTS_MAX} (docs/ownership.md section 12). Releases before 0.3.0 ignore it.
+   */
+  readonly incidents?: number;
 }
 
 export interface LeaseGrant {
@@ -51,6 +56,11 @@ export interface LeaseGrant {
   readonly term: Term;
   /** The leader's monotonic time when it responded. */
   readonly leaderNow: number;
+  /**
+   * The duration of the lease (O-24). It is absent while the cluster has the timing that it was created with, because
+   * releases before 0.3.0 cannot read it.
+   */
+  readonly leaseMs?: number;
 }
 
 export interface LeaseRefusal {
@@ -82,10 +92,14 @@ const RENEW = 1;
 const GRANT = 2;
 const REFUSAL = 3;
 const RELEASE = 4;
+const TIMED_GRANT = 5;
 const REASON_NUMBERS: Readonly<Record<LeaseRefusalReason, number>> = { behind: 1, leftOut: 2, idInUse: 3 };
 const REASONS: readonly (LeaseRefusalReason | undefined)[] = [undefined, 'behind', 'leftOut', 'idInUse'];
 const DIR_LOCKED = 1;
 const WANTS_SHARDS = 2;
+/** The number of incidents is stored in the next two bits of the flags. */
+const INCIDENTS_SHIFT = 2;
+export const INCIDENTS_MAX = 3;
 
 export function encodeLeaseMessage(message: LeaseMessage): Uint8Array {
   const writer = new ByteWriter(64);
@@ -129,13 +143,16 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
     case 'renew': {
       writer.u8(RENEW).text(message.node).varint(message.boot).varint(message.seq);
       writer.varint(message.appliedIndex).varint(message.releasedVersion);
-      writer.u8((message.dirLocked ? DIR_LOCKED : 0) | (message.wantsShards ? WANTS_SHARDS : 0));
+      const incidents = (message.incidents ?? 0) << INCIDENTS_SHIFT;
+      writer.u8((message.dirLocked ? DIR_LOCKED : 0) | (message.wantsShards ? WANTS_SHARDS : 0) | incidents);
       writer.varint(message.answeredTerm).varint(message.answeredSeq);
       return;
     }
     case 'grant':
-      writer.u8(GRANT).text(message.node).varint(message.boot).varint(message.seq);
+      writer.u8(message.leaseMs === undefined ? GRANT : TIMED_GRANT);
+      writer.text(message.node).varint(message.boot).varint(message.seq);
       writer.varint(message.term).f64(message.leaderNow);
+      if (message.leaseMs !== undefined) writer.varint(message.leaseMs);
       return;
     case 'refusal':
       writer.u8(REFUSAL).text(message.node).varint(message.boot).varint(message.seq);
@@ -155,12 +172,14 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
   switch (kind) {
     case RENEW:
       return readRenew(reader, node, boot);
-    case GRANT: {
+    case GRANT:
+    case TIMED_GRANT: {
       const seq = reader.varint();
       const term = reader.varint() as Term;
       const leaderNow = reader.f64();
       if (!Number.isFinite(leaderNow)) throw new DecodeError("a grant's timestamp must be a finite number");
-      return { kind: 'grant', node, boot, seq, term, leaderNow };
+      if (kind === GRANT) return { kind: 'grant', node, boot, seq, term, leaderNow };
+      return { kind: 'grant', node, boot, seq, term, leaderNow, leaseMs: reader.varint() };
     }
     case REFUSAL: {
       const seq = reader.varint();
@@ -184,6 +203,7 @@ function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
   const flags = reader.u8();
   const answeredTerm = reader.varint() as Term;
   const answeredSeq = reader.varint();
+  const incidents = (flags >> INCIDENTS_SHIFT) & INCIDENTS_MAX;
   return {
     kind: 'renew',
     node,
@@ -195,5 +215,6 @@ function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
     wantsShards: (flags & WANTS_SHARDS) !== 0,
     answeredTerm,
     answeredSeq,
+    ...(incidents > 0 && { incidents }),
   };
 }

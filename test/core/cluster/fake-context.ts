@@ -4,7 +4,16 @@ import type { ClusterContext } from '../../../src/core/cluster/context.ts';
 import type { OwnMember } from '../../../src/core/cluster/own-member.ts';
 import { Replica } from '../../../src/core/cluster/replica/replica.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../../src/core/raft/config.ts';
-import type { ClusterId } from '../../../src/model/ids.ts';
+import { type ClusterId, NO_INDEX } from '../../../src/model/ids.ts';
+import { type Timing, TIMING_PROFILES } from '../../../src/model/timing.ts';
+
+const TIMING: Timing = { ...TIMING_PROFILES.fast, clockDrift: 0.02 };
+
+/** Replaces `OwnMember.timing` with the default timing, which never changes. */
+export const FIXED_TIMING: object = {
+  adopt: () => undefined,
+  raftInput: { kind: 'timing', timing: TIMING, index: NO_INDEX },
+};
 
 export function fakeContext(parts: { readonly [Part in keyof ClusterContext]?: object }): ClusterContext {
   let lastRequestId = 0;
@@ -15,6 +24,7 @@ export function fakeContext(parts: { readonly [Part in keyof ClusterContext]?: o
       lastRequestId -= 1;
       return lastRequestId;
     },
+    timing: TIMING,
     ...parts,
   };
   return context as unknown as ClusterContext;
@@ -33,6 +43,7 @@ export function createReplica(
     onApplied: () => undefined,
     onSnapshot: () => undefined,
     shardingDriver: { sharding: { image: () => new Uint8Array() } },
+    timing: FIXED_TIMING,
     kv: { wantedResults: () => 'none' },
     features: { readsFor: () => 0, mayFollow: () => true, isWithheld: () => false, isKeptOut: () => false },
     ...ownMember,

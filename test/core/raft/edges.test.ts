@@ -108,7 +108,11 @@ describe('follower edge cases', () => {
   it("the cluster's timing settings apply as soon as they are received, and restart the election timer", () => {
     const core = followingCore();
     const { clockDrift } = DEFAULT_RAFT_CONFIG;
-    core.input({ kind: 'timing', timing: { leaseMs: 9_000, clockDrift, heartbeatMs: 400, electionMs: 4_000 } });
+    core.input({
+      kind: 'timing',
+      timing: { leaseMs: 9_000, clockDrift, heartbeatMs: 400, electionMs: 4_000 },
+      index: 0 as LogIndex,
+    });
     core.pass(3_900);
     assert.equal(core.raft.role, 'follower');
     core.pass(4_200);

@@ -18,6 +18,7 @@ const SUBSYSTEMS: readonly (readonly [string, string])[] = [
   ['raft', 'Consensus'],
   ['kv', 'Keys and values'],
   ['sharding', 'Shards and leases'],
+  ['timing', 'Timing'],
   ['liveness', 'Liveness'],
   ['storage', 'Storage'],
   ['peers', 'Peer streams'],

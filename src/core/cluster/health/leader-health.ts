@@ -68,7 +68,7 @@ export class LeaderHealth {
    * recovered only when the delay falls below a quarter of that timeout, so that the state does not flap.
    */
   onLoopDelay(p99Ms: number): void {
-    this.#isLoopDelayed = p99Ms >= this.#context.config.raft.electionMs / (this.#isLoopDelayed ? 4 : 2);
+    this.#isLoopDelayed = p99Ms >= this.#context.timing.electionMs / (this.#isLoopDelayed ? 4 : 2);
   }
 
   nextDeadline(): MonotonicMs {

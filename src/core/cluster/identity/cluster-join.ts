@@ -34,6 +34,8 @@ const CREATION_BATCH = 0;
 const HAS_LEFT = 'this node has left that cluster';
 
 export class ClusterJoin {
+  /** The creation time in the last creation record that this process has written, if it has written one. */
+  createdMs: number | undefined;
   readonly #context: ClusterContext;
   readonly #epochLift: EpochLift;
   /** The cluster whose ID is being written to disk. `log` is set if this node is creating the cluster. */
@@ -271,6 +273,7 @@ export class ClusterJoin {
     const { config } = this.#context;
     const { clusterName, sharding } = config;
     const createdMs = Math.round(this.#context.wallMs(now));
+    this.createdMs = createdMs;
     return { clusterName, createdMs, shardCount: sharding.shardCount, timing: ownTiming(config) };
   }
 

@@ -16,7 +16,6 @@ import { decodeKvItem, encodeKvItem, isLeaseItem, type LeaseCheckpoint } from '.
 import { LEASE_CHECKPOINTS_MAX } from '../../../wire/kv/limits.ts';
 import type { StoreOnlyResult } from '../../../wire/kv/reply.ts';
 import type { LeaderLeaseRequest } from '../../../wire/kv/request.ts';
-import { ownTiming } from '../config.ts';
 import type { ClusterContext } from '../context.ts';
 import type { KvProposals } from './kv-proposals.ts';
 import type { OpenRequest, PendingRequests } from './pending-requests.ts';
@@ -165,9 +164,7 @@ export class LeaseClock {
   }
 
   get #electionMs(): number {
-    const { config, ownMember } = this.#context;
-    const { state, timing } = ownMember.replica;
-    return (state.creation?.timing ?? timing ?? ownTiming(config)).electionMs;
+    return this.#context.timing.electionMs;
   }
 
   #start(term: Term, now: MonotonicMs): void {

@@ -15,8 +15,9 @@ import type { ClusterEffect } from '../messages.ts';
  * - `min-voters`: the declared minimum number of voters.
  * - `shrunk-from`: the number of voters before graceful stops reduced it.
  * - `all-read`: the highest feature supported by all members of the Raft group, according to their last known tags.
+ * - `adaptive-timing`: 1 if the cluster was created without timing options. A timing entry takes precedence.
  */
-export type RecordName = 'min-voters' | 'shrunk-from' | 'all-read';
+export type RecordName = 'min-voters' | 'shrunk-from' | 'all-read' | 'adaptive-timing';
 
 /** Larger numbers are clamped to this value. */
 const VALUE_MAX = 15;
@@ -25,6 +26,7 @@ const MEMBERS: Readonly<Record<RecordName, readonly MemberId[]>> = {
   'min-voters': listMembers('min-voters'),
   'shrunk-from': listMembers('shrunk-from'),
   'all-read': listMembers('all-read'),
+  'adaptive-timing': listMembers('adaptive-timing').slice(0, 1),
 };
 const ALL_MEMBERS: ReadonlySet<MemberId> = new Set(Object.values(MEMBERS).flat());
 

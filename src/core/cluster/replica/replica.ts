@@ -12,7 +12,7 @@ import type { EtcdInput } from '../../etcd-backend/messages.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../model/ids.ts';
 import { NO_INDEX, NO_TERM, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/log.ts';
-import type { Timing } from '../../../model/timing.ts';
+import { leaderSilentMs } from '../../../model/timing.ts';
 import type { DiskSpace } from '../../../model/disk-space.ts';
 import type { RaftInput } from '../../raft/messages.ts';
 import { Raft } from '../../raft/raft.ts';
@@ -26,12 +26,6 @@ import { findCreationRecord, readImage, type ReadImage, ReplicatedState } from '
 import { Snapshots } from './snapshots.ts';
 import { ChecksumExchange } from './state-checksums.ts';
 import { applyEntry, unreadableSnapshot } from './unreadable-state.ts';
-
-/**
- * This node considers itself leaderless if it has not heard from the leader for this long. The timeout is longer than
- * an election takes, and longer than a follower needs to switch to another voter.
- */
-const LEADER_SILENT_MS = 1_000;
 
 /** The peer messages that {@link Replica.onPeerMessage} accepts. */
 export type ReplicaMessage = Exclude<
@@ -67,8 +61,6 @@ export class Replica {
   yieldsTo: ClusterId | undefined;
   /** The reason that this node must stop, if any. */
   stopReason: string | undefined;
-  /** The timing settings from the entry that created the cluster, which may not have been applied yet. */
-  timing: Timing | undefined;
   messagesSent = 0;
   messagesReceived = 0;
   messagesDropped = 0;
@@ -163,7 +155,7 @@ export class Replica {
    */
   #hasLiveLeaderAt(now: MonotonicMs): boolean {
     if (this.#consensus?.leader === undefined) return false;
-    return this.isLeader || !this.hasVoters || now - this.#leaderHeardAt <= LEADER_SILENT_MS;
+    return this.isLeader || !this.hasVoters || now - this.#leaderHeardAt <= leaderSilentMs(this.#context.timing);
   }
 
   get isLeader(): boolean {
@@ -173,7 +165,7 @@ export class Replica {
   knownLeader(self: MemberId, now: MonotonicMs): KnownLeader {
     const raft = this.#consensus;
     if (raft === undefined || !this.isInGroup(self)) {
-      const isFresh = now - this.#client.heardAt <= LEADER_SILENT_MS;
+      const isFresh = now - this.#client.heardAt <= leaderSilentMs(this.#context.timing);
       return isFresh ? this.#followedLeader : { leader: undefined, term: this.#followedLeader.term };
     }
     return { leader: this.#hasLiveLeaderAt(now) && raft.leader ? nodeIdOf(raft.leader) : undefined, term: raft.term };
@@ -186,9 +178,16 @@ export class Replica {
       this.snapshots.index = snapshot.meta.lastLog.index;
       this.#replaceState(snapshot.meta, inOneTurn(readImage(snapshot.bytes)), now, effects);
     }
-    this.timing = findCreationRecord(recovered)?.timing;
-    const { config, random } = this.#context;
-    const raft = new Raft(config.raft, self, recovered, random, now);
+    const { config, random, ownMember } = this.#context;
+    ownMember.timing.adopt(
+      now,
+      effects,
+      this.state.creation === undefined ? findCreationRecord(recovered)?.timing : undefined,
+    );
+    const { raftInput } = ownMember.timing;
+    const { clockDrift, heartbeatMs, electionMs } = raftInput.timing;
+    const raft = new Raft({ ...config.raft, clockDrift, heartbeatMs, electionMs }, self, recovered, random, now);
+    raft.step(raftInput, now, []);
     raft.step({ kind: 'diskSpace', space: this.#diskSpace }, now, []);
     this.#openWith(raft, self, now, effects);
   }

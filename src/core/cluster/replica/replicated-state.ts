@@ -17,9 +17,10 @@ import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../
 import { EMPTY_CONFIGURATION } from '../../../model/log.ts';
 import type { Pause } from '../../../model/pause.ts';
 import { PERMIT_HOLDER_BYTES_MAX, type RestartPermit } from '../../../model/restart-permit.ts';
-import type { Timing } from '../../../model/timing.ts';
+import type { AppliedTiming, Timing } from '../../../model/timing.ts';
 import type { Command } from '../../../wire/command/command.ts';
-import { decodeCommand, readFeature, readTiming, writeFeature, writeTiming } from '../../../wire/command/command.ts';
+import { decodeCommand, readFeature, writeFeature } from '../../../wire/command/command.ts';
+import { readTiming, readTimingRecord, writeTiming, writeTimingRecord } from '../../../wire/command/timing-record.ts';
 import { decodeKvBatch } from '../../../wire/kv/batch.ts';
 import { decodeConfiguration } from '../../../wire/raft/entry.ts';
 import { isNumberRecord } from './number-records.ts';
@@ -40,6 +41,8 @@ const SECTION_PERMIT = 10;
 const SECTION_FEATURES = 11;
 /** Present only if the `pause` feature is enabled. */
 const SECTION_PAUSES = 12;
+/** Present only if the `timing` feature is enabled. */
+const SECTION_TIMING = 13;
 const SMALL_IMAGE_BYTES = 1_024 * 1_024;
 /**
  * The maximum number of removed members to remember, which is enough for one per machine. Beyond this limit, the oldest
@@ -67,6 +70,7 @@ export type Applied =
   | { readonly kind: 'exclusions' }
   /** The restart permit was granted, extended or released. */
   | { readonly kind: 'permit' }
+  | { readonly kind: 'timing' }
   /** A feature was enabled, so the log may contain entries that older versions cannot read. */
   | { readonly kind: 'feature' };
 
@@ -80,6 +84,7 @@ export class ReplicatedState {
   readonly #excluded: Set<MemberId> = new Set();
   #permit: RestartPermit | undefined;
   #pauses: readonly Pause[] = [];
+  #timing: AppliedTiming | undefined;
   readonly #features: Set<number> = new Set();
   #highestFeature = 0;
   /** The cached digest of everything except the key-value store. */
@@ -118,6 +123,11 @@ export class ReplicatedState {
   /** The recorded pauses. Expired pauses stay in the list until the next pause or resume command is applied. */
   get pauses(): readonly Pause[] {
     return this.#pauses;
+  }
+
+  /** The latest timing entry, or undefined if the cluster still has the timing that it was created with. */
+  get timing(): AppliedTiming | undefined {
+    return this.#timing;
   }
 
   /** The numbers of the enabled features (model/features.ts). */
@@ -224,6 +234,9 @@ export class ReplicatedState {
     // This section comes first, so that an older version fails here, where it can report which version to install.
     if (this.#features.size > 0) out.u8(SECTION_FEATURES).section((section) => writeFeatures(section, this.#features));
     if (this.#pauses.length > 0) out.u8(SECTION_PAUSES).section((section) => writePauses(section, this.#pauses));
+    const timing = this.#timing;
+    if (timing !== undefined)
+      out.u8(SECTION_TIMING).section((section) => writeTimingRecord(section.varint(timing.index), timing));
     const permit = this.#permit;
     if (permit === undefined) return;
     out.u8(SECTION_PERMIT).section((section) => {
@@ -247,11 +260,12 @@ export class ReplicatedState {
    */
   replaceBy(
     meta: SnapshotMeta,
-    { creation, excluded, shardImage, kv, permit, pauses, features }: ReadImage,
+    { creation, excluded, shardImage, kv, permit, pauses, timing, features }: ReadImage,
   ): Uint8Array {
     this.#baseDigest = undefined;
     this.#permit = permit;
     this.#pauses = pauses;
+    this.#timing = timing;
     this.#features.clear();
     for (const feature of features) this.#features.add(feature);
     this.#highestFeature = Math.max(0, ...features);
@@ -318,6 +332,9 @@ export class ReplicatedState {
       case 'resume':
         this.#pauses = pausesAfter(this.#pauses, command, entry.index);
         return { kind: 'nothing' };
+      case 'timing':
+        this.#timing = { ...command.record, index: entry.index };
+        return { kind: 'timing' };
       case 'feature':
         this.#features.add(command.number);
         this.#highestFeature = Math.max(this.#highestFeature, command.number);
@@ -376,6 +393,7 @@ interface ImageParts {
   readonly kv: Uint8Array | undefined;
   readonly permit: RestartPermit | undefined;
   readonly pauses: readonly Pause[];
+  readonly timing: AppliedTiming | undefined;
   readonly features: readonly number[];
 }
 
@@ -397,18 +415,20 @@ function decodeImage(bytes: Uint8Array): ImageParts {
   let kv: Uint8Array | undefined;
   let permit: RestartPermit | undefined;
   let pauses: Pause[] = [];
+  let timing: AppliedTiming | undefined;
   let features: number[] = [];
   while (version === IMAGE_WITH_SECTIONS && reader.left > 0) {
     const section = reader.u8();
     if (section === SECTION_KV) kv = reader.section();
     else if (section === SECTION_PERMIT) permit = readPermit(reader.section());
     else if (section === SECTION_PAUSES) pauses = readPauses(reader.section());
+    else if (section === SECTION_TIMING) timing = readAppliedTiming(reader.section());
     else if (section === SECTION_FEATURES) features = readFeatures(reader.section());
     // A section from another version cannot be skipped, because this replica's state would diverge from the others.
     else throw new DecodeError(`unknown section ${section} in a state image`);
   }
   reader.end();
-  return { creation, excluded, shardImage, kv, permit, pauses, features };
+  return { creation, excluded, shardImage, kv, permit, pauses, timing, features };
 }
 
 function writeFeatures(out: ByteWriter, features: ReadonlySet<number>): void {
@@ -422,6 +442,14 @@ function readFeatures(bytes: Uint8Array): number[] {
   for (let left = reader.varint(); left > 0; left--) features.push(readFeature(reader));
   reader.end();
   return features;
+}
+
+function readAppliedTiming(bytes: Uint8Array): AppliedTiming {
+  const reader = new ByteReader(bytes);
+  const index = reader.varint() as LogIndex;
+  const record = readTimingRecord(reader);
+  reader.end();
+  return { ...record, index };
 }
 
 function readPermit(bytes: Uint8Array): RestartPermit {

@@ -9,7 +9,6 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Boot, LogIndex, MemberId, NodeId, ShardId, Term } from '../../../model/ids.ts';
 import { NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry } from '../../../model/log.ts';
-import { describeTiming, isSameTiming, type Timing } from '../../../model/timing.ts';
 import type { RaftEvent } from '../../raft/messages.ts';
 import type {
   FailingApplications,
@@ -22,7 +21,6 @@ import type { Sharding } from '../../sharding/sharding.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { decodeLeaseMessage, encodeLeaseMessage } from '../../../wire/sharding/lease.ts';
 import { decodeShardCommand, encodeShardCommand } from '../../../wire/sharding/map-entry.ts';
-import { ownTiming } from '../config.ts';
 import type { ClusterContext } from '../context.ts';
 import { drop, notify, warn } from '../effects.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
@@ -57,8 +55,6 @@ export class ShardingDriver {
   #last: LastInputs = { leader: undefined, term: undefined, lease: undefined, isSettled: undefined, isReady: false };
   #election: Extract<RaftEvent, { kind: 'becameLeader' }> | undefined;
   #predecessor: NodeId | undefined;
-  /** The cluster's timing settings, once they have been adopted. */
-  #timing: Timing | undefined;
   /** The space-separated IDs of the nodes that the first map is waiting for. */
   #awaited = '';
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
@@ -156,6 +152,7 @@ export class ShardingDriver {
       this.#reportLeadership(false, now, effects);
     } else if (event.kind === 'steppedDown') {
       this.#election = undefined;
+      if (event.isDeposed === true) this.step({ kind: 'deposed' }, now, effects);
       this.#reportLeadership(false, now, effects);
     } else if (
       event.kind === 'leaderChanged' &&
@@ -191,7 +188,7 @@ export class ShardingDriver {
 
   /** Notifies the sharding core of the changes since the last turn. This is cheap if nothing has changed. */
   refresh(now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#adoptTiming(now, effects);
+    this.#checkClusterName(effects);
     this.#refreshReplica(now, effects);
     const { peers, ownMember } = this.#context;
     if (this.#election !== undefined) this.#refreshTraits(peers.traits(), now, effects);
@@ -203,15 +200,10 @@ export class ShardingDriver {
     this.step({ kind: 'awaitedForFirstMap', nodes }, now, effects);
   }
 
-  /**
-   * Overrides this node's timing options with the cluster's. All nodes must use the same lease duration, or a shard
-   * could have two owners.
-   */
-  #adoptTiming(now: MonotonicMs, effects: ClusterEffect[]): void {
+  #checkClusterName(effects: ClusterEffect[]): void {
     const { config, ownMember } = this.#context;
     const { replica } = ownMember;
     const { creation } = replica.state;
-    const timing = creation?.timing ?? replica.timing;
     // Two differently named clusters with the same etcd prefix would take shards from each other.
     if (!replica.hasVoters && creation !== undefined && creation.clusterName !== config.clusterName) {
       const reason =
@@ -219,18 +211,6 @@ export class ShardingDriver {
         `to "${config.clusterName}": use a different --etcd-prefix or --cluster-name`;
       effects.push({ kind: 'stop', reason, exitCode: 78 });
     }
-    if (timing === undefined || timing === this.#timing) return;
-    const own = ownTiming(config);
-    const before = this.#timing ?? own;
-    this.#timing = timing;
-    if (isSameTiming(timing, before)) return;
-    this.step({ kind: 'timing', ...timing }, now, effects);
-    replica.step({ kind: 'timing', timing }, now, effects);
-    warn(
-      'this node uses the timing that its cluster was created with ' +
-        `(${describeTiming(timing)}), not the timing in its options (${describeTiming(own)})`,
-      effects,
-    );
   }
 
   /** Passes on the traits only if they have changed. Members change often, but their weights and zones rarely do. */

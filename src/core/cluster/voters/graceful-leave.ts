@@ -67,7 +67,7 @@ export class GracefulLeave {
 
   leave(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
     // Moving shards can take as long as the application's timeout for releasing them (O-20).
-    const { ackTimeoutMs } = this.#context.config.sharding;
+    const { ackTimeoutMs } = this.#context.ownMember.shardingDriver.sharding;
     if (this.#steps === undefined) this.#steps = new LeaveSteps(requestId, now, ackTimeoutMs);
     else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
   }
@@ -262,7 +262,7 @@ export class GracefulLeave {
   }
 
   #leaderlessUntil(now: MonotonicMs): MonotonicMs | undefined {
-    const { config, peers, ownMember } = this.#context;
+    const { peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
     const { leader } = replica.knownLeader(self, now);
     // Gossip reports a stop sooner than Raft detects a silent leader.
@@ -273,7 +273,7 @@ export class GracefulLeave {
     // A removed member no longer receives messages from the leader, so a separate timeout applies to it.
     const isLed = this.#removedAt !== undefined || hasLeader;
     this.#leaderlessSince = isLed ? undefined : (this.#leaderlessSince ?? now);
-    const { electionMs } = replica.state.creation?.timing ?? config.raft;
+    const { electionMs } = this.#context.timing;
     return this.#leaderlessSince === undefined ? undefined : this.#leaderlessSince + LEADERLESS_ELECTIONS * electionMs;
   }
 

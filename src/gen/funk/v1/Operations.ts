@@ -9,10 +9,13 @@ import type { ReloadRequest as _funk_v1_ReloadRequest, ReloadRequest__Output as 
 import type { ReloadResponse as _funk_v1_ReloadResponse, ReloadResponse__Output as _funk_v1_ReloadResponse__Output } from '../../funk/v1/ReloadResponse.ts';
 import type { ResumeRequest as _funk_v1_ResumeRequest, ResumeRequest__Output as _funk_v1_ResumeRequest__Output } from '../../funk/v1/ResumeRequest.ts';
 import type { ResumeResponse as _funk_v1_ResumeResponse, ResumeResponse__Output as _funk_v1_ResumeResponse__Output } from '../../funk/v1/ResumeResponse.ts';
+import type { SetTimingRequest as _funk_v1_SetTimingRequest, SetTimingRequest__Output as _funk_v1_SetTimingRequest__Output } from '../../funk/v1/SetTimingRequest.ts';
+import type { SetTimingResponse as _funk_v1_SetTimingResponse, SetTimingResponse__Output as _funk_v1_SetTimingResponse__Output } from '../../funk/v1/SetTimingResponse.ts';
 
 export interface OperationsDefinition {
   Pause: MethodDefinition<_funk_v1_PauseRequest, _funk_v1_PauseResponse, _funk_v1_PauseRequest__Output, _funk_v1_PauseResponse__Output>
   ReadEvents: MethodDefinition<_funk_v1_ReadEventsRequest, _funk_v1_ReadEventsResponse, _funk_v1_ReadEventsRequest__Output, _funk_v1_ReadEventsResponse__Output>
   Reload: MethodDefinition<_funk_v1_ReloadRequest, _funk_v1_ReloadResponse, _funk_v1_ReloadRequest__Output, _funk_v1_ReloadResponse__Output>
   Resume: MethodDefinition<_funk_v1_ResumeRequest, _funk_v1_ResumeResponse, _funk_v1_ResumeRequest__Output, _funk_v1_ResumeResponse__Output>
+  SetTiming: MethodDefinition<_funk_v1_SetTimingRequest, _funk_v1_SetTimingResponse, _funk_v1_SetTimingRequest__Output, _funk_v1_SetTimingResponse__Output>
 }

@@ -6,6 +6,7 @@ import type { RestartPermit as _funk_v1_RestartPermit, RestartPermit__Output as 
 import type { Feature as _funk_v1_Feature, Feature__Output as _funk_v1_Feature__Output } from '../../funk/v1/Feature.ts';
 import type { Securing as _funk_v1_Securing, Securing__Output as _funk_v1_Securing__Output } from '../../funk/v1/Securing.ts';
 import type { MovePause as _funk_v1_MovePause, MovePause__Output as _funk_v1_MovePause__Output } from '../../funk/v1/MovePause.ts';
+import type { ClusterTiming as _funk_v1_ClusterTiming, ClusterTiming__Output as _funk_v1_ClusterTiming__Output } from '../../funk/v1/ClusterTiming.ts';
 import type { Long } from '@grpc/proto-loader';
 
 export interface Status {
@@ -52,6 +53,7 @@ export interface Status {
   'shrunkFrom'?: (number);
   'isDrained'?: (boolean);
   'drainedNodes'?: (string)[];
+  'timing'?: (_funk_v1_ClusterTiming | null);
 }
 
 export interface Status__Output {
@@ -98,4 +100,5 @@ export interface Status__Output {
   'shrunkFrom': (number);
   'isDrained': (boolean);
   'drainedNodes': (string)[];
+  'timing': (_funk_v1_ClusterTiming__Output | null);
 }

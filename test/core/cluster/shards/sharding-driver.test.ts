@@ -15,7 +15,7 @@ import { shardingConfig } from '../../../../src/core/sharding/config.ts';
 import type { ShardingEffect, ShardingInput } from '../../../../src/core/sharding/messages.ts';
 import { Sharding } from '../../../../src/core/sharding/sharding.ts';
 import { encodeLeaseMessage } from '../../../../src/wire/sharding/lease.ts';
-import { fakeContext } from '../fake-context.ts';
+import { fakeContext, FIXED_TIMING } from '../fake-context.ts';
 
 const SELF = 'a@0123456789abcdef' as MemberId;
 const BOOT = 7 as Boot;
@@ -49,6 +49,7 @@ function rig(): {
   const ownMember: { [Part in keyof OwnMember]?: unknown } = {
     self: SELF,
     features: { isWithheld: () => false },
+    timing: FIXED_TIMING,
     kv: { wantedResults: () => 'none' },
     onRaftEvent: (...event: Parameters<OwnMember['onRaftEvent']>) => shardingDriver.onRaftEvent(...event),
     onRaftReply: () => undefined,

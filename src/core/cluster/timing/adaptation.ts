@@ -1,0 +1,82 @@
+/**
+ * Decides when an adaptive cluster changes its timing (docs/ownership.md section 12). Each leader starts with a new
+ * instance. These decisions affect only availability, because every change is safe.
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { Durations, TimingCause } from '../../../model/timing.ts';
+import { fasterStep, slowerStep, stepForSize, TIMING_STEPS, type TimingStep } from '../../../model/timing-steps.ts';
+
+/** The number of incidents in a series that slows the cluster down. */
+const INCIDENTS_TO_SLOW = 3;
+/** The same for a cluster that has already slowed down because of incidents, where they are unlikely to be chance. */
+const INCIDENTS_TO_SLOW_AGAIN = 2;
+/** How long the cluster must be stable before it speeds up by one step. */
+const STABLE_MS = 120_000;
+/** That time doubles, up to this limit, whenever speeding up leads to new incidents. */
+const STABLE_MS_MAX = 16 * STABLE_MS;
+/** A cluster leaves the step for its size only once it has shrunk to this fraction of the step's threshold. */
+const SHRUNK_FRACTION = 0.75;
+/** The cluster is stable only while its delays stay below this fraction of what the faster step tolerates. */
+const HEADROOM = 0.8;
+
+export interface Observation {
+  readonly timing: Durations;
+  /** The cause of the last change, or undefined if there has been none. */
+  readonly cause: TimingCause | undefined;
+  readonly nodes: number;
+  /** The length of the current series of incidents. */
+  readonly incidents: number;
+  /** The longest interval between two renewals of a holder since the last observation. */
+  readonly renewalMs: number;
+  /** The longest interval between two extensions of the leader lease since the last observation. */
+  readonly roundMs: number;
+}
+
+export interface Decision {
+  readonly step: TimingStep;
+  readonly cause: TimingCause;
+}
+
+export class Adaptation {
+  #stableSince: MonotonicMs;
+  #stableMs: number = STABLE_MS;
+  #spedUpAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+
+  constructor(now: MonotonicMs) {
+    this.#stableSince = now;
+  }
+
+  /** Called when a change of the timing has been applied. */
+  onChanged(cause: TimingCause, now: MonotonicMs): void {
+    this.#stableSince = now;
+    if (cause === 'instability' && now - this.#spedUpAt < STABLE_MS_MAX)
+      this.#stableMs = Math.min(STABLE_MS_MAX, 2 * this.#stableMs);
+    this.#spedUpAt = cause === 'recovery' ? now : Number.NEGATIVE_INFINITY;
+  }
+
+  /** Returns the change to make, if one is due. */
+  decide(observed: Observation, now: MonotonicMs): Decision | undefined {
+    const { timing, cause, nodes, incidents } = observed;
+    const forSize = stepForSize(nodes);
+    if (forSize !== TIMING_STEPS[0] && forSize.leaseMs > timing.leaseMs) return { step: forSize, cause: 'size' };
+    const slower = slowerStep(timing);
+    if (slower !== undefined && incidents >= (cause === 'instability' ? INCIDENTS_TO_SLOW_AGAIN : INCIDENTS_TO_SLOW))
+      return { step: slower, cause: 'instability' };
+    const faster = fasterStep(timing);
+    if (faster === undefined) return undefined;
+    if (!wouldTolerate(faster, observed)) this.#stableSince = now;
+    return now - this.#stableSince >= this.#stableMs ? { step: faster, cause: 'recovery' } : undefined;
+  }
+}
+
+/** Returns true if the cluster would have been stable with the faster step since the last observation. */
+function wouldTolerate(step: TimingStep, { timing, nodes, incidents, renewalMs, roundMs }: Observation): boolean {
+  // Holders renew less often under a longer lease, so only the part of a gap that exceeds the usual interval is a delay.
+  const usualRenewalMs = timing.leaseMs / 5;
+  return (
+    incidents === 0 &&
+    stepForSize(nodes / SHRUNK_FRACTION).leaseMs <= step.leaseMs &&
+    renewalMs - usualRenewalMs < HEADROOM * (step.leaseMs - step.leaseMs / 5) &&
+    roundMs - timing.heartbeatMs < HEADROOM * (step.electionMs - step.heartbeatMs)
+  );
+}

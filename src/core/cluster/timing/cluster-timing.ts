@@ -1,0 +1,113 @@
+/**
+ * Keeps this node's cores on the cluster's timing, and reports changes. All nodes must use the timing in the log
+ * instead of their own options, or a shard could have two owners (docs/ownership.md section 12).
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import { NO_INDEX } from '../../../model/ids.ts';
+import {
+  type AppliedTiming,
+  describeTiming,
+  isSameTiming,
+  type Timing,
+  type TimingView,
+} from '../../../model/timing.ts';
+import type { RaftInput } from '../../raft/messages.ts';
+import type { ShardingInput } from '../../sharding/messages.ts';
+import { ownTiming } from '../config.ts';
+import type { ClusterContext } from '../context.ts';
+import { notify, warn } from '../effects.ts';
+import type { ClusterEffect } from '../messages.ts';
+
+export class ClusterTiming {
+  readonly #context: ClusterContext;
+  readonly #own: Timing;
+  /** The timing that the cluster was created with. Until that is known, it is the timing in this node's options. */
+  #initial: Timing;
+  #record: AppliedTiming | undefined;
+  /** The last record that was reported in an event. */
+  #reported: AppliedTiming | undefined;
+  #hasComparedOptions = false;
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+    this.#own = ownTiming(context.config);
+    this.#initial = this.#own;
+  }
+
+  get current(): Timing {
+    return this.#record?.timing ?? this.#initial;
+  }
+
+  /** The latest applied timing entry, or undefined if the timing has never been changed. */
+  get record(): AppliedTiming | undefined {
+    return this.#record;
+  }
+
+  get isAdaptive(): boolean {
+    return this.#record?.isAdaptive ?? this.#context.ownMember.records.read('adaptive-timing') > 0;
+  }
+
+  get view(): TimingView {
+    const record = this.#record;
+    return { ...this.current, isAdaptive: this.isAdaptive, cause: record?.cause, changedMs: record?.changedMs };
+  }
+
+  /** The input that passes the timing to a Raft core. */
+  get raftInput(): Extract<RaftInput, { kind: 'timing' }> {
+    const record = this.#record;
+    if (record === undefined) return { kind: 'timing', timing: this.#initial, index: NO_INDEX };
+    return { kind: 'timing', timing: { ...record.timing, electionMs: record.longestElectionMs }, index: record.index };
+  }
+
+  /** The input that passes the timing to a sharding core. */
+  get shardingInput(): Extract<ShardingInput, { kind: 'timing' }> {
+    return { kind: 'timing', initial: this.#initial, record: this.#record, isAdaptive: this.isAdaptive };
+  }
+
+  /**
+   * Passes the timing in the replicated state to the cores. It must be called in the step that changed the state,
+   * because a leader must know the timing before it becomes ready (O-25). `created` is the timing in a creation record
+   * that is in the log but has not been applied yet.
+   */
+  adopt(now: MonotonicMs, effects: ClusterEffect[], created?: Timing): void {
+    const { replica, shardingDriver } = this.#context.ownMember;
+    this.#initial = replica.state.creation?.timing ?? created ?? this.#initial;
+    this.#record = replica.state.timing;
+    replica.step(this.raftInput, now, effects);
+    shardingDriver.step(this.shardingInput, now, effects);
+  }
+
+  /** Reports a change. A node that replays several changes in one turn reports only the last. */
+  report(effects: ClusterEffect[]): void {
+    const record = this.#record;
+    const before = this.#reported;
+    this.#reported = record;
+    if (record !== undefined && !isSameChange(record, before)) {
+      const { timing, isAdaptive, cause, changedMs } = record;
+      const isEarlier = changedMs < this.#context.config.startedWallMs;
+      notify({ kind: 'timingChanged', timing: { ...timing, isAdaptive, cause, changedMs }, isEarlier }, effects);
+    }
+    this.#compareOptions(effects);
+  }
+
+  /** Warns once if the cluster overrides this node's options. The defaults are expected to be overridden. */
+  #compareOptions(effects: ClusterEffect[]): void {
+    const { config, ownMember } = this.#context;
+    if (this.#hasComparedOptions || ownMember.replica.state.creation === undefined) return;
+    this.#hasComparedOptions = true;
+    const { current } = this;
+    const hasChanged = this.#record !== undefined;
+    const isExpected = hasChanged && config.isTimingAdaptive === true && current.clockDrift === this.#own.clockDrift;
+    if (isExpected || isSameTiming(current, this.#own)) return;
+    warn(
+      `this node uses the timing ${hasChanged ? 'of its cluster' : 'that its cluster was created with'} ` +
+        `(${describeTiming(current)}), not the timing in its options (${describeTiming(this.#own)})`,
+      effects,
+    );
+  }
+}
+
+/** The entry that completes a change (O-26) has the same values as the entry that started it. */
+function isSameChange(a: AppliedTiming, b: AppliedTiming | undefined): boolean {
+  return b !== undefined && a.isAdaptive === b.isAdaptive && isSameTiming(a.timing, b.timing);
+}

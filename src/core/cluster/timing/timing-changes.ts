@@ -1,0 +1,170 @@
+/**
+ * Changes the cluster's timing on the leader, either at an operator's request or automatically (docs/ownership.md
+ * section 12). Only one timing entry is in flight at a time, so each entry is based on the previous one.
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { LogIndex, RequestId, Term } from '../../../model/ids.ts';
+import {
+  changedRecord,
+  completedRecord,
+  type Durations,
+  isSameTiming,
+  type TimingCause,
+  type TimingChange,
+  type TimingRecord,
+  timingProblem,
+} from '../../../model/timing.ts';
+import { encodeCommand } from '../../../wire/command/command.ts';
+import type { RaftOutcome } from '../../raft/messages.ts';
+import type { ClusterContext } from '../context.ts';
+import { refusal, toFailedOutcome, warn } from '../effects.ts';
+import type { ClusterEffect } from '../messages.ts';
+import type { Done } from '../voters/autopilot.ts';
+import { Adaptation } from './adaptation.ts';
+
+/** The interval between the leader's decisions. */
+const EVALUATE_MS = 250;
+
+const NO_ELECTIONS =
+  'this cluster stores its log in etcd, so it has no heartbeat interval or election timeout: ' +
+  'only the lease can be changed';
+
+interface InFlight {
+  readonly requestId: RequestId;
+  readonly done: Done | undefined;
+  /** The entry's index, once it is committed. */
+  index?: LogIndex | undefined;
+}
+
+export class TimingChanges {
+  readonly #context: ClusterContext;
+  #inFlight: InFlight | undefined;
+  /** An operator's request that is waiting for the entry in flight. */
+  #queued: { readonly change: TimingChange; readonly done: Done } | undefined;
+  #leading: { readonly term: Term; readonly adaptation: Adaptation; changedMs: number | undefined } | undefined;
+  #evaluateAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #hasReportedLaggards = false;
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+  }
+
+  /** Handles an operator's request on the leader. `done` is called once this node has applied the change. */
+  request(change: TimingChange, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { replica, features, timing } = this.#context.ownMember;
+    const refuse = (reason: string): void => done(refusal('REFUSED', reason), now, effects);
+    if (replica.raft?.isReady !== true) return refuse('this node has just become the leader: try again in a second');
+    if (this.#inFlight !== undefined) {
+      if (this.#queued !== undefined) return refuse('another change of the timing is in progress: try again');
+      this.#queued = { change, done };
+      return;
+    }
+    const { current } = timing;
+    const { leaseMs = current.leaseMs, heartbeatMs = current.heartbeatMs, electionMs = current.electionMs } = change;
+    const setsElections = change.heartbeatMs !== undefined || change.electionMs !== undefined;
+    const setsDurations = setsElections || change.leaseMs !== undefined;
+    if (setsElections && !replica.hasVoters) return refuse(NO_ELECTIONS);
+    const next = { ...current, leaseMs, heartbeatMs, electionMs };
+    const isAdaptive = change.isAdaptive ?? false;
+    if (isSameTiming(next, current) && isAdaptive === timing.isAdaptive && replica.state.creation?.timing !== undefined)
+      return done({ kind: 'done', count: 1 }, now, effects);
+    const problem =
+      (setsDurations ? timingProblem(next, replica.hasVoters) : undefined) ?? features.enable('timing', now, effects);
+    if (problem !== undefined) return refuse(problem);
+    this.#propose(this.#recordFor(next, { isAdaptive, cause: 'operator' }, now), done, now, effects);
+  }
+
+  /** Returns true if the reply belongs to a proposal from this component. */
+  onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): boolean {
+    const inFlight = this.#inFlight;
+    if (inFlight?.requestId !== requestId) return false;
+    if (outcome.kind === 'committed') inFlight.index = outcome.indexes[0];
+    else {
+      this.#inFlight = undefined;
+      inFlight.done?.(toFailedOutcome(outcome), now, effects);
+    }
+    return true;
+  }
+
+  /** Runs after every change, and at least four times a second on the leader. */
+  evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#finishRequests(now, effects);
+    const { replica, timing, shardingDriver } = this.#context.ownMember;
+    const { raft } = replica;
+    if (raft?.isReady !== true || this.#inFlight !== undefined || replica.yieldsTo !== undefined) return;
+    this.#markNewCluster(now, effects);
+    if (now < this.#evaluateAt) return;
+    this.#evaluateAt = now + EVALUATE_MS;
+    const { record } = timing;
+    const completed = record && now > shardingDriver.sharding.longLeasesEndAt ? completedRecord(record) : undefined;
+    if (completed !== undefined) this.#propose(completed, undefined, now, effects);
+    else if (timing.isAdaptive) this.#adapt(raft.term, now, effects);
+  }
+
+  #finishRequests(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const inFlight = this.#inFlight;
+    if (inFlight?.index !== undefined && inFlight.index <= this.#context.ownMember.replica.state.appliedIndex) {
+      this.#inFlight = undefined;
+      inFlight.done?.({ kind: 'done', count: 1 }, now, effects);
+    }
+    const queued = this.#queued;
+    if (queued === undefined || this.#inFlight !== undefined) return;
+    this.#queued = undefined;
+    if (this.#context.ownMember.replica.isLeader) this.request(queued.change, queued.done, now, effects);
+    else queued.done(refusal('NOT_LEADER', 'this node is not the leader'), now, effects);
+  }
+
+  /**
+   * Records that the cluster that this process has created is adaptive. Every released version can read this record, so
+   * older nodes can join the cluster until its timing changes for the first time.
+   */
+  #markNewCluster(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { config, clusterJoin, ownMember } = this.#context;
+    const { replica, records, timing } = ownMember;
+    if (config.isTimingAdaptive !== true || clusterJoin.createdMs === undefined || timing.record !== undefined) return;
+    if (replica.state.creation?.createdMs === clusterJoin.createdMs && !timing.isAdaptive && !records.isWriting)
+      records.write('adaptive-timing', 1, now, effects);
+  }
+
+  #adapt(term: Term, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { replica, timing, features, shardingDriver } = this.#context.ownMember;
+    const { record, current } = timing;
+    if (this.#leading?.term !== term)
+      this.#leading = { term, adaptation: new Adaptation(now), changedMs: record?.changedMs };
+    const leading = this.#leading;
+    if (record !== undefined && record.changedMs !== leading.changedMs) leading.adaptation.onChanged(record.cause, now);
+    leading.changedMs = record?.changedMs;
+    const { holders, incidents, renewalMs, roundMs } = shardingDriver.sharding.takeObservations(now);
+    const nodes = Math.max(holders, this.#context.peers.shardCandidates(replica.clusterId).length);
+    // With a standalone etcd, the leader lease is renewed at etcd's pace, and only the shard lease adapts.
+    const observed = { nodes, incidents, renewalMs, roundMs: replica.hasVoters ? roundMs : 0 };
+    const decision = leading.adaptation.decide({ ...observed, timing: current, cause: record?.cause }, now);
+    if (decision === undefined) return;
+    const problem = features.enable('timing', now, effects);
+    if (problem !== undefined) {
+      if (!this.#hasReportedLaggards) warn(`the cluster cannot adapt its timing: ${problem}`, effects);
+      this.#hasReportedLaggards = true;
+      return;
+    }
+    const { step, cause } = decision;
+    const next = replica.hasVoters ? step : { ...current, leaseMs: step.leaseMs };
+    this.#propose(this.#recordFor(next, { isAdaptive: true, cause }, now), undefined, now, effects);
+  }
+
+  #recordFor(
+    durations: Durations,
+    reason: { readonly isAdaptive: boolean; readonly cause: TimingCause },
+    now: MonotonicMs,
+  ): TimingRecord {
+    const { current, record } = this.#context.ownMember.timing;
+    const changedMs = Math.max(0, Math.floor(this.#context.wallMs(now)));
+    return changedRecord(record ?? current, durations, { ...reason, changedMs });
+  }
+
+  #propose(record: TimingRecord, done: Done | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const requestId = this.#context.nextRequestId();
+    this.#inFlight = { requestId, done };
+    const items = [encodeCommand({ kind: 'timing', record })];
+    this.#context.ownMember.replica.step({ kind: 'propose', requestId, items }, now, effects);
+  }
+}

@@ -1,0 +1,22 @@
+/** Describes the cluster's timing, for logs, events and `funkctl`. */
+import type { Durations, TimingCause, TimingView } from '../timing.ts';
+import { formatExactDuration } from './durations.ts';
+
+export const TIMING_CAUSE_TEXTS: Readonly<Record<TimingCause, string>> = {
+  operator: 'set by an operator',
+  instability: 'slowed down because running nodes repeatedly lost their leases or the leadership',
+  size: 'slowed down because the cluster has grown',
+  recovery: 'sped up because the cluster has been stable',
+};
+
+export function formatDurations({ leaseMs, heartbeatMs, electionMs }: Durations): string {
+  return (
+    `lease ${formatExactDuration(leaseMs)}, heartbeat ${formatExactDuration(heartbeatMs)}, ` +
+    `election timeout ${formatExactDuration(electionMs)}`
+  );
+}
+
+export function formatTimingChange(timing: TimingView): string {
+  const cause = TIMING_CAUSE_TEXTS[timing.cause ?? 'operator'];
+  return `the cluster's timing was ${cause}: ${formatDurations(timing)} (${timing.isAdaptive ? 'adaptive' : 'fixed'})`;
+}
