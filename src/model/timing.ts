@@ -79,7 +79,7 @@ export interface TimingChange {
   readonly isAdaptive?: boolean | undefined;
 }
 
-/** Returns the record that starts a change. `before` is the latest record, or the timing that the cluster started with. */
+/** Returns the record that starts a change. `before` is the latest record, or the cluster's initial timing. */
 export function changedRecord(
   before: TimingRecord | Timing,
   { leaseMs, heartbeatMs, electionMs }: Durations,

@@ -14,7 +14,7 @@ export interface ShardingConfig {
   readonly wantsShards: boolean;
   /** The lease duration `L`, measured from when the renewal request was sent. Defaults to 900 ms. */
   readonly leaseMs: number;
-  /** The longest lease that a holder may be relying on (O-25). It exceeds `leaseMs` while the lease is being shortened. */
+  /** The longest lease that a holder may be relying on (O-25). It exceeds `leaseMs` just after a decrease. */
   readonly longestLeaseMs: number;
   /** The lease that the cluster was created with, which applies to grants that do not state a duration (O-24). */
   readonly initialLeaseMs: number;

@@ -22,7 +22,7 @@ export class Strain {
   #lastAt = NEVER;
   /** Set after this node has lost the leadership, until the next leader has been notified. */
   #deposed: { readonly incidents: number; readonly at: number } | undefined;
-  /** On a new leader, the series that its predecessor reported, and the voters that were running before the election. */
+  /** On a new leader, the series that its predecessor reported, and the voters that ran before the election. */
   #election: { readonly term: Term; readonly survivors: Set<NodeId>; incidents: number } | undefined;
   #leaderUntil = NEVER;
   #isShortened = false;

@@ -71,7 +71,7 @@ export class Adaptation {
 
 /** Returns true if the cluster would have been stable with the faster step since the last observation. */
 function wouldTolerate(step: TimingStep, { timing, nodes, incidents, renewalMs, roundMs }: Observation): boolean {
-  // Holders renew less often under a longer lease, so only the part of a gap that exceeds the usual interval is a delay.
+  // Holders renew less often under a longer lease. Only the part of a gap beyond the usual interval is a delay.
   const usualRenewalMs = timing.leaseMs / 5;
   return (
     incidents === 0 &&
