@@ -17,6 +17,9 @@ export {
   type EtcdRecoveryResult,
   forceNewClusterInEtcd,
 } from './io/offline/etcd-recovery.ts';
+export { type EtcdExport, type EtcdSnapshot, isEtcdSnapshot, storeEtcdSnapshot } from './io/offline/etcd-snapshot.ts';
+export { type EtcdSnapshotOptions, readEtcdSnapshot } from './node/etcd-import.ts';
+export type { StoreSummary } from './model/store-contents.ts';
 export { TokenFloorError } from './io/offline/floor-time.ts';
 export {
   copyDirectory,

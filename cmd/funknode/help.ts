@@ -40,8 +40,8 @@ const COMMANDS: readonly Item[] = [
 ];
 
 const OFFLINE_COMMANDS: readonly Item[] = [
-  ['backup', 'save or verify a backup'],
-  ['restore', 'create a new cluster from a backup'],
+  ['backup', 'save, verify or convert a backup'],
+  ['restore', 'create a new cluster from a backup or an etcd snapshot'],
   ['recover', 'recover from lost data, lost quorum or lost credentials'],
   ['wal, snap', 'inspect and verify the write-ahead log and snapshots'],
 ];

@@ -53,6 +53,7 @@ export function findBlocks(blocks: readonly Block[], selector: BlockSelector): B
   return blocks.filter(({ page, text, kind }) => kind !== 'output' && page === selector.page && matches(text));
 }
 
+const MIGRATING = 'docs/migrating.md';
 const OPERATING = 'docs/operating.md';
 const RECOVERY = 'docs/recovery.md';
 const SECURITY = 'docs/security.md';
@@ -64,6 +65,11 @@ const OLD_KEY = 'MDEyMzQ1Njc4OWFiY2RlZg==';
 const NEW_KEY = 'ZmVkY2JhOTg3NjU0MzIxMA==';
 const KEY_IS_THERE = 'test "$(funkctl kv get kept)" = yes';
 
+/** Runs etcdctl without the settings for the session's cluster. */
+const PLAIN_ETCDCTL = 'env -i PATH="$PATH" ETCDCTL_API=3 etcdctl';
+
+const startEtcd = (dataDir: string): string =>
+  `echo 'exec etcd --data-dir ${dataDir}' >etcd.command; background start etcd; background await etcd 'ready to serve'`;
 const awaitReady = (name: string): string => `background await ${name} 'Operational'`;
 const awaitOutput = (command: string, pattern: string): string =>
   `until ${command} | grep -Eq '${pattern}'; do sleep 0.5; done`;
@@ -147,6 +153,33 @@ export const SESSIONS: readonly Session[] = [
         block: 'etcdctl auth enable',
         prints: /^open$/mu,
         only: { security: 'plain', because: 'a secured cluster has root and enforces users from its start' },
+      },
+    ],
+  },
+  {
+    name: 'migrating from etcd and back',
+    nodes: 1,
+    steps: [
+      {
+        page: MIGRATING,
+        block: 'snapshot save',
+        replace: { 'ETCDCTL_API=3 etcdctl': PLAIN_ETCDCTL, 'ETCD:': '127.0.0.1:' },
+        before: `background stop n1 KILL; mv ${DATA} unused; ${startEtcd('old.etcd')}; ${PLAIN_ETCDCTL} put kept yes`,
+        after: 'background stop etcd',
+      },
+      {
+        page: MIGRATING,
+        block: 'funknode restore etcd.db',
+        replace: { ' -o funknode': '' },
+        prints: /^keys +1,/mu,
+        after: `test $EXAMPLE_SECURITY = plain || funknode recover admin ${DATA}; ${KEY_IS_THERE}; funkctl kv put added too`,
+      },
+      { page: MIGRATING, block: 'backup to-etcd', after: 'background stop n1 KILL' },
+      {
+        page: MIGRATING,
+        block: 'snapshot restore',
+        replace: { 'ETCDCTL_API=3 etcdctl': PLAIN_ETCDCTL },
+        after: `${startEtcd('restored.etcd')}; test "$(${PLAIN_ETCDCTL} get a z | xargs)" = 'added too kept yes'; background stop etcd`,
       },
     ],
   },

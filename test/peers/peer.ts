@@ -2,7 +2,7 @@
  * Helpers for running real third-party programs as peers in tests. If a program is missing, its tests are skipped with
  * a message. With FUNKNODE_PEERS=required, they fail instead.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn, type SpawnOptions } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -51,7 +51,7 @@ export class PeerProcess {
   readonly #ended: Promise<void>;
   #hasEnded = false;
 
-  constructor(name: string, args: readonly string[], options: { readonly cwd?: string } = {}) {
+  constructor(name: string, args: readonly string[], options: Pick<SpawnOptions, 'cwd' | 'env' | 'uid' | 'gid'> = {}) {
     const child = spawn(programPath(name) ?? name, [...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options });
     this.#child = child;
     this.#ended = new Promise((resolve) => {
@@ -73,6 +73,10 @@ export class PeerProcess {
         this.lines.push(...parts);
       });
     }
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid;
   }
 
   /** Whether the program has exited. Once this is true, `lines` contains all of its output. */

@@ -11,14 +11,20 @@ import {
   forceNewCluster,
   type Inspection,
   inspectDirectory,
+  isEtcdSnapshot,
   type Outcome,
+  readEtcdSnapshot,
   restoreBackup,
   type JointRecoveryOptions,
   storeBackup,
+  storeEtcdSnapshot,
+  type StoreSummary,
   verifyBackup,
 } from '../../../src/offline.ts';
+import { printable } from '../../../src/model/text/printed-text.ts';
 import { isNodeId, type NodeId } from '../../../src/model/ids.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
+import { DEFAULT_CLUSTER_NAME } from '../../../src/config/options/cluster.ts';
 import { PROGRAM_OPTIONS } from '../../../src/config/options/program.ts';
 import { Refusal } from '../../../src/config/schema.ts';
 import { readUserFile } from '../../../src/io/user-file.ts';
@@ -45,6 +51,8 @@ interface RestoreFlags {
   readonly tokenFloor?: string;
   readonly dataDir: string;
   readonly nodeId?: string;
+  readonly clusterName?: string;
+  readonly raiseRevisions?: boolean;
   readonly peers?: string;
 }
 
@@ -62,25 +70,54 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     });
   backup
     .command('verify <file>')
-    .description('verify that a backup is complete and can be restored')
+    .description('verify that a backup or an etcd snapshot is complete and can be restored')
     .action(async (file: string) => {
-      for (const line of backupLines(await verifyBackup(file))) printLine(line);
+      const lines = isEtcdSnapshot(file)
+        ? storeLines(readEtcdSnapshot(file).etcd)
+        : backupLines(await verifyBackup(file));
+      for (const line of lines) printLine(line);
       printLine(`${file} is valid`);
+      onCode(EXIT_DONE);
+    });
+  backup
+    .command('to-etcd <backup> <file>')
+    .description("convert a backup's key-value store to a snapshot that etcd can restore")
+    .action(async (from: string, file: string) => {
+      const { store, withoutPassword } = await storeEtcdSnapshot(file, await verifyBackup(from));
+      for (const line of storeLines(store)) printLine(line);
+      if (withoutPassword.length > 0)
+        printNotice(
+          `etcd cannot verify the passwords of these users, so set them again: ${printable(withoutPassword.join(', '))}`,
+        );
+      if (store.users > 0 && !store.isAuthEnabled)
+        printNotice(
+          'Authentication is disabled in the snapshot. Run `etcdctl auth enable` before clients can reach etcd.',
+        );
       onCode(EXIT_DONE);
     });
   program
     .command('restore <file>')
-    .description('create a new cluster from a backup, in an empty data directory')
+    .description('create a new cluster from a backup or an etcd snapshot, in an empty data directory')
     .requiredOption('--data-dir <path>', 'data directory of the new node; it must be empty')
-    .option('--node-id <id>', 'ID of the new node; default: the node ID in the backup')
+    .option('--node-id <id>', 'ID of the new node; default: the node ID in the backup, or random for an etcd snapshot')
     .option('--peers <file>', 'JSON file with the IDs of all nodes that are restored from this backup')
+    .option('--cluster-name <name>', `for an etcd snapshot: name of the new cluster; default: ${DEFAULT_CLUSTER_NAME}`)
+    .option('--raise-revisions', 'for an etcd snapshot: start above any revision that etcd reached, without history')
     .option(...TOKEN_FLOOR_FLAG)
     .action(async (file: string, flags: RestoreFlags) => {
-      const { dataDir, nodeId, peers } = flags;
+      const { dataDir, nodeId, peers, clusterName, raiseRevisions } = flags;
       const own = nodeId === undefined ? undefined : parseNodeId(nodeId, '--node-id');
       const together = peers === undefined ? undefined : readPeers(peers);
       const options = { nodeId: own, peers: together, tokenFloor: parseTokenFloor(flags.tokenFloor) };
-      const outcome = await restoreBackup(dataDir, await verifyBackup(file), options);
+      const snapshot = isEtcdSnapshot(file) ? readEtcdSnapshot(file, { clusterName }) : undefined;
+      const source = snapshot ?? (await verifyBackup(file));
+      if (clusterName !== undefined && clusterName !== source.clusterName)
+        throw new ConfigError([
+          `--cluster-name: ${file} is a backup of cluster "${source.clusterName}", whose name cannot be changed`,
+        ]);
+      const outcome = await restoreBackup(dataDir, source, { ...options, raiseRevisions });
+      if (snapshot !== undefined && outcome.kind === 'begun')
+        for (const line of storeLines(snapshot.etcd)) printLine(line);
       for (const line of outcomeLines(outcome, dataDir)) printLine(line);
       onCode(EXIT_DONE);
     });
@@ -156,6 +193,16 @@ function backupLines(backup: Backup): string[] {
     `shard map    ${backup.mapVersion === 0 ? 'none' : `version ${backup.mapVersion}`}, ${backup.shardCount} shards`,
     `voters       ${list(meta.configuration.voters)}`,
     `state        ${backup.image.length} bytes`,
+  ];
+}
+
+function storeLines({ keys, bytes, revision, compacted, leases, users, roles, isAuthEnabled }: StoreSummary): string[] {
+  return [
+    `keys         ${keys}, ${bytes} bytes`,
+    `revision     ${revision}, history from ${compacted}`,
+    `leases       ${leases}`,
+    `users        ${users}, authentication ${isAuthEnabled ? 'enabled' : 'disabled'}`,
+    `roles        ${roles}`,
   ];
 }
 

@@ -38,6 +38,8 @@ import { makeStats, makeView, shardMapStatus } from './view.ts';
 export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
 export type { ForcedState, RecoveredState } from './replica/recovered-state.ts';
+export { exportStore, importStore } from './replica/imported-state.ts';
+export type { CreationRecord } from './replica/replicated-state.ts';
 export { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove } from './replica/token-floor.ts';
 export { findCreationRecord as creationIn } from './replica/replicated-state.ts';
 

@@ -58,7 +58,8 @@ import {
   type Refused,
 } from './transaction.ts';
 
-export { KEY_OVERHEAD_BYTES, ResultLimits };
+export { KEY_OVERHEAD_BYTES, ResultLimits, Retention };
+export { buildStore, listContents, summarizeStore } from './store-contents.ts';
 
 /** A decoded image. */
 export interface RestoredKv extends KvImage {

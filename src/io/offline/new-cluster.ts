@@ -74,7 +74,7 @@ export interface RecoveredCluster {
   readonly voters: readonly NodeId[];
   /** The first index in the new log. It is higher than any fencing token that the old cluster may have issued. */
   readonly firstIndex: LogIndex;
-  /** The initial revision of the new cluster's store. Lower revisions are compacted. */
+  /** The initial revision of the new cluster's store. Lower revisions are compacted, unless it came from etcd. */
   readonly firstRevision: Revision;
   /**
    * The voter that becomes the first leader. The cluster starts once this voter is running. On the other voters,
@@ -107,6 +107,8 @@ export interface NewClusterOptions {
   readonly floor: ChosenFloor;
   /** An index that the cluster is known to have reached, according to data other than `copy`. */
   readonly earlierIndex: LogIndex;
+  /** Whether the store continues at the revision in `copy`, instead of at the floor. */
+  readonly keepsRevision?: boolean;
   readonly segmentBytes?: number;
 }
 
@@ -120,14 +122,15 @@ export function initializeNewCluster(
   clusterOptions: NewClusterOptions,
   aside: string | undefined,
 ): RecoveredCluster {
-  const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, segmentBytes } = clusterOptions;
+  const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, keepsRevision, segmentBytes } = clusterOptions;
   const dataId = names.voters.get(nodeId);
   const voters = [...names.voters.keys()];
   if (dataId === undefined)
     throw new NotAPeerError(`node ${nodeId} is not in the list of peers (${voters.join(', ')}); nothing was changed`);
   const replaces = replacesOld ? copy.meta.clusterId : undefined;
   const [firstLeader, firstDataId] = present([...names.voters][0], 'a new cluster must have a voter');
-  const forced = forcedState(logOfCopy(copy), replaces, nodeId === firstLeader ? floor.timeMs : undefined);
+  const floorMs = nodeId === firstLeader ? floor.timeMs : undefined;
+  const forced = forcedState(logOfCopy(copy), replaces, floorMs, keepsRevision);
   if (nodeId === firstLeader) checkFloor(floor, forced, earlierIndex);
   const { base, image, revision } = forced;
   const members = [...names.voters].map(([voter, own]) => memberId(voter, own)).sort();

@@ -3,7 +3,7 @@
  * the data with the initial state of a new cluster. Commands that modify the directory hold its lock. See raft.md 14,
  * R-1, R-2, R-4 and R-5.
  */
-import { checkCall, fields, listOf, optional, text } from '../../base/arguments.ts';
+import { booleanValue, checkCall, fields, listOf, optional, text } from '../../base/arguments.ts';
 import { existsSync, readdirSync } from 'node:fs';
 import { FunkError } from '../../base/errors.ts';
 import { copyOfLog, type RecoveredState, recoveredState } from '../../core/cluster/cluster.ts';
@@ -22,6 +22,7 @@ import {
   setDirectoryAside,
 } from '../storage/data-directory.ts';
 import { DirectoryUnusableError, StorageError } from '../storage/disk-errors.ts';
+import { isFromEtcd } from './etcd-snapshot.ts';
 import { chooseFloor, highestSnapshotIndex, VALID_DATE } from './floor-time.ts';
 import { initializeNewCluster, type RecoveredCluster, generateClusterIds, deriveClusterIds } from './new-cluster.ts';
 import { SystemDisk } from '../storage/system-disk.ts';
@@ -197,6 +198,11 @@ export interface RestoreOptions extends TokenFloorOptions {
   readonly nodeId?: NodeId | undefined;
   /** The nodes that are restored from the same backup and create the cluster together. Default: this node alone. */
   readonly peers?: readonly NodeId[] | undefined;
+  /**
+   * Whether a store from an etcd snapshot starts at the revision floor and discards its history, as a store from a
+   * backup always does. Set it if etcd accepted writes after the snapshot was taken. Default: false.
+   */
+  readonly raiseRevisions?: boolean | undefined;
 }
 
 /**
@@ -212,13 +218,19 @@ export async function restoreBackup(
     {
       folder: text,
       backup: fields({ takenBy: text, meta: fields({}) }),
-      options: fields({ nodeId: optional(text), peers: optional(listOf(text)), tokenFloor: optional(VALID_DATE) }),
+      options: fields({
+        nodeId: optional(text),
+        peers: optional(listOf(text)),
+        tokenFloor: optional(VALID_DATE),
+        raiseRevisions: optional(booleanValue),
+      }),
     },
     folder,
     backup,
     options,
   );
-  const { nodeId = backup.takenBy, peers, tokenFloor } = options;
+  const { nodeId = backup.takenBy, peers, tokenFloor, raiseRevisions = false } = options;
+  const keepsRevision = isFromEtcd(backup) && !raiseRevisions;
   // Check this before creating any file in the directory, even the lock file.
   if (!isMoveInProgress(new SystemDisk(), folder)) requireNoData(folder);
   makeFolder(folder);
@@ -230,7 +242,7 @@ export async function restoreBackup(
     const floor = chooseFloor({ nowMs: now, stated: tokenFloor, takenAtMs: backup.takenAt });
     const names = peers === undefined ? generateClusterIds(nodeId) : deriveClusterIds(backup, peers);
     const earlierIndex = highestSnapshotIndex(folder);
-    const clusterOptions = { nodeId, copy: backup, names, replacesOld: false, now, floor, earlierIndex };
+    const clusterOptions = { nodeId, copy: backup, names, replacesOld: false, now, floor, earlierIndex, keepsRevision };
     return { kind: 'begun', ...initializeNewCluster(disk, folder, clusterOptions, undefined) };
   });
 }

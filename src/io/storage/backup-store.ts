@@ -68,6 +68,15 @@ export async function storeBackup(
   pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
 ): Promise<BackupFile> {
   checkCall({ path: text, pieces: PIECES }, path, pieces);
+  return await storeVerified(path, pieces, verifyBackup);
+}
+
+/** Writes a file that gets its name only after `verify` has accepted it. Rejects like {@link storeBackup}. */
+export async function storeVerified<T>(
+  path: string,
+  pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  verify: (draft: string) => T | Promise<T>,
+): Promise<T> {
   if (existsSync(path)) throw new BackupExistsError(path);
   const draft = `${path}.${randomBytes(4).toString('hex')}.part`;
   const file = await attempt('creating', draft, () => open(draft, 'wx', 0o600));
@@ -78,9 +87,9 @@ export async function storeBackup(
     } finally {
       await file.close();
     }
-    const backup = await verifyBackup(draft);
+    const verified = await verify(draft);
     await publish(draft, path);
-    return backup;
+    return verified;
   } finally {
     await unlink(draft).catch(() => undefined);
   }
@@ -108,6 +117,6 @@ async function attempt<T>(operation: string, path: string, work: () => Promise<T
   }
 }
 
-function errnoOf(error: unknown): string {
+export function errnoOf(error: unknown): string {
   return (error as NodeJS.ErrnoException | undefined)?.code ?? 'unknown';
 }

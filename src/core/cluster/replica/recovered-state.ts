@@ -47,14 +47,19 @@ export function recoveredState(log: RecoveredLog): RecoveredState {
  * Computes the initial state of a new cluster. `replaced` is the cluster that it replaces, or undefined if the old
  * cluster may keep running (as with a restored copy). The counters start at the floors derived from the time `floorMs`
  * (raft.md I-29). If `floorMs` is omitted, the state is only a placeholder, with a lower index than any state that has
- * a floor.
+ * a floor. With `keepsRevision`, the store keeps its revision and its history instead.
  */
-export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: number): ForcedState {
+export function forcedState(
+  log: RecoveredLog,
+  replaced?: ClusterId,
+  floorMs?: number,
+  keepsRevision = false,
+): ForcedState {
   const { state, map } = replay(log);
   const found = summarizeReplay(log, { state, map });
   const { voters, votersOutgoing, learners } = found.configuration;
   const floors = floorsAt(floorMs ?? 0);
-  const floorNeededMs = firstTimeAbove(found.last.index, state.kv.revision);
+  const floorNeededMs = firstTimeAbove(found.last.index, keepsRevision ? 0 : state.kv.revision);
   const base = {
     term: Math.max(floors.term, log.hardState.term + 1) as Term,
     index: Math.max(floors.index, found.last.index + (floorMs === undefined ? 1 : 2)) as LogIndex,
@@ -71,7 +76,7 @@ export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: n
     index = (index + 1) as LogIndex;
     state.apply({ index, term: base.term, kind: 'command', data: encodeCommand({ kind: 'include', member }) });
   }
-  state.kv.jump(Math.max(floors.revision - state.kv.revision, 1), base.index);
+  if (!keepsRevision) state.kv.jump(Math.max(floors.revision - state.kv.revision, 1), base.index);
   return { ...found, base, image: state.image(map.image()), revision: state.kv.revision, floorNeededMs };
 }
 
