@@ -13,3 +13,8 @@ export function inOneTurn<T>(steps: Steps<T>): T {
     if (step.done === true) return step.value;
   }
 }
+
+/** Returns an amount of work that is never used up. */
+export function unlimitedWork(): Work {
+  return { left: Number.POSITIVE_INFINITY };
+}

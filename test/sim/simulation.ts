@@ -381,6 +381,8 @@ export class Simulation implements ProcessHost {
         ...(this.options.seed % 2 === 0 && { entries: 6, bytes: 1_048_576, trailing: 2 }),
         digests: 4,
       },
+      // In every third cluster, most writes to the store take several turns.
+      sliceWork: this.options.seed % 3 === 0 ? 8 : undefined,
       nodeId: machine.nodeId,
       dataId: machine.directory.written.dataId,
       abandoned: machine.directory.written.abandonedClusters,

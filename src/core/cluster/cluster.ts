@@ -9,7 +9,7 @@
  *
  * Invariants:
  * - A turn is never reentered.
- * - Entries are applied in log order, in the turn that delivered them.
+ * - Entries are applied in log order, in the turn that delivered them. Only the key-value store may lag.
  * - Each request gets exactly one reply.
  * - No shard is served without a lease.
  *

@@ -13,6 +13,8 @@ export class EventLog {
   #ring: Uint32Array = new Uint32Array(CAPACITY_MIN);
   #head = 0;
   #size = 0;
+  /** The number of records that have been removed from the front. */
+  shifted = 0;
 
   constructor(records: Records) {
     this.#records = records;
@@ -42,6 +44,7 @@ export class EventLog {
   shift(): void {
     this.#head = (this.#head + 1) & (this.#ring.length - 1);
     this.#size -= 1;
+    this.shifted += 1;
     if (this.#size * 8 < this.#ring.length && this.#ring.length > CAPACITY_MIN) this.#resize(this.#ring.length / 4);
   }
 
@@ -59,7 +62,9 @@ export class EventLog {
 
   #resize(capacity: number): void {
     const ring = new Uint32Array(Math.max(CAPACITY_MIN, capacity));
-    for (let i = 0; i < this.#size; i++) ring[i] = this.at(i);
+    const front = this.#ring.subarray(this.#head, this.#head + this.#size);
+    ring.set(front);
+    ring.set(this.#ring.subarray(0, this.#size - front.length), front.length);
     this.#ring = ring;
     this.#head = 0;
   }

@@ -69,6 +69,14 @@ export class KeyIndex {
     return isLast ? { block: number, at: size, newest: NO_CELL } : this.find(key);
   }
 
+  /** Returns the first key that is at or after a position. Its `newest` is {@link NO_CELL} if there is none. */
+  firstFrom(number: number, at: number): KeyPosition {
+    const block = this.#blocks[number];
+    if (block === undefined) return { block: number, at, newest: NO_CELL };
+    if (at >= block.size) return this.firstFrom(number + 1, 0);
+    return { block: number, at, newest: block.addresses[at] as CellAddress };
+  }
+
   /** Replaces the key's newest record with a newer one, or with the previous one during a rollback. */
   replace({ block: number, at, newest }: KeyPosition, address: CellAddress): void {
     const block = this.#blocks[number] as KeyBlock;

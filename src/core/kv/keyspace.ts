@@ -8,30 +8,30 @@
  * events: the records written since the compacted revision       watches, compaction
  * ```
  *
- * Readers see a compaction immediately, but the memory is freed incrementally during subsequent writes.
+ * Readers see a compaction immediately, but the memory is freed incrementally.
+ *
+ * A large write takes many steps. Until it is committed, its records have a revision above the store's, so a reader
+ * that names a revision does not see them. Nothing else may change the keyspace between those steps.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { inOneTurn, type Steps, type Work } from '../../base/steps.ts';
 import type { KeyRange, KeyValue, KvEvent, LeaseId, Revision, StoreOperation, StoreQuery } from '../../model/kv.ts';
 import { NO_LEASE } from '../../model/kv.ts';
+import { AddressList } from './address-list.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import { EventLog } from './event-log.ts';
 import { KeyIndex, type KeyPosition } from './key-index.ts';
 import { Leases } from './leases.ts';
 import type { KvResult } from './messages.ts';
-import { toUpperBound } from './range-cursor.ts';
+import { RangeCursor, toUpperBound } from './range-cursor.ts';
 import { KEY_OVERHEAD_BYTES, LATEST, RangeReader } from './range-reader.ts';
 import { type NewRecord, Records } from './records.ts';
 import type { ResultBudget } from './result-budget.ts';
+import { COST } from './work-costs.ts';
 
 /** The revision of an empty store, as in etcd. */
 export const FIRST_REVISION = 1;
 export { KEY_OVERHEAD_BYTES };
-/**
- * The number of records freed per step, which takes a few milliseconds. Each step also frees twice as many records as
- * were written since the previous step.
- */
-const FREED_PER_STEP = 2_048;
 
 /** The range end that means "unbounded", as in etcd. */
 const NO_END = new Uint8Array(1);
@@ -51,9 +51,12 @@ export class Keyspace {
   /** The sum of the hashes of all keys, updated by every write. */
   #sum = 0;
   #written = 0;
+  /** The number of keys that this replica has put. */
+  puts = 0;
   /** For each image that is being written, the earliest revision that it needs. */
   readonly #keptFrom: Set<{ readonly revision: Revision }> = new Set();
-  #recordsSinceFreed = 0;
+  /** The number of events, counted from the first ever, that no longer link to an older revision of their key. */
+  #unlinked = 0;
 
   constructor(revision: Revision = FIRST_REVISION, compacted: Revision = revision, eventsFrom: Revision = compacted) {
     this.#revision = revision;
@@ -139,6 +142,7 @@ export class Keyspace {
     const position = this.#index.find(put.key);
     const held = this.#at(position.newest);
     const isNew = held === NO_CELL;
+    this.puts += 1;
     const prev = put.prevKv && !isNew && budget.add(1, this.#chargedSize(held)) ? records.read(held) : undefined;
     this.#write(position, {
       key: put.key,
@@ -155,24 +159,70 @@ export class Keyspace {
    * Deletes the range at `revision`, which becomes the store's revision on {@link commit}. The budget limits only the
    * previous values that are returned.
    */
-  delete(
+  *delete(
     range: KeyRange & { readonly prevKv: boolean },
     revision: Revision,
     budget: ResultBudget,
-  ): { deleted: number; prevs: KeyValue[] } {
-    const found = this.#visible(range);
-    const prevs = range.prevKv && this.#fits(found, budget) ? this.#records.readAll(found) : [];
-    for (const address of found) this.#deleteKey(this.#records.keyView(address), revision);
-    return { deleted: found.length, prevs };
+    work: Work,
+  ): Steps<{ deleted: number; prevs: KeyValue[] }> {
+    const found = new AddressList();
+    let deleted = 0;
+    let bytes = 0;
+    yield* this.#eachLive(range, work, (position) => {
+      deleted += 1;
+      if (range.prevKv && deleted <= budget.keysLeft) {
+        found.push(position.newest);
+        bytes += this.#chargedSize(position.newest);
+      }
+      this.#deleteAt(position, revision, work);
+    });
+    const hasPrevs = range.prevKv && budget.add(deleted, 0) && budget.add(0, bytes);
+    return { deleted, prevs: hasPrevs ? yield* this.reader.copy(found, false, work) : [] };
   }
 
   /** Revokes a lease and deletes its keys in a single write. Returns false if the lease does not exist. */
-  revoke(id: LeaseId): boolean {
+  *revoke(id: LeaseId, work: Work): Steps<boolean> {
     if (!this.leases.has(id)) return false;
-    for (const key of this.leases.eachKeyOf(id)) this.#deleteKey(key, this.#revision + 1);
+    const revision = this.#revision + 1;
+    const keys = this.leases.keysOf(id);
+    if (Array.isArray(keys)) {
+      for (const key of keys) {
+        this.#deleteAt(this.#index.find(key), revision, work);
+        work.left -= COST.put;
+        if (work.left <= 0) yield;
+      }
+    } else {
+      const isAttached = this.#records.attachedTo(id);
+      yield* this.#eachLive(keys, work, (position) => {
+        if (isAttached(position.newest)) this.#deleteAt(position, revision, work);
+      });
+    }
     this.commit();
     this.leases.remove(id);
     return true;
+  }
+
+  /** Returns the sorted keys that are attached to a lease at the first step, when no write may be in progress. */
+  *leaseKeys(id: LeaseId, work: Work): Steps<Uint8Array[]> {
+    const listed = this.leases.keysOf(id);
+    if (Array.isArray(listed)) return listed;
+    const revision = this.#revision;
+    const isAttached = this.#records.attachedTo(id);
+    const found = new AddressList();
+    const visit = (address: CellAddress): boolean => {
+      if (isAttached(address)) found.push(address);
+      return true;
+    };
+    const release = this.keepFrom(revision + 1);
+    try {
+      for (const cursor = new RangeCursor(this.reader, listed, revision); !cursor.isDone; ) {
+        cursor.advance(work, visit);
+        if (work.left <= 0) yield;
+      }
+      return (yield* this.reader.copy(found, true, work)).map(({ key }) => key);
+    } finally {
+      release();
+    }
   }
 
   /** Completes a write, and increments the revision if the write changed something. */
@@ -182,7 +232,7 @@ export class Keyspace {
   }
 
   /** Undoes everything that was written since the last {@link commit}. */
-  rollBack(): void {
+  *rollBack(work: Work): Steps<void> {
     for (let last = this.#events.size - 1; last >= 0; last--) {
       const address = this.#events.at(last);
       if (this.#records.modRevision(address) <= this.#revision) return;
@@ -198,6 +248,8 @@ export class Keyspace {
       this.#written -= this.#chargedSize(address);
       this.#events.pop();
       this.#records.free(address);
+      work.left -= COST.put;
+      if (work.left <= 0) yield;
     }
   }
 
@@ -222,28 +274,60 @@ export class Keyspace {
     return () => this.#keptFrom.delete(kept);
   }
 
-  /** Frees some of the compacted records. */
-  free(): void {
-    const end = Math.min(this.#compacted, ...[...this.#keptFrom].map(({ revision }) => revision));
-    const countMax = FREED_PER_STEP + 2 * this.#recordsSinceFreed;
-    this.#recordsSinceFreed = 0;
-    for (let i = 0; i < countMax && this.#events.size > 0; i++) {
-      const address = this.#events.at(0);
-      const revision = this.#records.modRevision(address);
-      if (revision >= end) break;
-      this.#events.shift();
-      this.#eventsFrom = revision + 1;
+  /** Whether {@link free} has work to do. */
+  get hasGarbage(): boolean {
+    const end = this.#freeingEnd();
+    return this.#revisionOfEvent(0) < end || this.#canUnlink(end);
+  }
+
+  /** Frees compacted records until the work is used up. No write may be in progress. */
+  free(work: Work): void {
+    const end = this.#freeingEnd();
+    for (; work.left > 0 && this.#revisionOfEvent(0) < end; work.left -= COST.free) this.#freeOldestEvent();
+    // A watch can still start at the compacted revision, but nobody can read the values that its events replaced.
+    for (; work.left > 0 && this.#canUnlink(end); work.left -= COST.free) {
+      const address = this.#events.at(this.#unlinked - this.#events.shifted);
       const previous = this.#records.previous(address);
-      if (previous !== NO_CELL) {
-        this.#records.setPrevious(address, NO_CELL);
-        this.#records.free(previous);
-      }
-      // If the key has been written again since, reads may still need to see the deletion. It is freed when the newer
-      // record is compacted.
-      if (!this.#records.isDeletion(address) || this.#records.isSuperseded(address)) continue;
-      this.#index.remove(this.#index.find(this.#records.keyView(address)));
-      this.#records.free(address);
+      if (previous !== NO_CELL && this.#records.modRevision(previous) < end) this.#freePrevious(address);
+      this.#unlinked += 1;
     }
+  }
+
+  /** Returns the first revision whose events must be kept. */
+  #freeingEnd(): Revision {
+    let end = this.#compacted;
+    for (const { revision } of this.#keptFrom) end = Math.min(end, revision);
+    return end;
+  }
+
+  #canUnlink(end: Revision): boolean {
+    if (this.#revisionOfEvent(this.#unlinked - this.#events.shifted) !== end) return false;
+    for (const { revision } of this.#keptFrom) if (revision === end) return false;
+    return true;
+  }
+
+  #revisionOfEvent(at: number): Revision {
+    return at < this.#events.size ? this.#records.modRevision(this.#events.at(at)) : Number.POSITIVE_INFINITY;
+  }
+
+  #freeOldestEvent(): void {
+    const address = this.#events.at(0);
+    this.#events.shift();
+    this.#unlinked = Math.max(this.#unlinked, this.#events.shifted);
+    this.#eventsFrom = this.#records.modRevision(address) + 1;
+    this.#freePrevious(address);
+    // If the key has been written again since, reads may still need to see the deletion. It is freed when the newer
+    // record is compacted.
+    if (!this.#records.isDeletion(address) || this.#records.isSuperseded(address)) return;
+    this.#index.remove(this.#index.find(this.#records.keyView(address)));
+    this.#records.free(address);
+  }
+
+  #freePrevious(address: CellAddress): void {
+    const previous = this.#records.previous(address);
+    if (previous === NO_CELL) return;
+    this.#records.setPrevious(address, NO_CELL);
+    this.#records.free(previous);
   }
 
   /**
@@ -268,29 +352,20 @@ export class Keyspace {
     return { kind: 'range', kvs: yield* this.reader.copy(found, query.keysOnly, work), more, count };
   }
 
-  /** Counts the result of a range against the budget without building it. */
-  measure(query: StoreQuery, budget: ResultBudget): void {
-    inOneTurn(this.reader.select(query, query.revision || LATEST, budget, { left: Number.POSITIVE_INFINITY }));
+  /** Counts the result of a range at `revision` against the budget without building it. */
+  *measure(query: StoreQuery, revision: Revision, budget: ResultBudget, work: Work): Steps<void> {
+    const release = this.keepFrom(revision + 1);
+    try {
+      yield* this.reader.select(query, revision, budget, work);
+    } finally {
+      release();
+    }
   }
 
-  /** Returns the number of keys in a range. */
-  count({ key, rangeEnd }: KeyRange): number {
-    return rangeEnd.length === 0 ? Number(this.has(key)) : this.#index.count(key, toUpperBound(rangeEnd));
-  }
-
-  /**
-   * Returns whether `holds` is true for every key in a range, or undefined if the range is empty. It does not copy any
-   * data.
-   */
-  every({ key, rangeEnd }: KeyRange, holds: (view: KeyValue) => boolean): boolean | undefined {
-    let result: boolean | undefined;
-    const visit = (newest: CellAddress): boolean => {
-      if (this.#at(newest) !== NO_CELL) result = holds(this.#records.view(newest));
-      return result !== false;
-    };
-    if (rangeEnd.length === 0) visit(this.#index.newest(key));
-    else this.#index.visit(key, toUpperBound(rangeEnd), visit);
-    return result;
+  /** Returns the newest value of a key without copying it. The bytes are valid until the store changes. */
+  view(key: Uint8Array): KeyValue | undefined {
+    const address = this.#newest(key);
+    return address === NO_CELL ? undefined : this.#records.view(address);
   }
 
   /**
@@ -333,6 +408,17 @@ export class Keyspace {
     return Math.max(from, this.#revision + 1);
   }
 
+  /**
+   * Iterates over the events from revision `from` up to and including `last`. The caller must keep them with
+   * {@link keepFrom} if the store can change in the meantime.
+   */
+  *eachEvent(from: Revision, last: Revision): Generator<StoredEvent, void> {
+    const events = this.#events;
+    const compacted = this.#compacted;
+    for (let n = events.shifted + events.positionOf(from); this.#revisionOfEvent(n - events.shifted) <= last; n++)
+      yield new StoredEvent(this.#records, events.at(n - events.shifted), compacted);
+  }
+
   /** Replays a history event from an image. */
   replay(
     event:
@@ -355,15 +441,28 @@ export class Keyspace {
     return true;
   }
 
-  #fits(found: readonly CellAddress[], budget: ResultBudget): boolean {
-    if (!budget.add(found.length, 0)) return false;
-    let bytes = 0;
-    for (const address of found) bytes += this.#chargedSize(address);
-    return budget.add(0, bytes);
+  /** Visits the live keys in a range, as part of a write. The visitor may delete its key. */
+  *#eachLive({ key, rangeEnd }: KeyRange, work: Work, visit: (position: KeyPosition) => void): Steps<void> {
+    const start = this.#index.find(key);
+    if (rangeEnd.length === 0) {
+      if (this.#at(start.newest) !== NO_CELL) visit(start);
+      return;
+    }
+    const end = toUpperBound(rangeEnd);
+    let position = this.#index.firstFrom(start.block, start.at);
+    while (position.newest !== NO_CELL && (end === undefined || this.#records.compareKey(position.newest, end) < 0)) {
+      if (!this.#records.isDeletion(position.newest)) visit(position);
+      position = this.#index.firstFrom(position.block, position.at + 1);
+      work.left -= 1;
+      if (work.left <= 0) yield;
+    }
   }
 
-  #deleteKey(key: Uint8Array, revision: Revision): void {
-    this.#write(this.#index.find(key), { ...DELETION, key, modRevision: revision });
+  #deleteAt(position: KeyPosition, modRevision: Revision, work: Work): void {
+    const key = this.#records.keyView(position.newest);
+    // Avoid `{ ...DELETION }`, which takes several times as long as the write.
+    this.#write(position, { key, value: EMPTY_BYTES, createRevision: 0, modRevision, version: 0, lease: NO_LEASE });
+    work.left -= COST.deletion + key.length * COST.byte;
   }
 
   #newest(key: Uint8Array): CellAddress {
@@ -413,7 +512,6 @@ export class Keyspace {
     this.#count(address, 1);
     this.#events.push(address);
     this.#written += this.#chargedSize(address);
-    this.#recordsSinceFreed += 1;
   }
 
   /** Adds a key's newest record to the totals and attaches it to its lease, or does the reverse. */

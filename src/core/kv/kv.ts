@@ -17,22 +17,13 @@
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import { ByteWriter } from '../../base/bytes.ts';
-import { inOneTurn, type Steps } from '../../base/steps.ts';
+import { inOneTurn, type Steps, unlimitedWork, type Work } from '../../base/steps.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { Alarm } from '../../model/alarm.ts';
 import type { AuthView } from '../../model/auth.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type {
-  HistoryLimits,
-  KvStats,
-  Lease,
-  LeaseId,
-  RangeQuery,
-  Revision,
-  SessionMark,
-  StoreOperation,
-} from '../../model/kv.ts';
+import type { HistoryLimits, KvStats, Lease, LeaseId, RangeQuery, Revision, StoreOperation } from '../../model/kv.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import { writeLimits } from '../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX, KV_BYTES_MAX, KV_LARGE_BYTES_MAX, LEASE_SECONDS_MAX } from '../../wire/kv/limits.ts';
@@ -47,6 +38,7 @@ import { NO_RESULT, ResultBudget, ResultLimits, SESSION_RESULT } from './result-
 import { Retention } from './retention.ts';
 import { replyGone, Sessions } from './sessions.ts';
 import { Watchers } from './watchers.ts';
+import { COST, SLICE_WORK } from './work-costs.ts';
 import {
   estimate,
   growthBy,
@@ -58,7 +50,7 @@ import {
   type Refused,
 } from './transaction.ts';
 
-export { KEY_OVERHEAD_BYTES, ResultLimits, Retention };
+export { KEY_OVERHEAD_BYTES, ResultLimits, Retention, SLICE_WORK };
 export { buildStore, listContents, summarizeStore } from './store-contents.ts';
 
 /** A decoded image. */
@@ -86,6 +78,13 @@ export function* readKv(bytes: Uint8Array): Steps<RestoredKv> {
  */
 const BYTES_MAX_WITHOUT_HISTORY: number = 64 * 1024 * 1024;
 
+/**
+ * Before each entry, the store frees this many compacted records, plus three for each key that the previous entry put.
+ * A put leaves at most two records behind, so memory is freed even if the store is never idle.
+ */
+const FREED_PER_ENTRY = 256;
+const FREED_PER_PUT = 3;
+
 /** The result of a request that returns no data. */
 const EMPTY_RESULT: KvResult = { kind: 'session', session: 0 };
 
@@ -99,7 +98,10 @@ const WRITE_LOAD_MAX = 2;
 export type WantedResults = ResultLimits | 'none';
 
 type WriteItem = Extract<KvItem, { kind: 'mutate' | 'store' }>;
-type StoreItem = Exclude<KvItem, { kind: 'mutate' | 'store' | 'openSession' | 'closeSession' | 'expireSessions' }>;
+type StoreItem = Exclude<
+  KvItem,
+  { kind: 'mutate' | 'store' | 'revokeLease' | 'openSession' | 'closeSession' | 'expireSessions' }
+>;
 
 export class Kv {
   #keys: Keyspace = new Keyspace();
@@ -113,6 +115,8 @@ export class Kv {
   #timeMs = 0;
   /** Whether the `large-store` feature is enabled. */
   isLarge = false;
+  /** The work to spend on freeing compacted history before the next entry. */
+  #freeingDue = 0;
 
   /** Tests can pass `bytesMax` to override the cluster's quota. */
   constructor(bytesMax?: number) {
@@ -164,18 +168,57 @@ export class Kv {
   }
 
   /** Returns one reply per request, in order. A write whose result was not built gets the reply {@link replyGone}. */
-  apply(
-    index: LogIndex,
-    term: Term,
+  apply(index: LogIndex, term: Term, batch: KvBatch, wanted: WantedResults = new ResultLimits()): KvReply[] {
+    return inOneTurn(this.applySteps({ index, term }, batch, wanted, unlimitedWork()));
+  }
+
+  /**
+   * Like `apply`, but yields whenever `work` is used up. Between the steps, the store can be read only at a revision
+   * that is named explicitly, and must not be changed, except by replacing it and abandoning the steps.
+   */
+  *applySteps(
+    { index, term }: { readonly index: LogIndex; readonly term: Term },
     { timeMs, items }: KvBatch,
-    wanted: WantedResults = new ResultLimits(),
-  ): KvReply[] {
+    wanted: WantedResults,
+    work: Work,
+  ): Steps<KvReply[]> {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
-    this.#keys.free();
-    const replies = items.map((item, at) => this.#applyOne(item, deriveSessionId(index, at), term, wanted));
-    this.watchers.publish();
+    this.#freeingDue += FREED_PER_ENTRY * COST.free;
+    while (!this.#freeWhatIsDue(work)) yield;
+    const { puts } = this.#keys;
+    const replies: KvReply[] = [];
+    for (const item of items) {
+      if (work.left <= 0) yield;
+      work.left -= COST.request;
+      if (item.kind === 'mutate' || item.kind === 'store') replies.push(yield* this.#write(item, wanted, work));
+      else if (item.kind === 'revokeLease') replies.push(this.#answer(yield* this.#revoke(item, term, work)));
+      else replies.push(this.#applyOther(item, deriveSessionId(index, replies.length), term));
+      if (item.kind === 'checkpointLeases') work.left -= item.leases.length * COST.put;
+    }
+    this.#freeingDue = (this.#keys.puts - puts) * FREED_PER_PUT * COST.free;
+    yield* this.watchers.publish(work);
     this.#limitHistory();
     return replies;
+  }
+
+  /** Whether {@link free} has work to do. */
+  get hasGarbage(): boolean {
+    return this.#keys.hasGarbage;
+  }
+
+  /** Frees compacted history until the work is used up. It must not be called between the steps of an entry. */
+  free(work: Work): void {
+    this.#keys.free(work);
+  }
+
+  /** Returns false if the work was used up first. */
+  #freeWhatIsDue(work: Work): boolean {
+    const share = Math.min(work.left, this.#freeingDue);
+    const rest = { left: share };
+    this.#keys.free(rest);
+    work.left -= share - rest.left;
+    this.#freeingDue -= share - rest.left;
+    return this.#freeingDue <= 0 || !this.#keys.hasGarbage;
   }
 
   /** Reads a range for `node.kv`. The request is rejected if its result exceeds the limits. */
@@ -194,19 +237,20 @@ export class Kv {
     return this.#answerRead(readStore(this.#keys, operation, budget), budget, limits);
   }
 
-  /** Measures the result that a write would have now, without performing it. */
-  estimate(item: WriteItem, limits: ResultLimits): ResultBudget {
+  /** Measures the result that a write would have now, without performing it. The store may change between steps. */
+  *estimate(item: WriteItem, limits: ResultLimits, work: Work): Steps<ResultBudget> {
     const operation = item.kind === 'mutate' ? item.mutation : item.operation;
     const budget = limits.budgetFor(operation.kind, this.#keys.bytes);
     const isRepeated = item.kind === 'mutate' && item.session !== undefined && this.#sessions.hasReply(item.session);
-    if (!isRepeated) estimate(this.#keys, operation, budget);
+    if (!isRepeated) yield* estimate(this.#keys, operation, budget, work);
     return budget;
   }
 
   /**
    * Returns the amount by which the request would change `stats.bytes` if it were applied next. Deletions are ignored.
+   * Returns undefined for a transaction that compares too many keys to find that out quickly.
    */
-  growthBy(item: KvItem): number {
+  growthBy(item: KvItem): number | undefined {
     if (item.kind === 'mutate') return growthBy(this.#keys, item.mutation);
     return item.kind === 'store' ? growthBy(this.#keys, item.operation) : 0;
   }
@@ -242,9 +286,14 @@ export class Kv {
     return this.#keys.leases.all();
   }
 
+  /** Iterates over the leases, including those that are granted in the meantime. */
+  eachLease(): Iterator<Lease> {
+    return this.#keys.leases.each();
+  }
+
   /** Returns the keys attached to a lease in sorted order, or undefined if the lease does not exist. */
   keysOfLease(id: LeaseId): Uint8Array[] | undefined {
-    return this.#keys.leases.keysOf(id);
+    return this.#keys.leases.has(id) ? inOneTurn(this.#keys.leaseKeys(id, unlimitedWork())) : undefined;
   }
 
   /**
@@ -332,12 +381,8 @@ export class Kv {
     this.#sessions.reset([], 0);
   }
 
-  #applyOne(item: KvItem, sessionId: number, term: Term, wanted: WantedResults): KvReply {
+  #applyOther(item: Exclude<KvItem, WriteItem | { kind: 'revokeLease' }>, sessionId: number, term: Term): KvReply {
     switch (item.kind) {
-      case 'mutate':
-        return item.session === undefined ? this.#write(item, wanted) : this.#writeOnce(item.session, item, wanted);
-      case 'store':
-        return this.#write(item, wanted);
       case 'openSession':
         return this.#sessions.open(sessionId, this.#timeMs) ?? this.#done({ kind: 'session', session: sessionId });
       case 'closeSession':
@@ -373,11 +418,6 @@ export class Kv {
         if (keys.leases.has(item.id)) return invalid(STORE_ERRORS.leaseExists);
         keys.leases.grant({ id: item.id, ttlSeconds: item.ttlSeconds, remainingMs: item.ttlSeconds * 1_000 });
         return EMPTY_RESULT;
-      case 'revokeLease':
-        // As with sessions, ignore the command if it was proposed by the leader of a different term, whose clock may be
-        // wrong.
-        if (item.term !== undefined && item.term !== term) return EMPTY_RESULT;
-        return keys.revoke(item.id) ? EMPTY_RESULT : invalid(STORE_ERRORS.leaseNotFound);
       case 'checkpointLeases':
         if (item.term !== term) return EMPTY_RESULT;
         for (const { id, remainingMs } of item.leases) keys.leases.setRemaining(id, remainingMs);
@@ -409,20 +449,28 @@ export class Kv {
     return this.#retention.isOn || this.#keys.leases.size > 0;
   }
 
-  #writeOnce(mark: SessionMark, item: WriteItem, wanted: WantedResults): KvReply {
-    const answered = this.#sessions.begin(mark, this.#timeMs);
+  *#revoke(item: Extract<KvItem, { kind: 'revokeLease' }>, term: Term, work: Work): Steps<KvResult | Refused> {
+    // As with sessions, ignore the command if it was proposed by the leader of a different term, whose clock may be
+    // wrong.
+    if (item.term !== undefined && item.term !== term) return EMPTY_RESULT;
+    return (yield* this.#keys.revoke(item.id, work)) ? EMPTY_RESULT : invalid(STORE_ERRORS.leaseNotFound);
+  }
+
+  *#write(item: WriteItem, wanted: WantedResults, work: Work): Steps<KvReply> {
+    const mark = item.kind === 'mutate' ? item.session : undefined;
+    const answered = mark && this.#sessions.begin(mark, this.#timeMs);
     if (answered !== undefined) return answered;
-    const reply = this.#write(item, wanted);
-    this.#sessions.keep(mark, reply);
+    const budget = this.#budgetFor(item, wanted);
+    const limits = { bytesMax: this.#bytesMax, budget, work };
+    const result = yield* item.kind === 'mutate'
+      ? mutate(this.#keys, item.mutation, limits)
+      : mutateStore(this.#keys, item.operation, limits);
+    const reply = this.#answerWrite(result, budget, wanted);
+    if (mark !== undefined) this.#sessions.keep(mark, reply);
     return reply;
   }
 
-  #write(item: WriteItem, wanted: WantedResults): KvReply {
-    const budget = this.#budgetFor(item, wanted);
-    const result =
-      item.kind === 'mutate'
-        ? mutate(this.#keys, item.mutation, this.#bytesMax, budget)
-        : mutateStore(this.#keys, item.operation, this.#bytesMax, budget);
+  #answerWrite(result: KvResult | Refused, budget: ResultBudget, wanted: WantedResults): KvReply {
     if (result.kind === 'refused') return result;
     if (wanted !== 'none' && result.kind !== 'put') wanted.charge(budget);
     return budget.isExceeded ? replyGone(this.#keys.revision) : this.#done(result);

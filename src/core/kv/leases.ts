@@ -3,16 +3,26 @@
  * set of leases and their keys are replicated. Only the leader tracks their remaining time, which it periodically
  * checkpoints for its successor.
  */
-import { binaryText, utf8 } from '../../base/bytes.ts';
+import { binaryText, compareBytes, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import type { Lease, LeaseId } from '../../model/kv.ts';
+import type { KeyRange, Lease, LeaseId } from '../../model/kv.ts';
 
 interface HeldLease {
   readonly id: LeaseId;
   readonly ttlSeconds: number;
   remainingMs: number;
-  readonly keys: Set<string>;
+  keys: Set<string> | KeySpan;
 }
+
+/** The keys of a large lease, which are found by scanning the index between two bounds. */
+interface KeySpan {
+  size: number;
+  first: Uint8Array;
+  last: Uint8Array;
+}
+
+/** A lease lists at most this many keys. A larger set would take too long to grow and to sort. */
+const LISTED_KEYS_MAX = 4_096;
 
 export class Leases {
   readonly #leases: Map<LeaseId, HeldLease> = new Map();
@@ -40,17 +50,18 @@ export class Leases {
     return [...this.#leases.values()].map(({ id, ttlSeconds, remainingMs }) => ({ id, ttlSeconds, remainingMs }));
   }
 
-  /** Returns the keys attached to a lease in sorted order, or undefined if the lease does not exist. */
-  keysOf(id: LeaseId): Uint8Array[] | undefined {
-    return this.#leases.has(id) ? [...this.eachKeyOf(id)] : undefined;
+  /** Iterates over the leases, including those that are granted in the meantime. */
+  each(): Iterator<Lease> {
+    return this.#leases.values();
   }
 
-  /**
-   * Like `keysOf`, but yields one key at a time, so that a lease with many keys needs little memory. Keys may be
-   * detached during iteration.
-   */
-  *eachKeyOf(id: LeaseId): Generator<Uint8Array> {
-    for (const text of [...(this.#leases.get(id)?.keys ?? [])].sort()) yield fromBinaryText(text);
+  /** Returns the sorted keys of a lease or, if it has too many to list, a range that contains them. */
+  keysOf(id: LeaseId): Uint8Array[] | KeyRange {
+    const keys = this.#leases.get(id)?.keys ?? new Set();
+    if (keys instanceof Set) return [...keys].sort().map(fromBinaryText);
+    const rangeEnd = new Uint8Array(keys.last.length + 1);
+    rangeEnd.set(keys.last);
+    return { key: keys.first, rangeEnd };
   }
 
   keyCountOf(id: LeaseId): number {
@@ -81,16 +92,38 @@ export class Leases {
   }
 
   attach(id: LeaseId, key: Uint8Array): void {
-    this.#leases.get(id)?.keys.add(binaryText(key));
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return;
+    const { keys } = lease;
+    if (keys instanceof Set) {
+      if (keys.add(binaryText(key)).size > LISTED_KEYS_MAX) lease.keys = toSpan(keys);
+      return;
+    }
+    keys.size += 1;
+    if (compareBytes(key, keys.last) > 0) keys.last = key.slice();
+    else if (compareBytes(key, keys.first) < 0) keys.first = key.slice();
   }
 
+  /** The key must be attached to the lease. */
   detach(id: LeaseId, key: Uint8Array): void {
-    this.#leases.get(id)?.keys.delete(binaryText(key));
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return;
+    const { keys } = lease;
+    if (keys instanceof Set) keys.delete(binaryText(key));
+    else if (keys.size > 1) keys.size -= 1;
+    else lease.keys = new Set();
   }
 
   #add(hash: number): void {
     this.#sum = (this.#sum + hash) >>> 0;
   }
+}
+
+function toSpan(keys: ReadonlySet<string>): KeySpan {
+  const texts = [...keys];
+  const first = texts.reduce((least, text) => (text < least ? text : least));
+  const last = texts.reduce((most, text) => (text > most ? text : most));
+  return { size: keys.size, first: fromBinaryText(first), last: fromBinaryText(last) };
 }
 
 function hashLease({ id, ttlSeconds, remainingMs }: Lease): number {

@@ -46,6 +46,8 @@ interface CopyBuffer {
 export class Records {
   readonly #cells: Cells = new Cells();
   #copies: CopyBuffer = newCopyBuffer(0);
+  /** Formatting a lease ID takes as long as deleting a key, and neighboring keys often share a lease. */
+  #lastLease: { readonly high: number; readonly low: number; readonly id: LeaseId } = { high: 0, low: 0, id: NO_LEASE };
   /** The length of the common prefix found by the last call to {@link compareKey} or {@link compareValues}. */
   equal = 0;
   #count = 0;
@@ -139,9 +141,17 @@ export class Records {
   lease(address: CellAddress): LeaseId {
     const { words } = this.#cells.pageOf(address);
     const at = offsetInPage(address) * 2 + LEASE;
-    return words[at] === 0 && words[at + 1] === 0
-      ? NO_LEASE
-      : leaseOfWords(words[at] as number, words[at + 1] as number);
+    const [high, low] = [words[at] as number, words[at + 1] as number];
+    if (high === 0 && low === 0) return NO_LEASE;
+    if (high !== this.#lastLease.high || low !== this.#lastLease.low)
+      this.#lastLease = { high, low, id: leaseOfWords(high, low) };
+    return this.#lastLease.id;
+  }
+
+  /** Returns a function that reports whether a record is attached to the lease. */
+  attachedTo(lease: LeaseId): (address: CellAddress) => boolean {
+    const [high, low] = leaseWords(lease);
+    return (address) => this.#word(address, LEASE + 1) === low && this.#word(address, LEASE) === high;
   }
 
   /** Returns the combined length of the key and the value. */

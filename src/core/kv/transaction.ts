@@ -5,11 +5,14 @@
  * A budget limits the size of the result, but never affects what is written. If the budget has been exceeded when a
  * function returns, its result is incomplete.
  *
+ * A write yields whenever its share of the turn is used up, and continues in a later turn.
+ *
  * Sessions cache rejections together with their messages. The messages in this file are therefore part of the
  * replicated state, and must be identical in all versions.
  */
 import { unreachable } from '../../base/assert.ts';
 import { binaryText, compareBytes, EMPTY_BYTES } from '../../base/bytes.ts';
+import { inOneTurn, type Steps, unlimitedWork, type Work } from '../../base/steps.ts';
 import {
   type KeyValue,
   type KvMutation,
@@ -25,6 +28,7 @@ import { validateStoreRequest } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { KEY_OVERHEAD_BYTES, type Keyspace } from './keyspace.ts';
 import type { ResultBudget } from './result-budget.ts';
+import { COST, SLICE_WORK } from './work-costs.ts';
 
 export type Refused = { readonly kind: 'refused'; readonly code: 'INVALID' | 'NO_SPACE'; readonly reason: string };
 
@@ -38,69 +42,89 @@ interface Branch {
   readonly steps: readonly Step[];
 }
 
+/** The revision at which ranges are read, and the limits for reading them. */
+interface ReadScope {
+  readonly revision: number;
+  readonly work: Work;
+  readonly budget?: ResultBudget;
+}
+
+/** The limits of one write. */
+export interface WriteLimits {
+  readonly bytesMax: number;
+  readonly budget: ResultBudget;
+  readonly work: Work;
+}
+
 /** Applies a mutation from `node.kv`. If it is rejected, nothing changes. */
-export function mutate(
-  keys: Keyspace,
-  mutation: KvMutation,
-  bytesMax: number,
-  budget: ResultBudget,
-): KvResult | Refused {
+export function* mutate(keys: Keyspace, mutation: KvMutation, limits: WriteLimits): Steps<KvResult | Refused> {
   const problem = validateMutation(mutation);
   if (problem !== undefined) return invalid(problem);
-  return write(
-    keys,
-    resolveStep(keys, mutation),
-    { bytesMax, noSpace: `the store may hold ${bytesMax} bytes` },
-    budget,
-  );
+  const step = mutation.kind === 'txn' ? yield* resolveStep(keys, mutation, { revision: keys.revision, work: limits.work }) : mutation;
+  if (!fitsQuota(keys, step, limits.bytesMax)) return noSpace(`the store may hold ${limits.bytesMax} bytes`);
+  return step.kind === 'put' ? writePut(keys, step, limits) : yield* write(keys, step, limits);
 }
 
 /** Applies a mutation from an etcd client. If it is rejected, nothing changes. */
-export function mutateStore(
+export function* mutateStore(
   keys: Keyspace,
   operation: StoreOperation,
-  bytesMax: number,
-  budget: ResultBudget,
-): KvResult | Refused {
+  limits: WriteLimits,
+): Steps<KvResult | Refused> {
   const problem = validateStoreRequest(operation);
   if (problem !== undefined) return invalid(problem);
-  const step = resolveStep(keys, operation);
+  const step = operation.kind === 'txn' ? yield* resolveStep(keys, operation, { revision: keys.revision, work: limits.work }) : operation;
   // etcd checks the lease first for a single put, but the keys first in a transaction.
   const missing =
     (step.kind === 'put' ? validateLease(keys, step) : undefined) ??
     validatePuts(keys, step) ??
     validateReads(keys, step);
-  return missing === undefined
-    ? write(keys, step, { bytesMax, noSpace: STORE_ERRORS.noSpace }, budget)
-    : invalid(missing);
+  if (missing !== undefined) return invalid(missing);
+  if (!fitsQuota(keys, step, limits.bytesMax)) return noSpace(STORE_ERRORS.noSpace);
+  return step.kind === 'put' ? writePut(keys, step, limits) : yield* write(keys, step, limits);
 }
 
 /** Performs a read-only operation. Its comparisons count against the budget, unlike the comparisons in a write. */
 export function readStore(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): KvResult | Refused {
   const problem = validateStoreRequest(operation);
   if (problem !== undefined) return invalid(problem);
-  const step = resolveStep(keys, operation, budget);
+  const work = unlimitedWork();
+  const step = inOneTurn(resolveStep(keys, operation, { revision: keys.revision, work, budget }));
   const missing = validateReads(keys, step);
-  return missing === undefined ? perform(keys, step, keys.revision, budget) : invalid(missing);
+  return missing === undefined ? inOneTurn(perform(keys, step, { bytesMax: 0, budget, work })) : invalid(missing);
 }
 
 /**
  * Counts a write against the budget without performing it. Each of its operations is measured against the state before
- * the write.
+ * the write. The store may change between the steps.
  */
-export function estimate(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): void {
-  const step = resolveStep(keys, operation, budget);
-  if (validateReads(keys, step) === undefined) measure(keys, step, budget);
+export function* estimate(keys: Keyspace, operation: StoreOperation, budget: ResultBudget, work: Work): Steps<void> {
+  const scope = { revision: keys.revision, budget, work };
+  const release = keys.keepFrom(scope.revision + 1);
+  try {
+    const step = yield* resolveStep(keys, operation, scope);
+    if (validateReads(keys, step) === undefined) yield* measure(keys, step, scope);
+  } finally {
+    release();
+  }
 }
 
-function measure(keys: Keyspace, step: Step, budget: ResultBudget): void {
+function* measure(keys: Keyspace, step: Step, scope: Required<ReadScope>): Steps<void> {
+  const { revision, budget, work } = scope;
+  if (work.left <= 0) yield;
   if (budget.isExceeded) return;
-  if (step.kind === 'branch') for (const part of step.steps) measure(keys, part, budget);
-  else if (step.kind === 'range') keys.measure(step, budget);
-  else if (step.prevKv) {
+  work.left -= COST.request;
+  if (step.kind === 'branch') {
+    for (const part of step.steps) if (part.kind !== 'put' || part.prevKv) yield* measure(keys, part, scope);
+  } else if (step.kind === 'range') {
+    // The revision may have been compacted during an earlier step.
+    if (validateRevision(keys, step.revision) === undefined)
+      yield* keys.measure(step, step.revision || revision, budget, work);
+  } else if (step.prevKv) {
     const rangeEnd = step.kind === 'put' ? EMPTY_BYTES : step.rangeEnd;
-    keys.measure({ key: step.key, rangeEnd, limit: 0, keysOnly: false, countOnly: false }, budget);
-  } else if (step.kind === 'delete') budget.scan(keys.count(step));
+    yield* keys.measure({ key: step.key, rangeEnd, limit: 0, keysOnly: false, countOnly: false }, revision, budget, work);
+  } else if (step.kind === 'delete')
+    budget.scan(step.rangeEnd.length === 0 ? Number(keys.has(step.key)) : yield* keys.reader.count(step, revision, work));
 }
 
 /** Returns an error message if the revision cannot be read, or undefined if it can. */
@@ -118,31 +142,53 @@ export function invalid(reason: string): Refused {
  * Evaluates an operation's comparisons. If a budget is given, comparisons that exceed it are skipped, and the request
  * is then rejected.
  */
-function resolveStep(keys: Keyspace, operation: StoreOperation, budget?: ResultBudget): Step {
+function* resolveStep(keys: Keyspace, operation: StoreOperation, scope: ReadScope): Steps<Step> {
   if (operation.kind !== 'txn') return operation;
-  const succeeded = operation.compares.every((compare) => holds(keys, compare, budget));
-  const branch = succeeded ? operation.success : operation.failure;
-  return { kind: 'branch', succeeded, steps: branch.map((part) => resolveStep(keys, part, budget)) };
+  let succeeded = true;
+  for (const compare of operation.compares) {
+    if (scope.work.left <= 0) yield;
+    const { key, rangeEnd = EMPTY_BYTES } = compare;
+    scope.work.left -= COST.request;
+    succeeded = rangeEnd.length === 0 ? holdsFor(keys.view(key), compare) : yield* holdsForAll(keys, compare, scope);
+    if (!succeeded) break;
+  }
+  const steps: Step[] = [];
+  for (const part of succeeded ? operation.success : operation.failure)
+    steps.push(part.kind === 'txn' ? yield* resolveStep(keys, part, scope) : part);
+  return { kind: 'branch', succeeded, steps };
 }
 
-/** Returns the amount by which the operation would change `keys.bytes`, ignoring deletions. */
-export function growthBy(keys: Keyspace, operation: StoreOperation): number {
-  return growthOf(keys, resolveStep(keys, operation));
+/**
+ * Returns the amount by which the operation would change `keys.bytes`, ignoring deletions. Returns undefined if it
+ * compares too many keys to find that out in one step.
+ */
+export function growthBy(keys: Keyspace, operation: StoreOperation): number | undefined {
+  const step = resolveStep(keys, operation, { revision: keys.revision, work: { left: SLICE_WORK } }).next();
+  return step.done === true ? growthOf(keys, step.value) : undefined;
 }
 
-function write(
-  keys: Keyspace,
-  step: Step,
-  { bytesMax, noSpace }: { readonly bytesMax: number; readonly noSpace: string },
-  budget: ResultBudget,
-): KvResult | Refused {
+function fitsQuota(keys: Keyspace, step: Step, bytesMax: number): boolean {
   // A put that is well within the quota does not need a second key lookup.
   const fits = step.kind === 'put' && keys.bytes + step.key.length + step.value.length + KEY_OVERHEAD_BYTES <= bytesMax;
   const growth = fits ? 0 : growthOf(keys, step);
-  if (growth > 0 && keys.bytes + growth > bytesMax) return { kind: 'refused', code: 'NO_SPACE', reason: noSpace };
-  const result = perform(keys, step, keys.revision + 1, budget);
-  if (result.kind === 'refused') keys.rollBack();
+  return growth <= 0 || keys.bytes + growth <= bytesMax;
+}
+
+function noSpace(reason: string): Refused {
+  return { kind: 'refused', code: 'NO_SPACE', reason };
+}
+
+function* write(keys: Keyspace, step: Step, limits: WriteLimits): Steps<KvResult | Refused> {
+  const result = yield* perform(keys, step, limits);
+  if (result.kind === 'refused') yield* keys.rollBack(limits.work);
   else keys.commit();
+  return result;
+}
+
+/** Writes a single key without a generator, which would slow down the most common request. */
+function writePut(keys: Keyspace, step: Put, limits: WriteLimits): KvResult | Refused {
+  const result = performPut(keys, step, limits);
+  keys.commit();
   return result;
 }
 
@@ -151,23 +197,34 @@ function growthOf(keys: Keyspace, step: Step): number {
   return step.kind === 'put' && step.ignoreValue !== true ? keys.growthBy(step.key, step.value) : 0;
 }
 
-function perform(keys: Keyspace, step: Step, revision: number, budget: ResultBudget): KvResult | Refused {
+function performPut(keys: Keyspace, step: Put, { budget, work }: WriteLimits): KvResult | Refused {
+  // The key existed before the transaction, but an earlier step may have deleted it.
+  if (isUpdate(step) && !keys.has(step.key)) return invalid(STORE_ERRORS.keyNotFound);
+  const { written } = keys;
+  const prev = keys.put(step, keys.revision + 1, budget);
+  work.left -= COST.put + (keys.written - written + (prev?.value.length ?? 0)) * COST.byte;
+  return { kind: 'put', prev };
+}
+
+function* perform(keys: Keyspace, step: Step, limits: WriteLimits): Steps<KvResult | Refused> {
+  const { budget, work } = limits;
   switch (step.kind) {
-    case 'put': {
-      // The key existed before the transaction, but an earlier step may have deleted it.
-      if (isUpdate(step) && !keys.has(step.key)) return invalid(STORE_ERRORS.keyNotFound);
-      return { kind: 'put', prev: keys.put(step, revision, budget) };
+    case 'put':
+      return performPut(keys, step, limits);
+    case 'delete': {
+      const { deleted, prevs } = yield* keys.delete(step, keys.revision + 1, budget, work);
+      return { kind: 'delete', deleted, prevs };
     }
-    case 'delete':
-      return { kind: 'delete', ...keys.delete(step, revision, budget) };
     case 'range':
-      return keys.range(step, budget);
+      return step.rangeEnd.length === 0 ? keys.range(step, budget) : yield* keys.rangeSteps(step, budget, work);
     case 'branch': {
       const results: KvResult[] = [];
       for (const part of step.steps) {
-        const result = perform(keys, part, revision, budget);
+        if (work.left <= 0) yield;
+        const result = part.kind === 'put' ? performPut(keys, part, limits) : yield* perform(keys, part, limits);
         if (result.kind === 'refused') return result;
         results.push(result);
+        work.left -= COST.request;
       }
       return { kind: 'txn', succeeded: step.succeeded, results };
     }
@@ -205,18 +262,21 @@ function firstProblem(steps: readonly Step[], validateStep: (step: Step) => stri
   return undefined;
 }
 
-function holds(keys: Keyspace, compare: StoreCompare, budget: ResultBudget | undefined): boolean {
-  const { key, rangeEnd = EMPTY_BYTES, target } = compare;
-  const range = { key, rangeEnd };
-  if (budget !== undefined && rangeEnd.length > 0 && (budget.isExceeded || !budget.scan(keys.count(range))))
+function* holdsForAll(keys: Keyspace, compare: StoreCompare, { revision, work, budget }: ReadScope): Steps<boolean> {
+  const range = { key: compare.key, rangeEnd: compare.rangeEnd ?? EMPTY_BYTES };
+  if (budget !== undefined && (budget.isExceeded || !budget.scan(yield* keys.reader.count(range, revision, work))))
     return false;
-  return keys.every(range, (kv) => holdsFor(kv, compare)) ?? (target !== 'value' && holdsFor(undefined, compare));
+  const holds = (kv: KeyValue): boolean => {
+    if (compare.target === 'value') work.left -= Math.min(kv.value.length, compare.operand.length) * COST.byte;
+    return holdsFor(kv, compare);
+  };
+  return (yield* keys.reader.every(range, revision, holds, work)) ?? holdsFor(undefined, compare);
 }
 
-/** For a key that does not exist, the lease, the revisions and the version are 0. */
+/** For a key that does not exist, the lease, the revisions and the version are 0, and no value matches. */
 function holdsFor(kv: KeyValue | undefined, compare: StoreCompare): boolean {
   const { target, operand, relation } = compare;
-  if (target === 'value') return satisfiesRelation(compareBytes(kv?.value ?? EMPTY_BYTES, operand), relation);
+  if (target === 'value') return kv !== undefined && satisfiesRelation(compareBytes(kv.value, operand), relation);
   if (target !== 'lease') return satisfiesRelation((kv?.[target] ?? 0) - operand, relation);
   const [lease, wanted] = [BigInt(kv?.lease ?? NO_LEASE), BigInt(operand)];
   return satisfiesRelation(Number(lease > wanted) - Number(lease < wanted), relation);

@@ -6,12 +6,16 @@
  * the past or was paused, or if a snapshot has replaced the state. It then reads the history in bounded steps, which
  * the caller runs between other work, so that it never delays live watches. A watch that starts in the future is
  * *waiting*.
+ *
+ * The events of a large revision are collected over many steps, and delivered together after the last one.
  */
+import type { Steps, Work } from '../../base/steps.ts';
 import type { KeyValue, KvEvent, Revision } from '../../model/kv.ts';
 import type { WatchRequest } from '../../model/store-request.ts';
 import type { Keyspace, StoredEvent } from './keyspace.ts';
 import type { WatchId, WatchOutput } from './messages.ts';
 import { type WatchGroup, WatchGroups } from './watch-groups.ts';
+import { COST } from './work-costs.ts';
 
 interface Watch {
   readonly id: WatchId;
@@ -27,6 +31,8 @@ interface Watch {
  */
 const DELIVERY_COST = 0.25;
 const COPIED_BYTES_PER_UNIT = 2_048;
+/** The work for one of those units. */
+const EVENT_WORK: number = 2 * COST.copy;
 
 /**
  * The number of references that count as one event, because a reference takes far less memory than the event itself.
@@ -34,6 +40,16 @@ const COPIED_BYTES_PER_UNIT = 2_048;
 const REFERENCES_PER_EVENT = 32;
 /** A watch that receives at most this many events at once is never canceled for exceeding the event limit. */
 const FEW_EVENTS = 1_024;
+
+/** The events to collect. */
+interface Scope {
+  readonly from: Revision;
+  readonly last: Revision;
+  /** The collection ends with the revision in which its cost reaches this number. */
+  readonly countMax?: number;
+  readonly isWanted: (group: WatchGroup) => boolean;
+  readonly costOf?: (group: WatchGroup) => number;
+}
 
 interface Collected {
   readonly collected: ReadonlyMap<WatchGroup, KvEvent[]>;
@@ -61,6 +77,11 @@ export class Watchers {
   #published: Revision;
   /** The revision at which the next catch-up step starts. */
   #cursor: Revision = 0;
+  /** Whether the events after `#published` are being collected. A watch cannot become live halfway through them. */
+  #isPublishing = false;
+  /** The catch-up that is in the middle of a large revision. */
+  #catchingUp: Steps<void> | undefined;
+  readonly #catchUpWork: Work = { left: 0 };
 
   constructor(keys: () => Keyspace) {
     this.#keys = keys;
@@ -73,7 +94,7 @@ export class Watchers {
 
   /** Whether {@link catchUp} has work to do. */
   get isBehind(): boolean {
-    return this.#behind.size > 0;
+    return this.#behind.size > 0 || this.#catchingUp !== undefined;
   }
 
   /** Whether {@link take} has output to return. */
@@ -132,21 +153,29 @@ export class Watchers {
   }
 
   /** Delivers the events of newly applied entries to the live watches. */
-  publish(): void {
+  *publish(work: Work): Steps<void> {
     const { revision } = this.#keys();
     const from = this.#published + 1;
-    this.#published = revision;
     if (revision < from) return;
-    const started = [...this.#waiting].filter(({ next }) => next <= revision);
-    if (this.#liveCount + started.length === 0) return;
-    const startedGroups = new Set(started.map(({ group }) => group));
+    const starting = [...this.#waiting].filter(({ next }) => next <= revision);
+    if (this.#liveCount + starting.length === 0) {
+      this.#published = revision;
+      return;
+    }
+    const startedGroups = new Set(starting.map(({ group }) => group));
     const isWanted = (group: WatchGroup): boolean => group.live.size > 0 || startedGroups.has(group);
-    const { collected, overflowed } = this.#collect(from, Number.POSITIVE_INFINITY, isWanted);
+    this.#isPublishing = true;
+    const { collected, overflowed } = yield* this.#collect({ from, last: revision, isWanted }, work);
+    this.#isPublishing = false;
+    this.#published = revision;
     for (const [{ live }, events] of collected)
       if (live.size > 0) this.#output.push({ watches: [...live], outcome: { kind: 'events', revision, events } });
+    const started = starting.filter(({ state }) => state === 'waiting');
     this.#deliverRemaining(started, collected, revision);
     for (const watch of started) this.#moveTo(watch, revision + 1);
     for (const [group, missed] of overflowed) this.#endAsCompacted([...group.live], missed + 1);
+    // The watches that were opened or resumed between the steps read these events from the history.
+    for (const watch of this.#waiting) if (watch.next <= revision) this.#moveTo(watch, watch.next);
   }
 
   /**
@@ -156,16 +185,26 @@ export class Watchers {
   onReplaced(): void {
     const from = this.#published + 1;
     this.#published = this.#keys().revision;
+    this.#isPublishing = false;
+    this.#catchingUp?.return();
+    this.#catchingUp = undefined;
     for (const watch of this.#watches.values())
       if (watch.state === 'live' || watch.state === 'waiting')
         this.#moveTo(watch, watch.state === 'live' ? from : watch.next);
   }
 
   /**
-   * Runs one catch-up step for the watches that are behind. It reads and delivers about `countMax` events, without
-   * splitting a revision.
+   * Runs one catch-up step for the watches that are behind. It reads about `countMax` events, and delivers the
+   * revisions that it has completed.
    */
   catchUp(countMax: number): void {
+    // A step may read up to twice as many events to reach the end of a revision.
+    this.#catchUpWork.left = 2 * countMax * EVENT_WORK;
+    this.#catchingUp ??= this.#catchUpSteps(countMax);
+    if (this.#catchingUp.next().done === true) this.#catchingUp = undefined;
+  }
+
+  *#catchUpSteps(countMax: number): Steps<void> {
     const keys = this.#keys();
     const from = this.#startOfStep(keys);
     if (from === undefined) return;
@@ -173,9 +212,16 @@ export class Watchers {
     const watchCounts = new Map<WatchGroup, number>();
     for (const { group } of due) watchCounts.set(group, (watchCounts.get(group) ?? 0) + 1);
     const costOf = (group: WatchGroup): number => (watchCounts.get(group) ?? 0) * DELIVERY_COST;
-    const { collected, overflowed, next } = this.#collect(from, countMax, (group) => watchCounts.has(group), costOf);
+    const scope = {
+      from,
+      last: this.#published,
+      countMax,
+      costOf,
+      isWanted: (group: WatchGroup) => watchCounts.has(group),
+    };
+    const { collected, overflowed, next } = yield* this.#collect(scope, this.#catchUpWork);
     this.#cursor = next;
-    const given = due.filter((watch) => watch.next < next);
+    const given = due.filter((watch) => watch.state === 'behind' && watch.next < next);
     this.#deliverRemaining(given, collected, next - 1);
     for (const watch of given) this.#moveTo(watch, next);
     for (const [group, missed] of overflowed)
@@ -212,36 +258,43 @@ export class Watchers {
   }
 
   /** Collects the events from a revision onward for each group that wants them. */
-  #collect(
-    from: Revision,
-    countMax: number,
-    isWanted: (group: WatchGroup) => boolean,
-    costOf: (group: WatchGroup) => number = () => 0,
-  ): Collected {
+  *#collect({ from, last, countMax, isWanted, costOf }: Scope, work: Work): Steps<Collected> {
+    const keys = this.#keys();
     const collected = new Map<WatchGroup, KvEvent[]>();
     const overflowed = new Map<WatchGroup, Revision>();
-    const budget = { left: countMax };
-    let built = 0;
-    const next = this.#keys().visitEvents(from, budget, (event) => {
-      const copies = new EventCopies(event);
-      this.#groups.visit(event.key, (group) => {
-        if (!isWanted(group) || group.without.includes(event.kind)) return;
-        const events = collected.get(group);
-        if (overflowed.has(group) || (built >= this.eventsMax && (events?.length ?? 0) >= FEW_EVENTS)) {
-          overflowed.set(group, event.revision);
-          collected.delete(group);
-          return;
-        }
-        const copy = copies.for(group);
-        built += 1 / REFERENCES_PER_EVENT;
-        if (events === undefined) collected.set(group, [copy]);
-        else events.push(copy);
-        budget.left -= costOf(group);
-      });
-      built += copies.count;
-      budget.left -= copies.bytes / COPIED_BYTES_PER_UNIT;
-    });
-    return { collected, overflowed, next };
+    let [built, cost, current] = [0, 0, from];
+    const add = (group: WatchGroup, event: StoredEvent, copies: EventCopies): void => {
+      if (!isWanted(group) || group.without.includes(event.kind)) return;
+      const events = collected.get(group);
+      if (overflowed.has(group) || (built >= this.eventsMax && (events?.length ?? 0) >= FEW_EVENTS)) {
+        overflowed.set(group, event.revision);
+        collected.delete(group);
+        return;
+      }
+      const copy = copies.for(group);
+      built += 1 / REFERENCES_PER_EVENT;
+      if (events === undefined) collected.set(group, [copy]);
+      else events.push(copy);
+      cost += costOf?.(group) ?? DELIVERY_COST;
+    };
+    const release = keys.keepFrom(from);
+    try {
+      for (const event of keys.eachEvent(from, last)) {
+        if (countMax !== undefined && cost >= countMax && event.revision !== current)
+          return { collected, overflowed, next: event.revision };
+        if (work.left <= 0) yield;
+        current = event.revision;
+        const before = cost;
+        const copies = new EventCopies(event);
+        this.#groups.visit(event.key, (group) => add(group, event, copies));
+        built += copies.count;
+        cost += 1 + copies.bytes / COPIED_BYTES_PER_UNIT;
+        work.left -= (cost - before) * EVENT_WORK;
+      }
+    } finally {
+      release();
+    }
+    return { collected, overflowed, next: last + 1 };
   }
 
   /** Delivers the events collected for each watch's group, skipping those that precede the watch's next revision. */
@@ -288,7 +341,7 @@ export class Watchers {
 
   #activate(watch: Watch): void {
     const soonest = this.#published + 1;
-    if (watch.next === soonest) {
+    if (watch.next === soonest && !this.#isPublishing) {
       watch.state = 'live';
       watch.group.live.add(watch.id);
       this.#liveCount += 1;

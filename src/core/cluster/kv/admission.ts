@@ -3,9 +3,10 @@
  * they apply an entry, because they must reach the same state as replicas of older versions, which have no such limits.
  */
 import { DecodeError } from '../../../base/errors.ts';
+import type { Steps, Work } from '../../../base/steps.ts';
 import type { KvAnswer, StoreOperation } from '../../../model/kv.ts';
 import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
-import { decodeKvItem, isPlainPut, type KvItem } from '../../../wire/kv/batch.ts';
+import { decodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX, KV_RESULT_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { Kv, ResultLimits } from '../../kv/kv.ts';
 import { invalid, refused } from './pending-requests.ts';
@@ -20,8 +21,7 @@ const SHARE_OF_COPY: number = KV_REQUEST_BYTES_MAX / KV_RESULT_BYTES_MAX;
  * Returns a refusal if the encoded write must be rejected. Otherwise returns its cost as a fraction of the limits,
  * estimated from the applied state.
  */
-export function assessWrite(kv: Kv, encoded: Uint8Array, limits: ResultLimits): KvAnswer | number {
-  if (isPlainPut(encoded)) return 0;
+export function* assessWrite(kv: Kv, encoded: Uint8Array, limits: ResultLimits, work: Work): Steps<KvAnswer | number> {
   let item: KvItem;
   try {
     item = decodeKvItem(encoded);
@@ -37,7 +37,7 @@ export function assessWrite(kv: Kv, encoded: Uint8Array, limits: ResultLimits): 
   if (item.kind === 'grantLease' && kv.leaseCount >= limits.keysMax)
     return invalid(`etcdserver: too many leases: the limit is ${limits.keysMax}`);
   if (item.kind !== 'mutate' && item.kind !== 'store') return 0;
-  const budget = kv.estimate(item, limits);
+  const budget = yield* kv.estimate(item, limits, work);
   if (budget.isExceeded) return refused('TOO_LARGE', budget.problem);
   return limits.shareOf(budget) + (item.kind === 'store' ? countCopies(item.operation) * SHARE_OF_COPY : 0);
 }

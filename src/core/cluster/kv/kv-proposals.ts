@@ -6,13 +6,14 @@
  */
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
+import type { Steps, Work } from '../../../base/steps.ts';
 import type { LogIndex, RequestId, Term } from '../../../model/ids.ts';
-import type { KvReply } from '../../../model/kv.ts';
+import type { KvAnswer, KvReply, LeaseId } from '../../../model/kv.ts';
 import type { Entry } from '../../../model/log.ts';
-import { ResultLimits, type WantedResults } from '../../kv/kv.ts';
+import { ResultLimits, SLICE_WORK, type WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import { encodeKvCommand } from '../../../wire/command/command.ts';
-import { encodeKvItem } from '../../../wire/kv/batch.ts';
+import { decodeKvItem, encodeKvItem, isLeaseItem, isPlainPut } from '../../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX } from '../../../wire/kv/limits.ts';
 import { isEtcd35Request, isEtcdApiRequest } from '../../../wire/kv/request.ts';
 import type { ClusterContext } from '../context.ts';
@@ -33,6 +34,8 @@ interface Batch {
   readonly requests: readonly OpenRequest[];
   /** The estimated cost of the requests, as a fraction of the limits. */
   readonly share: number;
+  /** The leases that the requests revoke, which are decoded on first use. */
+  revoked?: ReadonlySet<LeaseId>;
 }
 
 export class KvProposals {
@@ -47,6 +50,9 @@ export class KvProposals {
    * requests. Otherwise it is 0.
    */
   #waitingShare = 0;
+  /** The queued request whose cost takes several turns to estimate. */
+  #assessing: { readonly open: OpenRequest; readonly steps: Steps<KvAnswer | number> } | undefined;
+  readonly #work: Work = { left: 0 };
   #hasStoreRequests = false;
   /** The batches that were proposed but not yet applied, by log index. */
   readonly #proposed: InFlightMap<LogIndex, Batch> = new InFlightMap();
@@ -66,7 +72,10 @@ export class KvProposals {
   /** Returns the time at which {@link flush} should be called. */
   nextDeadline(): MonotonicMs {
     const mustWait = this.#waitingShare > 0 && !fitsWithinLimits(this.#proposedShare(), this.#waitingShare);
-    return this.#queued.length === 0 || mustWait ? Number.POSITIVE_INFINITY : this.#pace.next(this.#proposed.size);
+    const { isFull } = this.#context.ownMember.replica.backlog;
+    return this.#queued.length === 0 || mustWait || isFull
+      ? Number.POSITIVE_INFINITY
+      : this.#pace.next(this.#proposed.size);
   }
 
   /**
@@ -75,6 +84,15 @@ export class KvProposals {
    */
   wantedResults({ index, term }: Entry): WantedResults {
     return this.#proposed.get(index)?.term === term ? this.limits : 'none';
+  }
+
+  /** Returns true if a revocation of the lease has been proposed, but not applied on this node yet. */
+  isRevoking(id: LeaseId): boolean {
+    for (const batch of this.#proposed.values()) {
+      batch.revoked ??= new Set(batch.requests.flatMap(revokedBy));
+      if (batch.revoked.has(id)) return true;
+    }
+    return false;
   }
 
   add(request: OpenRequest): void {
@@ -104,15 +122,21 @@ export class KvProposals {
 
   /** Dequeues, in order, the requests that can be proposed now, and rejects those that exceed the limits. */
   #admit(): { readonly admitted: OpenRequest[]; readonly shares: ReadonlyMap<OpenRequest, number> } {
-    const { kv } = this.#context.ownMember.replica.state;
+    this.#work.left = this.#context.config.sliceWork ?? SLICE_WORK / 2;
+    if (this.#assessing !== undefined && !this.#queued.includes(this.#assessing.open)) {
+      this.#assessing.steps.return(0);
+      this.#assessing = undefined;
+    }
     const admitted: OpenRequest[] = [];
     const shares = new Map<OpenRequest, number>();
     let total = this.#proposedShare();
     let taken = 0;
     this.#waitingShare = 0;
     for (const open of this.#queued) {
-      const share = open.request.kind === 'item' ? assessWrite(kv, open.request.item, this.limits) : 0;
-      const refusal = typeof share === 'number' ? refusalByAlarm(kv.alarms, open) : undefined;
+      const share = this.#assess(open);
+      if (share === undefined) break;
+      const { alarms } = this.#context.ownMember.replica.state.kv;
+      const refusal = typeof share === 'number' ? refusalByAlarm(alarms, open) : undefined;
       if (typeof share !== 'number') this.#pending.answer(open.asker, share);
       else if (refusal !== undefined) this.#pending.answer(open.asker, refusal);
       else if (fitsWithinLimits(total, share)) {
@@ -128,6 +152,20 @@ export class KvProposals {
     this.#queued = this.#queued.slice(taken);
     this.#hasStoreRequests = this.#queued.some(({ request }) => isEtcdApiRequest(request));
     return { admitted, shares };
+  }
+
+  /** Returns the result of {@link assessWrite}, or undefined if it must continue in the next turn. */
+  #assess(open: OpenRequest): KvAnswer | number | undefined {
+    const { request } = open;
+    if (request.kind !== 'item' || isPlainPut(request.item)) return 0;
+    const { kv } = this.#context.ownMember.replica.state;
+    const started = this.#assessing?.open === open ? this.#assessing.steps : undefined;
+    const steps = started ?? assessWrite(kv, request.item, this.limits, this.#work);
+    const step = steps.next();
+    if (started === undefined && step.done === true) return step.value;
+    if (started === undefined) this.#assessing?.steps.return(0);
+    this.#assessing = step.done === true ? undefined : { open, steps };
+    return step.done === true ? step.value : undefined;
   }
 
   #proposedShare(): number {
@@ -265,6 +303,11 @@ export class KvProposals {
     this.#proposed.delete(index);
     for (const { asker } of batch?.requests ?? []) this.#pending.answer(asker, unknown(reason));
   }
+}
+
+function revokedBy({ request }: OpenRequest): LeaseId[] {
+  const item = request.kind === 'item' && isLeaseItem(request.item) ? decodeKvItem(request.item) : undefined;
+  return item?.kind === 'revokeLease' ? [item.id] : [];
 }
 
 function fitsWithinLimits(total: number, share: number): boolean {

@@ -33,6 +33,8 @@ export class KvReads {
   readonly #awaitingIndex: Map<RequestId, readonly OpenRequest[]> = new Map();
   /** The reads whose read index is known but has not been applied yet. */
   #confirmed: { readonly index: LogIndex; readonly requests: readonly OpenRequest[] }[] = [];
+  /** The reads that are waiting for the store to finish a large write. */
+  readonly #awaitingStore: Set<OpenRequest> = new Set();
   /** A lower bound on the earliest deadline of all reads. */
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   readonly counts = { quorum: 0, lease: 0, stale: 0 };
@@ -146,12 +148,14 @@ export class KvReads {
     const all = [
       this.#queued,
       this.#deferred.splice(0),
+      [...this.#awaitingStore],
       ...this.#awaitingIndex.values(),
       ...this.#confirmed.map(({ requests }) => requests),
     ];
     for (const { asker } of all.flat()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
     this.#queued = [];
     this.#awaitingIndex.clear();
+    this.#awaitingStore.clear();
     this.#confirmed = [];
   }
 
@@ -164,7 +168,17 @@ export class KvReads {
     return raft !== undefined && now < raft.leaderLeaseUntil && state.appliedIndex >= raft.commitIndex;
   }
 
+  /** Serves a read as soon as the store has reached the current applied index. */
   #serve(open: OpenRequest, now: MonotonicMs): void {
+    const { backlog } = this.#context.ownMember.replica;
+    if (!backlog.isBusy || this.#leases.canAnswerEarly(open.request)) return this.#serveNow(open, now);
+    this.#awaitingStore.add(open);
+    backlog.after((at) => {
+      if (this.#awaitingStore.delete(open)) this.#serveNow(open, at);
+    });
+  }
+
+  #serveNow(open: OpenRequest, now: MonotonicMs): void {
     const { asker, request } = open;
     const { kv } = this.#context.ownMember.replica.state;
     const limits = this.#limits;

@@ -279,7 +279,8 @@ export class KvService {
           refused('TOO_LARGE', `a request must not exceed ${bytesMax} bytes`),
         );
     }
-    if (this.#pending.open >= WAITING_MAX)
+    // Renewals have a reserve, so that requests that pile up behind a large write do not cause leases to expire.
+    if (this.#pending.open >= (request.kind === 'renewLease' ? 2 * WAITING_MAX : WAITING_MAX))
       return this.#pending.answerUncounted(
         asker,
         refused('BUSY', `${WAITING_MAX} requests are already pending on this node`),

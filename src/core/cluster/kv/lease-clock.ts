@@ -7,25 +7,28 @@
  * checkpoint (which is more than actually remains), plus the duration of an election. Leases that are not being renewed
  * are checkpointed once a minute. When such a lease is renewed, its full TTL is checkpointed before the holder gets the
  * response.
+ *
+ * Leases that are due together are revoked one batch at a time, as fast as the batches are applied. Each batch takes
+ * from both ends of the queue, so a lease that becomes due later does not wait for all the others.
  */
 import { DeadlineHeap } from '../../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Term } from '../../../model/ids.ts';
-import type { LeaseId } from '../../../model/kv.ts';
+import type { Lease, LeaseId } from '../../../model/kv.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, type LeaseCheckpoint } from '../../../wire/kv/batch.ts';
 import { LEASE_CHECKPOINTS_MAX } from '../../../wire/kv/limits.ts';
 import type { StoreOnlyResult } from '../../../wire/kv/reply.ts';
-import type { LeaderLeaseRequest } from '../../../wire/kv/request.ts';
+import type { ForwardedKvRequest, LeaderLeaseRequest } from '../../../wire/kv/request.ts';
 import type { ClusterContext } from '../context.ts';
 import type { KvProposals } from './kv-proposals.ts';
 import type { OpenRequest, PendingRequests } from './pending-requests.ts';
 
-/**
- * The maximum number of leases that can expire in each `STEP_MS` interval. This limits expirations to about 1,000 per
- * second, so that they do not delay other requests.
- */
-const EXPIRIES_PER_STEP = 100;
-const STEP_MS = 100;
+/** The maximum number of revocations in flight. They fit into one entry, and take a few milliseconds to apply. */
+const EXPIRIES_MAX = 1_000;
+/** The maximum number of leases that are checked or loaded in one turn. */
+const CHECKS_PER_TURN = 2_000;
+/** The interval between the first checks of two leases that a new leader has loaded. */
+const STAGGER_MS = 100;
 /** The interval at which this node reads the clock while there are leases. */
 const CLOCK_READ_INTERVAL_MS = 500;
 /**
@@ -33,6 +36,11 @@ const CLOCK_READ_INTERVAL_MS = 500;
  * running.
  */
 const GAP_MS = 1_000;
+/**
+ * With authentication, a renewal needs permission for the lease's keys, which cannot be listed during a write. The time
+ * by which a write exceeds this duration therefore does not count either.
+ */
+const BLOCKED_MS = 250;
 const CHECKPOINT_MS = 60_000;
 /** How long a renewal that arrived in time may wait for confirmation that this node is the leader. */
 const CONFIRMATION_MS = 1_000;
@@ -67,8 +75,14 @@ export class LeaseClock {
   readonly #checks: DeadlineHeap<LeaseId> = new DeadlineHeap();
   #seenAt: MonotonicMs = 0;
   #skippedMs = 0;
-  /** The time when expirations resume after the per-step limit was reached. */
-  #resumesAt = 0;
+  /** The leases that a new leader has yet to load from the store. */
+  #loading: Iterator<Lease> | undefined;
+  /** The leases that have run out but are not being revoked yet, from position `#overdueFrom` onward, oldest first. */
+  #overdue: LeaseId[] = [];
+  #overdueFrom = 0;
+  /** The number of revocations in flight, and the time after which they are presumed to have been rejected. */
+  #expiring = 0;
+  #expiringUntil = 0;
 
   constructor(context: ClusterContext, pending: PendingRequests, proposals: KvProposals) {
     this.#context = context;
@@ -77,18 +91,33 @@ export class LeaseClock {
   }
 
   nextDeadline(): MonotonicMs {
+    const canExpire = this.#overdue.length > 0 && this.#expiring <= EXPIRIES_MAX / 2;
+    if (this.#loading !== undefined || canExpire) return this.#seenAt + 1;
     if (this.#held.size === 0) return Number.POSITIVE_INFINITY;
-    const next = Math.max(this.#checks.next(), this.#resumesAt) + this.#skippedMs;
+    const next = this.#checks.next() + this.#skippedMs;
     return Math.min(next, this.#seenAt + CLOCK_READ_INTERVAL_MS);
   }
 
   /** Called in every turn. */
   flush(now: MonotonicMs): void {
-    const { raft, state, yieldsTo } = this.#context.ownMember.replica;
+    const { raft, state, backlog, yieldsTo } = this.#context.ownMember.replica;
     const leads = raft?.isReady === true && state.appliedTerm === raft.term && yieldsTo === undefined;
-    if (!leads) return this.#stop();
-    if (this.#term !== raft.term) this.#start(raft.term, now);
-    if (this.#held.size > 0) this.#checkDueLeases(this.#time(now), raft.term);
+    if (!leads || (this.#term !== raft.term && !backlog.hasReached(raft.term))) return this.#stop();
+    if (this.#term !== raft.term) this.#start(raft.term);
+    if (this.#loading === undefined && this.#held.size + this.#overdue.length === 0) return;
+    const time = this.#time(now);
+    this.#loadSome(time);
+    this.#checkDueLeases(time, raft.term);
+    if (this.#overdue.length > 0) this.#expireSome(time, raft.term);
+  }
+
+  /**
+   * Returns true if the response to a request does not depend on the entries that the store has yet to apply. This lets
+   * clients renew their leases during a large write.
+   */
+  canAnswerEarly(request: ForwardedKvRequest): boolean {
+    const isAboutTime = request.kind === 'renewLease' || (request.kind === 'readLease' && !request.withKeys);
+    return isAboutTime && this.#held.has(request.id) && !this.#proposals.isRevoking(request.id);
   }
 
   /** Called when a request that this leader proposed has been applied. */
@@ -103,6 +132,7 @@ export class LeaseClock {
     } else if (applied.kind === 'revokeLease') {
       this.#held.delete(applied.id);
       this.#checks.delete(applied.id);
+      if (applied.term !== undefined) this.#expiring = Math.max(0, this.#expiring - 1);
     } else if (applied.kind === 'checkpointLeases') {
       for (const { id, remainingMs } of applied.leases) {
         const lease = this.#held.get(id);
@@ -127,6 +157,8 @@ export class LeaseClock {
       return;
     }
     const { id } = leaseRequest;
+    const stored = this.#loading === undefined ? undefined : state.kv.lease(id);
+    if (stored !== undefined) this.#load(stored, this.#time(now));
     const lease = this.#held.get(id);
     if (lease === undefined) {
       this.#answer(open, { kind: 'lease', id, ttlSeconds: 0, remainingSeconds: -1, keys: [] });
@@ -167,16 +199,25 @@ export class LeaseClock {
     return this.#context.timing.electionMs;
   }
 
-  #start(term: Term, now: MonotonicMs): void {
+  #start(term: Term): void {
     this.#stop();
     this.#term = term;
-    const time = this.#time(now);
-    const electionMs = this.#electionMs;
-    for (const [at, { id, ttlSeconds, remainingMs }] of this.#context.ownMember.replica.state.kv.leases().entries()) {
-      const times = { ttlMs: ttlSeconds * 1_000, leftMs: remainingMs + electionMs, writtenMs: remainingMs };
-      // Stagger the first checks, which also staggers all later ones.
-      this.#hold(id, times, time, (at * STEP_MS) % CHECKPOINT_MS);
+    this.#loading = this.#context.ownMember.replica.state.kv.eachLease();
+  }
+
+  #loadSome(time: number): void {
+    for (let count = 0; count < CHECKS_PER_TURN && this.#loading !== undefined; count++) {
+      const next = this.#loading.next();
+      if (next.done === true) this.#loading = undefined;
+      else this.#load(next.value, time);
     }
+  }
+
+  #load({ id, ttlSeconds, remainingMs }: Lease, time: number): void {
+    if (this.#held.has(id)) return;
+    const times = { ttlMs: ttlSeconds * 1_000, leftMs: remainingMs + this.#electionMs, writtenMs: remainingMs };
+    // Stagger the first checks, which also staggers all later ones.
+    this.#hold(id, times, time, (this.#held.size * STAGGER_MS) % CHECKPOINT_MS);
   }
 
   #stop(): void {
@@ -184,7 +225,10 @@ export class LeaseClock {
     this.#term = undefined;
     this.#held.clear();
     this.#checks.clear();
-    this.#resumesAt = 0;
+    this.#loading = undefined;
+    this.#overdue = [];
+    this.#overdueFrom = 0;
+    this.#expiring = 0;
   }
 
   #hold(
@@ -199,16 +243,16 @@ export class LeaseClock {
   }
 
   #time(now: MonotonicMs): number {
-    this.#skippedMs += Math.max(0, now - this.#seenAt - GAP_MS);
+    const { backlog, state } = this.#context.ownMember.replica;
+    const isBlocked = backlog.busyMs(now) > BLOCKED_MS && state.kv.auth.isEnabled;
+    this.#skippedMs += Math.max(0, now - this.#seenAt - (isBlocked ? 0 : GAP_MS));
     this.#seenAt = now;
     return now - this.#skippedMs;
   }
 
   #checkDueLeases(time: number, term: Term): void {
-    if (time < this.#resumesAt) return;
     const checkpoints: LeaseCheckpoint[] = [];
-    let ended = 0;
-    while (ended < EXPIRIES_PER_STEP && checkpoints.length < LEASE_CHECKPOINTS_MAX) {
+    for (let count = 0; count < CHECKS_PER_TURN && checkpoints.length < LEASE_CHECKPOINTS_MAX; count++) {
       const id = this.#checks.popDue(time);
       if (id === undefined) break;
       const lease = this.#held.get(id);
@@ -220,17 +264,39 @@ export class LeaseClock {
           checkpoints.push({ id, remainingMs: lease.writtenMs });
         }
         this.#checks.set(id, time + Math.min(leftMs, CHECKPOINT_MS));
-      } else if (time - lease.askedAt < CONFIRMATION_MS) {
-        this.#checks.set(id, lease.askedAt + CONFIRMATION_MS);
-      } else {
-        ended += 1;
-        lease.isEnding = true;
-        this.#checks.set(id, time + REVOKE_RETRY_MS);
-        this.#propose(encodeKvItem({ kind: 'revokeLease', id, term }));
-      }
+      } else this.#overdue.push(id);
     }
-    if (ended === EXPIRIES_PER_STEP) this.#resumesAt = time + STEP_MS;
     if (checkpoints.length > 0) this.#propose(encodeKvItem({ kind: 'checkpointLeases', term, leases: checkpoints }));
+  }
+
+  #expireSome(time: number, term: Term): void {
+    if (time >= this.#expiringUntil && !this.#context.ownMember.replica.backlog.isBusy) this.#expiring = 0;
+    if (this.#expiring > EXPIRIES_MAX / 2) return;
+    const overdue = this.#overdue;
+    const count = Math.min(EXPIRIES_MAX - this.#expiring, overdue.length - this.#overdueFrom);
+    const newest = overdue.splice(overdue.length - (count >> 1));
+    const oldest = overdue.slice(this.#overdueFrom, this.#overdueFrom + count - newest.length);
+    this.#overdueFrom += oldest.length;
+    if (this.#overdueFrom * 2 >= overdue.length) {
+      this.#overdue = overdue.slice(this.#overdueFrom);
+      this.#overdueFrom = 0;
+    }
+    for (const id of [...oldest, ...newest]) this.#expire(id, time, term);
+  }
+
+  /** Proposes the revocation of a lease, unless it was revoked or renewed while it waited in the queue. */
+  #expire(id: LeaseId, time: number, term: Term): void {
+    const lease = this.#held.get(id);
+    if (lease === undefined) return;
+    if (lease.endsAt > time) this.#checks.set(id, Math.min(lease.endsAt, time + CHECKPOINT_MS));
+    else if (time - lease.askedAt < CONFIRMATION_MS) this.#checks.set(id, lease.askedAt + CONFIRMATION_MS);
+    else {
+      lease.isEnding = true;
+      this.#expiring += 1;
+      this.#expiringUntil = time + REVOKE_RETRY_MS;
+      this.#checks.set(id, this.#expiringUntil);
+      this.#propose(encodeKvItem({ kind: 'revokeLease', id, term }));
+    }
   }
 
   #propose(item: Uint8Array): void {

@@ -32,7 +32,7 @@ export function beyondQuota(
   return requests.filter(({ request }) => {
     if (request.kind !== 'item') return false;
     const item = decodeKvItem(request.item);
-    const growth = historyBytes === undefined ? kv.growthBy(item) : writtenBy(item);
+    const growth = (historyBytes === undefined ? kv.growthBy(item) : undefined) ?? writtenBy(item);
     if (growth > 0 && growth > free) return true;
     free -= growth;
     return false;

@@ -1,7 +1,7 @@
 /**
  * This node's copy of the replicated state. A member of the Raft group applies entries from its own log, and any other
  * node receives them from the voter that it follows. Entries are applied in log order, in the step in which they
- * arrive.
+ * arrive. Only the key-value store may take longer (`store-backlog.ts`).
  */
 import { assert, unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
@@ -16,6 +16,7 @@ import { leaderSilentMs } from '../../../model/timing.ts';
 import type { DiskSpace } from '../../../model/disk-space.ts';
 import type { RaftInput } from '../../raft/messages.ts';
 import { Raft } from '../../raft/raft.ts';
+import { decodeKvBatch, type KvBatch } from '../../../wire/kv/batch.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import { decodeRaftMessage, encodeRaftMessage } from '../../../wire/raft/rpc.ts';
 import type { ClusterContext } from '../context.ts';
@@ -25,7 +26,8 @@ import { entriesAfterApplied, type FollowChoice, FollowClient, FollowServer } fr
 import { findCreationRecord, readImage, type ReadImage, ReplicatedState } from './replicated-state.ts';
 import { Snapshots } from './snapshots.ts';
 import { ChecksumExchange } from './state-checksums.ts';
-import { applyEntry, unreadableSnapshot } from './unreadable-state.ts';
+import { type Continuation, StoreBacklog } from './store-backlog.ts';
+import { applyEntry, unreadableEntry, unreadableSnapshot } from './unreadable-state.ts';
 
 /** The peer messages that {@link Replica.onPeerMessage} accepts. */
 export type ReplicaMessage = Exclude<
@@ -41,6 +43,7 @@ export interface KnownLeader {
 
 export class Replica {
   readonly state: ReplicatedState = new ReplicatedState();
+  readonly backlog: StoreBacklog;
   readonly snapshots: Snapshots;
   readonly #context: ClusterContext;
   readonly #followers: FollowServer = new FollowServer();
@@ -68,6 +71,7 @@ export class Replica {
   constructor(context: ClusterContext) {
     this.#context = context;
     this.#client = new FollowClient(context.random);
+    this.backlog = new StoreBacklog(this.state.kv, context.config.sliceWork);
     this.snapshots = new Snapshots(context, this);
     this.#checksums = new ChecksumExchange(context, this);
   }
@@ -137,6 +141,7 @@ export class Replica {
       this.#isStateAheadOfLog && !isInConfiguration(this.state.configuration, self) && this.wouldReturnToGroup(self);
     if (!isDropped || (this.#consensus?.lastIndex ?? 0) > this.state.appliedIndex) return;
     this.shutDownRaft('this member was removed from the Raft group', now, effects);
+    this.backlog.finish(now, effects);
     this.snapshots.installOwn(effects);
   }
 
@@ -244,12 +249,17 @@ export class Replica {
       this.#consensus.tick(now, out);
       this.#perform(out, now, effects);
     }
+    this.backlog.tick(now, effects);
     this.snapshots.tick(now, effects);
   }
 
   nextDeadline(): MonotonicMs {
     const raft = this.#isRaftShutDown ? undefined : this.#consensus;
-    return Math.min(raft?.nextDeadline() ?? Number.POSITIVE_INFINITY, this.snapshots.nextDeadline());
+    return Math.min(
+      raft?.nextDeadline() ?? Number.POSITIVE_INFINITY,
+      this.backlog.nextDeadline(),
+      this.snapshots.nextDeadline(),
+    );
   }
 
   /** Returns the time at which a node outside the group should next call {@link follow}. */
@@ -432,7 +442,7 @@ export class Replica {
 
   /** Returns false if the entry cannot be read, in which case this node stops and applies no more entries. */
   #applyOne(entry: Entry, now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    const applied = applyEntry(this.state, entry, this.#context.ownMember.kv.wantedResults(entry));
+    const applied = applyEntry(this.state, entry, 'deferred');
     if (typeof applied === 'string') {
       this.stopReason = applied;
       return false;
@@ -440,10 +450,33 @@ export class Replica {
     this.#followers.remember(entry);
     if (applied.kind === 'feature') this.#followers.forgetFollowers();
     this.snapshots.onEntry(entry.index, entry.data.length);
-    this.#context.ownMember.onCommand(entry, applied, now, effects);
-    if (this.#checksums.isDue(entry.index))
-      this.stopReason ??= this.#checksums.onApplied(entry.index, this.state.digest(this.#shardImage()), effects);
-    return true;
+    if (applied.kind === 'kvDeferred') this.backlog.add(entry, this.#applyToStore(entry, applied.bytes), now, effects);
+    else this.#context.ownMember.onCommand(entry, applied, now, effects);
+    if (this.#checksums.isDue(entry.index)) this.#reportDigest(entry.index, now, effects);
+    return !this.backlog.isHalted;
+  }
+
+  *#applyToStore(entry: Entry, bytes: Uint8Array): Steps<Continuation | undefined> {
+    const { ownMember } = this.#context;
+    let batch: KvBatch;
+    try {
+      batch = decodeKvBatch(bytes);
+    } catch (error) {
+      if (!(error instanceof DecodeError)) throw error;
+      this.stopReason = unreadableEntry(entry.index, error);
+      return undefined;
+    }
+    const replies = yield* this.state.kv.applySteps(entry, batch, ownMember.kv.wantedResults(entry), this.backlog.work);
+    return (now, effects) => ownMember.onCommand(entry, { kind: 'kv', replies }, now, effects);
+  }
+
+  #reportDigest(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const digest = this.state.beginDigest(this.#shardImage());
+    const report: Continuation = (_at, out) => {
+      this.stopReason ??= this.#checksums.onApplied(index, digest(), out);
+    };
+    if (this.backlog.isBusy) this.backlog.afterUnlessReplaced(report);
+    else report(now, effects);
   }
 
   /** Sends a follower the entries that it is missing, or an empty message as a heartbeat. */
@@ -500,6 +533,7 @@ export class Replica {
       return;
     }
     const shardImage = this.state.replaceBy(meta, image);
+    this.backlog.onReplaced();
     this.#followers.forgetEntries();
     this.#checksums.onRestored();
     this.#context.ownMember.onSnapshot(meta.lastLog.index, shardImage, now, effects);
@@ -511,10 +545,11 @@ export class Replica {
 
   /**
    * Returns a generator that serializes the replicated state incrementally, or undefined if there is no state yet. The
-   * image reflects the state at the time of the first step.
+   * image reflects the state at the time of the first step, when the backlog must be idle.
    */
   image(): { readonly meta: SnapshotMeta; readonly steps: Steps<Uint8Array> } | undefined {
     if (this.clusterId === undefined || this.state.appliedIndex === NO_INDEX) return undefined;
+    assert(!this.backlog.isBusy, 'an image must not be taken while the store lags behind the applied index');
     return { meta: this.state.metaFor(this.clusterId), steps: this.state.imageSteps(this.#shardImage()) };
   }
 }

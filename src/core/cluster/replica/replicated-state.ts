@@ -65,6 +65,8 @@ export type Applied =
   | { readonly kind: 'shard'; readonly bytes: Uint8Array }
   /** One reply for each request in the entry. */
   | { readonly kind: 'kv'; readonly replies: readonly KvReply[] }
+  /** The caller must apply the encoded batch to the store. */
+  | { readonly kind: 'kvDeferred'; readonly bytes: Uint8Array }
   | { readonly kind: 'created' }
   | { readonly kind: 'configured' }
   | { readonly kind: 'exclusions' }
@@ -169,8 +171,11 @@ export class ReplicatedState {
     return [...this.#excluded].flatMap((member) => replacedBy(member) ?? []);
   }
 
-  /** Applies the next entry. The state and the applied index change atomically. */
-  apply(entry: Entry, wanted: WantedResults = 'none'): Applied {
+  /**
+   * Applies the next entry. The state and the applied index change atomically, unless `wanted` is `deferred`, which
+   * leaves the store to the caller (`store-backlog.ts`).
+   */
+  apply(entry: Entry, wanted: WantedResults | 'deferred' = 'none'): Applied {
     assert(entry.index === this.#appliedIndex + 1, 'entries must be applied in order, without gaps');
     const result = this.#applyEntry(entry, wanted);
     this.#appliedIndex = entry.index;
@@ -207,8 +212,13 @@ export class ReplicatedState {
    * Returns a digest that is equal on all replicas with the same state. Its cost does not depend on the number of keys.
    */
   digest(shardImage: Uint8Array): number {
+    return this.beginDigest(shardImage)();
+  }
+
+  /** Like `digest`, but the store is included only when the returned function is called. */
+  beginDigest(shardImage: Uint8Array): () => number {
     const digest = this.#digestOfBase(shardImage);
-    return this.kv.isUntouched ? digest : crc32c(new ByteWriter(4).u32(this.kv.digest()).finish(), digest);
+    return () => (this.kv.isUntouched ? digest : crc32c(new ByteWriter(4).u32(this.kv.digest()).finish(), digest));
   }
 
   #digestOfBase(shardImage: Uint8Array): number {
@@ -282,7 +292,7 @@ export class ReplicatedState {
     return shardImage;
   }
 
-  #applyEntry(entry: Entry, wanted: WantedResults): Applied {
+  #applyEntry(entry: Entry, wanted: WantedResults | 'deferred'): Applied {
     if (entry.kind === 'noop') return { kind: 'nothing' };
     if (entry.kind === 'config') {
       this.#configuration = decodeConfiguration(entry.data);
@@ -292,7 +302,7 @@ export class ReplicatedState {
     return this.#applyCommand(entry, decodeCommand(entry.data), wanted);
   }
 
-  #applyCommand(entry: Entry, command: Command, wanted: WantedResults): Applied {
+  #applyCommand(entry: Entry, command: Command, wanted: WantedResults | 'deferred'): Applied {
     // Writing the first key changes the image format, which also invalidates the cached digest.
     if (command.kind !== 'kv' || this.kv.isUntouched) this.#baseDigest = undefined;
     switch (command.kind) {
@@ -303,6 +313,7 @@ export class ReplicatedState {
       case 'shard':
         return { kind: 'shard', bytes: command.bytes };
       case 'kv': {
+        if (wanted === 'deferred') return { kind: 'kvDeferred', bytes: command.bytes };
         const batch = decodeKvBatch(command.bytes);
         return { kind: 'kv', replies: this.kv.apply(entry.index, entry.term, batch, wanted) };
       }

@@ -13,6 +13,7 @@ import type { Replica } from './replica.ts';
 import { type ReadImage, readImage } from './replicated-state.ts';
 import { DEFAULT_SNAPSHOT_POLICY, SnapshotSchedule } from './snapshot-schedule.ts';
 import { type SnapshotChunk, SnapshotReceiver, SnapshotSender, type TransferEvent } from './snapshot-transfer.ts';
+import type { Continuation } from './store-backlog.ts';
 import { unreadableSnapshot } from './unreadable-state.ts';
 
 /** An image of the replicated state, with its header. */
@@ -42,6 +43,8 @@ export class Snapshots {
   readonly #work: LongWork = new LongWork();
   /** The members that are waiting for an image that is still being serialized. */
   #preparing: { readonly index: LogIndex; readonly receivers: Map<MemberId, Receiver> } | undefined;
+  /** The members that are waiting for the store to become idle, and whether their snapshot is for Raft. */
+  readonly #postponed: Map<MemberId, boolean> = new Map();
   #isReading = false;
   /**
    * The snapshots that have been offered to Raft. They are keyed by their header, which Raft keeps a reference to for
@@ -83,6 +86,7 @@ export class Snapshots {
   /** Abandons pending work after this node has left the cluster. */
   end(effects: ClusterEffect[]): void {
     this.#work.end(effects);
+    this.#replica.backlog.end(effects);
   }
 
   // Taking snapshots
@@ -112,8 +116,10 @@ export class Snapshots {
     this.#schedule.onRefused(this.#replica.state.appliedIndex);
   }
 
+  readonly #takeWhenIdle: Continuation = (now, effects) => this.#takeIfDue(now, effects);
+
   #takeIfDue(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { state, sharedLog } = this.#replica;
+    const { state, sharedLog, backlog } = this.#replica;
     const { appliedIndex } = state;
     // The state can be out of sync with the log in two ways. A node that followed a voter before it became a member is
     // ahead of its log, and a snapshot that is being installed is newer than the state.
@@ -124,6 +130,7 @@ export class Snapshots {
       sharedLog?.takesImage === false
     )
       return;
+    if (backlog.isBusy) return backlog.whenIdle(this.#takeWhenIdle);
     const image = this.#replica.image();
     if (image === undefined) return;
     const { meta, steps } = image;
@@ -151,6 +158,10 @@ export class Snapshots {
     done: (copy: StateCopy, effects: ClusterEffect[]) => void,
     onAbandoned: (effects: ClusterEffect[]) => void,
   ): boolean {
+    if (this.#replica.backlog.isBusy) {
+      this.#replica.backlog.whenIdle((at, out) => this.copy(at, out, done, onAbandoned), onAbandoned);
+      return true;
+    }
     const image = this.#replica.image();
     if (image === undefined) return false;
     const { meta, steps } = image;
@@ -161,7 +172,7 @@ export class Snapshots {
   // Sending snapshots
 
   isSendingTo(to: MemberId): boolean {
-    return this.#sender.isSendingTo(to) || this.#preparing?.receivers.has(to) === true;
+    return this.#sender.isSendingTo(to) || this.#preparing?.receivers.has(to) === true || this.#postponed.has(to);
   }
 
   /**
@@ -174,6 +185,11 @@ export class Snapshots {
     // has all subsequent entries.
     if (this.#preparing !== undefined && this.#preparing.index >= this.index) {
       this.#preparing.receivers.set(to, receiver);
+      return;
+    }
+    if (this.#replica.backlog.isBusy) {
+      this.#postponed.set(to, forRaft);
+      this.#replica.backlog.whenIdle(this.#sendPostponed);
       return;
     }
     const image = this.#replica.image();
@@ -189,6 +205,12 @@ export class Snapshots {
       for (const each of preparing.receivers.values()) this.#sendTo(each, { meta, bytes }, at, out);
     });
   }
+
+  readonly #sendPostponed: Continuation = (now, effects) => {
+    const postponed = [...this.#postponed];
+    this.#postponed.clear();
+    for (const [to, forRaft] of postponed) this.send(to, forRaft, now, effects);
+  };
 
   #sendTo(receiver: Receiver, copy: StateCopy, now: MonotonicMs, effects: ClusterEffect[]): void {
     const events: TransferEvent[] = [];

@@ -10,7 +10,11 @@ import type { WantedResults } from '../../kv/kv.ts';
 import type { ReplicatedState, Applied } from './replicated-state.ts';
 
 /** Applies the next entry. If the entry cannot be read, changes nothing and returns the reason to stop. */
-export function applyEntry(state: ReplicatedState, entry: Entry, wanted?: WantedResults): Applied | string {
+export function applyEntry(
+  state: ReplicatedState,
+  entry: Entry,
+  wanted?: WantedResults | 'deferred',
+): Applied | string {
   try {
     return state.apply(entry, wanted);
   } catch (error) {
