@@ -60,7 +60,10 @@ export interface WriteLimits {
 export function* mutate(keys: Keyspace, mutation: KvMutation, limits: WriteLimits): Steps<KvResult | Refused> {
   const problem = validateMutation(mutation);
   if (problem !== undefined) return invalid(problem);
-  const step = mutation.kind === 'txn' ? yield* resolveStep(keys, mutation, { revision: keys.revision, work: limits.work }) : mutation;
+  const step =
+    mutation.kind === 'txn'
+      ? yield* resolveStep(keys, mutation, { revision: keys.revision, work: limits.work })
+      : mutation;
   if (!fitsQuota(keys, step, limits.bytesMax)) return noSpace(`the store may hold ${limits.bytesMax} bytes`);
   return step.kind === 'put' ? writePut(keys, step, limits) : yield* write(keys, step, limits);
 }
@@ -73,7 +76,10 @@ export function* mutateStore(
 ): Steps<KvResult | Refused> {
   const problem = validateStoreRequest(operation);
   if (problem !== undefined) return invalid(problem);
-  const step = operation.kind === 'txn' ? yield* resolveStep(keys, operation, { revision: keys.revision, work: limits.work }) : operation;
+  const step =
+    operation.kind === 'txn'
+      ? yield* resolveStep(keys, operation, { revision: keys.revision, work: limits.work })
+      : operation;
   // etcd checks the lease first for a single put, but the keys first in a transaction.
   const missing =
     (step.kind === 'put' ? validateLease(keys, step) : undefined) ??
@@ -122,9 +128,16 @@ function* measure(keys: Keyspace, step: Step, scope: Required<ReadScope>): Steps
       yield* keys.measure(step, step.revision || revision, budget, work);
   } else if (step.prevKv) {
     const rangeEnd = step.kind === 'put' ? EMPTY_BYTES : step.rangeEnd;
-    yield* keys.measure({ key: step.key, rangeEnd, limit: 0, keysOnly: false, countOnly: false }, revision, budget, work);
+    yield* keys.measure(
+      { key: step.key, rangeEnd, limit: 0, keysOnly: false, countOnly: false },
+      revision,
+      budget,
+      work,
+    );
   } else if (step.kind === 'delete')
-    budget.scan(step.rangeEnd.length === 0 ? Number(keys.has(step.key)) : yield* keys.reader.count(step, revision, work));
+    budget.scan(
+      step.rangeEnd.length === 0 ? Number(keys.has(step.key)) : yield* keys.reader.count(step, revision, work),
+    );
 }
 
 /** Returns an error message if the revision cannot be read, or undefined if it can. */
