@@ -17,6 +17,8 @@ import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRe
 
 /** A leader that does not respond within this time has either not received the request or lost its leadership. */
 const RESPONSE_TIMEOUT_MS = 3_000;
+/** The timeout while this node sees a large write, which delays all responses from the leader. */
+const LARGE_WRITE_TIMEOUT_MS = 30_000;
 /**
  * How long to keep waiting for responses from a former leader, which may still respond to requests that it had
  * committed.
@@ -29,6 +31,8 @@ interface Sent {
   readonly request: OpenRequest;
   readonly to: MemberId;
   deadline: MonotonicMs;
+  /** The time up to which the deadline is extended while the store applies a large write. */
+  extendsUntil: MonotonicMs;
 }
 
 export class KvForwarding {
@@ -66,7 +70,7 @@ export class KvForwarding {
     this.count += 1;
     // Do not wait longer than the caller does.
     const deadline = Math.min(now + RESPONSE_TIMEOUT_MS, Math.max(request.deadline, now + FORMER_LEADER_GRACE_MS));
-    this.#sent.set(id, { request, to, deadline });
+    this.#sent.set(id, { request, to, deadline, extendsUntil: now + LARGE_WRITE_TIMEOUT_MS });
     this.#dueAt = Math.min(this.#dueAt, deadline);
     const key = `${request.hops} ${to}`;
     const frame = this.#gathered.get(key) ?? { to, hops: request.hops, asks: [], bytes: 0 };
@@ -126,6 +130,7 @@ export class KvForwarding {
   onLost(to: MemberId, now: MonotonicMs): void {
     for (const sent of this.#sent.values()) {
       if (sent.to !== to) continue;
+      sent.extendsUntil = now;
       sent.deadline = Math.min(sent.deadline, now + FORMER_LEADER_GRACE_MS);
       this.#dueAt = Math.min(this.#dueAt, sent.deadline);
     }
@@ -135,7 +140,10 @@ export class KvForwarding {
     this.#pulled.tick(now, effects);
     if (now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
-    for (const [id, { request, deadline }] of this.#sent.entries()) {
+    const isSlow = this.#context.ownMember.replica.backlog.wasSlow(now);
+    for (const [id, sent] of this.#sent.entries()) {
+      if (isSlow && sent.deadline <= now) sent.deadline = Math.min(sent.extendsUntil, now + FORMER_LEADER_GRACE_MS);
+      const { request, deadline } = sent;
       if (deadline > now) {
         this.#dueAt = Math.min(this.#dueAt, deadline);
         continue;

@@ -25,6 +25,10 @@ const FULL_BYTES: number = 4 * 1024 * 1024;
  */
 const BEHIND_BYTES_MAX: number = 128 * 1024 * 1024;
 
+/** An entry that takes longer than this is slow, and is remembered for the second duration. */
+const SLOW_MS = 250;
+const SLOW_MEMORY_MS = 3_000;
+
 export type Continuation = (now: MonotonicMs, effects: ClusterEffect[]) => void;
 
 type OnAbandoned = (effects: ClusterEffect[]) => void;
@@ -53,6 +57,8 @@ export class StoreBacklog {
   #slicedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The time at which the oldest unfinished job became the oldest. */
   #startedAt: MonotonicMs = 0;
+  /** The last time at which the store finished an entry that had taken long, or is still working on one. */
+  #slowAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #isHalted = false;
 
   constructor(kv: Kv, sliceWork: number = SLICE_WORK) {
@@ -89,12 +95,17 @@ export class StoreBacklog {
     return this.isBusy ? now - this.#startedAt : 0;
   }
 
+  /** Returns true during a large write and shortly after it. The leader is then likely to be slow to respond. */
+  wasSlow(now: MonotonicMs): boolean {
+    return now - this.#slowAt < SLOW_MEMORY_MS;
+  }
+
   nextDeadline(): MonotonicMs {
     const hasWork = this.isBusy || this.#awaitingIdle.size > 0 || this.#kv.hasGarbage;
     return hasWork && !this.#isHalted ? this.#slicedAt + SLICE_INTERVAL_MS : Number.POSITIVE_INFINITY;
   }
 
-  /** Queues an entry. If the store is idle, the first step runs immediately. `steps` must count against {@link work}. */
+  /** Queues an entry whose `steps` count against {@link work}. If the store is idle, the first step runs now. */
   add(entry: Entry, steps: Steps<Continuation | undefined>, now: MonotonicMs, effects: ClusterEffect[]): void {
     const wasBusy = this.isBusy;
     this.#jobs.push({ entry, steps });
@@ -166,6 +177,7 @@ export class StoreBacklog {
 
   #step(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { entry, steps, act } = this.#jobs[this.#next] as Job;
+    if (now - this.#startedAt > SLOW_MS) this.#slowAt = now;
     const step = steps?.next();
     if (step?.done === false) return;
     const then = act ?? step?.value;

@@ -164,21 +164,28 @@ describe('a lease', () => {
     assert.equal(valueIn(askStore(simulation, leader, store(getOperation(id), 'stale'))), 'held');
   });
 
-  it('expires in batches of at most 100 leases', () => {
-    const simulation = cluster(28, { voters: 1 });
+  it('expires promptly among thousands, and does not wait for leases that expired before it', () => {
+    const simulation = cluster(28, { voters: 1, settings: [{ sliceWork: 1_000 }] });
     const [machine] = simulation.machines as [Machine];
     let granted = 0;
-    for (let i = 1; i <= 500; i++)
+    for (let i = 1; i <= 4_900; i++)
       machine.process?.askStore({ kind: 'grantLease', id: `${i}`, ttlSeconds: 2 }, () => granted++);
-    mustBecome(simulation, 'leases', () => (granted === 500 ? undefined : `${granted}`), 1_000);
-    const count = (): number => resultOf(askStore(simulation, machine, { kind: 'listLeases' }), 'leases').ids.length;
-    simulation.run(1_900);
-    const counts = [count()];
-    for (let i = 0; i < 100 && counts.at(-1) !== 0; i++) {
-      simulation.run(50);
-      const now = count();
-      if (now !== counts.at(-1)) counts.push(now);
-    }
-    assert.deepEqual(counts, [500, 400, 300, 200, 100, 0]);
+    mustBecome(simulation, 'leases', () => (granted === 4_900 ? undefined : `${granted}`), 1_000);
+    const grantedAt = simulation.now;
+    machine.process?.askStore({ kind: 'grantLease', id: '9999', ttlSeconds: 2 }, () => undefined);
+    simulation.run(1_700);
+    const seen: LeaseId[][] = [];
+    const list = (): void =>
+      machine.process?.askStore({ kind: 'listLeases' }, (answer) => {
+        if (seen.push([...resultOf(answer, 'leases').ids]) < 2_000 && seen.at(-1)?.length !== 0) list();
+      });
+    list();
+    mustBecome(simulation, 'no leases', () => (seen.at(-1)?.length === 0 ? undefined : 'some are left'), 5_000);
+    assert.equal(seen[0]?.length, 4_901);
+    assert.ok(simulation.now - grantedAt < 2_500, `${simulation.now - grantedAt} ms`);
+    assert.ok(
+      seen.some((ids) => ids.length > 0 && !ids.includes('9999')),
+      'the newest lease was not the last to go',
+    );
   });
 });
