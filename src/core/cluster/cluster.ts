@@ -211,9 +211,9 @@ export class Cluster {
     return this.#context.ownMember.replica.raft;
   }
 
-  /** The revision of this node's key-value store. */
+  /** The revision of this node's key-value store, without an entry that it is still applying. */
   get revision(): Revision {
-    return this.#context.ownMember.replica.state.kv.revision;
+    return this.#context.ownMember.replica.state.kv.watchers.published;
   }
 
   /** This node's view of the users and roles. The same object is returned until they change. */

@@ -97,6 +97,14 @@ const WRITE_LOAD_MAX = 2;
 /** The limits for the results of an entry, or `none` if no caller on this node is waiting for them. */
 export type WantedResults = ResultLimits | 'none';
 
+/** Everything outside the store that affects an entry. Later entries of other kinds may have been applied already. */
+export interface EntryFacts {
+  readonly index: LogIndex;
+  readonly term: Term;
+  /** The value that {@link Kv.isLarge} had at this entry. */
+  readonly isLarge: boolean;
+}
+
 type WriteItem = Extract<KvItem, { kind: 'mutate' | 'store' }>;
 type StoreItem = Exclude<
   KvItem,
@@ -123,10 +131,10 @@ export class Kv {
     this.#quotaOverride = bytesMax;
   }
 
-  get #bytesMax(): number {
+  #bytesMax(isLarge: boolean): number {
     if (this.#quotaOverride !== undefined) return this.#quotaOverride;
     if (!this.#retention.isOn) return BYTES_MAX_WITHOUT_HISTORY;
-    return this.isLarge ? KV_LARGE_BYTES_MAX : KV_BYTES_MAX;
+    return isLarge ? KV_LARGE_BYTES_MAX : KV_BYTES_MAX;
   }
 
   get revision(): Revision {
@@ -140,7 +148,7 @@ export class Kv {
 
   get stats(): KvStats {
     const { revision, size, bytes } = this.#keys;
-    return { revision, keys: size, bytes, bytesMax: this.#bytesMax, sessions: this.#sessions.size };
+    return { revision, keys: size, bytes, bytesMax: this.#bytesMax(this.isLarge), sessions: this.#sessions.size };
   }
 
   /** The figures that determine when the history is compacted. */
@@ -169,7 +177,7 @@ export class Kv {
 
   /** Returns one reply per request, in order. A write whose result was not built gets the reply {@link replyGone}. */
   apply(index: LogIndex, term: Term, batch: KvBatch, wanted: WantedResults = new ResultLimits()): KvReply[] {
-    return inOneTurn(this.applySteps({ index, term }, batch, wanted, unlimitedWork()));
+    return inOneTurn(this.applySteps({ index, term, isLarge: this.isLarge }, batch, wanted, unlimitedWork()));
   }
 
   /**
@@ -177,7 +185,7 @@ export class Kv {
    * that is named explicitly, and must not be changed, except by replacing it and abandoning the steps.
    */
   *applySteps(
-    { index, term }: { readonly index: LogIndex; readonly term: Term },
+    { index, term, isLarge }: EntryFacts,
     { timeMs, items }: KvBatch,
     wanted: WantedResults,
     work: Work,
@@ -190,7 +198,8 @@ export class Kv {
     for (const item of items) {
       if (work.left <= 0) yield;
       work.left -= COST.request;
-      if (item.kind === 'mutate' || item.kind === 'store') replies.push(yield* this.#write(item, wanted, work));
+      if (item.kind === 'mutate' || item.kind === 'store')
+        replies.push(yield* this.#write(item, wanted, work, isLarge));
       else if (item.kind === 'revokeLease') replies.push(this.#answer(yield* this.#revoke(item, term, work)));
       else replies.push(this.#applyOther(item, deriveSessionId(index, replies.length), term));
       if (item.kind === 'checkpointLeases') work.left -= item.leases.length * COST.put;
@@ -456,12 +465,12 @@ export class Kv {
     return (yield* this.#keys.revoke(item.id, work)) ? EMPTY_RESULT : invalid(STORE_ERRORS.leaseNotFound);
   }
 
-  *#write(item: WriteItem, wanted: WantedResults, work: Work): Steps<KvReply> {
+  *#write(item: WriteItem, wanted: WantedResults, work: Work, isLarge: boolean): Steps<KvReply> {
     const mark = item.kind === 'mutate' ? item.session : undefined;
     const answered = mark && this.#sessions.begin(mark, this.#timeMs);
     if (answered !== undefined) return answered;
     const budget = this.#budgetFor(item, wanted);
-    const limits = { bytesMax: this.#bytesMax, budget, work };
+    const limits = { bytesMax: this.#bytesMax(isLarge), budget, work };
     const result = yield* item.kind === 'mutate'
       ? mutate(this.#keys, item.mutation, limits)
       : mutateStore(this.#keys, item.operation, limits);

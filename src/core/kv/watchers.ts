@@ -92,6 +92,11 @@ export class Watchers {
     return this.#watches.size;
   }
 
+  /** The store's revision as of its last complete entry. Live watches have received all events up to it. */
+  get published(): Revision {
+    return this.#published;
+  }
+
   /** Whether {@link catchUp} has work to do. */
   get isBehind(): boolean {
     return this.#behind.size > 0 || this.#catchingUp !== undefined;

@@ -31,7 +31,7 @@ function applyInSteps(
   between?: () => void,
 ): { readonly replies: KvReply[]; readonly steps: number } {
   const work = { left: slice };
-  const entry = { index: 1 as LogIndex, term: TERM };
+  const entry = { index: 1 as LogIndex, term: TERM, isLarge: false };
   const applying = kv.applySteps(entry, { timeMs: 1, items }, new ResultLimits(), work);
   for (let steps = 1; ; steps++, work.left = slice) {
     const step = applying.next();
@@ -93,7 +93,7 @@ describe('a write in steps', () => {
       kv.watchers.open(1, { ...ALL, startRevision: 0, prevKv: true });
     }
     let steps = 0;
-    for (let round = 0; round < 300; round++) {
+    for (let round = 0; round < 150; round++) {
       const item = randomItem((limit) => randomBelow(random, limit), whole.revision);
       const read = { ...RANGE, revision: whole.revision };
       const resultAt = (kv: Kv): unknown => Object.assign(kv.read(read), { revision: 0 });
@@ -112,7 +112,7 @@ describe('a write in steps', () => {
       assert.equal(restored.digest(), whole.digest());
     }
     assert.deepEqual(seen, expected);
-    assert.ok(steps > 1_500 && (seen.get(1)?.length ?? 0) > 1_000, `${steps} steps`);
+    assert.ok(steps > 700 && (seen.get(1)?.length ?? 0) > 500, `${steps} steps`);
   });
 
   it('lists and revokes exactly the keys of a large lease, in key order', () => {

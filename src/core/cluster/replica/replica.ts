@@ -23,7 +23,7 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Consensus, ConsensusEffect } from './consensus.ts';
 import { entriesAfterApplied, type FollowChoice, FollowClient, FollowServer } from './following.ts';
-import { findCreationRecord, readImage, type ReadImage, ReplicatedState } from './replicated-state.ts';
+import { type Applied, findCreationRecord, readImage, type ReadImage, ReplicatedState } from './replicated-state.ts';
 import { Snapshots } from './snapshots.ts';
 import { ChecksumExchange } from './state-checksums.ts';
 import { type Continuation, StoreBacklog } from './store-backlog.ts';
@@ -450,13 +450,16 @@ export class Replica {
     this.#followers.remember(entry);
     if (applied.kind === 'feature') this.#followers.forgetFollowers();
     this.snapshots.onEntry(entry.index, entry.data.length);
-    if (applied.kind === 'kvDeferred') this.backlog.add(entry, this.#applyToStore(entry, applied.bytes), now, effects);
+    if (applied.kind === 'kvDeferred') this.backlog.add(entry, this.#applyToStore(entry, applied), now, effects);
     else this.#context.ownMember.onCommand(entry, applied, now, effects);
     if (this.#checksums.isDue(entry.index)) this.#reportDigest(entry.index, now, effects);
     return !this.backlog.isHalted;
   }
 
-  *#applyToStore(entry: Entry, bytes: Uint8Array): Steps<Continuation | undefined> {
+  *#applyToStore(
+    entry: Entry,
+    { bytes, facts }: Extract<Applied, { kind: 'kvDeferred' }>,
+  ): Steps<Continuation | undefined> {
     const { ownMember } = this.#context;
     let batch: KvBatch;
     try {
@@ -466,7 +469,7 @@ export class Replica {
       this.stopReason = unreadableEntry(entry.index, error);
       return undefined;
     }
-    const replies = yield* this.state.kv.applySteps(entry, batch, ownMember.kv.wantedResults(entry), this.backlog.work);
+    const replies = yield* this.state.kv.applySteps(facts, batch, ownMember.kv.wantedResults(entry), this.backlog.work);
     return (now, effects) => ownMember.onCommand(entry, { kind: 'kv', replies }, now, effects);
   }
 

@@ -8,7 +8,7 @@ import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 import { crc32c } from '../../../base/crc32c.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
-import { Kv, readKv, type RestoredKv, type WantedResults } from '../../kv/kv.ts';
+import { type EntryFacts, Kv, readKv, type RestoredKv, type WantedResults } from '../../kv/kv.ts';
 import { featureNumber } from '../../../model/features.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../../model/ids.ts';
 import { isClusterId, isMemberId, isNodeId, memberId, nodeIdOf, NO_INDEX, NO_TERM } from '../../../model/ids.ts';
@@ -66,7 +66,7 @@ export type Applied =
   /** One reply for each request in the entry. */
   | { readonly kind: 'kv'; readonly replies: readonly KvReply[] }
   /** The caller must apply the encoded batch to the store. */
-  | { readonly kind: 'kvDeferred'; readonly bytes: Uint8Array }
+  | { readonly kind: 'kvDeferred'; readonly bytes: Uint8Array; readonly facts: EntryFacts }
   | { readonly kind: 'created' }
   | { readonly kind: 'configured' }
   | { readonly kind: 'exclusions' }
@@ -313,7 +313,8 @@ export class ReplicatedState {
       case 'shard':
         return { kind: 'shard', bytes: command.bytes };
       case 'kv': {
-        if (wanted === 'deferred') return { kind: 'kvDeferred', bytes: command.bytes };
+        const facts = { index: entry.index, term: entry.term, isLarge: this.kv.isLarge };
+        if (wanted === 'deferred') return { kind: 'kvDeferred', bytes: command.bytes, facts };
         const batch = decodeKvBatch(command.bytes);
         return { kind: 'kv', replies: this.kv.apply(entry.index, entry.term, batch, wanted) };
       }

@@ -23,7 +23,7 @@ const FULL_BYTES: number = 4 * 1024 * 1024;
  * A replica that is slower than the leader can fall behind without bound, and never be idle for a snapshot. When it is
  * this far behind, it catches up in one turn.
  */
-const BEHIND_BYTES_MAX: number = 128 * 1024 * 1024;
+const BEHIND_BYTES_MAX: number = 256 * 1024 * 1024;
 
 /** An entry that takes longer than this is slow, and is remembered for the second duration. */
 const SLOW_MS = 250;

@@ -164,28 +164,32 @@ describe('a lease', () => {
     assert.equal(valueIn(askStore(simulation, leader, store(getOperation(id), 'stale'))), 'held');
   });
 
-  it('expires promptly among thousands, and does not wait for leases that expired before it', () => {
-    const simulation = cluster(28, { voters: 1, settings: [{ sliceWork: 1_000 }] });
+  it('expires promptly among thousands, and does not wait for all the leases that were due before it', () => {
+    const simulation = cluster(28, { voters: 1, settings: [{ sliceWork: 4_000 }] });
     const [machine] = simulation.machines as [Machine];
     let granted = 0;
-    for (let i = 1; i <= 4_900; i++)
+    for (let i = 1; i <= 4_000; i++)
       machine.process?.askStore({ kind: 'grantLease', id: `${i}`, ttlSeconds: 2 }, () => granted++);
-    mustBecome(simulation, 'leases', () => (granted === 4_900 ? undefined : `${granted}`), 1_000);
-    const grantedAt = simulation.now;
-    machine.process?.askStore({ kind: 'grantLease', id: '9999', ttlSeconds: 2 }, () => undefined);
-    simulation.run(1_700);
-    const seen: LeaseId[][] = [];
-    const list = (): void =>
-      machine.process?.askStore({ kind: 'listLeases' }, (answer) => {
-        if (seen.push([...resultOf(answer, 'leases').ids]) < 2_000 && seen.at(-1)?.length !== 0) list();
+    mustBecome(simulation, 'leases', () => (granted === 4_000 ? undefined : `${granted}`), 1_000);
+    // After a restart, all leases are due together, in the order in which they were granted.
+    simulation.crash(machine, 'killed');
+    simulation.start(machine);
+    const list = { kind: 'listLeases' } as const;
+    assert.equal(resultOf(askStore(simulation, machine, list), 'leases').ids.length, 4_000);
+    const restartedAt = simulation.now;
+    simulation.run(2_000);
+    let leftByLast = 0;
+    let left = 4_000;
+    const poll = (): void =>
+      machine.process?.askStore(list, (answer) => {
+        const { ids } = resultOf(answer, 'leases');
+        left = ids.length;
+        if (ids.at(-1) !== '4000') leftByLast = Math.max(leftByLast, left);
+        if (left > 0) poll();
       });
-    list();
-    mustBecome(simulation, 'no leases', () => (seen.at(-1)?.length === 0 ? undefined : 'some are left'), 5_000);
-    assert.equal(seen[0]?.length, 4_901);
-    assert.ok(simulation.now - grantedAt < 2_500, `${simulation.now - grantedAt} ms`);
-    assert.ok(
-      seen.some((ids) => ids.length > 0 && !ids.includes('9999')),
-      'the newest lease was not the last to go',
-    );
+    poll();
+    mustBecome(simulation, 'no leases', () => (left === 0 ? undefined : `${left} are left`), 5_000);
+    assert.ok(simulation.now - restartedAt < 2_600, `${simulation.now - restartedAt} ms`);
+    assert.ok(leftByLast >= 1_000, `the last lease went when ${leftByLast} were left`);
   });
 });
