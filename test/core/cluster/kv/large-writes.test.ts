@@ -1,4 +1,5 @@
 /** Tests what a cluster does while its replicas apply one write over many turns. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
