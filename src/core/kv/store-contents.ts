@@ -1,6 +1,7 @@
 /** Builds a store from the contents of another store, such as etcd's, and lists the contents of a store. */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
+import { unlimitedWork } from '../../base/steps.ts';
 import type { AuthChange, AuthRole, KeyPermission } from '../../model/auth.ts';
 import { NO_LEASE, type Revision } from '../../model/kv.ts';
 import type { StoreChange, StoreContents, StoreSummary } from '../../model/store-contents.ts';
@@ -68,7 +69,7 @@ function replayChanges(keys: Keyspace, changes: Iterable<StoreChange>, limits: B
       keys.compact(first.revision);
     }
     if (oldest > retained.length / 2) [retained, oldest] = [retained.slice(oldest), 0];
-    keys.free();
+    keys.free(unlimitedWork());
     if (keys.bytes > PEAK_FACTOR * limits.bytes)
       throw tooLarge(
         `at revision ${change.modRevision}, its keys and values take ${Math.ceil(keys.bytes / MEBIBYTE)} MiB`,
