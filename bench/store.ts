@@ -6,6 +6,7 @@
  * Usage: `node dist/bench/store.js --keys 200000 --value 100`
  */
 import { ByteWriter, EMPTY_BYTES, utf8 } from '../src/base/bytes.ts';
+import { IncomingBytes } from '../src/base/incoming-bytes.ts';
 import { randomBelow, SeededRandom } from '../src/base/random.ts';
 import type { Steps } from '../src/base/steps.ts';
 import { Kv, readKv } from '../src/core/kv/kv.ts';
@@ -108,4 +109,4 @@ report('range of all keys', 1, () => answer({ key: NO_END, rangeEnd: NO_END }));
 const image = new ByteWriter(kv.imageBytes);
 kv.writeImage(image);
 reportSteps('image made', () => kv.imageSteps(new ByteWriter(kv.imageBytes)));
-reportSteps('image read', () => readKv(image.take()));
+reportSteps('image read', () => readKv(new IncomingBytes(image.take())));

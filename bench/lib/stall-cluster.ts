@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formatLastStates, whenSettled } from './cluster.ts';
 import { Funknode } from './funknode.ts';
 
-const PROBE = new URL('./stall-probe.js', import.meta.url).href;
+export const PROBE: string = new URL('./stall-probe.js', import.meta.url).href;
 const SETTLE_MS = 60_000;
 const PREFIX_BYTES = 5;
 /** The number of bytes kept from the start of each response, which is enough for its header. */
@@ -76,26 +76,7 @@ export class StallCluster {
     message: Uint8Array,
     { atFollower = false, isDone }: { readonly atFollower?: boolean; readonly isDone?: (so: Received) => boolean } = {},
   ): Promise<Received> {
-    const headers = { ':method': 'POST', ':path': `/etcdserverpb.${method}`, 'content-type': 'application/grpc' };
-    const stream = this.#session((this.#leader + Number(atFollower)) % 3).request({ ...headers, te: 'trailers' });
-    const prefix = Buffer.alloc(PREFIX_BYTES);
-    prefix.writeUInt32BE(message.length, 1);
-    stream.write(Buffer.concat([prefix, message]));
-    if (isDone === undefined) stream.end();
-    return new Promise((resolve, reject) => {
-      const counter = new MessageCounter(() => {
-        if (isDone?.(counter) !== true) return;
-        resolve(counter);
-        stream.close();
-      });
-      const onStatus = ({ 'grpc-status': status, 'grpc-message': text }: Record<string, unknown>): void => {
-        if (status === '0') resolve(counter);
-        else if (status !== undefined) reject(new Error(decodeURIComponent(String(text))));
-      };
-      stream.on('response', onStatus).on('trailers', onStatus).on('error', reject);
-      stream.on('data', (piece: Buffer) => counter.add(piece));
-      stream.on('close', () => reject(new Error('the stream was closed')));
-    });
+    return callEtcd(this.#session((this.#leader + Number(atFollower)) % 3), method, message, isDone);
   }
 
   async stop(): Promise<void> {
@@ -106,9 +87,7 @@ export class StallCluster {
   #session(at: number): ClientHttp2Session {
     const open = this.#sessions[at];
     if (open !== undefined && !open.destroyed && !open.closed) return open;
-    const settings = { initialWindowSize: 16 * 1024 * 1024 };
-    const session = connect(`http://${this.nodes[at]?.endpoint('ep.client')}`, { settings, maxSessionMemory: 1_000 });
-    session.on('error', () => undefined).on('connect', () => session.setLocalWindowSize(settings.initialWindowSize));
+    const session = connectEtcd(this.nodes[at]?.endpoint('ep.client') ?? '');
     this.#sessions[at] = session;
     return session;
   }
@@ -119,6 +98,42 @@ export class StallCluster {
     const losses = all.map((metrics) => metrics.get('funknode_sharding_lease_losses_total') ?? Number.NaN);
     return { term, lost: losses.reduce((sum, count) => sum + count, 0) };
   }
+}
+
+export function connectEtcd(endpoint: string): ClientHttp2Session {
+  const settings = { initialWindowSize: 16 * 1024 * 1024 };
+  const session = connect(`http://${endpoint}`, { settings, maxSessionMemory: 1_000 });
+  session.on('error', () => undefined).on('connect', () => session.setLocalWindowSize(settings.initialWindowSize));
+  return session;
+}
+
+/** Calls a method of the etcd API, and keeps only the start of each response. */
+export function callEtcd(
+  session: ClientHttp2Session,
+  method: string,
+  message: Uint8Array,
+  isDone?: (so: Received) => boolean,
+): Promise<Received> {
+  const headers = { ':method': 'POST', ':path': `/etcdserverpb.${method}`, 'content-type': 'application/grpc' };
+  const stream = session.request({ ...headers, te: 'trailers' });
+  const prefix = Buffer.alloc(PREFIX_BYTES);
+  prefix.writeUInt32BE(message.length, 1);
+  stream.write(Buffer.concat([prefix, message]));
+  if (isDone === undefined) stream.end();
+  return new Promise((resolve, reject) => {
+    const counter = new MessageCounter(() => {
+      if (isDone?.(counter) !== true) return;
+      resolve(counter);
+      stream.close();
+    });
+    const onStatus = ({ 'grpc-status': status, 'grpc-message': text }: Record<string, unknown>): void => {
+      if (status === '0') resolve(counter);
+      else if (status !== undefined) reject(new Error(decodeURIComponent(String(text))));
+    };
+    stream.on('response', onStatus).on('trailers', onStatus).on('error', reject);
+    stream.on('data', (piece: Buffer) => counter.add(piece));
+    stream.on('close', () => reject(new Error('the stream was closed')));
+  });
 }
 
 function reportsOf(node: Funknode, from: number, field: 'longestMs' | 'cpuMs'): number[] {

@@ -2,7 +2,7 @@
  * The interface that servers, tools and the application use to access a running node. It passes only values and
  * promises, so the node can run in another thread.
  */
-import type { Backup } from '../model/backup.ts';
+import type { Backup, BackupInParts } from '../model/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { JoinName } from '../model/join-name.ts';
 import type { GossipOutcome, GossipRequest } from '../model/gossip-request.ts';
@@ -209,6 +209,14 @@ export abstract class NodeHandle {
    */
   backup(options?: CallOptions): Promise<Backup> {
     return this.ask('copy', {}, options);
+  }
+
+  /**
+   * Like `backup`, but in the node's own thread a large image is serialized only as it is read. The caller must close
+   * such an image.
+   */
+  backupInParts(options?: CallOptions): Promise<Backup | BackupInParts> {
+    return this.backup(options);
   }
 }
 

@@ -235,6 +235,17 @@ export class ByteWriter {
     };
   }
 
+  /** Removes the first `count` bytes. No section may be open. */
+  discard(count: number): void {
+    if (count > 0) this.#bytes.copyWithin(0, count, this.#size);
+    this.#size -= count;
+  }
+
+  /** Returns a copy of the first `countMax` bytes, or of all bytes if there are fewer. */
+  copyOfStart(countMax: number): Uint8Array {
+    return this.#bytes.slice(0, Math.min(countMax, this.#size));
+  }
+
   /** Returns a copy of the written bytes. */
   finish(): Uint8Array {
     return this.#bytes.slice(0, this.#size);
@@ -292,6 +303,13 @@ export class ByteReader {
 
   u8(): number {
     return this.#bytes[this.#take(1)] as number;
+  }
+
+  /** Returns the next byte without consuming it. */
+  peek(): number {
+    const byte = this.u8();
+    this.#at -= 1;
+    return byte;
   }
 
   u16(): number {

@@ -3,6 +3,7 @@
  */
 import type { LogIndex, NodeId, Term } from './ids.ts';
 import type { SnapshotMeta } from './log.ts';
+import type { ImageInParts } from './snapshot-parts.ts';
 
 export interface AgreedCopy {
   /** The snapshot metadata, which identifies the cluster and the last included entry. */
@@ -33,4 +34,15 @@ export interface Backup extends AgreedCopy {
   readonly takenBy: NodeId;
   /** The time at which the backup was taken, in Unix milliseconds according to the source node's clock. */
   readonly takenAt: number;
+}
+
+/** An image that is serialized from the live store as it is read. The store retains its data until it is closed. */
+export interface OpenParts extends ImageInParts {
+  /** Whether the store has changed so much that the reader must give up, to free the old versions. */
+  readonly isOutdated: boolean;
+  close(): void;
+}
+
+export interface BackupInParts extends Omit<Backup, 'image'> {
+  readonly image: OpenParts;
 }

@@ -75,7 +75,8 @@ export interface PersistBatch {
 /** The contents of a data directory's log when it was opened. */
 export interface RecoveredLog {
   readonly hardState: HardState;
-  readonly snapshot: { readonly meta: SnapshotMeta; readonly bytes: Uint8Array } | undefined;
+  /** If `size` is set, the snapshot is large: `bytes` is only its beginning, and it must be read in parts. */
+  readonly snapshot: { readonly meta: SnapshotMeta; readonly bytes: Uint8Array; readonly size?: number } | undefined;
   /** The entries, without gaps. The first entry's index is at most the snapshot's index plus one. */
   readonly entries: readonly Entry[];
   readonly commitHint: LogIndex;
@@ -84,6 +85,12 @@ export interface RecoveredLog {
    * raft.md 11.4.
    */
   readonly tornTail: LogId | undefined;
+}
+
+/** Returns the log with only the entries that describe it, so that the others do not stay in memory for ever. */
+export function outlineOf(log: RecoveredLog): RecoveredLog {
+  const last = log.entries.length - 1;
+  return { ...log, entries: log.entries.filter(({ kind }, at) => kind === 'config' || at < 2 || at === last) };
 }
 
 export const EMPTY_RECOVERED_LOG: RecoveredLog = {

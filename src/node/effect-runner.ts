@@ -10,7 +10,7 @@ import { errorMessage } from '../model/text/error-text.ts';
 import type { Yielded } from '../model/yielded-cluster.ts';
 import type { LogStore } from '../model/ports/log-store.ts';
 import type { GossipSockets } from '../io/transport/bind.ts';
-import { DiskFailedError, StorageFullError, StoreBrokenError } from '../io/storage/disk-errors.ts';
+import { DiskFailedError, StorageFullError, StoreBrokenError, StoreClosedError } from '../io/storage/disk-errors.ts';
 import { writeDurably } from '../io/storage/durable-files.ts';
 import type { EtcdLink } from '../io/transport/etcd-link.ts';
 import { writeKeyringFile } from '../io/storage/keyring-file.ts';
@@ -63,7 +63,7 @@ function decodeYielded(text: string): Yielded | undefined {
 
 type StorageEffect = Extract<
   ClusterEffect,
-  { kind: 'persist' | 'saveSnapshot' | 'installSnapshot' | 'identify' | 'resetLog' }
+  { kind: 'persist' | 'saveSnapshot' | 'installSnapshot' | 'snapshotPart' | 'identify' | 'resetLog' }
 >;
 
 export interface IoDependencies {
@@ -126,6 +126,7 @@ export class EffectRunner implements Performer {
         return;
       case 'saveSnapshot':
       case 'installSnapshot':
+      case 'snapshotPart':
       case 'identify':
       case 'resetLog':
         this.#useStorage(effect);
@@ -179,7 +180,8 @@ export class EffectRunner implements Performer {
           this.#deps.post({ kind: 'snapshotRefused', reason: error.message });
         else if (error instanceof StorageFullError && effect.kind === 'installSnapshot')
           this.#deps.post({ kind: 'installRefused', reason: error.message });
-        else this.onStorageFailure(error);
+        // The log may be closed while a part is on its way, to be replaced by an empty one.
+        else if (!(error instanceof StoreClosedError && effect.kind === 'snapshotPart')) this.onStorageFailure(error);
       },
     );
   }
@@ -214,11 +216,13 @@ export class EffectRunner implements Performer {
         await log.persist(effect.batch);
         return { kind: 'persisted', batchSeq: effect.batch.batchSeq };
       case 'saveSnapshot':
-        await log.saveSnapshot(effect.meta, effect.bytes, effect.keepFrom);
+        await log.saveSnapshot(effect.meta, effect.draft ?? effect.bytes, effect.keepFrom);
         return { kind: 'snapshotSaved', meta: effect.meta, firstIndex: effect.keepFrom as LogIndex };
       case 'installSnapshot':
-        await log.installSnapshot(effect.meta, effect.bytes);
+        await log.installSnapshot(effect.meta, effect.draft ?? effect.bytes);
         return { kind: 'snapshotInstalled', meta: effect.meta };
+      case 'snapshotPart':
+        return { kind: 'snapshotPartDone', id: effect.id, bytes: await log.snapshotPart(effect.request) };
       case 'identify':
         await log.identify(effect.clusterId);
         return { kind: 'identified', clusterId: effect.clusterId };

@@ -7,6 +7,7 @@ import { checkArguments } from '../api/checked-methods.ts';
 import { unreachable } from '../base/assert.ts';
 import type { ClusterOutcome, ClusterRequest } from '../core/cluster/messages.ts';
 import type { LogIndex, NodeId, ShardId } from '../model/ids.ts';
+import type { Backup, BackupInParts } from '../model/backup.ts';
 import type { KvAnswer } from '../model/kv.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { NodeStats, PeerStats, StorageStats } from '../model/node-stats.ts';
@@ -153,6 +154,11 @@ export class LocalNodeHandle extends NodeHandle {
     await this.#request({ kind: 'leave' }, undefined);
   }
 
+  /** The request cannot be aborted, because nobody would close the image. */
+  override backupInParts(): Promise<Backup | BackupInParts> {
+    return this.#request({ kind: 'copy', inParts: true }, undefined) as Promise<Backup | BackupInParts>;
+  }
+
   confirmShardMap(node: NodeId, version: number): { readonly success: boolean; readonly currentIndex: number } {
     const index = version as LogIndex;
     const status = this.#loop.cluster.shardMapStatus(index);
@@ -197,7 +203,12 @@ export class LocalNodeHandle extends NodeHandle {
       case 'shardSettings':
         return outcome.settings;
       case 'copy':
-        return { ...outcome.copy, takenBy: this.view().id, takenAt: this.#clock.wall() };
+        return {
+          ...outcome.copy,
+          image: outcome.parts ?? outcome.copy.image,
+          takenBy: this.view().id,
+          takenAt: this.#clock.wall(),
+        };
       default:
         return unreachable(outcome);
     }

@@ -24,6 +24,7 @@ import { ConfigError, emptyDirectoryProblem, openRpcProblem, ownLogProblem } fro
 import { withInterface } from '../config/options/endpoints.ts';
 import type { HostInterface } from '../config/host-interface.ts';
 import { idPrefixOf } from '../config/service-node.ts';
+import { loadLargeSnapshot } from './load-snapshot.ts';
 import { createCore } from './create-core.ts';
 import { createNodeDiscovery } from './node-discovery.ts';
 import { announced, NodeEndpoints } from './node-endpoints.ts';
@@ -201,6 +202,7 @@ export class LocalNode implements NodeRunner {
     const secured = await this.#openSecurity(storage, remembered, clock);
     const config = this.#config;
 
+    const loaded = await loadLargeSnapshot(storage.log);
     const sockets = await openSockets({
       config: () => this.#config,
       post: (input) => this.#loop?.post(input),
@@ -226,6 +228,8 @@ export class LocalNode implements NodeRunner {
       clock,
       random,
     });
+    if (loaded !== undefined) cluster.setLoadedSnapshot(loaded);
+    storage.log.releaseRecovered();
     const { handle, loop } = this.#run(cluster, clock, sockets);
     const management = config.doors.has('management') ? await this.#serveManagement(handle) : undefined;
     if (management !== undefined) listening.add('management', management, () => management.endpoint);

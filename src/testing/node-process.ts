@@ -23,6 +23,7 @@ import { ownTags } from '../node/own-tags.ts';
 import { type HookFunctions, ShardHookCalls } from '../node/shard-hook-calls.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import { type Network, PORTS, type Socket } from './network.ts';
+import { MemoryDrafts } from './memory-drafts.ts';
 import type { NodeData } from './node-data.ts';
 import type { ProcessClock } from './process-clock.ts';
 
@@ -77,6 +78,7 @@ export class NodeProcess implements NodeRunner {
   readonly loop: NodeLoop;
   readonly handle: LocalNodeHandle;
   readonly #config: NodeConfig;
+  readonly #drafts: MemoryDrafts = new MemoryDrafts();
   readonly #environment: ProcessEnvironment;
   readonly #socket: Socket;
 
@@ -131,11 +133,14 @@ export class NodeProcess implements NodeRunner {
     const { network, data } = this.#environment;
     switch (effect.kind) {
       case 'persist':
-      case 'saveSnapshot':
-      case 'installSnapshot':
       case 'identify':
       case 'resetLog':
         return this.loop.post(data.write(effect));
+      case 'saveSnapshot':
+      case 'installSnapshot':
+        return this.loop.post(data.write(this.#drafts.withBytes(effect)));
+      case 'snapshotPart':
+        return this.loop.post(this.#drafts.perform(effect));
       case 'stop':
         return this.end(effect.reason, effect.exitCode);
       // These effects are not needed, because idle streams do not time out and a restarted node is given its peers.

@@ -13,6 +13,7 @@ import type { StoreAnswer, StoreRequest } from '../../src/model/store-request.ts
 import type { RecoveredLog } from '../../src/model/log.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import { ClockWatch } from '../../src/io/system-clock.ts';
+import { MemoryDrafts } from '../../src/testing/memory-drafts.ts';
 import { StoreWatches } from '../../src/node/store-watches.ts';
 import type { Chance } from './chance.ts';
 import type { GossipStreams } from './gossip-streams.ts';
@@ -76,6 +77,7 @@ export class SimulatedProcess {
   readonly #chance: Chance;
   readonly #tags: ReadonlyMap<string, string>;
   readonly #links: SimulatedPeerLinks;
+  readonly #drafts: MemoryDrafts = new MemoryDrafts();
   readonly #inbox: ClusterInput[] = [];
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
   readonly #kvWaiting: Map<RequestId, (answer: KvAnswer) => void> = new Map();
@@ -391,11 +393,16 @@ export class SimulatedProcess {
         this.#links.send(effect.to, effect.endpoint, effect.bytes);
         return;
       case 'persist':
-      case 'saveSnapshot':
-      case 'installSnapshot':
       case 'identify':
       case 'resetLog':
         this.#store(effect);
+        return;
+      case 'saveSnapshot':
+      case 'installSnapshot':
+        this.#store(this.#drafts.withBytes(effect));
+        return;
+      case 'snapshotPart':
+        this.post(this.#drafts.perform(effect));
         return;
       case 'etcd':
         this.#host.etcd.perform(this, effect.request);

@@ -379,6 +379,8 @@ export class Simulation implements ProcessHost {
         ...DEFAULT_SNAPSHOT_POLICY,
         ...(snapshots && { ...snapshots, bytes: Number.POSITIVE_INFINITY }),
         ...(this.options.seed % 2 === 0 && { entries: 6, bytes: 1_048_576, trailing: 2 }),
+        // Some of them handle even small snapshots in parts.
+        ...(this.options.seed % 4 === 2 && { partBytes: 64 }),
         digests: 4,
       },
       // In every third cluster, most writes to the store take several turns.

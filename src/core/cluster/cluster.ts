@@ -28,6 +28,7 @@ import type { ServingEdition } from '../../model/shard-map.ts';
 import type { WatchId } from '../kv/messages.ts';
 import type { RaftStatusView } from '../raft/messages.ts';
 import type { ClusterConfig } from './config.ts';
+import { ImageDecoder } from './replica/image-stream.ts';
 import { ClusterContext } from './context.ts';
 import { warn } from './effects.ts';
 import { buildNodeStateInput, type NodeStateInput } from './health/node-state.ts';
@@ -41,6 +42,7 @@ export type { ForcedState, RecoveredState } from './replica/recovered-state.ts';
 export { exportStore, importStore } from './replica/imported-state.ts';
 export type { CreationRecord } from './replica/replicated-state.ts';
 export { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove } from './replica/token-floor.ts';
+export { ImageDecoder };
 export { findCreationRecord as creationIn } from './replica/replicated-state.ts';
 
 /**
@@ -68,6 +70,11 @@ export class Cluster {
     if (clusterId === undefined || this.#isLogMissing) return;
     this.#context.clusterIdentity.bind(clusterId);
     this.#context.ownMember.replica.clusterId = clusterId;
+  }
+
+  /** Supplies the decoded snapshot if the recovered one is large. It must be called before the first turn. */
+  setLoadedSnapshot(decoder: ImageDecoder): void {
+    this.#context.ownMember.replica.preloaded = decoder.result;
   }
 
   /**
@@ -272,6 +279,7 @@ export class Cluster {
       case 'snapshotRefused':
       case 'snapshotInstalled':
       case 'installRefused':
+      case 'snapshotPartDone':
       case 'identified':
       case 'logReset':
       case 'diskSpace':
@@ -382,6 +390,9 @@ export class Cluster {
             'the write succeeds. The leader will resend it; free disk space, or check the disk',
           effects,
         );
+        return;
+      case 'snapshotPartDone':
+        replica.snapshots.onPartDone(input.id, input.bytes, now, effects);
         return;
       case 'identified':
         clusterJoin.onIdentified(input.clusterId, now, effects);

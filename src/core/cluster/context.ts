@@ -30,7 +30,8 @@ export class ClusterContext {
   readonly config: ClusterConfig;
   readonly random: Random;
   /** The contents of the disk when the node started. */
-  readonly recovered: RecoveredLog;
+  /** The log that was found at startup. Once the log has been opened, only its outline is kept. */
+  recovered: RecoveredLog;
   /** The gossip protocol and its member list, which can include programs other than funknode. */
   readonly serf: Serf;
   /** Passes inputs to `serf`, and performs its effects. */

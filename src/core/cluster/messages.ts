@@ -4,7 +4,8 @@
 import type { EntryPoint } from '../../model/contained-failures.ts';
 import type { EtcdEffect, EtcdInput } from '../etcd-backend/messages.ts';
 import type { WatchId, WatchOutput } from '../kv/messages.ts';
-import type { AgreedCopy } from '../../model/backup.ts';
+import type { AgreedCopy, OpenParts } from '../../model/backup.ts';
+import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
 import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { JoinName } from '../../model/join-name.ts';
@@ -130,6 +131,8 @@ export type StorageInput =
   | { readonly kind: 'snapshotInstalled'; readonly meta: SnapshotMeta }
   /** There is not enough disk space for the snapshot from `installSnapshot`. Nothing has changed. */
   | { readonly kind: 'installRefused'; readonly reason: string }
+  /** A `snapshotPart` request has completed. `bytes` is empty unless it was a read. */
+  | { readonly kind: 'snapshotPartDone'; readonly id: RequestId; readonly bytes: Uint8Array }
   | { readonly kind: 'identified'; readonly clusterId: ClusterId }
   /** The old data has been quarantined, and an empty data directory with this data ID has been opened. */
   | { readonly kind: 'logReset'; readonly dataId: DataId }
@@ -175,7 +178,8 @@ export type ClusterRequest =
   /** Changes the cluster's timing. This request must be sent to the leader. */
   | { readonly kind: 'setTiming'; readonly change: TimingChange }
   /** Copies this node's replicated state, for a backup. */
-  | { readonly kind: 'copy' }
+  /** With `inParts`, a large image is returned as `parts` instead of `copy.image`. */
+  | { readonly kind: 'copy'; readonly inParts?: boolean }
   | { readonly kind: 'gossip'; readonly request: GossipRequest }
   /**
    * Stops the node gracefully by moving its shards to other nodes, giving up its vote, and leaving the gossip network.
@@ -208,9 +212,17 @@ export type ClusterEffect =
       readonly kind: 'saveSnapshot';
       readonly meta: SnapshotMeta;
       readonly bytes: Uint8Array;
+      /** If set, `bytes` is empty, and the snapshot has been written to this draft. */
+      readonly draft?: DraftName;
       readonly keepFrom: LogIndex;
     }
-  | { readonly kind: 'installSnapshot'; readonly meta: SnapshotMeta; readonly bytes: Uint8Array }
+  | {
+      readonly kind: 'installSnapshot';
+      readonly meta: SnapshotMeta;
+      readonly bytes: Uint8Array;
+      readonly draft?: DraftName;
+    }
+  | { readonly kind: 'snapshotPart'; readonly id: RequestId; readonly request: PartRequest }
   /** Records that this data directory belongs to the cluster. The result arrives as `identified`. */
   | { readonly kind: 'identify'; readonly clusterId: ClusterId }
   /**
@@ -250,7 +262,7 @@ export type ClusterEffect =
 export type ClusterOutcome =
   /** The request succeeded. For `join`, `count` is the number of addresses that responded. */
   | { readonly kind: 'done'; readonly count: number }
-  | { readonly kind: 'copy'; readonly copy: AgreedCopy }
+  | { readonly kind: 'copy'; readonly copy: AgreedCopy; readonly parts?: OpenParts }
   | { readonly kind: 'shardPlan'; readonly report: ShardPlanReport }
   /** The settings after the change. */
   | { readonly kind: 'shardSettings'; readonly settings: ShardSettings }

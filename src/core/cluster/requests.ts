@@ -1,5 +1,6 @@
 /** Dispatches each caller request to the component that handles it. Every request gets exactly one reply. */
 import { InvariantError, unreachable } from '../../base/assert.ts';
+import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type LogIndex, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
 import type { RaftOutcome } from '../raft/messages.ts';
@@ -23,6 +24,7 @@ import type { ClusterEffect, ClusterOutcome, ClusterRequest } from './messages.t
 import type { StateCopy } from './replica/snapshots.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
+const LOADING = 'this node is loading a snapshot: try again, or use another node';
 const NOTHING_TO_COPY =
   'this node has no cluster state to copy: it is a gossip-only node, or has not joined a cluster yet';
 /** The tags that other nodes use to identify and reach this node. Callers cannot change them. */
@@ -135,7 +137,7 @@ export class Requests {
         gracefulLeave.undrain(requestId, now, effects);
         return;
       case 'copy':
-        this.#copy(requestId, now, effects);
+        this.#copy(requestId, request.inParts === true, now, effects);
         return;
       case 'leave':
         gracefulLeave.leave(requestId, now, effects);
@@ -243,7 +245,7 @@ export class Requests {
     reply(requestId, toFailedOutcome(outcome), effects);
   }
 
-  #copy(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #copy(requestId: RequestId, inParts: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { self, replica, shardingDriver } = this.#context.ownMember;
     const { creation } = replica.state;
     const { leader, term } = replica.knownLeader(self, now);
@@ -253,22 +255,31 @@ export class Requests {
       refuse(NOTHING_TO_COPY, effects);
       return;
     }
-    const done = ({ meta, bytes: image }: StateCopy, out: ClusterEffect[]): void => {
+    if (replica.state.isLoading) {
+      refuse(LOADING, effects);
+      return;
+    }
+    const done = ({ meta, bytes }: StateCopy, out: ClusterEffect[]): void => {
       // A cluster restored from the copy needs at least one voter, even if this cluster has none because it stores its
       // log in etcd.
       const configuration = replica.hasVoters ? meta.configuration : { ...meta.configuration, voters: [self] };
       const stamp = {
         meta: { ...meta, configuration },
-        image,
+        image: bytes instanceof Uint8Array ? bytes : EMPTY_BYTES,
         term,
         ledBy: leader ?? '',
         uncertain: 0,
         mapVersion,
       } as const;
-      reply(requestId, { kind: 'copy', copy: { ...stamp, ...creation } }, out);
+      reply(
+        requestId,
+        { kind: 'copy', copy: { ...stamp, ...creation }, ...(!(bytes instanceof Uint8Array) && { parts: bytes }) },
+        out,
+      );
     };
-    const hasLeft = (out: ClusterEffect[]): void => refuse('this node has left the cluster', out);
-    if (!replica.snapshots.copy(now, effects, done, hasLeft)) refuse(NOTHING_TO_COPY, effects);
+    const hasLeft = (out: ClusterEffect[]): void =>
+      refuse(replica.state.isLoading ? LOADING : 'this node has left the cluster', out);
+    if (!replica.snapshots.copy(now, effects, done, hasLeft, inParts)) refuse(NOTHING_TO_COPY, effects);
   }
 
   #changeTags(

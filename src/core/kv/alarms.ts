@@ -1,5 +1,5 @@
 /** Stores the alarms that etcd clients have raised. The leader enforces them before a write enters the log. */
-import { ByteReader, type ByteWriter } from '../../base/bytes.ts';
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { Alarm, AlarmChange } from '../../model/alarm.ts';
 import { readAlarm, writeAlarm } from '../../wire/kv/alarm.ts';
 import { readList } from '../../wire/kv/auth-view.ts';
@@ -22,11 +22,9 @@ export function writeAlarmsPart(out: ByteWriter, alarms: readonly Alarm[]): void
   for (const alarm of alarms) writeAlarm(out, alarm);
 }
 
-/** Splits an image into its alarms and the remaining bytes. Throws `DecodeError` if the alarms are malformed. */
-export function readAlarmsPart(image: Uint8Array): { readonly alarms: readonly Alarm[]; readonly rest: Uint8Array } {
-  if (image[0] !== IMAGE_WITH_ALARMS) return { alarms: [], rest: image };
-  const reader = new ByteReader(image);
+/** Reads the alarms at the start of an image, if there are any. Throws `DecodeError` if they are malformed. */
+export function readAlarmsPart(reader: ByteReader): readonly Alarm[] {
+  if (reader.peek() !== IMAGE_WITH_ALARMS) return [];
   reader.u8();
-  const alarms = readList(reader, () => readAlarm(reader));
-  return { alarms, rest: image.subarray(reader.at) };
+  return readList(reader, () => readAlarm(reader));
 }

@@ -320,12 +320,11 @@ export class Auth {
   }
 }
 
-/** Splits an image into the auth state and the remaining bytes. Throws `DecodeError` if the auth state is malformed. */
-export function readAuthPart(image: Uint8Array): { readonly auth: Auth; readonly rest: Uint8Array } {
-  if (image[0] !== IMAGE_WITH_AUTH) return { auth: new Auth(), rest: image };
-  const reader = new ByteReader(image);
+/** Reads the auth state at the start of an image, if there is one. Throws `DecodeError` if it is malformed. */
+export function readAuthPart(reader: ByteReader): Auth {
+  if (reader.peek() !== IMAGE_WITH_AUTH) return new Auth();
   reader.u8();
-  return { auth: Auth.read(reader.section()), rest: image.subarray(reader.at) };
+  return Auth.read(new Uint8Array(reader.section()));
 }
 
 function sizeOf(change: AuthChange): number {

@@ -4,8 +4,9 @@
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
+import type { IncomingBytes } from '../../base/incoming-bytes.ts';
 import type { Steps } from '../../base/steps.ts';
-import type { KeyValue, KvReply, Revision } from '../../model/kv.ts';
+import { type KeyValue, type KvReply, type Lease, NO_LEASE, type Revision } from '../../model/kv.ts';
 import { readLimits, writeLimits } from '../../wire/kv/batch.ts';
 import { readLease, writeLease } from '../../wire/kv/lease.ts';
 import { readKeyValue, readReply, writeKeyValue, writeReply } from '../../wire/kv/reply.ts';
@@ -42,8 +43,20 @@ export interface ImageOptions {
   readonly timeMs: number;
   /** The retention state, which is set only for an extended image. */
   readonly retention: Retention | undefined;
-  /** The amount of work per step. Each key or event counts as one unit, plus one for each KiB of its value. */
-  readonly stepMax: number;
+}
+
+/** The state of a store at one point in time, which can be serialized any number of times until it is released. */
+export interface CapturedKv {
+  /**
+   * Serializes the state incrementally. `stepMax` is the amount of work per step. Each key, event or lease counts as
+   * one unit, plus one for each KiB of its key and value.
+   */
+  write(out: ByteWriter, stepMax: number): Steps<void>;
+  /** Returns the size that `write` produces. */
+  measure(stepMax: number): Steps<number>;
+  /** Returns the size of the versions that have been overwritten or deleted since the state was captured. */
+  supersededSince(): number;
+  release(): void;
 }
 
 /** The amount of work remaining in the current step. */
@@ -52,40 +65,80 @@ interface Budget {
 }
 
 /**
- * Serializes the state incrementally. The image reflects the state at the time of the first step. The store may change
- * between steps, and retains the data that the image needs until the last step.
+ * Captures the state without copying the keys. The store may change afterward, and retains the data that the image
+ * needs until it is released. `prefix` is written before the image.
  */
-export function* writeKvImage(
-  out: ByteWriter,
+export function captureKv(
+  prefix: Uint8Array,
   keys: Keyspace,
   sessions: Sessions,
-  { timeMs, retention, stepMax }: ImageOptions,
-): Steps<void> {
-  const { revision, compacted, eventsFrom } = keys;
-  // Serialize the sessions now, because they change with every request and have no history.
+  { timeMs, retention }: ImageOptions,
+): CapturedKv {
+  const { revision, compacted, eventsFrom, supersededBytes } = keys;
+  // Copy the sessions and leases now, because they have no history.
   const sessionBytes = encodeSessions(sessions);
+  const leases = keys.leases.all();
   const from = retention === undefined ? revision + 1 : Math.max(compacted, eventsFrom);
-  const release = keys.keepFrom(from);
-  try {
-    out.u8(retention === undefined ? PLAIN : EXTENDED);
-    out.varint(revision).varint(timeMs).u32(keys.sum).varint(keys.size);
-    if (retention !== undefined) writeExtension(out, keys, from, retention);
-    const write = retention === undefined ? writeKeyValue : writeKey;
+  const head = new ByteWriter().raw(prefix).u8(retention === undefined ? PLAIN : EXTENDED);
+  head.varint(revision).varint(timeMs).u32(keys.sum).varint(keys.size);
+  if (retention !== undefined) writeExtension(head, keys, from, retention);
+
+  function* write(out: ByteWriter, stepMax: number): Steps<void> {
+    out.raw(head.finish());
+    if (retention !== undefined) yield* writeLeases(out, leases, stepMax);
+    const writeOne = retention === undefined ? writeKeyValue : writeKey;
     yield* inSteps(EMPTY_BYTES, stepMax, (next, budget) =>
       keys.visitKeys(next, from - 1, budget, (kv) => {
-        budget.left -= kv.value.length >> KIBIBYTE_BITS;
-        write(out, kv);
+        budget.left -= kibibytesOf(kv);
+        writeOne(out, kv);
       }),
     );
     if (retention !== undefined) {
       out.u8(END);
-      yield* inSteps(from, stepMax, (next, budget) => writeEvents(out, keys, next, revision, budget));
+      yield* inSteps(0, stepMax, (skipped, budget) =>
+        keys.visitHistory({ from, last: revision, skipped }, budget, (kv, isDeletion) => {
+          budget.left -= kibibytesOf(kv);
+          if (isDeletion) out.u8(DELETION).blob(kv.key).varint(kv.modRevision);
+          else writeKey(out, kv);
+        }),
+      );
       out.u8(END);
     }
     out.raw(sessionBytes);
-  } finally {
-    release();
   }
+
+  function* measure(stepMax: number): Steps<number> {
+    const out = new ByteCounter();
+    for (const _step of write(out, stepMax)) {
+      out.settle();
+      yield;
+    }
+    return out.settle();
+  }
+
+  const supersededSince = (): number => keys.supersededBytes - supersededBytes;
+  return { write, measure, supersededSince, release: keys.keepFrom(from) };
+}
+
+/** A writer that only counts, and does not copy keys and values. */
+class ByteCounter extends ByteWriter {
+  #count = 0;
+
+  override raw(bytes: Uint8Array): this {
+    this.#count += bytes.length;
+    return this;
+  }
+
+  /** Discards the buffered bytes, and returns the total count. */
+  settle(): number {
+    this.#count += this.size;
+    this.discard(this.size);
+    return this.#count;
+  }
+}
+
+function kibibytesOf({ key, value }: KeyValue): number {
+  return (key.length + value.length) >> KIBIBYTE_BITS;
 }
 
 /**
@@ -96,20 +149,13 @@ function* inSteps<T>(first: T, stepMax: number, write: (next: T, budget: Budget)
   for (let next = write(first, { left: stepMax }); next !== undefined; next = write(next, { left: stepMax })) yield;
 }
 
-function writeEvents(
-  out: ByteWriter,
-  keys: Keyspace,
-  from: Revision,
-  last: Revision,
-  budget: Budget,
-): Revision | undefined {
-  const next = keys.visitEvents(from, budget, ({ revision, kind, view: kv }) => {
-    if (revision > last) return;
-    budget.left -= kv.value.length >> KIBIBYTE_BITS;
-    if (kind === 'put') writeKey(out, kv);
-    else out.u8(DELETION).blob(kv.key).varint(kv.modRevision);
-  });
-  return next <= last ? next : undefined;
+function* writeLeases(out: ByteWriter, leases: readonly Lease[], stepMax: number): Steps<void> {
+  for (const [at, { id, ttlSeconds, remainingMs }] of leases.entries()) {
+    writeLease(out.u8(LEASE), id);
+    out.varint(ttlSeconds).varint(remainingMs);
+    if ((at + 1) % stepMax === 0) yield;
+  }
+  out.u8(END);
 }
 
 function encodeSessions(sessions: Sessions): Uint8Array {
@@ -124,24 +170,32 @@ function encodeSessions(sessions: Sessions): Uint8Array {
   return out.finish();
 }
 
-/**
- * Decodes an image in steps, like {@link writeKvImage}. The result shares no memory with `bytes`. Throws
- * {@link DecodeError}.
- */
-export function* readKvImage(bytes: Uint8Array, stepMax: number): Steps<KvImage> {
-  const reader = new ByteReader(bytes);
+export interface ReadOptions {
+  /** The offset in the input at which the image ends. */
+  readonly end: number;
+  readonly stepMax: number;
+  /** If false, the keys and their history are parsed but not stored, so their checksum is not verified. */
+  readonly keepsKeys: boolean;
+}
+
+/** Decodes an image in steps. The result shares no memory with the input. Throws {@link DecodeError}. */
+export function* readKvImage(input: IncomingBytes, options: ReadOptions): Steps<KvImage> {
+  const { version, revision, timeMs, sum, count } = yield* input.read(readHead);
+  const { keys, retention } = yield* version === PLAIN
+    ? readKeys(input, revision, count, options)
+    : readHistory(input, revision, options);
+  if (options.keepsKeys && (keys.sum !== sum || keys.size !== count))
+    throw new DecodeError('the keys in the image do not match its checksum');
+  const left = options.end - input.at;
+  // Copy the bytes, because a cached reply would otherwise keep the whole image in memory.
+  const rest = new Uint8Array(yield* input.read((reader) => reader.raw(left)));
+  return { keys, timeMs, retention, ...readSessions(new ByteReader(rest)) };
+}
+
+function readHead(reader: ByteReader): Record<'version' | 'revision' | 'timeMs' | 'sum' | 'count', number> {
   const version = reader.u8();
   if (version !== PLAIN && version !== EXTENDED) throw new DecodeError(`unknown key-value image version ${version}`);
-  const revision = reader.varint();
-  const timeMs = reader.varint();
-  const sum = reader.u32();
-  const count = reader.varint();
-  const { keys, retention } = yield* version === PLAIN
-    ? readKeys(reader, { revision, count, stepMax })
-    : readHistory(reader, revision, stepMax);
-  if (keys.sum !== sum || keys.size !== count) throw new DecodeError('the keys in the image do not match its checksum');
-  // Copy the bytes, because a cached reply would otherwise keep the whole image in memory.
-  return { keys, timeMs, retention, ...readSessions(new ByteReader(new Uint8Array(bytes.subarray(reader.at)))) };
+  return { version, revision: reader.varint(), timeMs: reader.varint(), sum: reader.u32(), count: reader.varint() };
 }
 
 function readSessions(reader: ByteReader): Pick<KvImage, 'sessions' | 'trace'> {
@@ -174,15 +228,12 @@ class StepCounter {
 
 type History = Pick<KvImage, 'keys' | 'retention'>;
 
-function* readKeys(
-  reader: ByteReader,
-  { revision, count, stepMax }: { readonly revision: Revision; readonly count: number; readonly stepMax: number },
-): Steps<History> {
+function* readKeys(input: IncomingBytes, revision: Revision, count: number, options: ReadOptions): Steps<History> {
   const keys = new Keyspace(revision, revision, revision + 1);
-  const stepCounter = new StepCounter(stepMax);
+  const stepCounter = new StepCounter(options.stepMax);
   for (let i = 0; i < count; i++) {
-    const kv = readKeyValue(reader);
-    keys.load(kv);
+    const kv = input.tryRead(readKeyValue) ?? (yield* input.read(readKeyValue));
+    if (options.keepsKeys) keys.load(kv);
     if (stepCounter.isStepOver(kv.value.length)) yield;
   }
   return { keys, retention: new Retention() };
@@ -193,14 +244,11 @@ function writeExtension(out: ByteWriter, keys: Keyspace, from: Revision, { limit
   writeLimits(out, limits);
   out.varint(marks.length);
   for (const mark of marks) out.varint(mark.revision).varint(mark.timeMs).varint(mark.written);
-  for (const { id, ttlSeconds, remainingMs } of keys.leases.all()) {
-    writeLease(out.u8(LEASE), id);
-    out.varint(ttlSeconds).varint(remainingMs);
-  }
-  out.u8(END);
 }
 
-function* readHistory(reader: ByteReader, revision: Revision, stepMax: number): Steps<History> {
+function readExtension(
+  reader: ByteReader,
+): Record<'compacted' | 'from' | 'written', number> & { retention: Retention } {
   const [compacted, from, written] = [reader.varint(), reader.varint(), reader.varint()];
   const limits = readLimits(reader);
   const markCount = reader.varint();
@@ -208,31 +256,55 @@ function* readHistory(reader: ByteReader, revision: Revision, stepMax: number): 
   const marks: Mark[] = [];
   for (let i = 0; i < markCount; i++)
     marks.push({ revision: reader.varint(), timeMs: reader.varint(), written: reader.varint() });
+  return { compacted, from, written, retention: new Retention(limits, marks) };
+}
+
+function* readHistory(input: IncomingBytes, revision: Revision, { stepMax, keepsKeys }: ReadOptions): Steps<History> {
+  const { compacted, from, written, retention } = yield* input.read(readExtension);
   const keys = new Keyspace(revision, compacted, from);
-  for (let kind = reader.u8(); kind !== END; kind = reader.u8()) {
-    if (kind !== LEASE) throw new DecodeError(`unknown lease record type ${kind}`);
-    keys.leases.grant({ id: readLease(reader), ttlSeconds: reader.varint(), remainingMs: reader.varint() });
-  }
-  const stepCounter = new StepCounter(stepMax);
-  for (let kind = reader.u8(); kind !== END; kind = reader.u8()) {
-    const kv = readKey(reader, kind);
-    keys.load(kv);
-    if (stepCounter.isStepOver(kv.value.length)) yield;
-  }
+  yield* readList(input, stepMax, readLeaseRecord, (lease) => keys.leases.grant(lease));
+  yield* readList(input, stepMax, readKey, (kv) => keepsKeys && keys.load(kv));
   let last = from;
-  for (let kind = reader.u8(); kind !== END; kind = reader.u8()) {
-    const event =
-      kind === DELETION
-        ? { kind: 'delete' as const, key: reader.blob(), modRevision: reader.varint() }
-        : { kind: 'put' as const, ...readKey(reader, kind) };
+  yield* readList(input, stepMax, readEvent, (event) => {
     if (event.modRevision < last || event.modRevision > revision)
       throw new DecodeError('the history in the image is out of order');
     last = event.modRevision;
-    keys.replay(event);
-    if (stepCounter.isStepOver(event.kind === 'put' ? event.value.length : 0)) yield;
-  }
+    if (keepsKeys) keys.replay(event);
+  });
   keys.written = written;
-  return { keys, retention: new Retention(limits, marks) };
+  return { keys, retention };
+}
+
+/** Reads tagged records until the {@link END} tag. */
+function* readList<T extends object>(
+  input: IncomingBytes,
+  stepMax: number,
+  readRecord: (reader: ByteReader, kind: number) => T,
+  use: (record: T) => void,
+): Steps<void> {
+  const stepCounter = new StepCounter(stepMax);
+  const readNext = (reader: ByteReader): T | null => {
+    const kind = reader.u8();
+    return kind === END ? null : readRecord(reader, kind);
+  };
+  for (;;) {
+    const { at } = input;
+    const record = input.tryRead(readNext);
+    if (record === null) return;
+    if (record !== undefined) use(record);
+    if (record === undefined || stepCounter.isStepOver(input.at - at)) yield;
+  }
+}
+
+function readLeaseRecord(reader: ByteReader, kind: number): Lease {
+  if (kind !== LEASE) throw new DecodeError(`unknown lease record type ${kind}`);
+  return { id: readLease(reader), ttlSeconds: reader.varint(), remainingMs: reader.varint() };
+}
+
+function readEvent(reader: ByteReader, kind: number): Parameters<Keyspace['replay']>[0] {
+  if (kind === DELETION) return { kind: 'delete', key: reader.blob(), modRevision: reader.varint() };
+  const { key, value, createRevision, modRevision, version, lease = NO_LEASE } = readKey(reader, kind);
+  return { kind: 'put', key, value, createRevision, modRevision, version, lease };
 }
 
 function writeKey(out: ByteWriter, kv: KeyValue): void {

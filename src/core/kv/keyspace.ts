@@ -419,14 +419,35 @@ export class Keyspace {
       yield new StoredEvent(this.#records, events.at(n - events.shifted), compacted);
   }
 
+  /**
+   * Visits the events of the revisions `from` to `last` until the budget is spent, skipping the first `skipped` events.
+   * Returns the number of events to skip in the next call, or undefined at the end.
+   */
+  visitHistory(
+    { from, last, skipped }: { readonly from: Revision; readonly last: Revision; readonly skipped: number },
+    budget: { left: number },
+    visit: (view: KeyValue, isDeletion: boolean) => void,
+  ): number | undefined {
+    const first = this.#events.positionOf(from);
+    for (let at = first + skipped; at < this.#events.size; at++) {
+      const address = this.#events.at(at);
+      if (this.#records.modRevision(address) > last) break;
+      if (budget.left <= 0) return at - first;
+      budget.left -= 1;
+      visit(this.#records.view(address), this.#records.isDeletion(address));
+    }
+    return undefined;
+  }
+
   /** Replays a history event from an image. */
   replay(
     event:
       | ({ readonly kind: 'put' } & KeyValue)
       | ({ readonly kind: 'delete' } & Pick<KeyValue, 'key' | 'modRevision'>),
   ): void {
-    const record = event.kind === 'put' ? { lease: NO_LEASE, ...event } : { ...DELETION, ...event };
-    this.#write(this.#index.find(event.key), record);
+    const { key, modRevision } = event;
+    const { value, createRevision, version, lease = NO_LEASE } = event.kind === 'put' ? event : DELETION;
+    this.#write(this.#index.find(key), { key, value, createRevision, modRevision, version, lease });
   }
 
   /** Adds a key from an image, as produced by {@link visitKeys}. Returns false if the key already exists. */

@@ -19,6 +19,7 @@ import { assert, unreachable } from '../../base/assert.ts';
 import { ByteWriter } from '../../base/bytes.ts';
 import { inOneTurn, type Steps, unlimitedWork, type Work } from '../../base/steps.ts';
 import { DecodeError } from '../../base/errors.ts';
+import { IncomingBytes } from '../../base/incoming-bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { Alarm } from '../../model/alarm.ts';
 import type { AuthView } from '../../model/auth.ts';
@@ -31,7 +32,7 @@ import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { changeAlarms, readAlarmsPart, writeAlarmsPart } from './alarms.ts';
 import { Auth, readAuthPart } from './auth.ts';
-import { type KvImage, readKvImage, writeKvImage } from './image.ts';
+import { type CapturedKv, captureKv, type KvImage, readKvImage } from './image.ts';
 import { FIRST_REVISION, KEY_OVERHEAD_BYTES, Keyspace } from './keyspace.ts';
 import type { KvBatch, KvItem, KvReply, KvResult } from './messages.ts';
 import { NO_RESULT, ResultBudget, ResultLimits, SESSION_RESULT } from './result-budget.ts';
@@ -50,7 +51,7 @@ import {
   type Refused,
 } from './transaction.ts';
 
-export { KEY_OVERHEAD_BYTES, ResultLimits, Retention, SLICE_WORK };
+export { type CapturedKv, KEY_OVERHEAD_BYTES, ResultLimits, Retention, SLICE_WORK };
 export { buildStore, listContents, summarizeStore } from './store-contents.ts';
 
 /** A decoded image. */
@@ -65,11 +66,14 @@ export interface RestoredKv extends KvImage {
  */
 const STEP_MAX = 500;
 
-/** Reads an image in steps, for {@link Kv.replaceBy}. Throws {@link DecodeError}. */
-export function* readKv(bytes: Uint8Array): Steps<RestoredKv> {
-  const { alarms, rest: afterAlarms } = readAlarmsPart(bytes);
-  const { auth, rest } = readAuthPart(afterAlarms);
-  return { alarms, auth, ...(yield* readKvImage(rest, STEP_MAX)) };
+/**
+ * Reads an image that extends to offset `end` in steps, for {@link Kv.replaceBy}. With `keepsKeys` false, it only
+ * checks that the image is readable. Throws {@link DecodeError}.
+ */
+export function* readKv(input: IncomingBytes, end: number = input.size, keepsKeys = true): Steps<RestoredKv> {
+  const alarms = yield* input.read(readAlarmsPart);
+  const auth = yield* input.read(readAuthPart);
+  return { alarms, auth, ...(yield* readKvImage(input, { end, stepMax: STEP_MAX, keepsKeys })) };
 }
 
 /**
@@ -335,13 +339,30 @@ export class Kv {
 
   /**
    * Like `writeImage`, but works in steps of at most a few milliseconds. The store may change between steps, and the
-   * image reflects the state at the first one. See {@link ImageOptions} for `stepMax`.
+   * image reflects the state at the first one. See {@link CapturedKv} for `stepMax`.
    */
   *imageSteps(out: ByteWriter, stepMax: number = STEP_MAX): Steps<void> {
+    const captured = this.capture();
+    try {
+      yield* captured.write(out, stepMax);
+    } finally {
+      captured.release();
+    }
+  }
+
+  /** Captures the current state for an image. The result must be released. */
+  capture(): CapturedKv {
     const retention = this.#isExtended ? this.#retention : undefined;
-    writeAlarmsPart(out, this.#alarms);
-    if (this.#auth.isUsed) this.#auth.writePart(out);
-    yield* writeKvImage(out, this.#keys, this.#sessions, { timeMs: this.#timeMs, retention, stepMax });
+    const prefix = new ByteWriter();
+    writeAlarmsPart(prefix, this.#alarms);
+    if (this.#auth.isUsed) this.#auth.writePart(prefix);
+    return captureKv(prefix.finish(), this.#keys, this.#sessions, { timeMs: this.#timeMs, retention });
+  }
+
+  /** Discards the keys, to free their memory for an image that is about to replace the state. */
+  unloadKeys(): void {
+    const { revision } = this.#keys;
+    this.#keys = new Keyspace(revision, revision, revision + 1);
   }
 
   /** An estimate of the image size, used to preallocate memory. The actual image is at most slightly larger. */
@@ -351,7 +372,7 @@ export class Kv {
 
   /** Replaces the whole state. If it throws {@link DecodeError}, nothing has changed. */
   restore(bytes: Uint8Array): void {
-    this.replaceBy(inOneTurn(readKv(bytes)));
+    this.replaceBy(inOneTurn(readKv(new IncomingBytes(bytes))));
   }
 
   /**

@@ -158,7 +158,10 @@ export class Log {
     assert(meta.lastLog.index >= this.snapshotIndex, 'a snapshot must not be older than the previous one');
     this.#snapshot = meta;
     // Keep the entries that the snapshot does not cover, because a follower has no other way to get them.
-    const first = Math.min(firstIndex, this.snapshotIndex + 1);
+    this.dropBefore(Math.min(firstIndex, this.snapshotIndex + 1));
+  }
+
+  dropBefore(first: number): void {
     if (first <= this.firstIndex) return;
     const base = {
       term: present(this.termAt(first - 1), 'the new base must be within the log'),

@@ -42,6 +42,11 @@ export type RaftInput =
   | { readonly kind: 'applied'; readonly index: LogIndex }
   /** A snapshot up to `meta.lastLog` is durable on this node, so the entries before `firstIndex` can be dropped. */
   | { readonly kind: 'compacted'; readonly meta: SnapshotMeta; readonly firstIndex: LogIndex }
+  /**
+   * Drops the applied entries before `firstIndex` from memory. They stay on disk until the next snapshot, and a peer
+   * that needs them gets the current state instead.
+   */
+  | { readonly kind: 'trim'; readonly firstIndex: LogIndex }
   /** A complete and verified snapshot was received from the leader of `term`. */
   | { readonly kind: 'snapshotReceived'; readonly from: MemberId; readonly term: Term; readonly meta: SnapshotMeta }
   /** The snapshot from `installSnapshot` is durable. */

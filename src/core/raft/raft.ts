@@ -186,8 +186,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     );
     assert(commitIndex <= log.lastIndex, 'I-9: the commit index must be within the log');
     assert(
-      log.snapshotIndex <= emittedIndex && log.baseIndex <= log.snapshotIndex,
-      'I-9: there must be no gap between the snapshot and the log',
+      log.snapshotIndex <= emittedIndex && log.baseIndex <= Math.max(log.snapshotIndex, appliedIndex),
+      'I-9: there must be no gap between the state and the log',
     );
     assert(
       this.#state.config.batchesInFlightMax >= outbox.batchesInFlight,
@@ -271,6 +271,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
         return;
       case 'compacted':
         return onCompacted(state, input.meta, input.firstIndex);
+      case 'trim':
+        return state.log.dropBefore(Math.min(input.firstIndex, state.appliedIndex + 1));
       case 'snapshotReceived':
         return this.#withLeaderChangeCheck(() => onSnapshotReceived(state, input));
       case 'snapshotInstalled':

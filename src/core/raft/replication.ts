@@ -168,6 +168,6 @@ function sendAppend(state: RaftState, leadership: Leadership, peer: Progress, en
  */
 function needSnapshot(state: RaftState, peer: Progress): void {
   if (state.clock.healthyMs - peer.lastHeardAt > state.config.electionMs) return;
-  peer.becomeSnapshot(state.log.snapshotIndex, state.clock.now);
+  peer.becomeSnapshot(Math.max(state.log.snapshotIndex, state.log.baseIndex) as LogIndex, state.clock.now);
   state.effects.push({ kind: 'streamSnapshot', to: peer.id, minIndex: state.log.baseIndex });
 }

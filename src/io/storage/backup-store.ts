@@ -4,7 +4,7 @@
  */
 import { type Check, checkCall, kind, text } from '../../base/arguments.ts';
 import { randomBytes } from 'node:crypto';
-import { link, open, readFile, unlink } from 'node:fs/promises';
+import { link, open, unlink } from 'node:fs/promises';
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DecodeError, FunkError } from '../../base/errors.ts';
@@ -30,6 +30,8 @@ export class BackupExistsError extends FunkError {
   }
 }
 
+const READ_BYTES_MAX: number = 2 ** 30;
+
 const PIECES: Check = kind(
   'an iterable of byte chunks',
   (value) => typeof value === 'object' && value !== null && (Symbol.iterator in value || Symbol.asyncIterator in value),
@@ -41,7 +43,7 @@ const PIECES: Check = kind(
  */
 export async function verifyBackup(path: string): Promise<BackupFile> {
   checkCall({ path: text }, path);
-  const bytes = await attempt('reading', path, () => readFile(path));
+  const bytes = await attempt('reading', path, () => readLargeFile(path));
   const backup = decodeBackup(bytes);
   if (backup === 'newer') throw new BadBackupError(`${path} was written by a newer version of funknode`);
   if (backup instanceof FormatFault)
@@ -107,6 +109,22 @@ async function publish(draft: string, path: string): Promise<void> {
     await attempt('renaming', draft, () => renameAsync(draft, path));
   }
   await attempt('syncing', path, () => syncDirectory(dirname(path)));
+}
+
+/** Works like `readFile`, which rejects files of 2 GiB or more. */
+async function readLargeFile(path: string): Promise<Uint8Array> {
+  const file = await open(path);
+  try {
+    const { size } = await file.stat();
+    if (size <= READ_BYTES_MAX) return await file.readFile();
+    const bytes = new Uint8Array(size);
+    let at = 0;
+    for (let count = 1; count > 0 && at < size; at += count)
+      count = (await file.read(bytes.subarray(at, at + READ_BYTES_MAX))).bytesRead;
+    return bytes.subarray(0, at);
+  } finally {
+    await file.close();
+  }
 }
 
 async function attempt<T>(operation: string, path: string, work: () => Promise<T>): Promise<T> {

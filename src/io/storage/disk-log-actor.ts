@@ -33,6 +33,7 @@ type PersistRequest = Extract<LogRequest, { kind: 'persist' }>;
 
 interface Job {
   readonly request: SnapshotRequest;
+  readonly size: number;
   readonly slices: Generator<void>;
 }
 
@@ -69,6 +70,7 @@ export class LogActor {
       memberHash: opening.memberHash,
       segmentBytes: opening.segmentBytes,
       firstSegmentBytes: opening.firstSegmentBytes,
+      readsInParts: true,
     });
     host.reply({ kind: 'opened', recovered: this.#wal.recovered });
   }
@@ -171,6 +173,10 @@ export class LogActor {
         this.#queue.shift();
         this.#enqueueSave(head);
         return true;
+      case 'part':
+        this.#queue.shift();
+        this.#performPart(head);
+        return true;
       default:
         return this.#afterSaves(head);
     }
@@ -188,11 +194,16 @@ export class LogActor {
       this.#queue.push(closing);
       return true;
     }
-    const at = this.#queue.findIndex(({ kind }) => kind === 'saveSnapshot');
+    const at = this.#queue.findIndex(({ kind }) => kind === 'saveSnapshot' || kind === 'part');
     const save = at < 0 ? undefined : this.#queue.splice(at, 1)[0];
-    if (save?.kind !== 'saveSnapshot') return this.#advanceSaves();
-    this.#enqueueSave(save);
+    if (save?.kind === 'part') this.#performPart(save);
+    else if (save?.kind === 'saveSnapshot') this.#enqueueSave(save);
+    else return this.#advanceSaves();
     return true;
+  }
+
+  #performPart({ id, request }: Extract<LogRequest, { kind: 'part' }>): void {
+    this.#host.reply({ kind: 'part', id, bytes: this.#wal.snapshotPart(request) });
   }
 
   /** Handles requests that must wait until the pending snapshots have been written. */
@@ -200,9 +211,11 @@ export class LogActor {
     if (this.#advanceSaves()) return true;
     this.#queue.shift();
     switch (head.kind) {
-      case 'installSnapshot':
-        this.#install = { request: head, slices: this.#wal.installSnapshot(head.meta, head.bytes) };
+      case 'installSnapshot': {
+        const content = this.#wal.contentOf(head.bytes);
+        this.#install = { request: head, size: content.length, slices: this.#wal.installSnapshot(head.meta, content) };
         break;
+      }
       case 'identify':
         this.#identify(head.id, head.clusterId);
         break;
@@ -247,7 +260,12 @@ export class LogActor {
       this.#refuse(request.id, new StoreRefusedError(`${SNAPSHOTS_WAITING_MAX} snapshots are already queued`));
       return;
     }
-    this.#saves.push({ request, slices: this.#wal.saveSnapshot(request.meta, request.bytes, request.keepFrom) });
+    const content = this.#wal.contentOf(request.bytes);
+    this.#saves.push({
+      request,
+      size: content.length,
+      slices: this.#wal.saveSnapshot(request.meta, content, request.keepFrom),
+    });
   }
 
   #advanceSaves(): boolean {
@@ -261,17 +279,16 @@ export class LogActor {
   }
 
   /** Runs one slice of a job. Returns true once the job has succeeded or failed. */
-  #advance({ request, slices }: Job): boolean {
+  #advance({ request, size, slices }: Job): boolean {
     try {
       if (slices.next().done !== true) return false;
-      this.#host.reply({ kind: 'done', ids: [request.id], bytes: request.bytes.length, syncMs: undefined });
+      this.#host.reply({ kind: 'done', ids: [request.id], bytes: size, syncMs: undefined });
       this.#refusedBytes = undefined;
       this.#spaceBackoff.reset();
       return true;
     } catch (error) {
       if (!(error instanceof StoreRefusedError || error instanceof StorageFullError)) throw error;
-      if (error instanceof StorageFullError && request.kind === 'saveSnapshot')
-        this.#refusedBytes = request.bytes.length;
+      if (error instanceof StorageFullError && request.kind === 'saveSnapshot') this.#refusedBytes = size;
       this.#refuse(request.id, error);
       return true;
     }

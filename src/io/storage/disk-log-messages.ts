@@ -2,6 +2,7 @@
 import type { ClusterId } from '../../model/ids.ts';
 import type { RecoveredLog, SnapshotMeta } from '../../model/log.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
+import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
 import { errorStack } from '../../model/text/error-text.ts';
 import {
   DamagedLogError,
@@ -31,10 +32,16 @@ export type LogRequest =
       readonly kind: 'saveSnapshot';
       readonly id: number;
       readonly meta: SnapshotMeta;
-      readonly bytes: Uint8Array;
+      readonly bytes: Uint8Array | DraftName;
       readonly keepFrom: number;
     }
-  | { readonly kind: 'installSnapshot'; readonly id: number; readonly meta: SnapshotMeta; readonly bytes: Uint8Array }
+  | {
+      readonly kind: 'installSnapshot';
+      readonly id: number;
+      readonly meta: SnapshotMeta;
+      readonly bytes: Uint8Array | DraftName;
+    }
+  | { readonly kind: 'part'; readonly id: number; readonly request: PartRequest }
   | { readonly kind: 'identify'; readonly id: number; readonly clusterId: ClusterId }
   | { readonly kind: 'close'; readonly id: number };
 
@@ -52,6 +59,11 @@ export type LogReply =
    * space becomes available for a previously rejected snapshot.
    */
   | { readonly kind: 'room'; readonly room: DiskSpace }
+  /**
+   * A `part` request has completed. `bytes` are the bytes that were read or written. Written bytes are returned so that
+   * they are freed in the node's thread, which collects garbage far more often.
+   */
+  | { readonly kind: 'part'; readonly id: number; readonly bytes: Uint8Array }
   /** The request was rejected without changing anything, and the store keeps running. */
   | { readonly kind: 'refused'; readonly id: number; readonly failure: LogFailure }
   /** The store has failed, so this request and all others fail. */

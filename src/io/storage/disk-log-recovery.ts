@@ -25,6 +25,8 @@ export interface WalLocation {
   readonly clusterId: ClusterId | undefined;
   /** The first eight bytes of the SHA-256 hash of `id@data-id`. */
   readonly memberHash: Uint8Array;
+  /** Whether a large snapshot is only verified, and left on disk to be read in parts. */
+  readonly readsInParts?: boolean;
 }
 
 export interface SegmentName {
@@ -259,7 +261,10 @@ function finish(
     snapshot === undefined ? replay.retention : { ...replay.retention, snapshots: snapshot.usable };
   const log: RecoveredLog = {
     hardState: replay.hardState,
-    snapshot: snapshot === undefined ? undefined : { meta: snapshot.meta, bytes: snapshot.bytes },
+    snapshot:
+      snapshot === undefined
+        ? undefined
+        : { meta: snapshot.meta, bytes: snapshot.bytes, ...(snapshot.size !== undefined && { size: snapshot.size }) },
     entries,
     commitHint: replay.commitHint,
     tornTail: findTornTail(last, shape.tail, replay.hardState),

@@ -5,7 +5,9 @@
  * Every `DiskFailedError` is fatal, and the log must not be used afterward. After a failed sync, the durable state is
  * unknown, and a second sync would falsely report success.
  */
-import { assert } from '../../base/assert.ts';
+import { assert, present } from '../../base/assert.ts';
+import { EMPTY_BYTES } from '../../base/bytes.ts';
+import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
 import type { ClusterId, LogIndex, Term } from '../../model/ids.ts';
 import { NO_INDEX } from '../../model/ids.ts';
 import type { HardState, PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
@@ -23,7 +25,7 @@ import type { ReadSegment, RecoveredWal, SegmentName, WalLocation } from './disk
 import type { ScannedBatch } from './disk-log-scan.ts';
 import { SegmentFiles } from './disk-log-segments.ts';
 import { DiskLogIndex } from './disk-log-index.ts';
-import { listSnapshots, writeSnapshot } from './disk-snapshots.ts';
+import { listSnapshots, readSnapshotParts, SnapshotDraft, writeSnapshot } from './disk-snapshots.ts';
 
 /** The size of a snapshot file relative to its data, allowing for checksums. */
 const SNAPSHOT_FILE_RATIO: number = 17 / 16;
@@ -91,6 +93,9 @@ export class Wal {
   #logIndex: DiskLogIndex;
   /** Whether the last data batch is followed by another batch, which proves that it is durable. */
   #sealed: boolean;
+  /** The large snapshots that are being written. */
+  readonly #drafts: Map<DraftName, SnapshotDraft> = new Map();
+  #reading: Generator<Uint8Array, void> | undefined;
   #scratch: Uint8Array = new Uint8Array(64 * 1024);
 
   /** Recovers the log, makes it durable, and removes unneeded files. The directories must exist. */
@@ -197,10 +202,46 @@ export class Wal {
     return this.#writeRecord({ kind: 'seal' });
   }
 
+  /** Performs a request, and returns the bytes that it has read or written. */
+  snapshotPart(request: PartRequest): Uint8Array {
+    const { snapFolder } = this.#settings;
+    if (request.kind === 'read') {
+      if (request.offset === 0) {
+        this.#reading?.return();
+        this.#reading = readSnapshotParts(this.#disk, `${snapFolder}/${snapshotFileName(request.meta.lastLog)}`);
+      }
+      return present(this.#reading?.next().value ?? undefined, 'a snapshot must be read in order, and only once');
+    }
+    if (request.kind === 'discard' || request.offset === 0) {
+      this.#drafts.get(request.draft)?.discard();
+      this.#drafts.delete(request.draft);
+    }
+    if (request.kind === 'discard') return EMPTY_BYTES;
+    const { draft, meta, size, offset, bytes } = request;
+    if (offset === 0) {
+      if (!this.hasRoomForSnapshot(size)) this.#dropOlderSnapshot();
+      this.#drafts.set(draft, new SnapshotDraft(this.#disk, snapFolder, `${draft}.tmp`, meta, size));
+    }
+    present(this.#drafts.get(draft), 'a draft must start at offset 0').write(bytes);
+    return bytes;
+  }
+
+  /** Returns what to pass to `saveSnapshot` or `installSnapshot`, which take over a draft. */
+  contentOf(source: Uint8Array | DraftName): Uint8Array | SnapshotDraft {
+    if (typeof source !== 'string') return source;
+    const draft = present(this.#drafts.get(source), 'a draft must be written before it is used');
+    this.#drafts.delete(source);
+    return draft;
+  }
+
   /**
    * Writes a snapshot, durably records a reference to it, and then removes the files that it replaces (raft.md 10.2).
    */
-  *saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Generator<void> {
+  *saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array | SnapshotDraft, keepFrom: number): Generator<void> {
+    yield* discardingDraft(bytes, this.#save(meta, bytes, keepFrom));
+  }
+
+  *#save(meta: SnapshotMeta, bytes: Uint8Array | SnapshotDraft, keepFrom: number): Generator<void> {
     const { index } = meta.lastLog;
     const newest = this.#retention.snapshots[0];
     if (index >= this.#logIndex.next)
@@ -209,7 +250,7 @@ export class Wal {
       throw new StoreRefusedError(`the snapshot at index ${index} is older than the one at ${newest.lastLog.index}`);
     }
     const stateBytes = this.#stateBytes;
-    if (!this.hasRoomForSnapshot(bytes.length)) this.#dropOlderSnapshot();
+    if (bytes instanceof Uint8Array && !this.hasRoomForSnapshot(bytes.length)) this.#dropOlderSnapshot();
     let { snapshots } = this.#retention;
     if (newest?.lastLog.index !== index) {
       const written = yield* writeSnapshot(this.#disk, this.#settings.snapFolder, meta, bytes);
@@ -230,7 +271,11 @@ export class Wal {
    * Replaces the log with a received snapshot. The new segment's header is the commit point (raft.md 10.4). No other
    * write may run concurrently.
    */
-  *installSnapshot(meta: SnapshotMeta, bytes: Uint8Array): Generator<void> {
+  *installSnapshot(meta: SnapshotMeta, bytes: Uint8Array | SnapshotDraft): Generator<void> {
+    yield* discardingDraft(bytes, this.#install(meta, bytes));
+  }
+
+  *#install(meta: SnapshotMeta, bytes: Uint8Array | SnapshotDraft): Generator<void> {
     const { lastLog } = meta;
     const newest = this.#retention.snapshots[0];
     if (newest !== undefined && lastLog.index < newest.lastLog.index) {
@@ -258,6 +303,8 @@ export class Wal {
   /** Seals the log and closes the files. */
   close(): void {
     this.seal();
+    for (const draft of this.#drafts.values()) draft.discard();
+    this.#reading?.return();
     this.abandon();
   }
 
@@ -423,11 +470,20 @@ export class Wal {
   }
 }
 
+/** Runs a job, and then removes its draft if the job has not used it. */
+function* discardingDraft(content: Uint8Array | SnapshotDraft, job: Generator<void>): Generator<void> {
+  try {
+    yield* job;
+  } finally {
+    if (content instanceof SnapshotDraft) content.discard();
+  }
+}
+
 function sizeOfState({ snapshot, entries }: RecoveredLog): number {
   const since = snapshot?.meta.lastLog.index ?? NO_INDEX;
   return entries.reduce(
     (sum, { index, data }) => (index > since ? sum + data.length : sum),
-    snapshot?.bytes.length ?? 0,
+    snapshot?.size ?? snapshot?.bytes.length ?? 0,
   );
 }
 

@@ -8,7 +8,9 @@ import { workerSource } from '../worker-source.ts';
 import { assert, present } from '../../base/assert.ts';
 import { InFlightMap } from '../../base/in-flight-map.ts';
 import type { ClusterId } from '../../model/ids.ts';
-import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../../model/log.ts';
+import { compactBytes, EMPTY_BYTES } from '../../base/bytes.ts';
+import { outlineOf, type PersistBatch, type RecoveredLog, type SnapshotMeta } from '../../model/log.ts';
+import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
 import type { StorageStats } from '../../model/node-stats.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { LogStore } from '../../model/ports/log-store.ts';
@@ -35,7 +37,7 @@ export interface LogLink {
 }
 
 interface PendingRequest {
-  readonly resolve: () => void;
+  readonly resolve: (bytes?: Uint8Array) => void;
   readonly reject: (error: Error) => void;
 }
 
@@ -43,7 +45,7 @@ interface PendingRequest {
 const TRANSFER_BYTES_MIN: number = 1024 * 1024;
 
 export class DiskLog implements LogStore {
-  readonly recovered: RecoveredLog;
+  recovered: RecoveredLog;
   readonly #link: LogLink;
   readonly #stats: OwnStorageStats = emptyStorageStats();
   /** The pending requests by ID, oldest first. Their number is bounded by the core's limit on uncommitted entries. */
@@ -107,6 +109,10 @@ export class DiskLog implements LogStore {
     return this.#stats;
   }
 
+  releaseRecovered(): void {
+    this.recovered = outlineOf(this.recovered);
+  }
+
   onDiskSpace(listener: (diskSpace: DiskSpace) => void): void {
     this.#onDiskSpace = listener;
     if (this.#diskSpace !== 'enough') listener(this.#diskSpace);
@@ -126,7 +132,7 @@ export class DiskLog implements LogStore {
     assert(batch.batchSeq > this.#lastBatchSeq, 'batches must arrive in order');
     this.#lastBatchSeq = batch.batchSeq;
     const encoded = encodePersistBatch(batch, this.#payload);
-    return this.#ask(
+    return this.#ask<void>(
       (id) => ({ kind: 'persist', id, batch: encoded }),
       encoded.payload.buffer === this.#payload.buffer ? [] : [encoded.payload],
     );
@@ -136,17 +142,32 @@ export class DiskLog implements LogStore {
    * Saves a snapshot. Rejects with {@link StorageFullError} if there is no space for it, in which case the store keeps
    * running.
    */
-  async saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Promise<void> {
+  async saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array | DraftName, keepFrom: number): Promise<void> {
     const owned = ownedBytes(bytes);
-    await this.#ask((id) => ({ kind: 'saveSnapshot', id, meta, bytes: owned, keepFrom }), [owned]);
+    await this.#ask(
+      (id) => ({ kind: 'saveSnapshot', id, meta, bytes: owned, keepFrom }),
+      typeof owned === 'string' ? [] : [owned],
+    );
     this.#stats.snapshots += 1;
   }
 
   /** Installs a received snapshot. Batches that are submitted after this call wait until the snapshot is installed. */
-  async installSnapshot(meta: SnapshotMeta, bytes: Uint8Array): Promise<void> {
+  async installSnapshot(meta: SnapshotMeta, bytes: Uint8Array | DraftName): Promise<void> {
     const owned = ownedBytes(bytes);
-    await this.#ask((id) => ({ kind: 'installSnapshot', id, meta, bytes: owned }), [owned]);
+    await this.#ask(
+      (id) => ({ kind: 'installSnapshot', id, meta, bytes: owned }),
+      typeof owned === 'string' ? [] : [owned],
+    );
     this.#stats.snapshots += 1;
+  }
+
+  async snapshotPart(request: PartRequest): Promise<Uint8Array> {
+    if (request.kind !== 'write') return this.#ask((id) => ({ kind: 'part', id, request }), []);
+    // A received part is a view of a network buffer, which must not be transferred.
+    const bytes =
+      request.draft === 'own' && request.bytes.length > 0 ? compactBytes(request.bytes) : new Uint8Array(request.bytes);
+    await this.#ask((id) => ({ kind: 'part', id, request: { ...request, bytes } }), [bytes]);
+    return EMPTY_BYTES;
   }
 
   /** Completes all pending requests, seals the log, and stops the thread. */
@@ -169,7 +190,11 @@ export class DiskLog implements LogStore {
     }
   }
 
-  #ask(request: (id: number) => LogRequest, owned: readonly Uint8Array[]): Promise<void> {
+  /** Only a `part` request has a result. */
+  #ask<Result extends Uint8Array | void>(
+    request: (id: number) => LogRequest,
+    owned: readonly Uint8Array[],
+  ): Promise<Result> {
     return new Promise((resolve, reject) => {
       const refusal = this.#failure ?? (this.#closing === undefined ? undefined : new StoreClosedError());
       if (refusal !== undefined) {
@@ -177,7 +202,7 @@ export class DiskLog implements LogStore {
         return;
       }
       const message = request(this.#nextId++);
-      this.#waiting.set(message.id, { resolve, reject });
+      this.#waiting.set(message.id, { resolve: resolve as PendingRequest['resolve'], reject });
       this.#link.post(
         message,
         owned.map(({ buffer }) => buffer).filter((buffer) => buffer instanceof ArrayBuffer),
@@ -192,6 +217,9 @@ export class DiskLog implements LogStore {
       case 'done':
         if (reply.syncMs !== undefined) recordSync(this.#stats, { bytes: reply.bytes, syncMs: reply.syncMs });
         for (const id of reply.ids) this.#take(id).resolve();
+        return;
+      case 'part':
+        this.#take(reply.id).resolve(reply.bytes);
         return;
       case 'room':
         this.#diskSpace = reply.room;
@@ -261,7 +289,7 @@ function workerLink(opening: LogOpenOptions): LogLink {
  * Returns bytes that can be transferred to the log thread. A large snapshot is not copied, because that would block the
  * node. A small one is copied, because it may share its buffer with other data.
  */
-function ownedBytes(bytes: Uint8Array): Uint8Array {
+function ownedBytes(bytes: Uint8Array | DraftName): Uint8Array | DraftName {
   // Avoid `slice`, which shares the underlying memory when called on a Buffer.
-  return bytes.length < TRANSFER_BYTES_MIN ? new Uint8Array(bytes) : bytes;
+  return typeof bytes !== 'string' && bytes.length < TRANSFER_BYTES_MIN ? new Uint8Array(bytes) : bytes;
 }

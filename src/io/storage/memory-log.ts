@@ -3,6 +3,9 @@
  * gets a new data ID each time it starts.
  */
 import { randomBytes } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { EMPTY_BYTES } from '../../base/bytes.ts';
+import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
 import { memberId } from '../../model/ids.ts';
 import type { ClusterId, NodeId, DataId } from '../../model/ids.ts';
 import { EMPTY_RECOVERED_LOG } from '../../model/log.ts';
@@ -48,15 +51,25 @@ class MemoryLog implements LogStore {
     this.#stats.batches += 1;
   }
 
-  async saveSnapshot(_meta: SnapshotMeta, _bytes: Uint8Array, _keepFrom: number): Promise<void> {
+  async saveSnapshot(_meta: SnapshotMeta, _bytes: Uint8Array | DraftName, _keepFrom: number): Promise<void> {
     this.#throwIfClosed();
     this.#stats.snapshots += 1;
   }
 
-  async installSnapshot(_meta: SnapshotMeta, _bytes: Uint8Array): Promise<void> {
+  async installSnapshot(_meta: SnapshotMeta, _bytes: Uint8Array | DraftName): Promise<void> {
     this.#throwIfClosed();
     this.#stats.snapshots += 1;
   }
+
+  /** A node without a disk only writes parts, and never reads them back. */
+  async snapshotPart(_request: PartRequest): Promise<Uint8Array> {
+    this.#throwIfClosed();
+    // Completing at once would keep the node's thread busy for the whole snapshot.
+    await nextTurn();
+    return EMPTY_BYTES;
+  }
+
+  releaseRecovered(): void {}
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isClosed = true;

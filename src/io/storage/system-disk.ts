@@ -87,6 +87,9 @@ export class SystemDisk implements DiskPort {
   }
 }
 
+/** Node.js cannot read 2 GiB in one call. */
+const READ_BYTES_MAX: number = 2 ** 30;
+
 class SystemFile implements DiskFile {
   path: string;
   readonly #fd: number;
@@ -104,7 +107,8 @@ class SystemFile implements DiskFile {
     return attempt('reading', this.path, () => {
       let count = 0;
       while (count < into.length) {
-        const got = fs.readSync(this.#fd, into, count, into.length - count, at + count);
+        const rest = into.subarray(count, count + READ_BYTES_MAX);
+        const got = fs.readSync(this.#fd, rest, 0, rest.length, at + count);
         if (got === 0) break;
         count += got;
       }

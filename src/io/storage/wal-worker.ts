@@ -97,6 +97,7 @@ function now(): number {
 
 /** Returns the buffers to transfer with a reply, so that the recovered log is not copied. */
 function transferListFor(reply: LogReply): ArrayBuffer[] | undefined {
+  if (reply.kind === 'part' && reply.bytes.length > 0) return [reply.bytes.buffer as ArrayBuffer];
   if (reply.kind !== 'opened') return undefined;
   const buffers = new Set<ArrayBufferLike>(reply.recovered.entries.map(({ data }) => data.buffer));
   if (reply.recovered.snapshot !== undefined) buffers.add(reply.recovered.snapshot.bytes.buffer);

@@ -1,6 +1,7 @@
 import type { PersistBatch, RecoveredLog, SnapshotMeta } from '../log.ts';
 import type { ClusterId } from '../ids.ts';
 import type { DiskSpace } from '../disk-space.ts';
+import type { DraftName, PartRequest } from '../snapshot-parts.ts';
 
 /**
  * A voter's persistent log. Batches are written one at a time in `batchSeq` order, and each is completed by one
@@ -9,6 +10,8 @@ import type { DiskSpace } from '../disk-space.ts';
 export interface LogStore extends AsyncDisposable {
   /** The state found when the store was opened. */
   readonly recovered: RecoveredLog;
+  /** Reduces `recovered` to its outline, so that its entries can be freed. */
+  releaseRecovered(): void;
   /** The cluster that this directory belongs to, or undefined if it does not belong to one yet. */
   readonly clusterId: ClusterId | undefined;
   /**
@@ -31,12 +34,15 @@ export interface LogStore extends AsyncDisposable {
   persist(batch: PersistBatch): Promise<void>;
   /**
    * Writes a snapshot and a reference to it, and then deletes old snapshots and the entries before `keepFrom`. This
-   * method and `installSnapshot` take ownership of `bytes`, so the caller must not use that memory again.
+   * method and `installSnapshot` take ownership of `bytes`, so the caller must not use that memory again. A
+   * draft name stands for the snapshot that has been written to that draft.
    */
-  saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Promise<void>;
+  saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array | DraftName, keepFrom: number): Promise<void>;
   /**
    * Replaces the whole log with a snapshot received from a leader (raft.md 10.4). If this method or `saveSnapshot`
    * rejects with `StorageFullError`, nothing has changed.
    */
-  installSnapshot(meta: SnapshotMeta, bytes: Uint8Array): Promise<void>;
+  installSnapshot(meta: SnapshotMeta, bytes: Uint8Array | DraftName): Promise<void>;
+  /** Writes or reads part of a large snapshot. It takes ownership of written bytes, and returns those it has read. */
+  snapshotPart(request: PartRequest): Promise<Uint8Array>;
 }

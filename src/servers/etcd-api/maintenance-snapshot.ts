@@ -1,5 +1,6 @@
 /** Streams a backup for `etcdctl snapshot save`. `funknode restore` creates a new cluster from the file. */
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { StreamLimitError } from '../../api/management/errors.ts';
+import { pacedPieces } from '../../api/paced-backup.ts';
 import { encodePaddedBackup } from '../../wire/raft/backup-file.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { encodeMessage } from '../../wire/etcd/message-codec.ts';
@@ -12,31 +13,25 @@ import type { ServiceContext } from './service.ts';
  * call ends.
  */
 const STALLED_MS_MAX = 30_000;
-/**
- * The number of bytes to send before yielding to the event loop. Computing their checksums takes a few milliseconds.
- */
-const BYTES_PER_TURN: number = 1024 * 1024;
 
 export async function sendSnapshot({ handle, store, header }: ServiceContext, call: GrpcCall): Promise<void> {
   try {
     const revision = store.revision;
-    const { size, pieces } = encodePaddedBackup(await handle.backup());
+    const backup = await handle.backupInParts();
+    const { size, pieces } = encodePaddedBackup(backup);
     let remainingBytes = size;
-    let sinceTurn = 0;
-    for (const blob of pieces) {
+    for await (const blob of pacedPieces(backup, pieces)) {
       remainingBytes -= blob.length;
-      sinceTurn += blob.length;
       const response = { header: header.at(revision), remainingBytes, blob };
       if (!call.send(encodeMessage('etcdserverpb.SnapshotResponse', response))) await writable(call);
-      if (sinceTurn >= BYTES_PER_TURN) {
-        sinceTurn = 0;
-        await nextTurn();
-      }
       if (call.isOver) return;
     }
     call.end();
   } catch (error) {
-    endWithError(call, asEtcdError(error));
+    endWithError(
+      call,
+      error instanceof StreamLimitError ? new EtcdError('resourceExhausted', error.message) : asEtcdError(error),
+    );
   }
 }
 

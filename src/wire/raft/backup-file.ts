@@ -17,7 +17,7 @@ import { checkCall, fields, text } from '../../base/arguments.ts';
 import { createHash } from 'node:crypto';
 import { ByteReader, ByteWriter, equalBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { Backup } from '../../model/backup.ts';
+import type { Backup, BackupInParts } from '../../model/backup.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { LogIndex, NodeId, Term } from '../../model/ids.ts';
 import { FormatFault } from './format-fault.ts';
@@ -36,6 +36,8 @@ const PADDED_TO = 512;
 const HEADER_BYTES_MAX = 4096;
 const NAME_BYTES_MAX = 256;
 const SHA256_BYTES = 32;
+/** Node.js cannot hash 2 GiB in one call. */
+const HASHED_BYTES_MAX: number = 2 ** 30;
 
 export interface BackupFile extends Backup {
   /** The checksum at the end of the file, which identifies the backup. */
@@ -43,13 +45,13 @@ export interface BackupFile extends Backup {
 }
 
 /** Encodes a backup, and yields the file's contents in chunks of about 64 KiB. */
-export function encodeBackup(backup: Backup): Generator<Uint8Array, void> {
+export function encodeBackup(backup: Backup | BackupInParts): Generator<Uint8Array, void> {
   checkCall({ backup: fields({ meta: fields({}), takenBy: text }) }, backup);
   return encode(backup, framedHeader(MAGIC, VERSION, encodeHeader(backup)), 0);
 }
 
 /** Encodes a backup in the padded format for etcd clients, and returns its size and chunks. */
-export function encodePaddedBackup(backup: Backup): {
+export function encodePaddedBackup(backup: Backup | BackupInParts): {
   readonly size: number;
   readonly pieces: Generator<Uint8Array, void>;
 } {
@@ -60,7 +62,11 @@ export function encodePaddedBackup(backup: Backup): {
   return { size: content + padding + SHA256_BYTES, pieces: encode(backup, headerWith(padding), padding) };
 }
 
-function* encode({ meta, image }: Backup, header: Uint8Array, padding: number): Generator<Uint8Array, void> {
+function* encode(
+  { meta, image }: Backup | BackupInParts,
+  header: Uint8Array,
+  padding: number,
+): Generator<Uint8Array, void> {
   const hash = createHash('sha256');
   hash.update(header);
   yield header;
@@ -84,7 +90,7 @@ export function decodeBackup(file: Uint8Array): BackupFile | FormatFault | 'newe
     const end = file.length - SHA256_BYTES;
     if (end < reader.at) throw new DecodeError('unexpected end of file');
     const sha256 = file.slice(end);
-    if (!equalBytes(sha256, new Uint8Array(createHash('sha256').update(file.subarray(0, end)).digest())))
+    if (!equalBytes(sha256, hashOf(file.subarray(0, end))))
       throw new DecodeError('SHA-256 mismatch: the file is damaged or truncated');
     const start = reader.at;
     const snapshot = decodeSnapshotFile(file.subarray(start, Math.max(start, end - padding)));
@@ -96,7 +102,13 @@ export function decodeBackup(file: Uint8Array): BackupFile | FormatFault | 'newe
   }
 }
 
-function encodeHeader(backup: Backup): Uint8Array {
+function hashOf(bytes: Uint8Array): Uint8Array {
+  const hash = createHash('sha256');
+  for (let at = 0; at < bytes.length; at += HASHED_BYTES_MAX) hash.update(bytes.subarray(at, at + HASHED_BYTES_MAX));
+  return new Uint8Array(hash.digest());
+}
+
+function encodeHeader(backup: Omit<Backup, 'image'>): Uint8Array {
   return new ByteWriter(256)
     .text(backup.takenBy)
     .u64(backup.takenAt)

@@ -9,26 +9,27 @@
  *
  * The log refers to a snapshot by this SHA-256.
  */
-import { createHash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
-import { ByteReader, ByteWriter, equalBytes } from '../../base/bytes.ts';
+import { ByteReader, ByteWriter, concatBytes, EMPTY_BYTES, equalBytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isClusterId } from '../../model/ids.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { LogId, SnapshotMeta } from '../../model/log.ts';
+import { type ImageInParts, SNAPSHOT_BYTES_MAX } from '../../model/snapshot-parts.ts';
 import { decodeConfiguration, encodeConfiguration, readLogId, writeLogId } from './entry.ts';
 import { FormatFault } from './format-fault.ts';
 import { hex14 } from './segment.ts';
 
-/** The maximum size of a snapshot. See raft.md section 15. */
-const SNAPSHOT_BYTES_MAX: number = 1024 * 1024 * 1024;
 const BLOCK_BYTES = 64 * 1024;
 const MAGIC = 0x464e534e; // FNSN
 const VERSION = 1;
 const HEADER_BYTES_MAX = 64 * 1024;
 const BLOCK_HEAD_BYTES = 8;
 const FOOTER_BYTES = 16;
+/** Enough for the largest header, and for the largest block. */
+const WINDOW_BYTES: number = HEADER_BYTES_MAX + 16;
 const CLUSTER_ID_BYTES = 22;
 const SHA256_BYTES = 32;
 const NAME = /^([0-9a-f]{14})-([0-9a-f]{14})\.snap$/;
@@ -39,25 +40,71 @@ export interface SnapshotFile {
   readonly sha256: Uint8Array;
 }
 
-/** Encodes a snapshot file. Yields its contents in chunks of about 64 KiB, and returns its SHA-256. */
-export function* encodeSnapshotFile(meta: SnapshotMeta, bytes: Uint8Array): Generator<Uint8Array, Uint8Array> {
-  assert(bytes.length <= SNAPSHOT_BYTES_MAX, 'a snapshot must not exceed its size limit');
-  const hash = createHash('sha256');
-  const header = encodeHeader(meta);
-  hash.update(header);
-  yield header;
-  let blockCount = 0;
-  for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
-    const block = bytes.subarray(at, at + BLOCK_BYTES);
-    const piece = new ByteWriter(block.length + 8).u32(block.length).u32(crc32c(block)).raw(block).take();
-    blockCount += 1;
-    hash.update(piece);
-    yield piece;
+/** Encodes a snapshot file from content that arrives in parts of any size. */
+export class SnapshotEncoder {
+  readonly header: Uint8Array;
+  /** The file's SHA-256, which is available after {@link finish}. */
+  sha256: Uint8Array = EMPTY_BYTES;
+  readonly #size: number;
+  readonly #hash: Hash = createHash('sha256');
+  readonly #block: Uint8Array;
+  #filled = 0;
+  #taken = 0;
+
+  constructor(meta: SnapshotMeta, size: number) {
+    assert(size <= SNAPSHOT_BYTES_MAX, 'a snapshot must not exceed its size limit');
+    this.#size = size;
+    this.#block = new Uint8Array(BLOCK_HEAD_BYTES + Math.min(size, BLOCK_BYTES));
+    this.header = encodeHeader(meta);
+    this.#hash.update(this.header);
   }
-  const footer = new ByteWriter(64).u32(0).u32(blockCount).u64(bytes.length).finish();
-  const sha256 = new Uint8Array(hash.update(footer).digest());
-  yield new ByteWriter(64).raw(footer).raw(sha256).finish();
-  return sha256;
+
+  /** Yields the blocks that `bytes` completes. Each is valid only until the next one is requested. */
+  *push(bytes: Uint8Array): Generator<Uint8Array, void> {
+    assert(this.#taken + bytes.length <= this.#size, 'a snapshot must not exceed its announced size');
+    for (let at = 0; at < bytes.length; ) {
+      const part = bytes.subarray(at, at + BLOCK_BYTES - this.#filled);
+      this.#block.set(part, BLOCK_HEAD_BYTES + this.#filled);
+      at += part.length;
+      this.#filled += part.length;
+      this.#taken += part.length;
+      if (this.#filled < BLOCK_BYTES && this.#taken < this.#size) return;
+      const block = this.#block.subarray(0, BLOCK_HEAD_BYTES + this.#filled);
+      new ByteWriter(block).u32(this.#filled).u32(crc32c(block.subarray(BLOCK_HEAD_BYTES)));
+      this.#filled = 0;
+      this.#hash.update(block);
+      yield block;
+    }
+  }
+
+  /** Returns the end of the file. */
+  finish(): Uint8Array {
+    assert(this.#taken === this.#size, 'a snapshot must be complete before it is finished');
+    const footer = new ByteWriter(64)
+      .u32(0)
+      .u32(Math.ceil(this.#size / BLOCK_BYTES))
+      .u64(this.#size);
+    this.sha256 = new Uint8Array(this.#hash.update(footer.finish()).digest());
+    return footer.raw(this.sha256).finish();
+  }
+}
+
+/**
+ * Encodes a snapshot file. Yields its contents in chunks of about 64 KiB, and returns its SHA-256. After each part,
+ * it yields an empty chunk, so that the caller can pause.
+ */
+export function* encodeSnapshotFile(
+  meta: SnapshotMeta,
+  image: Uint8Array | ImageInParts,
+): Generator<Uint8Array, Uint8Array> {
+  const encoder = new SnapshotEncoder(meta, image.length);
+  yield encoder.header;
+  for (const part of image instanceof Uint8Array ? [image] : image.parts) {
+    for (const block of encoder.push(part)) yield block.slice();
+    if (!(image instanceof Uint8Array)) yield EMPTY_BYTES;
+  }
+  yield encoder.finish();
+  return encoder.sha256;
 }
 
 /** Returns the size of the file that {@link encodeSnapshotFile} produces for a snapshot of `bytes` bytes. */
@@ -68,27 +115,56 @@ export function snapshotFileSize(meta: SnapshotMeta, bytes: number): number {
 
 /** Decodes a snapshot file. All checksums are verified before any of the content is returned. */
 export function decodeSnapshotFile(file: Uint8Array): SnapshotFile | FormatFault {
-  const reader = new ByteReader(file);
+  const scan = scanSnapshotFile((at, count) => file.subarray(at, at + count), { verifiesHash: true });
+  const blocks: Uint8Array[] = [];
+  let next = scan.next();
+  for (; next.done !== true; next = scan.next()) blocks.push(next.value);
+  if (next.value instanceof FormatFault) return next.value;
+  return { meta: next.value.meta, bytes: concatBytes(blocks), sha256: next.value.sha256 };
+}
+
+/**
+ * Yields the content of a snapshot file block by block. `read` returns the bytes at an offset, or fewer at the end of
+ * the file. The content must not be used unless the result is valid.
+ */
+export function* scanSnapshotFile(
+  read: (at: number, count: number) => Uint8Array,
+  { verifiesHash }: { readonly verifiesHash: boolean },
+): Generator<Uint8Array, (Omit<SnapshotFile, 'bytes'> & { readonly size: number }) | FormatFault> {
+  const hash = verifiesHash ? createHash('sha256') : undefined;
+  let at = 0;
+  let window = read(0, WINDOW_BYTES);
+  let reader = new ByteReader(window);
+  const advance = (): void => {
+    hash?.update(window.subarray(0, reader.at));
+    at += reader.at;
+    window = read(at, WINDOW_BYTES);
+    reader = new ByteReader(window);
+  };
   try {
     const meta = readHeader(reader);
-    const blocks: Uint8Array[] = [];
+    let blocks = 0;
     let totalSize = 0;
-    for (let size = reader.u32(); size !== 0; size = reader.u32()) {
+    for (advance(); ; advance()) {
+      const size = reader.u32();
+      if (size === 0) break;
       if (size > BLOCK_BYTES) throw new DecodeError(`invalid block size: ${size} bytes`);
       const crc = reader.u32();
       const block = reader.raw(size);
       if (crc32c(block) !== crc) throw new DecodeError('block checksum mismatch');
-      blocks.push(block);
+      blocks += 1;
       totalSize += size;
+      yield block;
     }
-    if (reader.u32() !== blocks.length || reader.u64() !== totalSize)
+    if (reader.u32() !== blocks || reader.u64() !== totalSize)
       throw new DecodeError('the block count in the footer does not match');
-    const sha256 = new Uint8Array(createHash('sha256').update(file.subarray(0, reader.at)).digest());
-    if (!equalBytes(reader.raw(SHA256_BYTES), sha256)) throw new DecodeError('file SHA-256 mismatch');
+    advance();
+    const sha256 = new Uint8Array(reader.raw(SHA256_BYTES));
+    if (hash !== undefined && !equalBytes(sha256, hash.digest())) throw new DecodeError('file SHA-256 mismatch');
     reader.end();
-    return { meta, bytes: concatBlocks(blocks, totalSize), sha256 };
+    return { meta, size: totalSize, sha256 };
   } catch (error) {
-    if (error instanceof DecodeError) return new FormatFault(reader.at, error.message);
+    if (error instanceof DecodeError) return new FormatFault(at + reader.at, error.message);
     throw error;
   }
 }
@@ -143,14 +219,4 @@ function readHeader(reader: ByteReader): SnapshotMeta {
   const configurationIndex = header.varint() as LogIndex;
   header.end();
   return { clusterId, lastLog, configuration, configurationIndex };
-}
-
-function concatBlocks(blocks: readonly Uint8Array[], totalSize: number): Uint8Array {
-  const bytes = new Uint8Array(totalSize);
-  let at = 0;
-  for (const block of blocks) {
-    bytes.set(block, at);
-    at += block.length;
-  }
-  return bytes;
 }

@@ -91,7 +91,7 @@ describe('the disk thread', () => {
     await log.saveSnapshot(meta, pooled, 1);
     assert.equal(link.posted.length, 2);
     for (const { request, transfer } of link.posted) {
-      assert.ok('bytes' in request);
+      assert.ok('bytes' in request && typeof request.bytes !== 'string');
       assert.deepEqual(transfer, [request.bytes.buffer]);
       assert.notEqual(request.bytes.buffer, pooled.buffer);
       assert.deepEqual([...request.bytes], [...pooled]);

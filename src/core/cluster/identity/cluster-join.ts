@@ -16,6 +16,7 @@ import type { Yielded } from '../../../model/yielded-cluster.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { PeerResponse } from '../../../wire/peer/peer-message.ts';
 import { type StandaloneEtcdConfig, ownTiming } from '../config.ts';
+import { outlineOf } from '../../../model/log.ts';
 import type { ClusterContext } from '../context.ts';
 import { notify } from '../effects.ts';
 import { OwnMember } from '../own-member.ts';
@@ -232,6 +233,7 @@ export class ClusterJoin {
     const { config, ownMember, recovered } = this.#context;
     if (config.etcd === undefined) ownMember.replica.open(ownMember.self, recovered, now, effects);
     else if (config.kind !== 'non-member') this.#openShared(config.etcd, now, effects);
+    this.#context.recovered = outlineOf(recovered);
   }
 
   /**

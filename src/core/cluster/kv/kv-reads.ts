@@ -179,6 +179,12 @@ export class KvReads {
   }
 
   #serveNow(open: OpenRequest, now: MonotonicMs): void {
+    const { isLoading, appliedIndex } = this.#context.ownMember.replica.state;
+    if (isLoading && open.request.kind !== 'readAuth') {
+      this.#confirmed.push({ index: (appliedIndex + 1) as LogIndex, requests: [open] });
+      this.#dueAt = Math.min(this.#dueAt, localDeadline(open));
+      return;
+    }
     const { asker, request } = open;
     const { kv } = this.#context.ownMember.replica.state;
     const limits = this.#limits;

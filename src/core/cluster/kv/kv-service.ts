@@ -182,7 +182,8 @@ export class KvService {
   }
 
   #hash(revision: Revision): ForwardedResponse {
-    const { kv } = this.#context.ownMember.replica.state;
+    const { kv, isLoading } = this.#context.ownMember.replica.state;
+    if (isLoading) return refused('BUSY', 'this node is loading a snapshot');
     const hash = kv.hash(revision);
     if (typeof hash === 'string') return invalid(hash);
     return { kind: 'store', revision: kv.revision, result: { kind: 'hash', hash, compacted: kv.compacted } };

@@ -3,7 +3,7 @@
  * node receives them from the voter that it follows. Entries are applied in log order, in the step in which they
  * arrive. Only the key-value store may take longer (`store-backlog.ts`).
  */
-import { assert, unreachable } from '../../../base/assert.ts';
+import { assert, present, unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
@@ -23,7 +23,14 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Consensus, ConsensusEffect } from './consensus.ts';
 import { entriesAfterApplied, type FollowChoice, FollowClient, FollowServer } from './following.ts';
-import { type Applied, findCreationRecord, readImage, type ReadImage, ReplicatedState } from './replicated-state.ts';
+import {
+  type Applied,
+  findCreationRecord,
+  type OpenImage,
+  readImage,
+  type ReadImage,
+  ReplicatedState,
+} from './replicated-state.ts';
 import { Snapshots } from './snapshots.ts';
 import { ChecksumExchange } from './state-checksums.ts';
 import { type Continuation, StoreBacklog } from './store-backlog.ts';
@@ -64,6 +71,8 @@ export class Replica {
   yieldsTo: ClusterId | undefined;
   /** The reason that this node must stop, if any. */
   stopReason: string | undefined;
+  /** The decoded form of a large recovered snapshot, until the log is opened. */
+  preloaded: ReadImage | DecodeError | undefined;
   messagesSent = 0;
   messagesReceived = 0;
   messagesDropped = 0;
@@ -181,8 +190,10 @@ export class Replica {
     const { snapshot } = recovered;
     if (snapshot !== undefined && snapshot.meta.lastLog.index > this.state.appliedIndex) {
       this.snapshots.index = snapshot.meta.lastLog.index;
-      this.#replaceState(snapshot.meta, inOneTurn(readImage(snapshot.bytes)), now, effects);
+      const image = snapshot.size === undefined ? inOneTurn(readImage(snapshot.bytes)) : this.preloaded;
+      this.#replaceState(snapshot.meta, present(image, 'a large snapshot must be loaded first'), now, effects);
     }
+    this.preloaded = undefined;
     const { config, random, ownMember } = this.#context;
     ownMember.timing.adopt(
       now,
@@ -329,10 +340,10 @@ export class Replica {
 
   /** Called when the installation requested by `installSnapshot` is durable. */
   onSnapshotInstalled(meta: SnapshotMeta, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const image = this.snapshots.onInstalled(meta);
-    if (image === undefined) return;
-    if (meta.lastLog.index > this.state.appliedIndex) this.#replaceState(meta, image, now, effects);
-    this.step({ kind: 'snapshotInstalled', meta }, now, effects);
+    this.snapshots.onInstalled(meta, now, effects, (image, at, out) => {
+      if (meta.lastLog.index > this.state.appliedIndex) this.#replaceState(meta, image, at, out);
+      if (!this.state.isLoading) this.step({ kind: 'snapshotInstalled', meta }, at, out);
+    });
   }
 
   /** Records how much space is left for the log to grow. */
@@ -394,7 +405,7 @@ export class Replica {
         this.snapshots.send(effect.to, true, now, effects);
         return;
       case 'installSnapshot':
-        this.snapshots.install(effect.meta, effects);
+        this.snapshots.install(effect.meta, now, effects);
         return;
       case 'notify':
         ownMember.onRaftEvent(effect.event, now, effects);
@@ -496,7 +507,7 @@ export class Replica {
    * only from its own log, so that a late response cannot change state that the leader has already used for planning.
    */
   #isFollowAnswer(from: MemberId, now: MonotonicMs): boolean {
-    return !this.#hasLiveLeaderAt(now) && this.#client.onHeard(from, now);
+    return !this.state.isLoading && !this.#hasLiveLeaderAt(now) && this.#client.onHeard(from, now);
   }
 
   #onFollowEntries(
@@ -524,7 +535,7 @@ export class Replica {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    if (this.#hasLiveLeaderAt(now) || meta.lastLog.index <= this.state.appliedIndex) return;
+    if (this.state.isLoading || this.#hasLiveLeaderAt(now) || meta.lastLog.index <= this.state.appliedIndex) return;
     this.#replaceState(meta, image, now, effects);
     this.#client.pollNow(now);
   }
@@ -551,9 +562,21 @@ export class Replica {
    * image reflects the state at the time of the first step, when the backlog must be idle.
    */
   image(): { readonly meta: SnapshotMeta; readonly steps: Steps<Uint8Array> } | undefined {
-    if (this.clusterId === undefined || this.state.appliedIndex === NO_INDEX) return undefined;
+    const meta = this.#imageMeta();
+    return meta && { meta, steps: this.state.imageSteps(this.#shardImage()) };
+  }
+
+  /** Like {@link image}, but the result is serialized only as it is read. */
+  openImage(): { readonly meta: SnapshotMeta; readonly steps: Steps<OpenImage> } | undefined {
+    const meta = this.#imageMeta();
+    return meta && { meta, steps: this.state.openImage(this.#shardImage()) };
+  }
+
+  #imageMeta(): SnapshotMeta | undefined {
+    const { clusterId, state } = this;
+    if (clusterId === undefined || state.appliedIndex === NO_INDEX || state.isLoading) return undefined;
     assert(!this.backlog.isBusy, 'an image must not be taken while the store lags behind the applied index');
-    return { meta: this.state.metaFor(this.clusterId), steps: this.state.imageSteps(this.#shardImage()) };
+    return state.metaFor(clusterId);
   }
 }
 

@@ -7,8 +7,9 @@ import { assert } from '../../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
 import { crc32c } from '../../../base/crc32c.ts';
 import { DecodeError } from '../../../base/errors.ts';
+import { IncomingBytes } from '../../../base/incoming-bytes.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
-import { type EntryFacts, Kv, readKv, type RestoredKv, type WantedResults } from '../../kv/kv.ts';
+import { type CapturedKv, type EntryFacts, Kv, readKv, type RestoredKv, type WantedResults } from '../../kv/kv.ts';
 import { featureNumber } from '../../../model/features.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from '../../../model/ids.ts';
 import { isClusterId, isMemberId, isNodeId, memberId, nodeIdOf, NO_INDEX, NO_TERM } from '../../../model/ids.ts';
@@ -43,6 +44,11 @@ const SECTION_FEATURES = 11;
 const SECTION_PAUSES = 12;
 /** Present only if the `timing` feature is enabled. */
 const SECTION_TIMING = 13;
+/** The number of keys, or KiB of values, per step when serializing a whole image, and when only measuring one. */
+const WRITE_STEP_MAX = 500;
+const MEASURE_STEP_MAX = 16_384;
+/** An open image is outdated once this much data, and more than its own size, has been overwritten or deleted. */
+const OUTDATED_BYTES: number = 256 * 1024 * 1024;
 const SMALL_IMAGE_BYTES = 1_024 * 1_024;
 /**
  * The maximum number of removed members to remember, which is enough for one per machine. Beyond this limit, the oldest
@@ -76,6 +82,15 @@ export type Applied =
   /** A feature was enabled, so the log may contain entries that older versions cannot read. */
   | { readonly kind: 'feature' };
 
+/** An image that is serialized from the live store on demand. The store retains its data for as long as it is held. */
+export interface OpenImage {
+  readonly size: number;
+  write(out: ByteWriter, stepMax: number): Steps<void>;
+  isOutdated(): boolean;
+  /** Returns the function that releases the hold. The first hold must be taken in the turn that opened the image. */
+  hold(): () => void;
+}
+
 export class ReplicatedState {
   readonly kv: Kv = new Kv();
   #appliedIndex: LogIndex = NO_INDEX;
@@ -89,11 +104,23 @@ export class ReplicatedState {
   #timing: AppliedTiming | undefined;
   readonly #features: Set<number> = new Set();
   #highestFeature = 0;
+  #isLoading = false;
   /** The cached digest of everything except the key-value store. */
   #baseDigest: { readonly shardImage: Uint8Array; readonly digest: number } | undefined;
 
   get appliedIndex(): LogIndex {
     return this.#appliedIndex;
+  }
+
+  /** Whether the keys have been discarded for a snapshot that is being loaded. They must not be read until then. */
+  get isLoading(): boolean {
+    return this.#isLoading;
+  }
+
+  /** Frees the memory of the keys. No entry may be applied until {@link replaceBy} has been called. */
+  unloadKeys(): void {
+    this.#isLoading = true;
+    this.kv.unloadKeys();
   }
 
   get appliedTerm(): Term {
@@ -177,6 +204,7 @@ export class ReplicatedState {
    */
   apply(entry: Entry, wanted: WantedResults | 'deferred' = 'none'): Applied {
     assert(entry.index === this.#appliedIndex + 1, 'entries must be applied in order, without gaps');
+    assert(!this.#isLoading, 'entries must not be applied while a snapshot is being loaded');
     const result = this.#applyEntry(entry, wanted);
     this.#appliedIndex = entry.index;
     this.#appliedTerm = entry.term;
@@ -200,12 +228,27 @@ export class ReplicatedState {
     this.#writeSections(out);
     if (!this.kv.isUntouched) {
       const end = out.u8(SECTION_KV).beginSection();
-      yield* this.kv.imageSteps(out);
+      const kv = this.kv.capture();
+      yield* kv.write(out, WRITE_STEP_MAX);
+      kv.release();
       end();
     }
     // The buffer is larger than needed. A large buffer is returned without copying, because its unused part is never
     // written to and so does not consume physical memory.
     return out.size < SMALL_IMAGE_BYTES ? out.finish() : out.take();
+  }
+
+  /**
+   * Like `imageSteps`, but only measures the image, which is then serialized as it is read. The store must not be
+   * untouched.
+   */
+  *openImage(shardImage: Uint8Array): Steps<OpenImage> {
+    const head = new ByteWriter(shardImage.length + 1_024);
+    this.#writeBase(head, shardImage);
+    this.#writeSections(head);
+    const kv = this.kv.capture();
+    const kvSize = yield* kv.measure(MEASURE_STEP_MAX);
+    return toOpenImage(head.u8(SECTION_KV).u64(kvSize).take(), kv, kvSize);
   }
 
   /**
@@ -273,6 +316,7 @@ export class ReplicatedState {
     { creation, excluded, shardImage, kv, permit, pauses, timing, features }: ReadImage,
   ): Uint8Array {
     this.#baseDigest = undefined;
+    this.#isLoading = false;
     this.#permit = permit;
     this.#pauses = pauses;
     this.#timing = timing;
@@ -366,6 +410,22 @@ export class ReplicatedState {
   }
 }
 
+function toOpenImage(head: Uint8Array, kv: CapturedKv, kvSize: number): OpenImage {
+  let holds = 0;
+  return {
+    size: head.length + kvSize,
+    write: (out, stepMax) => kv.write(out.raw(head), stepMax),
+    isOutdated: () => kv.supersededSince() > Math.max(OUTDATED_BYTES, kvSize),
+    hold: () => {
+      holds += 1;
+      return () => {
+        holds -= 1;
+        if (holds === 0) kv.release();
+      };
+    },
+  };
+}
+
 const REPLACED_PREFIX = 'replaced.';
 
 /**
@@ -382,35 +442,32 @@ function replacedBy(member: MemberId): ClusterId | undefined {
   return isClusterId(clusterId) && replacedMember(clusterId) === member ? clusterId : undefined;
 }
 
-/** A decoded image. */
-export interface ReadImage extends Omit<ImageParts, 'kv'> {
-  readonly kv: RestoredKv | undefined;
-}
-
-/** Decodes an image in steps of at most a few milliseconds. The result shares no memory with `bytes`. */
-export function* readImage(bytes: Uint8Array): Steps<ReadImage | DecodeError> {
+/**
+ * Decodes an image in steps of at most a few milliseconds. The result shares no memory with the input. With `keepsKeys`
+ * false, it only checks that the image is readable.
+ */
+export function* readImage(bytes: Uint8Array | IncomingBytes, keepsKeys = true): Steps<ReadImage | DecodeError> {
   try {
-    const { kv, ...others } = decodeImage(bytes);
-    return { ...others, kv: kv && (yield* readKv(kv)) };
+    return yield* decodeImage(bytes instanceof IncomingBytes ? bytes : new IncomingBytes(bytes), keepsKeys);
   } catch (error) {
     if (error instanceof DecodeError) return error;
     throw error;
   }
 }
 
-interface ImageParts {
+/** A decoded image. */
+export interface ReadImage {
   readonly creation: CreationRecord | undefined;
   readonly excluded: readonly MemberId[];
   readonly shardImage: Uint8Array;
-  readonly kv: Uint8Array | undefined;
+  readonly kv: RestoredKv | undefined;
   readonly permit: RestartPermit | undefined;
   readonly pauses: readonly Pause[];
   readonly timing: AppliedTiming | undefined;
   readonly features: readonly number[];
 }
 
-function decodeImage(bytes: Uint8Array): ImageParts {
-  const reader = new ByteReader(bytes);
+function readBase(reader: ByteReader): Pick<ReadImage, 'creation' | 'excluded' | 'shardImage'> & { version: number } {
   const version = reader.u8();
   if (version !== IMAGE_PLAIN && version !== IMAGE_WITH_SECTIONS)
     throw new DecodeError(`unknown state image version ${version}`);
@@ -423,23 +480,30 @@ function decodeImage(bytes: Uint8Array): ImageParts {
     if (!isMemberId(member)) throw new DecodeError('a member id in a state image is malformed');
     excluded.push(member);
   }
-  const shardImage = reader.blob().slice();
-  let kv: Uint8Array | undefined;
+  return { version, creation, excluded, shardImage: new Uint8Array(reader.blob()) };
+}
+
+function* decodeImage(input: IncomingBytes, keepsKeys: boolean): Steps<ReadImage> {
+  const { version, creation, excluded, shardImage } = yield* input.read(readBase);
+  const readSection = (): Steps<Uint8Array> => input.read((reader) => reader.section());
+  let kv: RestoredKv | undefined;
   let permit: RestartPermit | undefined;
   let pauses: Pause[] = [];
   let timing: AppliedTiming | undefined;
   let features: number[] = [];
-  while (version === IMAGE_WITH_SECTIONS && reader.left > 0) {
-    const section = reader.u8();
-    if (section === SECTION_KV) kv = reader.section();
-    else if (section === SECTION_PERMIT) permit = readPermit(reader.section());
-    else if (section === SECTION_PAUSES) pauses = readPauses(reader.section());
-    else if (section === SECTION_TIMING) timing = readAppliedTiming(reader.section());
-    else if (section === SECTION_FEATURES) features = readFeatures(reader.section());
+  while (version === IMAGE_WITH_SECTIONS && input.at < input.size) {
+    const section = yield* input.read((reader) => reader.u8());
+    if (section === SECTION_KV) {
+      const size = yield* input.read((reader) => reader.u64());
+      kv = yield* readKv(input, input.at + size, keepsKeys);
+    } else if (section === SECTION_PERMIT) permit = readPermit(yield* readSection());
+    else if (section === SECTION_PAUSES) pauses = readPauses(yield* readSection());
+    else if (section === SECTION_TIMING) timing = readAppliedTiming(yield* readSection());
+    else if (section === SECTION_FEATURES) features = readFeatures(yield* readSection());
     // A section from another version cannot be skipped, because this replica's state would diverge from the others.
     else throw new DecodeError(`unknown section ${section} in a state image`);
   }
-  reader.end();
+  if (input.at < input.size) throw new DecodeError(`${input.size - input.at} bytes are left over`);
   return { creation, excluded, shardImage, kv, permit, pauses, timing, features };
 }
 
@@ -519,7 +583,7 @@ function readCreation(reader: ByteReader): CreationRecord | undefined {
  */
 export function findCreationRecord({ snapshot, entries }: RecoveredLog): CreationRecord | undefined {
   try {
-    if (snapshot !== undefined) return decodeImage(snapshot.bytes).creation;
+    if (snapshot !== undefined) return readBase(new ByteReader(snapshot.bytes)).creation;
     const second = entries[1];
     const command = second?.kind === 'command' ? decodeCommand(second.data) : undefined;
     return command?.kind === 'create' ? toCreationRecord(command) : undefined;

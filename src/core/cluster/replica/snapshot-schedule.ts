@@ -11,13 +11,15 @@ export interface SnapshotPolicy {
   readonly entries: number;
   /**
    * The total size of new entries that triggers an early snapshot, with up to 50% added at random. It also roughly
-   * limits the size of the entries retained before a snapshot.
+   * limits the size of the entries retained before a snapshot, and of the applied entries in memory.
    */
   readonly bytes: number;
   /** The number of entries retained before a snapshot, so that a slow peer can catch up without the snapshot. */
   readonly trailing: number;
   /** The number of entries between state digests. Defaults to 64. */
   readonly digests?: number;
+  /** The size of the parts in which large snapshots are handled. Defaults to 256 KiB. */
+  readonly partBytes?: number;
 }
 
 export const DEFAULT_SNAPSHOT_POLICY: SnapshotPolicy = { entries: 10_000, bytes: 32 * 1024 * 1024, trailing: 5_000 };
@@ -28,10 +30,13 @@ export const DEFAULT_SNAPSHOT_POLICY: SnapshotPolicy = { entries: 10_000, bytes:
  */
 const LARGE_STATE_BYTES: number = 160 * 1024 * 1024;
 /**
- * The maximum factor by which the interval grows. It is limited because the entries since the last snapshot are kept in
- * memory and replayed at startup.
+ * The maximum factor by which the interval grows. It is limited because the entries since the last snapshot are
+ * replayed at startup.
  */
-const INTERVAL_FACTOR_MAX = 4;
+const INTERVAL_FACTOR_MAX = 12;
+/** The entries that a snapshot's receiver needs are kept up to this multiple of `bytes`, or the state size. */
+const NEEDED_FACTOR_MIN = 4;
+const MARKS_MAX = 2_048;
 /**
  * The factor by which the byte threshold's jitter exceeds the entry threshold's. A 10% jitter would be too small,
  * because a busy cluster writes that much in less time than a snapshot takes.
@@ -75,14 +80,28 @@ export class SnapshotSchedule {
     this.#index = index;
   }
 
-  onEntry(index: LogIndex, bytes: number): void {
+  /** Returns true if the result of {@link firstInMemory} may have changed. */
+  onEntry(index: LogIndex, bytes: number): boolean {
     const marks = this.#marks;
     const bytesBefore = this.#bytesApplied;
     this.#bytesSince += bytes;
     this.#bytesApplied += bytes;
-    if (bytesBefore - (marks.at(-1)?.bytesBefore ?? 0) < this.#policy.bytes * MARK_FRACTION) return;
+    if (bytesBefore - (marks.at(-1)?.bytesBefore ?? 0) < this.#policy.bytes * MARK_FRACTION) return false;
     marks.push({ index, bytesBefore });
-    if (marks.length > 1 + INTERVAL_FACTOR_MAX / MARK_FRACTION) marks.shift();
+    if (marks.length > MARKS_MAX) marks.shift();
+    return true;
+  }
+
+  /** Returns the first entry to keep in memory. `needed` is the first one that the receiver of a snapshot needs. */
+  firstInMemory(needed: number, stateBytes: number): number {
+    const { bytes } = this.#policy;
+    const limit = this.#firstOfLast(Math.max(bytes * NEEDED_FACTOR_MIN, stateBytes));
+    return Math.max(limit, Math.min(needed, this.#firstOfLast(bytes)));
+  }
+
+  /** Returns the latest index from which the applied entries add up to `bytes`, or 0 if they are smaller. */
+  #firstOfLast(bytes: number): number {
+    return this.#marks.findLast(({ bytesBefore }) => this.#bytesApplied - bytesBefore >= bytes)?.index ?? 0;
   }
 
   /** Makes a snapshot due immediately, because the disk is nearly full. */
@@ -100,15 +119,13 @@ export class SnapshotSchedule {
   }
 
   /** Records that a snapshot at `applied` is being written. Returns the index of the first entry to retain. */
-  begin(applied: LogIndex, stateBytes: number): number {
+  begin(applied: LogIndex): number {
     const trailing = this.#isUrgent ? 0 : this.#policy.trailing;
     this.#isPending = true;
     this.#isUrgent = false;
     this.#bytesSince = 0;
     [this.#entryThreshold, this.#byteThreshold] = this.#randomThresholds();
-    const keptBytes = this.#policy.bytes * intervalFactor(stateBytes);
-    const enough = this.#marks.findLast(({ bytesBefore }) => this.#bytesApplied - bytesBefore >= keptBytes);
-    return Math.max(applied - trailing, enough?.index ?? Number.NEGATIVE_INFINITY);
+    return Math.max(applied - trailing, this.#firstOfLast(this.#policy.bytes) || Number.NEGATIVE_INFINITY);
   }
 
   /** Records that a snapshot was saved, either by this node or, if the log is shared, by another node. */

@@ -7,11 +7,14 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, MemberId, Term } from '../../../model/ids.ts';
 import type { SnapshotMeta } from '../../../model/log.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
+import { SNAPSHOT_BYTES_MAX } from '../../../model/snapshot-parts.ts';
+import type { ImageStream } from './image-stream.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 const RESEND_MS = 500;
 const NO_PROGRESS_MS = 10_000;
-const SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024;
+/** The pause before the next attempt to produce a chunk that was not ready. */
+const PRODUCE_MS = 2;
 /** The maximum number of concurrent transfers. Additional receivers are rejected, and retry automatically. */
 const OUTGOING_MAX = 16;
 
@@ -20,9 +23,10 @@ interface Outgoing {
   readonly forRaft: boolean;
   readonly term: Term;
   readonly meta: SnapshotMeta;
-  readonly bytes: Uint8Array;
+  /** A stream is closed when the transfer ends. */
+  readonly bytes: Uint8Array | ImageStream;
   offset: number;
-  sentAt: MonotonicMs;
+  sendAt: MonotonicMs;
   progressAt: MonotonicMs;
 }
 
@@ -40,16 +44,27 @@ export class SnapshotSender {
     return this.#outgoing.has(to);
   }
 
+  /** Returns true if a large snapshot is on its way to the member, for the same purpose and in the same term. */
+  isStreaming({ to, forRaft, term }: Pick<Outgoing, 'to' | 'forRaft' | 'term'>): boolean {
+    const outgoing = this.#outgoing.get(to);
+    return outgoing?.forRaft === forRaft && outgoing.term === term && !(outgoing.bytes instanceof Uint8Array);
+  }
+
   /** Returns false if there are too many transfers. */
   begin(
-    stream: { to: MemberId; forRaft: boolean; term: Term; meta: SnapshotMeta; bytes: Uint8Array },
+    stream: Pick<Outgoing, 'to' | 'forRaft' | 'term' | 'meta' | 'bytes'>,
     now: MonotonicMs,
     events: TransferEvent[],
   ): boolean {
-    if (!this.#outgoing.has(stream.to) && this.#outgoing.size >= OUTGOING_MAX) return false;
-    const outgoing: Outgoing = { ...stream, offset: 0, sentAt: now, progressAt: now };
+    const replaced = this.#outgoing.get(stream.to);
+    if (replaced !== undefined) close(replaced);
+    else if (this.#outgoing.size >= OUTGOING_MAX) {
+      close(stream);
+      return false;
+    }
+    const outgoing: Outgoing = { ...stream, offset: 0, sendAt: now, progressAt: now };
     this.#outgoing.set(stream.to, outgoing);
-    events.push({ kind: 'send', to: outgoing.to, message: currentChunk(outgoing) });
+    sendChunk(outgoing, now, events);
     return true;
   }
 
@@ -64,35 +79,32 @@ export class SnapshotSender {
     if (ack.offset === outgoing.offset) return; // Ignore a duplicate acknowledgement. The timer resends the chunk.
     outgoing.offset = ack.offset;
     outgoing.progressAt = now;
-    outgoing.sentAt = now;
-    events.push({ kind: 'send', to: outgoing.to, message: currentChunk(outgoing) });
+    sendChunk(outgoing, now, events);
   }
 
   tick(now: MonotonicMs, events: TransferEvent[]): void {
     for (const outgoing of this.#outgoing.values()) {
       if (now - outgoing.progressAt >= NO_PROGRESS_MS) this.#end(outgoing, false, events);
-      else if (now - outgoing.sentAt >= RESEND_MS) {
-        outgoing.sentAt = now;
-        events.push({ kind: 'send', to: outgoing.to, message: currentChunk(outgoing) });
-      }
+      else if (now >= outgoing.sendAt) sendChunk(outgoing, now, events);
     }
   }
 
   nextDeadline(): MonotonicMs {
     let next = Number.POSITIVE_INFINITY;
     for (const outgoing of this.#outgoing.values()) {
-      next = Math.min(next, outgoing.sentAt + RESEND_MS, outgoing.progressAt + NO_PROGRESS_MS);
+      next = Math.min(next, outgoing.sendAt, outgoing.progressAt + NO_PROGRESS_MS);
     }
     return next;
   }
 
   #end(outgoing: Outgoing, ok: boolean, events: TransferEvent[]): void {
     this.#outgoing.delete(outgoing.to);
+    close(outgoing);
     events.push({ kind: 'ended', to: outgoing.to, forRaft: outgoing.forRaft, ok });
   }
 }
 
-/** Reassembles one snapshot at a time. A newer snapshot, or one from another sender, replaces the current one. */
+/** Reassembles one small snapshot at a time. A newer snapshot, or one from another sender, replaces the current one. */
 export class SnapshotReceiver {
   #key = '';
   /**
@@ -104,8 +116,8 @@ export class SnapshotReceiver {
 
   /** Returns the offset to acknowledge (`wanted`) and, if this was the last chunk, the whole snapshot (`complete`). */
   onChunk(from: MemberId, chunk: SnapshotChunk): { wanted: number; complete: Uint8Array | undefined } {
-    if (chunk.size > SNAPSHOT_BYTES_MAX || chunk.bytes.length === 0) return { wanted: 0, complete: undefined };
-    const key = `${from} ${chunk.term} ${chunk.meta.lastLog.term} ${chunk.meta.lastLog.index} ${chunk.size}`;
+    if (!isPlausible(chunk)) return { wanted: 0, complete: undefined };
+    const key = transferKey(from, chunk);
     if (key !== this.#key) {
       // A transfer must start at offset 0 (P-42), so request that offset.
       if (chunk.offset !== 0) return { wanted: 0, complete: undefined };
@@ -126,14 +138,28 @@ export class SnapshotReceiver {
   }
 }
 
-function currentChunk(outgoing: Outgoing): PeerMessage {
-  return {
-    kind: 'snapshotChunk',
-    forRaft: outgoing.forRaft,
-    term: outgoing.term,
-    meta: outgoing.meta,
-    offset: outgoing.offset,
-    size: outgoing.bytes.length,
-    bytes: outgoing.bytes.subarray(outgoing.offset, outgoing.offset + CHUNK_BYTES),
-  };
+export function isPlausible({ size, bytes }: SnapshotChunk): boolean {
+  return size <= SNAPSHOT_BYTES_MAX && bytes.length > 0;
+}
+
+/** Identifies the transfer that a chunk belongs to. */
+export function transferKey(from: MemberId, { term, meta, size }: SnapshotChunk): string {
+  return `${from} ${term} ${meta.lastLog.term} ${meta.lastLog.index} ${size}`;
+}
+
+function sendChunk(outgoing: Outgoing, now: MonotonicMs, events: TransferEvent[]): void {
+  const { to, forRaft, term, meta, offset, bytes: image } = outgoing;
+  const bytes = image instanceof Uint8Array ? image.subarray(offset, offset + CHUNK_BYTES) : image.read(offset);
+  outgoing.sendAt = now + (bytes.length === 0 ? PRODUCE_MS : RESEND_MS);
+  if (bytes.length === 0) outgoing.progressAt = now;
+  else
+    events.push({
+      kind: 'send',
+      to,
+      message: { kind: 'snapshotChunk', forRaft, term, meta, offset, size: image.length, bytes },
+    });
+}
+
+function close({ bytes }: Pick<Outgoing, 'bytes'>): void {
+  if (!(bytes instanceof Uint8Array)) bytes.close();
 }

@@ -1,31 +1,52 @@
 /** Takes a replica's snapshots, and transfers them between members (raft.md 10). */
 import { present } from '../../../base/assert.ts';
+import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { inOneTurn } from '../../../base/steps.ts';
-import { type LogIndex, type MemberId, NO_INDEX, NO_TERM, type Term } from '../../../model/ids.ts';
+import { inOneTurn, type Steps } from '../../../base/steps.ts';
+import { type LogIndex, type MemberId, NO_INDEX, NO_TERM, type RequestId, type Term } from '../../../model/ids.ts';
 import type { SnapshotMeta } from '../../../model/log.ts';
+import { PART_BYTES, WHOLE_PARTS_MAX } from '../../../model/snapshot-parts.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import { ImageStream } from './image-stream.ts';
 import { LongWork } from './long-work.ts';
 import type { Replica } from './replica.ts';
-import { type ReadImage, readImage } from './replicated-state.ts';
+import { type OpenImage, type ReadImage, readImage } from './replicated-state.ts';
+import { SnapshotDrafts } from './snapshot-drafts.ts';
 import { DEFAULT_SNAPSHOT_POLICY, SnapshotSchedule } from './snapshot-schedule.ts';
-import { type SnapshotChunk, SnapshotReceiver, SnapshotSender, type TransferEvent } from './snapshot-transfer.ts';
+import {
+  isPlausible,
+  type SnapshotChunk,
+  SnapshotReceiver,
+  SnapshotSender,
+  type TransferEvent,
+} from './snapshot-transfer.ts';
 import type { Continuation } from './store-backlog.ts';
 import { unreadableSnapshot } from './unreadable-state.ts';
+
+/** After a large transfer, the entries that follow it are kept for as long as it took, and at least this long. */
+const CATCH_UP_MS = 5_000;
 
 /** An image of the replicated state, with its header. */
 export interface StateCopy {
   readonly meta: SnapshotMeta;
-  readonly bytes: Uint8Array;
+  readonly bytes: Uint8Array | ImageStream;
 }
 
 /** A snapshot from another member. */
-interface Received extends StateCopy {
-  readonly image: ReadImage;
+interface Received<Image = ReadImage> {
+  readonly meta: SnapshotMeta;
+  readonly size: number;
+  /** The whole snapshot, or undefined if it is in the `received` draft. */
+  readonly bytes: Uint8Array | undefined;
+  readonly image: Image;
+  /** False if the image has only been checked, and must be loaded from disk once it is installed. */
+  readonly hasKeys: boolean;
 }
+
+type Installed = (image: ReadImage | DecodeError, now: MonotonicMs, effects: ClusterEffect[]) => void;
 
 interface Receiver {
   readonly to: MemberId;
@@ -39,6 +60,12 @@ export class Snapshots {
   readonly #schedule: SnapshotSchedule;
   readonly #sender: SnapshotSender = new SnapshotSender();
   readonly #receiver: SnapshotReceiver = new SnapshotReceiver();
+  readonly #drafts: SnapshotDrafts;
+  readonly #partBytes: number;
+  /** For each member that is catching up from a snapshot, the first entry that it needs. */
+  readonly #needed: Map<MemberId, { readonly index: number; readonly since: MonotonicMs; until: MonotonicMs }> =
+    new Map();
+  #isTrimDue = false;
   /** The images that are being serialized or decoded. */
   readonly #work: LongWork = new LongWork();
   /** The members that are waiting for an image that is still being serialized. */
@@ -61,6 +88,8 @@ export class Snapshots {
     this.#context = context;
     this.#replica = replica;
     this.#schedule = new SnapshotSchedule(context.config.snapshots ?? DEFAULT_SNAPSHOT_POLICY, context.random);
+    this.#drafts = new SnapshotDrafts(context);
+    this.#partBytes = context.config.snapshots?.partBytes ?? PART_BYTES;
   }
 
   /** The index of the latest snapshot on disk or in etcd. */
@@ -73,7 +102,7 @@ export class Snapshots {
   }
 
   nextDeadline(): MonotonicMs {
-    return Math.min(this.#sender.nextDeadline(), this.#work.nextDeadline());
+    return Math.min(this.#sender.nextDeadline(), this.#work.nextDeadline(), this.#drafts.nextDeadline());
   }
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -81,24 +110,60 @@ export class Snapshots {
     this.#sender.tick(now, events);
     this.#perform(events, now, effects);
     this.#work.tick(now, effects);
+    this.#drafts.tick(now, effects);
   }
 
   /** Abandons pending work after this node has left the cluster. */
   end(effects: ClusterEffect[]): void {
     this.#work.end(effects);
     this.#replica.backlog.end(effects);
+    this.#drafts.end();
+  }
+
+  onPartDone(id: RequestId, bytes: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#drafts.onPartDone(id, bytes, now, effects);
+  }
+
+  #isLarge(bytes: number): boolean {
+    return bytes > WHOLE_PARTS_MAX * this.#partBytes;
+  }
+
+  /** Starts an image of the current state. If it is large and `inParts` is set, it is only opened, not serialized. */
+  #image(inParts: boolean): { readonly meta: SnapshotMeta; readonly steps: Steps<Uint8Array | OpenImage> } | undefined {
+    const { kv } = this.#replica.state;
+    return inParts && !kv.isUntouched && this.#isLarge(kv.imageBytes)
+      ? this.#replica.openImage()
+      : this.#replica.image();
+  }
+
+  #bytesOf(image: Uint8Array | OpenImage): StateCopy['bytes'] {
+    return image instanceof Uint8Array ? image : new ImageStream(image, this.#partBytes);
   }
 
   // Taking snapshots
 
   onEntry(index: LogIndex, bytes: number): void {
-    this.#schedule.onEntry(index, bytes);
+    if (this.#schedule.onEntry(index, bytes)) this.#isTrimDue = true;
   }
 
   /** Called when all committed entries up to and including `index` have been applied. */
   onApplied(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#committedIndex = index;
     this.#takeIfDue(now, effects);
+    if (!this.#isTrimDue || !this.#replica.hasVoters) return;
+    this.#isTrimDue = false;
+    const firstIndex = this.#schedule.firstInMemory(this.#firstNeeded(now), this.#replica.state.kv.imageBytes);
+    this.#replica.step({ kind: 'trim', firstIndex: firstIndex as LogIndex }, now, effects);
+  }
+
+  /** Returns the first entry that members need after the snapshot that they are receiving or loading. */
+  #firstNeeded(now: MonotonicMs): number {
+    let first = this.#replica.raft?.compactFloor ?? Number.POSITIVE_INFINITY;
+    for (const [member, { index, until }] of this.#needed) {
+      if (now < until || this.isSendingTo(member)) first = Math.min(first, index);
+      else this.#needed.delete(member);
+    }
+    return first;
   }
 
   /** Takes a snapshot early because the disk is nearly full, so that the log can release as much space as possible. */
@@ -131,41 +196,72 @@ export class Snapshots {
     )
       return;
     if (backlog.isBusy) return backlog.whenIdle(this.#takeWhenIdle);
-    const image = this.#replica.image();
+    const image = this.#image(sharedLog === undefined);
     if (image === undefined) return;
     const { meta, steps } = image;
-    const keepFrom = this.#schedule.begin(appliedIndex, state.kv.imageBytes);
-    this.#work.begin(steps, now, effects, (bytes, at, out) => this.#save({ meta, bytes }, keepFrom, at, out));
+    const keepFrom = this.#schedule.begin(appliedIndex);
+    this.#work.begin(steps, now, effects, (result, at, out) => {
+      const bytes = this.#bytesOf(result);
+      if (bytes instanceof Uint8Array) this.#save(meta, bytes, keepFrom, at, out);
+      else if (this.#isInstalling) {
+        bytes.close();
+        this.onRefused();
+      } else
+        this.#drafts.writeOwn(meta, bytes, out, (_none, then, last) =>
+          this.#save(meta, undefined, keepFrom, then, last),
+        );
+    });
   }
 
-  #save(copy: StateCopy, keepFrom: number, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { raft, sharedLog } = this.#replica;
+  /** `bytes` is undefined if the snapshot is in the `own` draft. */
+  #save(
+    meta: SnapshotMeta,
+    bytes: Uint8Array | undefined,
+    keepFrom: number,
+    now: MonotonicMs,
+    effects: ClusterEffect[],
+  ): void {
+    const { sharedLog } = this.#replica;
     // Another snapshot may have superseded this one while it was being serialized.
-    const isLate = this.#isInstalling || copy.meta.lastLog.index < this.index || sharedLog?.takesImage === false;
-    if (isLate) this.onRefused();
-    else if (sharedLog !== undefined) sharedLog.keepImage(copy.meta, copy.bytes, now);
+    const isLate = this.#isInstalling || meta.lastLog.index < this.index || sharedLog?.takesImage === false;
+    if (isLate) {
+      if (bytes === undefined) this.#drafts.discardOwn(effects);
+      this.onRefused();
+    } else if (sharedLog !== undefined && bytes !== undefined) sharedLog.keepImage(meta, bytes, now);
     else {
-      // Members that are receiving a snapshot still need the entries that follow it.
-      const floor = raft?.compactFloor ?? Number.POSITIVE_INFINITY;
-      effects.push({ kind: 'saveSnapshot', ...copy, keepFrom: Math.max(1, Math.min(floor, keepFrom)) as LogIndex });
+      const content = bytes === undefined ? { bytes: EMPTY_BYTES, draft: 'own' as const } : { bytes };
+      const first = Math.max(1, Math.min(this.#firstNeeded(now), keepFrom)) as LogIndex;
+      effects.push({ kind: 'saveSnapshot', meta, ...content, keepFrom: first });
     }
   }
 
-  /** Copies the state for a backup. Returns false if this node has no replicated state. */
+  /**
+   * Copies the state for a backup. Returns false if this node has no replicated state. With `inParts`, a large copy is
+   * a stream, which the caller must close.
+   */
   copy(
     now: MonotonicMs,
     effects: ClusterEffect[],
     done: (copy: StateCopy, effects: ClusterEffect[]) => void,
     onAbandoned: (effects: ClusterEffect[]) => void,
+    inParts = false,
   ): boolean {
     if (this.#replica.backlog.isBusy) {
-      this.#replica.backlog.whenIdle((at, out) => this.copy(at, out, done, onAbandoned), onAbandoned);
+      this.#replica.backlog.whenIdle((at, out) => {
+        if (!this.copy(at, out, done, onAbandoned, inParts)) onAbandoned(out);
+      }, onAbandoned);
       return true;
     }
-    const image = this.#replica.image();
+    const image = this.#image(inParts);
     if (image === undefined) return false;
     const { meta, steps } = image;
-    this.#work.begin(steps, now, effects, (bytes, _at, out) => done({ meta, bytes }, out), onAbandoned);
+    this.#work.begin(
+      steps,
+      now,
+      effects,
+      (result, _at, out) => done({ meta, bytes: this.#bytesOf(result) }, out),
+      onAbandoned,
+    );
     return true;
   }
 
@@ -181,6 +277,11 @@ export class Snapshots {
    */
   send(to: MemberId, forRaft: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const receiver = { to, forRaft, term: this.#replica.raft?.term ?? NO_TERM };
+    // Raft asks again if a transfer takes a minute, which must not restart it.
+    if (this.#sender.isStreaming(receiver)) return;
+    const { raft, state } = this.#replica;
+    if (forRaft && raft !== undefined && this.#isLarge(state.kv.imageBytes))
+      this.#needed.set(to, { index: raft.compactFloor, since: now, until: now });
     // The image being prepared can be reused if it is at least as recent as the latest snapshot, because the log still
     // has all subsequent entries.
     if (this.#preparing !== undefined && this.#preparing.index >= this.index) {
@@ -192,7 +293,7 @@ export class Snapshots {
       this.#replica.backlog.whenIdle(this.#sendPostponed);
       return;
     }
-    const image = this.#replica.image();
+    const image = this.#image(true);
     if (image === undefined) {
       this.#refuse(receiver, now, effects);
       return;
@@ -200,9 +301,11 @@ export class Snapshots {
     const { meta, steps } = image;
     const preparing = { index: meta.lastLog.index, receivers: new Map([[to, receiver]]) };
     this.#preparing = preparing;
-    this.#work.begin(steps, now, effects, (bytes, at, out) => {
+    this.#work.begin(steps, now, effects, (result, at, out) => {
       if (this.#preparing === preparing) this.#preparing = undefined;
-      for (const each of preparing.receivers.values()) this.#sendTo(each, { meta, bytes }, at, out);
+      // Open all streams first, because the image is released when its last stream is closed.
+      const copies = [...preparing.receivers.values()].map((each) => ({ each, bytes: this.#bytesOf(result) }));
+      for (const { each, bytes } of copies) this.#sendTo(each, { meta, bytes }, at, out);
     });
   }
 
@@ -236,8 +339,11 @@ export class Snapshots {
   #perform(events: readonly TransferEvent[], now: MonotonicMs, effects: ClusterEffect[]): void {
     for (const event of events) {
       if (event.kind === 'send') this.#context.router.send(event.to, event.message, effects);
-      else if (event.forRaft)
+      else if (event.forRaft) {
+        const needed = this.#needed.get(event.to);
+        if (needed !== undefined && event.ok) needed.until = now + Math.max(CATCH_UP_MS, now - needed.since);
         this.#replica.step({ kind: 'snapshotStatus', peer: event.to, ok: event.ok }, now, effects);
+      }
     }
   }
 
@@ -249,6 +355,7 @@ export class Snapshots {
    */
   onChunk(from: MemberId, chunk: SnapshotChunk, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#isReading) return;
+    if (this.#isLarge(chunk.size) && isPlausible(chunk)) return this.#onLargeChunk(from, chunk, now, effects);
     const { wanted, complete } = this.#receiver.onChunk(from, chunk);
     const { meta, forRaft } = chunk;
     const ack = { kind: 'snapshotAck', index: meta.lastLog.index, offset: wanted } as const;
@@ -261,8 +368,19 @@ export class Snapshots {
       this.#isReading = false;
       this.#context.router.send(from, ack, out);
       if (!forRaft) this.#replica.onFollowedState(meta, image, at, out);
-      else if (!this.#isInstalling) this.#onReceived(from, chunk, { bytes: complete, image }, at, out);
+      else if (!this.#isInstalling) this.#onReceived(from, chunk, { bytes: complete, image, hasKeys: true }, at, out);
     });
+  }
+
+  #onLargeChunk(from: MemberId, chunk: SnapshotChunk, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#isInstalling) return;
+    // Two large states must not be in memory together, and the old one is needed until the new one is on disk.
+    const { imageBytes } = this.#replica.state.kv;
+    const loadsLater = chunk.forRaft && this.#context.config.isDirectoryLocked && this.#isLarge(imageBytes);
+    const received = this.#drafts.onChunk(from, chunk, !loadsLater, now, effects);
+    if (received === undefined) return;
+    if (chunk.forRaft) this.#onReceived(from, chunk, { ...received, bytes: undefined }, now, effects);
+    else this.#replica.onFollowedState(chunk.meta, received.image, now, effects);
   }
 
   /**
@@ -271,24 +389,35 @@ export class Snapshots {
    */
   #onReceived(
     from: MemberId,
-    { term, meta }: SnapshotChunk,
-    { bytes, image }: { readonly bytes: Uint8Array; readonly image: ReadImage | DecodeError },
+    { term, meta, size }: SnapshotChunk,
+    { bytes, image, hasKeys }: Omit<Received<ReadImage | DecodeError>, 'meta' | 'size'>,
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
     // An unreadable snapshot is not installed, because this node would then fail on every startup.
     if (!(image instanceof DecodeError)) {
-      this.#offered.set(meta, { meta, bytes, image });
+      this.#offered.set(meta, { meta, size, bytes, image, hasKeys });
       this.#replica.step({ kind: 'snapshotReceived', from, term, meta }, now, effects);
     } else if (from === this.#replica.raft?.leader) this.#replica.stopReason = unreadableSnapshot(meta, image);
     else this.#replica.messagesDropped += 1;
   }
 
-  install(meta: SnapshotMeta, effects: ClusterEffect[]): void {
-    this.#isInstalling = true;
-    this.#received = present(this.#offered.get(meta), 'a snapshot must be received before it is installed');
+  install(meta: SnapshotMeta, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const received = present(this.#offered.get(meta), 'a snapshot must be received before it is installed');
+    const { bytes } = received;
     this.#offered.delete(meta);
-    effects.push({ kind: 'installSnapshot', meta, bytes: this.#received.bytes });
+    if (bytes === undefined && !this.#drafts.takeReceived(meta)) {
+      this.#replica.step({ kind: 'installRefused' }, now, effects);
+      return;
+    }
+    this.#isInstalling = true;
+    this.#received = received;
+    if (this.#drafts.isWritingOwn) {
+      this.#drafts.discardOwn(effects);
+      this.onRefused();
+    }
+    const content = bytes === undefined ? { bytes: EMPTY_BYTES, draft: 'received' as const } : { bytes };
+    effects.push({ kind: 'installSnapshot', meta, ...content });
   }
 
   /** Permanently replaces the log with the local state, after this member has left the group. */
@@ -309,15 +438,22 @@ export class Snapshots {
   }
 
   /**
-   * Called when the snapshot is durable, which must happen before it replaces the state. Returns undefined if another
-   * snapshot has been requested in the meantime.
+   * Called when the snapshot is durable, which must happen before it replaces the state. `done` is called once the
+   * image is in memory, unless another snapshot has been requested in the meantime.
    */
-  onInstalled(meta: SnapshotMeta): ReadImage | undefined {
+  onInstalled(meta: SnapshotMeta, now: MonotonicMs, effects: ClusterEffect[], done: Installed): void {
     const received = this.#received;
-    if (received === undefined || received.meta.lastLog.index !== meta.lastLog.index) return undefined;
+    if (received === undefined || received.meta.lastLog.index !== meta.lastLog.index) return;
+    const { state } = this.#replica;
     this.#received = undefined;
-    this.#isInstalling = false;
     this.#schedule.index = meta.lastLog.index;
-    return received.image;
+    const onLoaded: Installed = (image, at, out) => {
+      this.#isInstalling = false;
+      done(image, at, out);
+    };
+    if (received.hasKeys || meta.lastLog.index <= state.appliedIndex) return onLoaded(received.image, now, effects);
+    state.unloadKeys();
+    this.#replica.backlog.onReplaced();
+    this.#drafts.load(meta, received.size, effects, onLoaded);
   }
 }

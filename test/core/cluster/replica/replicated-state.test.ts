@@ -248,7 +248,7 @@ describe('a snapshot transfer', () => {
 
   it('is rejected if its size exceeds the limit', () => {
     const { first } = sending();
-    assert.equal(new SnapshotReceiver().onChunk(A, { ...first, size: 1_100 * 1024 * 1024 }).wanted, 0);
+    assert.equal(new SnapshotReceiver().onChunk(A, { ...first, size: 8 * 2 ** 30 + 1 }).wanted, 0);
   });
 
   it('does not start while sixteen others are in progress', () => {

@@ -20,7 +20,7 @@ function snapshotsOf({ entryBytes = MIB, stateBytes = MIB, count = 5, seed = 1 }
   for (let index = 1 as LogIndex; taken.length < count; index++) {
     schedule.onEntry(index, entryBytes);
     if (!schedule.isDue(index, stateBytes)) continue;
-    taken.push({ index, kept: index + 1 - Math.max(1, schedule.begin(index, stateBytes)) });
+    taken.push({ index, kept: index + 1 - Math.max(1, schedule.begin(index)) });
     schedule.onSaved(index);
   }
   return taken;
@@ -39,8 +39,22 @@ describe('the snapshot schedule', () => {
       }
   });
 
-  it('retains four times as much for a very large state, whose snapshot takes longer to send', () => {
-    for (const { kept } of snapshotsOf({ stateBytes: 800 * MIB }).slice(1)) assert.ok(kept >= 128 && kept <= 130);
+  it('takes snapshots of a large state less often, but does not retain more entries', () => {
+    for (const [at, { index, kept }] of snapshotsOf({ stateBytes: 800 * MIB }).entries()) {
+      assert.ok(index >= (at + 1) * 160 && index <= (at + 1) * 240, `snapshot ${at} at entry ${index}`);
+      assert.ok(kept >= 32 && kept <= 34);
+    }
+  });
+
+  it('keeps 32 MiB of entries in memory, and up to the size of the state for the receiver of a snapshot', () => {
+    const schedule = new SnapshotSchedule(DEFAULT_SNAPSHOT_POLICY, new SeededRandom(1));
+    for (let index = 1; index <= 1_000; index++) schedule.onEntry(index as LogIndex, 2 * MIB);
+    const kept = (needed: number, stateMiB: number): number =>
+      2 * (1_001 - schedule.firstInMemory(needed, stateMiB * MIB));
+    assert.deepEqual(
+      [kept(Number.POSITIVE_INFINITY, 512), kept(901, 512), kept(1, 512), kept(1, 1)],
+      [32, 200, 512, 128],
+    );
   });
 
   it('staggers size-triggered snapshots across voters', () => {

@@ -8,6 +8,7 @@ import type { BackupRequest__Output } from '../../../../gen/funk/v1/BackupReques
 import type { BackupResponse } from '../../../../gen/funk/v1/BackupResponse.ts';
 import { encodeBackup } from '../../../../wire/raft/backup-file.ts';
 import { StreamLimitError } from '../../../../api/management/errors.ts';
+import { pacedPieces } from '../../../../api/paced-backup.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
 /**
@@ -19,8 +20,8 @@ const STALLED_MS_MAX = 30_000;
 type BackupCall = ServerWritableStream<BackupRequest__Output, BackupResponse>;
 
 export async function backup({ handle }: HandlerContext, call: BackupCall, signal: AbortSignal): Promise<void> {
-  const copied = await handle.ask('copy', {}, { signal });
-  for (const piece of encodeBackup(copied)) {
+  const copied = await handle.backupInParts({ signal });
+  for await (const piece of pacedPieces(copied, encodeBackup(copied))) {
     signal.throwIfAborted();
     if (!call.write({ piece: Buffer.from(piece.buffer, piece.byteOffset, piece.length) })) await drained(call, signal);
   }
