@@ -205,7 +205,9 @@ describe('tidy: directories', () => {
         const outside = /^(cmd|examples|bench)\//.exec(file.path)?.[1];
         if (outside === undefined || isUnder(to, [outside, ...PUBLIC])) return [];
         const isForBench = to.startsWith('test/') || (to.startsWith('src/') && isPure(folderOf(to)));
-        if (outside === 'bench' && isForBench) return [];
+        // The lightweight shard owners speak the peer protocol over the node's own sockets.
+        const isForOwners = file.path.startsWith('bench/lib/light-') && to.startsWith('src/io/');
+        if (outside === 'bench' && (isForBench || isForOwners)) return [];
         return [`${file.path}:${line}: ${to}`];
       }),
     );

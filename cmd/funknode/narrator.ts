@@ -116,7 +116,8 @@ export class Narrator implements Disposable {
       return;
     }
     this.#processEvent(event);
-    this.#logNewWait();
+    // Each member has several endpoints, and the member's own event has already been checked.
+    if (event.kind !== 'endpointChanged') this.#logNewWait();
     this.#keepPolling();
   }
 

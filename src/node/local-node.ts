@@ -210,6 +210,7 @@ export class LocalNode implements NodeRunner {
       now: () => clock.monotonic(),
       logger: this.#logger('etcd'),
       identity: secured?.identity,
+      linkTimeoutMs: () => this.#loop?.cluster.linkTimeoutMs ?? 0,
       gossipKeys: () => this.#loop?.cluster.gossipKeys ?? [],
       onSecured: this.#onSecured,
       onReloadFailed: this.#onReloadFailed,

@@ -42,6 +42,8 @@ export interface SocketsHost {
   readonly logger: Logger;
   /** The node's identity, if it is secured. */
   readonly identity: TlsIdentity | undefined;
+  /** Returns the timeout for peer links, or 0 if the core is not running yet. */
+  readonly linkTimeoutMs: () => number;
   /** Returns the gossip keys, with the primary key first. */
   readonly gossipKeys: () => readonly Uint8Array[];
   /** Handles connections to a secured node's gossip port that start with a TLS handshake. */
@@ -86,6 +88,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
       frame: (bytes, sender) => post({ kind: 'peerFrame', bytes, sender }),
       unreachable: (peer) => post({ kind: 'peerUnreachable', peer }),
       reportFailure: host.failures.reporter('peer'),
+      echoTimeoutMs: host.linkTimeoutMs,
       gossipAddress: () => {
         const { host, port } = config().endpoints.serf.advertise;
         return { host, port: port === 0 ? gossip.udp.local.port : port };

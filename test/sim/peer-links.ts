@@ -14,6 +14,8 @@ const SILENT_MS = 500;
 const REDIAL_MS = 1_000;
 const SWEEP_MS = 250;
 const ECHO_MS = 100;
+/** Routine frames do not require an echo for this long after the last one. */
+const CONFIRM_MS = 15_000;
 /** The retry interval of a stalled echo. */
 const RETRY_MS = 200;
 /** The time after which the kernel gives up on undelivered data. */
@@ -53,11 +55,13 @@ export class SimulatedPeerLinks {
     this.#chance = chance;
   }
 
-  send(to: MemberId, endpoint: Endpoint, bytes: Uint8Array): void {
+  send(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, isRoutine = false): void {
     const link = this.#linkTo(to, endpoint);
     if (link === undefined) return;
-    link.unansweredSince ??= this.#host.now;
-    this.#watch(link);
+    if (!isRoutine || this.#host.now - link.echoedAt >= CONFIRM_MS) {
+      link.unansweredSince ??= this.#host.now;
+      this.#watch(link);
+    }
     const frame = bytes.slice();
     link.way.carry(this.#network.segmentDelay(), () => this.#deliver(link, frame));
   }

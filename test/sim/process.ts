@@ -390,7 +390,7 @@ export class SimulatedProcess {
         this.#host.network.askPort(this, effect);
         return;
       case 'sendPeer':
-        this.#links.send(effect.to, effect.endpoint, effect.bytes);
+        this.#links.send(effect.to, effect.endpoint, effect.bytes, effect.when === 'routine');
         return;
       case 'persist':
       case 'identify':

@@ -107,6 +107,7 @@ export class Cluster {
     if (this.#isSteady(now)) shardingDriver.refresh(now, effects);
     // The node may have gained or lost its lease during the refresh.
     if (!this.#isSteady(now)) this.#updateComponents(now, effects);
+    if (now >= this.#followDeadline()) this.#follow(now, effects);
   }
 
   #isSteady(now: MonotonicMs): boolean {
@@ -125,12 +126,17 @@ export class Cluster {
       livenessWatch.liveness.nextDeadline(),
       gossip.nextDeadline(),
       this.#componentsDueAt,
+      this.#followDeadline(),
     );
+  }
+
+  #followDeadline(): MonotonicMs {
+    return this.#isFollowing ? this.#context.ownMember.replica.nextFollowDeadline() : Number.POSITIVE_INFINITY;
   }
 
   #componentsDeadline(): MonotonicMs {
     const { ownMember, gossip, gracefulLeave, clusterIdentity, clusterJoin } = this.#context;
-    const { replica, autopilot, permits, pauses } = ownMember;
+    const { autopilot, permits, pauses } = ownMember;
     let next = Math.min(
       autopilot.nextDeadline(),
       permits.nextDeadline(),
@@ -143,7 +149,7 @@ export class Cluster {
       const { peers, leaderHealth, startCheck } = this.#context;
       next = Math.min(next, peers.nextDeadline(), leaderHealth.nextDeadline(), startCheck.nextDeadline());
     }
-    return this.#isFollowing ? Math.min(next, replica.nextFollowDeadline()) : next;
+    return next;
   }
 
   check(): void {
@@ -196,6 +202,12 @@ export class Cluster {
 
   get clusterId(): ClusterId | undefined {
     return this.#context.ownMember.replica.clusterId;
+  }
+
+  /** How long a peer link may stay unconfirmed before it is reopened. Reopening links adds load to a slow cluster. */
+  get linkTimeoutMs(): number {
+    const { electionMs, leaseMs } = this.#context.timing;
+    return Math.max(2 * electionMs, leaseMs / 2);
   }
 
   /** The gossip encryption keys, with the primary key first. The list is empty if gossip is not encrypted. */
@@ -431,7 +443,6 @@ export class Cluster {
       startCheck.evaluate(now, effects);
       if (clusterJoin.mayDecide) clusterJoin.evaluate(now, effects);
     }
-    if (this.#isFollowing) this.#follow(now, effects);
     this.#context.diskSpace.evaluate(now, effects);
     if (gracefulLeave.phase === undefined) this.#context.leaderHealth.evaluate(now, effects);
     const { replica, shardingDriver, autopilot, size, permits, pauses, features, self } = this.#context.ownMember;
@@ -455,7 +466,7 @@ export class Cluster {
     shardHolds.evaluate(input, effects);
     this.#componentsDueAt = this.#componentsDeadline();
     // After a change, run one more pass, because some components are updated before the one whose change affects them.
-    const isSteady = !hasChanged && nodeState.state === 'Operational' && !this.#isFollowing;
+    const isSteady = !hasChanged && nodeState.state === 'Operational';
     this.#steadyUntil = isSteady
       ? Math.min(this.#componentsDueAt, now + UPDATE_COMPONENTS_MS)
       : Number.NEGATIVE_INFINITY;

@@ -198,14 +198,15 @@ export type ClusterEffect =
   | { readonly kind: 'askPort'; readonly ask: number; readonly to: Endpoint; readonly bytes: Uint8Array }
   /**
    * Sends a frame over the long-lived link to a peer. Frames may be lost, but are never reordered within a link. With
-   * `soon`, the frame may be delayed by a few milliseconds so that it can be sent together with the next one.
+   * `soon`, the frame may be delayed by a few milliseconds so that it can be sent together with the next one. With
+   * `routine`, the link does not have to confirm delivery, because the core detects the loss of such a frame itself.
    */
   | {
       readonly kind: 'sendPeer';
       readonly to: MemberId;
       readonly endpoint: Endpoint;
       readonly bytes: Uint8Array;
-      readonly when?: 'soon' | undefined;
+      readonly when?: 'soon' | 'routine' | undefined;
     }
   | { readonly kind: 'persist'; readonly batch: PersistBatch }
   | {

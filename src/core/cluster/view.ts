@@ -1,18 +1,16 @@
 /** Builds the view and the statistics that a node reports about itself. */
 import type { MonotonicMs } from '../../base/machine.ts';
-import type { LogIndex, MemberId, NodeId } from '../../model/ids.ts';
+import type { LogIndex } from '../../model/ids.ts';
 import { dataIdOf, NO_INDEX, NO_TERM } from '../../model/ids.ts';
-import type { Configuration } from '../../model/log.ts';
-import type { Member } from '../../model/member.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
-import type { MemberView, NodeView, Waiting } from '../../model/node-view.ts';
+import type { NodeView, Waiting } from '../../model/node-view.ts';
 import type { ClusterContext } from './context.ts';
 import type { NodeStateInput } from './health/node-state.ts';
 import { deriveWaiting } from './health/waiting.ts';
 import type { OwnMember } from './own-member.ts';
 
 export function makeView(context: ClusterContext, input: NodeStateInput, now: MonotonicMs): NodeView {
-  const { config, serf, peers, nodeState, ownMember } = context;
+  const { config, gossip, peers, nodeState, ownMember } = context;
   const { self, replica, shardingDriver, features } = ownMember;
   const { sharding } = shardingDriver;
   const { configuration } = replica;
@@ -30,7 +28,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     role: nodeState.role,
     term: known.term,
     leader: known.leader,
-    members: serf.members().map((member) => toMemberView(member, configuration, context, now)),
+    members: gossip.views.list(now),
     configuration,
     minVoters: ownMember.size.agreedVotersMin,
     shrunkFrom: ownMember.size.shrunkFrom,
@@ -103,26 +101,4 @@ export function shardMapStatus(
   const pending = shardingDriver.sharding.pendingVersion;
   const success = replica.isLeader && pending === version;
   return { success, currentIndex: pending ?? shardingDriver.sharding.activeMap()?.version ?? 0 };
-}
-
-function toMemberView(
-  member: Member,
-  configuration: Configuration,
-  { serf, peers, gossip }: ClusterContext,
-  now: MonotonicMs,
-): MemberView {
-  const peer = peers.peer(member.name as NodeId);
-  return {
-    ...member,
-    ...(gossip.removed.has(member) && { status: 'left', isRemoved: true }),
-    raft: peer === undefined ? '' : raftStateOf(peer.member, configuration),
-    memberId: peer?.member,
-    knownSince: serf.knownSince(member.name) ?? serf.lastHeard(member.name) ?? now,
-    lastHeard: serf.lastHeard(member.name),
-  };
-}
-
-function raftStateOf(member: MemberId, configuration: Configuration): MemberView['raft'] {
-  if (configuration.voters.includes(member) || configuration.votersOutgoing.includes(member)) return 'Voter';
-  return configuration.learners.includes(member) ? 'Nonvoter' : '';
 }

@@ -45,6 +45,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
   readonly #stats: LivenessStats = { watched: 0, alive: 0, checksSent: 0, echoesReceived: 0, deaths: 0, dropped: 0 };
   #sequence = 0;
+  #forgivenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   /** `config` must have passed `validateLivenessConfig`. */
   constructor(config: LivenessConfig, secret: Uint8Array) {
@@ -68,6 +69,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     switch (input.kind) {
       case 'watch':
         this.#watch(input.id, input.endpoint, now, effects);
+        if (input.expectedMs !== undefined) this.#onHeard(input.id, input.expectedMs, now);
         break;
       case 'unwatch':
         this.#unwatch(input.id);
@@ -76,7 +78,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
         for (const id of [...this.#peers.keys()]) this.#unwatch(id);
         break;
       case 'heard':
-        this.#onHeard(input.id, now);
+        this.#onHeard(input.id, input.expectedMs, now);
         break;
       case 'datagram':
         this.#onDatagram(input.from, input.bytes, now, effects);
@@ -154,9 +156,11 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     if (peer.alive) this.#stats.alive -= 1;
   }
 
-  #onHeard(id: string, now: MonotonicMs): void {
+  #onHeard(id: string, expectedMs: number | undefined, now: MonotonicMs): void {
     const peer = this.#peers.get(id);
-    if (peer?.onHeard(now) === true) this.#deadlines.set(id, peer.wakeAt);
+    if (peer === undefined) return;
+    const isPostponed = expectedMs === undefined ? peer.onHeard(now) : peer.onPeriodicMessage(expectedMs, now);
+    if (isPostponed) this.#deadlines.set(id, peer.wakeAt);
   }
 
   #onDatagram(from: Endpoint, bytes: Uint8Array, now: MonotonicMs, effects: LivenessEffect[]): void {
@@ -224,7 +228,9 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
    * counted.
    */
   #forgivePause(now: MonotonicMs): void {
-    if (now - this.#deadlines.next() <= this.#config.intervalMs) return;
+    // Overdue probes stay overdue until the next tick, so one pass must cover all inputs that arrive together.
+    if (now === this.#forgivenAt || now - this.#deadlines.next() <= this.#config.intervalMs) return;
+    this.#forgivenAt = now;
     for (const peer of this.#peers.values()) {
       peer.forgivePause(now);
       this.#deadlines.set(peer.id, peer.wakeAt);

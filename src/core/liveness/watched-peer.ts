@@ -18,6 +18,9 @@ interface Probe {
   missAt: MonotonicMs;
 }
 
+/** A peer that sends periodic messages is probed once per this many expected periods, to verify that UDP works. */
+const PERIODS_PER_PROBE = 30;
+
 export type Verdict = 'alive' | 'dead' | 'unchanged';
 
 export class WatchedPeer {
@@ -30,7 +33,15 @@ export class WatchedPeer {
   #alive = true;
   #averageMs: number | undefined;
   #nextAt: MonotonicMs;
-  #probedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** The time of the last probe, or the time at which the watch started. */
+  #probedAt: MonotonicMs;
+  /**
+   * The time within which the peer's periodic messages are expected, or 0 if it sends none. The probes are no faster,
+   * because otherwise an overloaded node would flood thousands of peers whose messages it reads late.
+   */
+  #periodMs = 0;
+  /** Whether a probe has been missed since the last echo. */
+  #hasMissed = false;
   /**
    * Whether the peer has ever echoed a complete probe. If so, it is not a clusterfunk node, and two-byte echoes are
    * ignored.
@@ -41,6 +52,7 @@ export class WatchedPeer {
     this.id = id;
     this.#endpoint = endpoint;
     this.#config = config;
+    this.#probedAt = now;
     this.#nextAt = now;
   }
 
@@ -75,10 +87,27 @@ export class WatchedPeer {
 
   /** Records that the probe `bytes` is being sent. */
   probe(bytes: Uint8Array, now: MonotonicMs): void {
-    this.#probes.push({ bytes, sentAt: now, missAt: now + this.#deadlineMs() });
+    this.#probes.push({ bytes, sentAt: now, missAt: now + Math.max(this.#deadlineMs(), this.#periodMs / 2) });
     if (this.#probes.length > this.#config.probesKeptMax) this.#probes.shift();
     this.#probedAt = now;
-    this.#nextAt = now + (this.#isAtLimit() ? this.#config.deadIntervalMs : this.#config.intervalMs);
+    this.#nextAt = now + Math.max(this.#intervalMs, this.#isAtLimit() ? this.#config.deadIntervalMs : 0);
+  }
+
+  /**
+   * Handles a periodic message from the peer, which makes probes unnecessary until the next one is overdue after
+   * `expectedMs`. With 0, it counts as ordinary traffic. Returns true if the next probe was postponed.
+   */
+  onPeriodicMessage(expectedMs: number, now: MonotonicMs): boolean {
+    this.#periodMs = expectedMs;
+    if (expectedMs === 0) return this.onHeard(now);
+    const nextAt = Math.min(now + expectedMs, this.#probedAt + PERIODS_PER_PROBE * expectedMs);
+    if (!this.#alive || this.#hasMissed || nextAt <= this.#nextAt) return false;
+    this.#nextAt = nextAt;
+    return true;
+  }
+
+  get #intervalMs(): number {
+    return Math.max(this.#config.intervalMs, this.#periodMs);
   }
 
   /**
@@ -116,11 +145,12 @@ export class WatchedPeer {
     if (probe === undefined) return undefined;
     this.#probes.splice(position, 1);
     this.#echoesWhole ||= whole;
+    this.#hasMissed = false;
     this.#recordRoundTrip(now - probe.sentAt);
     const isLate = probe.missAt === Number.POSITIVE_INFINITY;
     this.#counter = Math.max(-this.#config.retries, this.#counter - (isLate ? 2 : 1));
     if (this.#alive) return 'unchanged';
-    this.#nextAt = Math.min(this.#nextAt, now + this.#config.intervalMs);
+    this.#nextAt = Math.min(this.#nextAt, now + this.#intervalMs);
     if (this.#counter > 0) return 'unchanged';
     this.#alive = true;
     return 'alive';
@@ -148,11 +178,12 @@ export class WatchedPeer {
 
   /** Returns true if this miss causes the peer to be declared dead. */
   #onMiss(probe: Probe, now: MonotonicMs): boolean {
-    const { retries, intervalMs, deadIntervalMs } = this.#config;
+    const { retries, deadIntervalMs } = this.#config;
     this.#counter = Math.min(retries, this.#counter + 1);
+    this.#hasMissed = true;
     if (this.#counter === retries) this.#nextAt = now + deadIntervalMs;
     // Probe faster after a miss, so that even a peer with full credit is declared dead after about `retries` intervals.
-    else this.#nextAt = Math.min(this.#nextAt, Math.max(now, probe.sentAt + intervalMs / 2));
+    else this.#nextAt = Math.min(this.#nextAt, Math.max(now, probe.sentAt + this.#intervalMs / 2));
     if (!this.#alive || this.#counter < retries) return false;
     this.#alive = false;
     return true;

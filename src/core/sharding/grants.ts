@@ -76,6 +76,8 @@ export class Grants {
   #ownPinnedUntil: number = Number.NEGATIVE_INFINITY;
   #wantsShards = true;
   #hasChanged = true;
+  /** Whether any holder may have a deferred renewal. It saves a pass over all holders after each heartbeat. */
+  #hasDeferred = false;
 
   /**
    * `reportedDeadAt` contains the nodes that the liveness checker currently considers dead, each with the time of its
@@ -360,6 +362,7 @@ export class Grants {
     const leader = { isReady: this.#isReady, isSuspended: this.#isSuspended, holdsLease };
     if (!this.#rules.mayGrant(leader)) {
       holder.kept = renew;
+      this.#hasDeferred = true;
       return;
     }
     holder.kept = undefined;
@@ -389,6 +392,8 @@ export class Grants {
 
   #answerDeferred(now: number, effects: ShardingEffect[]): void {
     if (!this.#isReady || this.#isSuspended || now >= this.#leaseUntil) return;
+    if (!this.#hasDeferred) return;
+    this.#hasDeferred = false;
     for (const holder of this.#holders.accepted()) {
       if (holder.kept !== undefined) this.#answer(holder, holder.kept, now, effects);
     }
@@ -413,6 +418,7 @@ export class Grants {
       if (accepted !== undefined && this.#replaces(claimant, accepted)) this.#holders.end(accepted);
       else if (accepted !== undefined && !this.isGone(accepted, now)) continue;
       this.#holders.accept(claimant);
+      this.#hasDeferred = true;
       this.#hasChanged = true;
       const { kept } = claimant;
       if (kept !== undefined && !this.#isSilent(claimant, now)) this.#answer(claimant, kept, now, effects);

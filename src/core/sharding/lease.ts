@@ -57,6 +57,8 @@ export class HolderLease {
   #leader: NodeId | undefined;
   #renewAt: number = Number.POSITIVE_INFINITY;
   #renewedAt = NEVER;
+  /** The interval that overrides the configured one, if any. */
+  #intervalMs: number | undefined;
   /** The time at which this node last responded to a frame from the leader. */
   #leaderHeardAt = NEVER;
   #answered: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
@@ -113,6 +115,12 @@ export class HolderLease {
     if (this.#renewAt !== Number.POSITIVE_INFINITY) this.#renewAt = Math.min(this.#renewAt, now);
   }
 
+  /** Overrides the renewal interval. A renewal that was scheduled with the previous override is sent immediately. */
+  overrideInterval(intervalMs: number | undefined, now: number): void {
+    if (this.#intervalMs !== undefined) this.renewNow(now);
+    this.#intervalMs = intervalMs;
+  }
+
   /**
    * Called when this node responds to a frame from the leader. Returns true if the renewal should be sent with the
    * response, because the next frame is expected to arrive too late. Otherwise, the renewal timer is extended slightly
@@ -141,7 +149,7 @@ export class HolderLease {
       }
     }
     const share = this.#leaderHeardAt === now ? RENEWAL_LATEST : randomBetween(this.#random, INTERVAL_LOW, 1);
-    this.#renewAt = now + share * this.#config.renewIntervalMs;
+    this.#renewAt = now + share * (this.#intervalMs ?? this.#config.renewIntervalMs);
     return {
       kind: 'renew',
       node: this.#self.node,

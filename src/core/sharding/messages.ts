@@ -52,6 +52,10 @@ export type ShardingInput =
    * wake-up on either side (O-8).
    */
   | { readonly kind: 'leaderHeard' }
+  /** This node is contacting its voter anyway, so a renewal can share the packet (O-16). */
+  | { readonly kind: 'renewNow' }
+  /** Overrides the renewal interval for a node outside the Raft group. Undefined restores the default (O-16). */
+  | { readonly kind: 'renewInterval'; readonly intervalMs: number | undefined }
   /**
    * Reports whether the whole log has been applied (O-22). It is sent on every change while this node is the leader.
    */

@@ -314,6 +314,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#lease.onLeaderKnown(input.leader, now);
       case 'leaderHeard':
         return;
+      case 'renewNow':
+        return this.#lease.renewNow(now);
+      case 'renewInterval':
+        return this.#lease.overrideInterval(input.intervalMs, now);
       case 'logSettled':
         this.#isSettled = input.settled;
         return this.#leading?.coordinator.onSettled(input.settled);

@@ -9,7 +9,13 @@ import { formatEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { NodeProof } from '../../model/identity.ts';
 import type { MemberId } from '../../model/ids.ts';
 import type { PeerStats } from '../../model/node-stats.ts';
-import { BATCH_FRAMES_MAX, encodePeerBatch, splitPeerBatch } from '../../wire/peer/peer-batch.ts';
+import {
+  BATCH_FRAMES_MAX,
+  encodePeerBatch,
+  encodeUnconfirmedBatch,
+  isUnconfirmedBatch,
+  splitPeerBatch,
+} from '../../wire/peer/peer-batch.ts';
 import { PEER_FRAME_BYTES_MAX } from '../../wire/peer/peer-message.ts';
 import type { GrpcCall, GrpcMethod } from '../grpc/grpc-call.ts';
 import { GrpcServer } from '../grpc/grpc-server.ts';
@@ -25,7 +31,7 @@ import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /**
  * A link is considered dead, regardless of its TCP state, if the peer does not send an echo within this time after a
- * frame. The value is two election timeouts (2 E in raft.md).
+ * frame, unless the cluster's timing allows more. The value is two default election timeouts (2 E in raft.md).
  */
 const ECHO_TIMEOUT_MS = 500;
 /** The minimum interval between reconnection attempts. */
@@ -33,6 +39,10 @@ const REDIAL_MS = 1_000;
 /** Unused links are closed after this time. */
 const UNUSED_MS = 30_000;
 const SWEEP_MS = 250;
+/** The sweep interval while no echo is awaited or owed. */
+const IDLE_SWEEP_MS = 10_000;
+/** A link that carries only routine frames requests an echo at this interval. */
+const CONFIRM_MS = 15_000;
 /** The minimum interval between echoes from the receiver. It is well below `ECHO_TIMEOUT_MS`. */
 const ECHO_MS = 250;
 /** The maximum number of bytes queued per link. Further frames are dropped. It exceeds the largest frame. */
@@ -47,9 +57,13 @@ const GATHERED_FRAME_BYTES_MAX = 4_096;
  * has closed.
  */
 const STREAMS_MAX = 16;
-const ECHO: Buffer = Buffer.from([1]);
+/** The echo of a receiver that can read unconfirmed batches. Versions before 0.3.0 send 1, and ignore the value. */
+const ECHO_VALUE = 2;
+const ECHO: Buffer = Buffer.from([ECHO_VALUE]);
 const NO_FRAME: Uint8Array = new Uint8Array(0);
 const PATH = '/funk.v1.Peer/Exchange';
+
+type SendMode = 'now' | 'soon' | 'routine';
 
 interface Link {
   readonly endpoint: Endpoint;
@@ -59,6 +73,10 @@ interface Link {
    * The time at which the oldest unacknowledged frame was sent, or undefined if an echo has acknowledged all frames.
    */
   unansweredSince: number | undefined;
+  /** Until this time, routine frames are sent without requesting an echo. */
+  confirmedUntil: number;
+  /** Whether any of the gathered frames requires an echo. */
+  needsEcho: boolean;
   usedAt: number;
   /** The frames that are sent together at the end of this turn, including deferred frames from earlier turns. */
   gathered: Uint8Array[];
@@ -81,6 +99,8 @@ export interface PeerLinkEvents {
   unreachable(peer: MemberId): void;
   /** Called when an unexpected error has terminated an incoming stream or connection. */
   readonly reportFailure?: ReportFailure;
+  /** Returns the echo timeout that suits the cluster's current timing. */
+  readonly echoTimeoutMs?: () => number;
   /** Returns this node's gossip address, for callers that know only its Raft endpoint. */
   readonly gossipAddress?: () => Endpoint;
 }
@@ -100,7 +120,8 @@ export class PeerLinks implements AsyncDisposable {
   readonly #incoming: Set<Incoming> = new Set();
   readonly #pool: BytePool = new BytePool();
   #due: Link[] = [];
-  #sweeper: NodeJS.Timeout | undefined;
+  #sweeper: { readonly timer: NodeJS.Timeout; readonly delayMs: number; readonly dueAt: number } | undefined;
+  #wasSweepLate = false;
   /** The timer that runs while deferred frames are waiting. */
   #deferTimer: NodeJS.Timeout | undefined;
   #isClosed = false;
@@ -200,9 +221,10 @@ export class PeerLinks implements AsyncDisposable {
 
   /**
    * Queues a frame until the next {@link flush}. With `soon`, the frame is sent with the next frame to that peer, or
-   * after a short delay. Frames to the same peer stay in order.
+   * after a short delay. With `routine`, the peer usually does not send an echo, which saves two packets. Frames to the
+   * same peer stay in order.
    */
-  gather(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: 'now' | 'soon' = 'now'): void {
+  gather(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: SendMode = 'now'): void {
     const link = this.#linkTo(to, endpoint);
     if (link === undefined || link.stream.waitingBytes > QUEUED_BYTES_MAX) {
       this.#stats.messagesDropped += 1;
@@ -210,12 +232,16 @@ export class PeerLinks implements AsyncDisposable {
     }
     const now = this.#now();
     link.usedAt = now;
-    link.unansweredSince ??= now;
     this.#stats.messagesSent += 1;
     this.#stats.bytesSent += bytes.length;
     const isSmall = bytes.length <= GATHERED_FRAME_BYTES_MAX;
     if (!isSmall || link.gathered.length >= BATCH_FRAMES_MAX) this.#flushLink(link);
     link.gathered.push(bytes);
+    if (when !== 'routine' || !isSmall || now >= link.confirmedUntil) {
+      link.needsEcho = true;
+      link.unansweredSince ??= now;
+      this.#sweepIn(SWEEP_MS);
+    }
     if (!isSmall) this.#flushLink(link);
     else if (when === 'soon') this.#deferTimer ??= setTimeout(this.#sendWaiting, DEFER_MS);
     else if (!link.isFlushDue) {
@@ -225,7 +251,7 @@ export class PeerLinks implements AsyncDisposable {
   }
 
   /** Queues a single frame and flushes. */
-  send(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: 'now' | 'soon' = 'now'): void {
+  send(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: SendMode = 'now'): void {
     this.gather(to, endpoint, bytes, when);
     this.flush();
   }
@@ -239,15 +265,17 @@ export class PeerLinks implements AsyncDisposable {
   }
 
   #flushLink(link: Link): void {
-    const { gathered } = link;
+    const { gathered, needsEcho } = link;
     link.isFlushDue = false;
     if (gathered.length === 0) return;
     link.gathered = [];
-    if (!link.isBroken) link.stream.send(encodePeerBatch(gathered, this.#pool));
+    link.needsEcho = false;
+    const encode = needsEcho ? encodePeerBatch : encodeUnconfirmedBatch;
+    if (!link.isBroken) link.stream.send(encode(gathered, this.#pool));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    clearInterval(this.#sweeper);
+    clearTimeout(this.#sweeper?.timer);
     clearTimeout(this.#deferTimer);
     this.#unsubscribe?.();
     this.#isClosed = true;
@@ -281,7 +309,6 @@ export class PeerLinks implements AsyncDisposable {
     if (this.#links.size >= LINKS_MAX) return undefined;
     if (dialled !== undefined) this.#stats.reconnects += 1;
     this.#dialled.set(to, { address, at: now });
-    this.#keepSweeping();
     const link = this.#dial(to, endpoint);
     this.#links.set(to, link);
     return link;
@@ -310,8 +337,9 @@ export class PeerLinks implements AsyncDisposable {
     if (onSecured !== undefined) socket.once('secureConnect', onSecured);
     const options = { path: PATH, authority: formatEndpoint(endpoint) };
     const stream = new PeerStream(socket, options, {
-      answered: () => {
+      answered: (value) => {
         link.unansweredSince = undefined;
+        if (value === ECHO_VALUE) link.confirmedUntil = this.#now() + CONFIRM_MS;
       },
       ended: () => {
         link.isBroken = true;
@@ -323,6 +351,8 @@ export class PeerLinks implements AsyncDisposable {
       stream,
       isBroken: false,
       unansweredSince: undefined,
+      confirmedUntil: Number.NEGATIVE_INFINITY,
+      needsEcho: false,
       usedAt: this.#now(),
       gathered: [],
       isFlushDue: false,
@@ -341,30 +371,34 @@ export class PeerLinks implements AsyncDisposable {
     link.stream.close();
   }
 
-  /** Starts the sweep timer on demand, because a node without links does not need it. */
-  #keepSweeping(): void {
-    if (this.#sweeper !== undefined || this.#isClosed) return;
-    this.#sweeper = setInterval(() => this.#sweep(), SWEEP_MS);
-    this.#sweeper.unref();
+  /** Schedules a sweep on demand, because an idle node should not wake up for it. */
+  #sweepIn(delayMs: number): void {
+    if (this.#isClosed || (this.#sweeper !== undefined && this.#sweeper.delayMs <= delayMs)) return;
+    clearTimeout(this.#sweeper?.timer);
+    this.#sweeper = { timer: setTimeout(() => this.#sweep(), delayMs).unref(), delayMs, dueAt: this.#now() + delayMs };
   }
 
   #sweep(): void {
     const now = this.#now();
-    if (this.#links.size + this.#incoming.size + this.#dialled.size === 0) {
-      clearInterval(this.#sweeper);
-      this.#sweeper = undefined;
-      return;
-    }
+    // After a stall, timers run before the sockets are read, so the echoes may already have arrived.
+    const isLate = !this.#wasSweepLate && now - (this.#sweeper?.dueAt ?? now) > ECHO_MS / 2;
+    const timeoutMs = isLate
+      ? Number.POSITIVE_INFINITY
+      : Math.max(ECHO_TIMEOUT_MS, this.#events.echoTimeoutMs?.() ?? 0);
+    this.#wasSweepLate = isLate;
+    this.#sweeper = undefined;
     for (const [peer, link] of this.#links) {
-      const isSilent = link.unansweredSince !== undefined && now - link.unansweredSince > ECHO_TIMEOUT_MS;
+      const isSilent = link.unansweredSince !== undefined && now - link.unansweredSince > timeoutMs;
       if (isSilent && !link.isBroken) {
         this.#events.unreachable(peer);
         this.#drop(peer, link);
       } else if (link.isBroken || now - link.usedAt > UNUSED_MS) this.#drop(peer, link);
+      else if (link.unansweredSince !== undefined) this.#sweepIn(SWEEP_MS);
     }
     for (const [peer, { at }] of this.#dialled)
       if (now - at > UNUSED_MS && !this.#links.has(peer)) this.#dialled.delete(peer);
     for (const incoming of this.#incoming) if (incoming.isEchoPending) this.#echo(incoming, now);
+    if (this.#dialled.size + this.#links.size > 0) this.#sweepIn(IDLE_SWEEP_MS);
   }
 
   #onExchange(call: GrpcCall): void {
@@ -376,14 +410,11 @@ export class PeerLinks implements AsyncDisposable {
     }
     const incoming: Incoming = { call, echoedAt: 0, isEchoPending: false };
     this.#incoming.add(incoming);
-    this.#keepSweeping();
     call.onMessage = (bytes) => {
       const frames = splitPeerBatch(plainBytes(bytes));
       this.#stats.messagesReceived += frames.length;
       this.#stats.bytesReceived += bytes.length;
-      const now = this.#now();
-      incoming.isEchoPending = true;
-      if (now - incoming.echoedAt >= ECHO_MS) this.#echo(incoming, now);
+      if (!isUnconfirmedBatch(bytes)) this.#confirm(incoming);
       for (const frame of frames) this.#events.frame(frame, sender);
     };
     call.onCancel = () => this.#incoming.delete(incoming);
@@ -398,6 +429,13 @@ export class PeerLinks implements AsyncDisposable {
     if (address === undefined)
       call.end({ code: STATUS.unimplemented, message: 'this node does not report its gossip address' });
     else call.reply(Buffer.from(formatEndpoint(address)));
+  }
+
+  #confirm(incoming: Incoming): void {
+    const now = this.#now();
+    incoming.isEchoPending = true;
+    if (now - incoming.echoedAt >= ECHO_MS) this.#echo(incoming, now);
+    else this.#sweepIn(SWEEP_MS);
   }
 
   #echo(incoming: Incoming, now: number): void {

@@ -22,12 +22,14 @@ import type { Unsent } from '../grpc/unsent.ts';
 
 const STREAM = 1;
 const SETTING_BYTES = 6;
+/** The size of gRPC's compression flag and message length. */
+const MESSAGE_PREFIX_BYTES = 5;
 /** `:method POST` and `:scheme http` from the HPACK static table (RFC 7541 appendix A). */
 const POST_HTTP: Buffer = Buffer.from([0x83, 0x86]);
 
 export interface PeerStreamEvents {
-  /** Called when the peer has sent a response. */
-  answered(): void;
+  /** Called when the peer has sent a response. `lastByte` is undefined if the frame does not hold a whole message. */
+  answered(lastByte: number | undefined): void;
   /**
    * Called once when nothing more can be sent, because the peer rejected or ended the stream, or the connection was
    * lost.
@@ -84,7 +86,7 @@ export class PeerStream implements FrameSink, Outgoing {
     const isEnd = (flags & FLAG.endStream) !== 0;
     switch (type) {
       case FRAME.data:
-        this.#events.answered();
+        this.#events.answered(to - from > MESSAGE_PREFIX_BYTES ? bytes[to - 1] : undefined);
         if (isEnd) this.#end();
         return;
       case FRAME.headers:

@@ -8,6 +8,8 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 
 const BATCH = 0xb0;
+/** Marks a batch that the receiver does not confirm. Versions before 0.3.0 cannot read it. */
+const UNCONFIRMED_BATCH = 0xb1;
 /**
  * The maximum number of frames in a batch, which is more than one turn sends to a peer. It prevents a hostile peer from
  * packing a million frames into a few megabytes.
@@ -16,10 +18,22 @@ export const BATCH_FRAMES_MAX = 256;
 
 export function encodePeerBatch(frames: readonly Uint8Array[], pool?: BytePool): Uint8Array {
   const [first] = frames;
-  if (frames.length === 1 && first !== undefined) return first;
+  return frames.length === 1 && first !== undefined ? first : writeBatch(BATCH, frames, pool);
+}
+
+/** Encodes a batch for which the sender does not want an echo. */
+export function encodeUnconfirmedBatch(frames: readonly Uint8Array[], pool?: BytePool): Uint8Array {
+  return writeBatch(UNCONFIRMED_BATCH, frames, pool);
+}
+
+export function isUnconfirmedBatch(bytes: Uint8Array): boolean {
+  return bytes[0] === UNCONFIRMED_BATCH;
+}
+
+function writeBatch(marker: number, frames: readonly Uint8Array[], pool: BytePool | undefined): Uint8Array {
   let bytes = 1;
   for (const frame of frames) bytes += frame.length + 5;
-  const writer = new ByteWriter(pool?.take(bytes) ?? bytes).u8(BATCH);
+  const writer = new ByteWriter(pool?.take(bytes) ?? bytes).u8(marker);
   for (const frame of frames) writer.blob(frame);
   return writer.take();
 }
@@ -29,7 +43,7 @@ export function encodePeerBatch(frames: readonly Uint8Array[], pool?: BytePool):
  * one empty frame, which then fails to decode.
  */
 export function splitPeerBatch(bytes: Uint8Array): Uint8Array[] {
-  if (bytes[0] !== BATCH) return [bytes];
+  if (bytes[0] !== BATCH && !isUnconfirmedBatch(bytes)) return [bytes];
   const reader = new ByteReader(bytes);
   reader.u8();
   const frames: Uint8Array[] = [];

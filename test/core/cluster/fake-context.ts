@@ -42,7 +42,11 @@ export function createReplica(
     onCommand: () => undefined,
     onApplied: () => undefined,
     onSnapshot: () => undefined,
-    shardingDriver: { sharding: { image: () => new Uint8Array() } },
+    shardingDriver: {
+      sharding: { image: () => new Uint8Array() },
+      relay: { onPoll: () => undefined },
+      renewThrough: () => undefined,
+    },
     timing: FIXED_TIMING,
     kv: { wantedResults: () => 'none' },
     features: { readsFor: () => 0, mayFollow: () => true, isWithheld: () => false, isKeptOut: () => false },

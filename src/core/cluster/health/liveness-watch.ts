@@ -4,6 +4,7 @@ import { randomBelow } from '../../../base/random.ts';
 import { Liveness, LIVENESS_SECRET_BYTES } from '../../liveness/liveness.ts';
 import type { LivenessEffect, LivenessInput } from '../../liveness/messages.ts';
 import { type Endpoint, formatEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
+import { FAST_PACE } from '../../../model/follow-pace.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { ClusterContext } from '../context.ts';
@@ -34,6 +35,18 @@ export class LivenessWatch {
     if (this.#watched.has(member)) this.liveness.step({ kind: 'heard', id: member }, now, []);
   }
 
+  /** Records a lease renewal from a node outside the Raft group, which may have arrived through a voter. */
+  onRenewal(member: MemberId, now: MonotonicMs): void {
+    if (this.#watched.has(member))
+      this.liveness.step({ kind: 'heard', id: member, expectedMs: this.#renewalExpectedMs() }, now, []);
+  }
+
+  /** Returns the time after which a follower's renewal is overdue, or 0 if renewals outpace the probes. */
+  #renewalExpectedMs(): number {
+    const { pace } = this.#context.ownMember.replica;
+    return pace === FAST_PACE ? 0 : pace.intervalMs + pace.retryMs;
+  }
+
   step(input: LivenessInput, now: MonotonicMs, effects: ClusterEffect[]): void {
     const out: LivenessEffect[] = [];
     this.liveness.step(input, now, out);
@@ -60,7 +73,8 @@ export class LivenessWatch {
       const before = this.#watched.get(member);
       if (liveness === undefined || (before !== undefined && sameEndpoint(before, liveness))) continue;
       this.#watched.set(member, liveness);
-      this.step({ kind: 'watch', id: member, endpoint: liveness }, now, effects);
+      const expectedMs = this.#context.ownMember.replica.isInGroup(member) ? undefined : this.#renewalExpectedMs();
+      this.step({ kind: 'watch', id: member, endpoint: liveness, expectedMs }, now, effects);
     }
   }
 

@@ -268,10 +268,11 @@ export class ClusterIdentity {
   /** Decides whether a node without a cluster should follow one or create one. */
   #decide(others: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     const { config, clusterCreation, ownMember, peers } = this.#context;
-    const members = others.filter((peer) => isInActiveCluster(peer, others) && !this.#hasLeft(peer.clusterId));
+    const members = inActiveClusters(others).filter((peer) => !this.#hasLeft(peer.clusterId));
     // Prefer clusters that have a voter. Non-voters keep their cluster ID after all its voters are gone, and may
     // outnumber the voters of the cluster that replaces it.
-    const served = members.filter(({ clusterId }) => hasVoter(clusterId, members));
+    const voters = members.filter((peer) => peer.kind === 'voter');
+    const served = members.filter(({ clusterId }) => hasVoter(clusterId, voters));
     const largest = largestCluster(served.length > 0 ? served : members);
     if (largest !== undefined) return { kind: 'follow', clusterId: largest };
     if (others.some(({ clusterId }) => clusterId !== undefined)) return undefined;
@@ -299,7 +300,7 @@ export class ClusterIdentity {
     // Ignore nodes that cannot vote. Otherwise, two of them would each stay in the cluster because of the other.
     const isServed = hasVoter(this.#clusterId, others);
     const hasChoice = others.some((peer) => peer.kind === 'voter' && isInOtherCluster(peer, this.#clusterId));
-    const isOver = hasYielded(this.#clusterId, others) && others.some((peer) => isInActiveCluster(peer, others));
+    const isOver = hasYielded(this.#clusterId, others) && inActiveClusters(others).length > 0;
     return (isServed || !hasChoice) && !haveVotersMoved && !isOver ? undefined : { kind: 'forget' };
   }
 
@@ -457,8 +458,10 @@ function hasYielded(clusterId: ClusterId | undefined, others: readonly Peer[]): 
   return others.some((peer) => peer.clusterId === clusterId && peer.yieldsTo !== undefined);
 }
 
-function isInActiveCluster({ clusterId }: Peer, others: readonly Peer[]): boolean {
-  return clusterId !== undefined && !hasYielded(clusterId, others);
+/** Returns the peers that belong to a cluster that has not yielded. */
+function inActiveClusters(peers: readonly Peer[]): Peer[] {
+  const yielded = new Set(peers.filter((peer) => peer.yieldsTo !== undefined).map((peer) => peer.clusterId));
+  return peers.filter(({ clusterId }) => clusterId !== undefined && !yielded.has(clusterId));
 }
 
 /**

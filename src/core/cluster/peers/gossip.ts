@@ -13,6 +13,7 @@ import { drop, notify, refusal, reply, warn } from '../effects.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from '../messages.ts';
 import { EndpointChanges } from './endpoint-changes.ts';
 import type { JoinFailure } from './peers.ts';
+import { MemberViews } from './member-views.ts';
 import { RemovedMembers } from './removed-members.ts';
 
 /** Membership changes are batched for this long before the members' addresses are written to disk. */
@@ -35,6 +36,7 @@ export class Gossip {
   readonly #requests: Set<RequestId> = new Set();
   readonly #endpoints: EndpointChanges = new EndpointChanges();
   readonly removed: RemovedMembers;
+  readonly views: MemberViews;
   /**
    * Serf's next deadline, which can change only on an input or a tick. Each input resets it to undefined to force a
    * tick.
@@ -46,6 +48,7 @@ export class Gossip {
   constructor(context: ClusterContext) {
     this.#context = context;
     this.removed = new RemovedMembers(context);
+    this.views = new MemberViews(context);
   }
 
   step(input: SerfInput, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -150,6 +153,7 @@ export class Gossip {
   }
 
   #perform(out: readonly SerfEffect[], now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.views.onGossip();
     for (const effect of out) {
       if (effect.kind !== 'sendDatagram') this.#context.hasChanged = true;
       if (effect.kind === 'sendDatagram') effects.push({ ...effect, channel: 'gossip' });
@@ -186,6 +190,7 @@ export class Gossip {
   /** Called after a log entry has removed or readmitted members. */
   onRemovals(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { peers, ownMember } = this.#context;
+    this.views.onRemovals();
     const own = ownMember.tags().get(TAG_REMOVED);
     if (own !== peers.tags.get(TAG_REMOVED)) this.changeTags(new Map([[TAG_REMOVED, own]]), now, effects);
     for (const event of this.removed.changes()) this.#notifyMemberEvent(event, effects);
@@ -197,9 +202,9 @@ export class Gossip {
     for (const change of this.#endpoints.onMember(event.member)) notify(change, effects);
   }
 
-  #onMembers(now: MonotonicMs): void {
+  #onMember(name: string, now: MonotonicMs): void {
     const { peers, clusterIdentity, ownMember, livenessWatch } = this.#context;
-    peers.membersChanged();
+    peers.memberChanged(name);
     clusterIdentity.hasten(now);
     ownMember.autopilot.evaluateSoon(now);
     livenessWatch.refreshSoon();
@@ -213,7 +218,7 @@ export class Gossip {
       case 'memberFailed':
       case 'memberUpdated':
       case 'memberReaped':
-        this.#onMembers(now);
+        this.#onMember(event.member.name, now);
         this.#notifyMemberEvent(this.removed.told(event), effects);
         return;
       case 'nameConflict':

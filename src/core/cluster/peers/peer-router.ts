@@ -25,7 +25,7 @@ export class PeerRouter {
   }
 
   /** Sends a message on a best-effort basis. It is dropped if gossip does not know the member's address. */
-  send(to: MemberId, message: PeerMessage, effects: ClusterEffect[], when?: 'soon'): void {
+  send(to: MemberId, message: PeerMessage, effects: ClusterEffect[], when?: 'soon' | 'routine'): void {
     if (this.#context.startCheck.isWaiting) return;
     const endpoint = this.#context.peers.raftEndpoint(to);
     if (endpoint === undefined) return;
@@ -164,7 +164,7 @@ export class PeerRouter {
  */
 function isRoutine(message: PeerMessage): boolean {
   const { kind } = message;
-  return kind === 'raft' || kind === 'lease' || kind === 'follow' || isKvMessage(message);
+  return kind === 'raft' || kind === 'lease' || kind === 'follow' || kind === 'followEntries' || isKvMessage(message);
 }
 
 /** Returns true for messages that only a member of the Raft group can process. */

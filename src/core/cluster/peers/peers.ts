@@ -36,6 +36,7 @@ import type { Serf } from '../../serf/serf.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterInput } from '../messages.ts';
 import type { Deployment, NodeTraits } from '../../sharding/messages.ts';
+import { PeerTable } from './peer-table.ts';
 
 /** The maximum number of discovered addresses to track that do not belong to a member yet. */
 const DISCOVERED_MAX = 256;
@@ -105,9 +106,7 @@ export class Peers {
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
   /** The message to show the operator while this node's address is not assigned to any network interface. */
   addressLost: string | undefined;
-  #peers: Peer[] | undefined;
-  /** The peers, keyed by both node ID and member ID. The keys cannot collide, because a member ID contains an `@`. */
-  #index: ReadonlyMap<NodeId | MemberId, Peer> | undefined;
+  readonly #table: PeerTable = new PeerTable();
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
   #isSearchOver = false;
   #rejoinAt: MonotonicMs = 0;
@@ -121,30 +120,34 @@ export class Peers {
     this.#clusterName = config.clusterName;
   }
 
-  /** Must be called whenever Serf's members change. */
-  membersChanged(): void {
-    this.#peers = undefined;
-    this.#index = undefined;
+  /** Must be called whenever one of Serf's members changes. */
+  memberChanged(name: string): void {
+    const member = this.#serf.member(name);
+    this.#table.set(name, member && this.#toPeer(member));
     this.#traits = undefined;
   }
 
   /** Returns all nodes with this cluster name that Serf knows, sorted by ID. This includes dead nodes and this node. */
   all(): readonly Peer[] {
-    this.#peers ??= this.#serf
-      .members()
-      .map((member) => this.#toPeer(member))
-      .filter((peer) => peer !== undefined)
-      .sort((a, b) => (a.node < b.node ? -1 : 1));
-    return this.#peers;
+    return this.#table.all;
   }
 
   alive(): readonly Peer[] {
-    return this.all().filter((peer) => peer.isAlive);
+    return this.#table.alive;
+  }
+
+  /** Returns the nodes with the `voter` role, including dead ones. */
+  withVoterRole(): readonly Peer[] {
+    return this.#table.voters;
+  }
+
+  /** Returns true if any node, alive or not, advertises a cluster other than this one. */
+  hasOtherCluster(clusterId: ClusterId | undefined): boolean {
+    return this.#table.hasOtherCluster(clusterId);
   }
 
   peer(id: NodeId | MemberId): Peer | undefined {
-    this.#index ??= new Map(this.all().flatMap((peer) => [peer.node, peer.member].map((key) => [key, peer] as const)));
-    return this.#index.get(id);
+    return this.#table.get(id);
   }
 
   /** Returns true if the node is alive and not suspect. */
@@ -171,7 +174,7 @@ export class Peers {
   votersOf(clusterId: ClusterId | undefined, voters: readonly MemberId[]): { known: MemberId[]; possible: MemberId[] } {
     // If a node has just joined, its cluster ID tag may not have reached this node yet.
     const isOurs = (peer: Peer): boolean => peer.clusterId === clusterId || peer.clusterId === undefined;
-    const all = this.all().filter((peer) => peer.kind === 'voter' && isOurs(peer) && peer.node !== this.#self);
+    const all = this.#table.voters.filter((peer) => isOurs(peer) && peer.node !== this.#self);
     const alive = all.filter((peer) => peer.isAlive);
     // The voters may be reachable even if gossip is partitioned, so fall back to all voters that have not left.
     const likely = alive.length > 0 ? alive : all.filter(({ member }) => !this.hasLeft(member));
@@ -423,16 +426,16 @@ export class Peers {
 
   #nextRejoin(now: MonotonicMs): Endpoint | undefined {
     if (now < this.#rejoinAt || !this.#hasFailed()) return undefined;
-    const failed = this.#serf
-      .members()
-      .filter((member) => member.status === 'failed' && this.#toPeer(member) !== undefined);
+    const failed = this.#table.dead
+      .map((peer) => this.#serf.member(peer.node))
+      .filter((member) => member?.status === 'failed');
     if (failed.length === 0) return undefined;
     this.#rejoinAt = now + REJOIN_MS * (0.75 + this.#random.next() / 2);
     return failed[randomBelow(this.#random, failed.length)]?.address;
   }
 
   #hasFailed(): boolean {
-    return this.all().some((peer) => !peer.isAlive && this.#serf.member(peer.node)?.status === 'failed');
+    return this.#table.dead.some((peer) => this.#serf.member(peer.node)?.status === 'failed');
   }
 
   /**

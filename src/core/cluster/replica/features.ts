@@ -185,7 +185,7 @@ export class Features {
     for (const member of this.#reported) if (!this.isLockedOut(member)) this.#reported.delete(member);
     if (!isLeader) return;
     for (const peer of all)
-      if (peer.isAlive && this.#isOurs(peer) && peer.reads < needed) this.#report(peer.member, effects);
+      if (peer.isAlive && peer.reads < needed && this.#isOurs(peer)) this.#report(peer.member, effects);
   }
 
   /**
@@ -234,7 +234,7 @@ export class Features {
     const { configuration } = ownMember.replica;
     const found = new Map<NodeId, Laggard['condition']>();
     for (const peer of peers.all())
-      if (this.#isOurs(peer) && peer.reads < number) found.set(peer.node, peer.isAlive ? 'alive' : 'down');
+      if (peer.reads < number && this.#isOurs(peer)) found.set(peer.node, peer.isAlive ? 'alive' : 'down');
     for (const member of [...configuration.voters, ...configuration.votersOutgoing, ...configuration.learners]) {
       const peer = peers.peer(nodeIdOf(member));
       if (peer === undefined && ownMember.records.read('all-read') < number) found.set(nodeIdOf(member), 'unknown');

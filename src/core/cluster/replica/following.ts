@@ -1,26 +1,29 @@
 /**
- * Delivers committed entries to nodes outside the Raft group. Every 100 ms, the follower requests the entries after its
- * applied index. The voter responds immediately, and then pushes new entries as it applies them.
+ * Delivers committed entries to nodes outside the Raft group. The voter pushes new entries as it applies them. With
+ * each lease renewal, the follower sends a poll, which reports its applied index and keeps it subscribed.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow, type Random } from '../../../base/random.ts';
+import { FAST_PACE, type FollowPace } from '../../../model/follow-pace.ts';
 import type { LogIndex, MemberId } from '../../../model/ids.ts';
 import type { Entry } from '../../../model/log.ts';
 
-export const FOLLOW_INTERVAL_MS = 100;
-/** A follower switches to another voter if it has not heard from the current one for this long (ownership.md O-16). */
-const SILENT_MS = 180;
-/** The time allowed for the leader's first response to arrive through a newly chosen voter. */
-const FIRST_ANSWER_MS = 500;
-/** A voter drops a follower that it has not heard from for this long. If the follower is alive, it will poll again. */
+/** A follower switches voters if a response is overdue by this fraction of the retry interval (ownership.md O-16). */
+const OVERDUE_RETRIES = 0.8;
+/** The number of retry intervals allowed for the leader's first response to arrive through a newly chosen voter. */
+const FIRST_ANSWER_RETRIES = 5;
+/**
+ * A voter drops a follower that it has not heard from for this long, or for three intervals if that is longer. If the
+ * follower is alive, it will poll again.
+ */
 const FOLLOWER_EXPIRY_MS = 1_000;
-/** Entries are resent to a follower that has not made any progress for this long. */
-const RESEND_MS = 200;
 /**
  * A node that has never received a response does not know the voters, so it tries one node after another, about one
  * round trip apart.
  */
 const SEEK_INTERVAL_MS = 30;
+/** The interval doubles after every two rounds of the possible voters, which may be busy with other newcomers. */
+const SEEK_INTERVAL_MAX_MS = 240;
 /** The maximum number of followers per voter. It allows three voters to serve three thousand non-voters. */
 const FOLLOWERS_MAX = 2_048;
 const RECENT_ENTRIES_MAX = 2_000;
@@ -45,6 +48,7 @@ export class FollowServer {
   readonly #followers: Map<MemberId, Follower> = new Map();
   readonly #recent: Entry[] = [];
   #recentBytes = 0;
+  pace: FollowPace = FAST_PACE;
 
   get size(): number {
     return this.#followers.size;
@@ -97,7 +101,9 @@ export class FollowServer {
         known.appliedIndex = appliedIndex;
         known.progressAt = now;
       }
-      if (appliedIndex < known.sentIndex && now - known.progressAt < RESEND_MS) return true;
+      // Entries are resent only to a follower that has had time to report its progress.
+      const resendMs = this.pace.intervalMs + this.pace.retryMs;
+      if (appliedIndex < known.sentIndex && now - known.progressAt < resendMs) return true;
       known.sentIndex = appliedIndex;
       known.progressAt = now;
       return true;
@@ -127,10 +133,16 @@ export class FollowServer {
     return entries;
   }
 
+  /** Returns true if the follower has reported that it has applied the entry at `index`. */
+  hasApplied(member: MemberId, index: LogIndex): boolean {
+    return (this.#followers.get(member)?.appliedIndex ?? -1) >= index;
+  }
+
   /** Returns the active followers, and forgets the silent ones. */
   present(now: MonotonicMs): MemberId[] {
+    const expiryMs = Math.max(FOLLOWER_EXPIRY_MS, 3 * this.pace.intervalMs);
     for (const [member, follower] of this.#followers) {
-      if (now - follower.heardAt > FOLLOWER_EXPIRY_MS) this.#followers.delete(member);
+      if (now - follower.heardAt > expiryMs) this.#followers.delete(member);
     }
     return [...this.#followers.keys()];
   }
@@ -157,6 +169,8 @@ export class FollowClient {
   /** The number of voters in a row that were chosen but never responded. */
   #misses = 0;
   #nextPollAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #polledAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  pace: FollowPace = FAST_PACE;
 
   constructor(random: Random) {
     this.#random = random;
@@ -171,6 +185,11 @@ export class FollowClient {
     return this.#heardAt;
   }
 
+  /** Whether the followed voter has responded since the last poll. */
+  get isAnswered(): boolean {
+    return this.#heardAt > this.#polledAt;
+  }
+
   nextDeadline(): MonotonicMs {
     return this.#nextPollAt;
   }
@@ -179,6 +198,9 @@ export class FollowClient {
   onHeard(from: MemberId, now: MonotonicMs): boolean {
     if (this.#isSeeking) this.#followed = from;
     if (from !== this.#followed) return false;
+    // The retry is no longer needed. While seeking, the next poll stays due, because it may have to change the voter.
+    if (!this.#isSeeking && this.#nextPollAt > now)
+      this.#nextPollAt = Math.max(this.#nextPollAt, this.#polledAt + this.pace.intervalMs);
     this.#heardAt = now;
     return true;
   }
@@ -192,20 +214,34 @@ export class FollowClient {
     this.#nextPollAt = now;
   }
 
+  /** Called when a lease renewal is sent, so that the next poll shares its packet. */
+  onRenewal(now: MonotonicMs): void {
+    if (this.#polledAt < now) this.#nextPollAt = now;
+  }
+
   /**
    * A newly chosen voter gets extra time, because it may have to send a snapshot before the leader can respond through
    * it.
    */
   #isSilent(answeredAt: MonotonicMs, now: MonotonicMs): boolean {
-    const isQuiet = now - Math.max(this.#heardAt, this.#chosenAt) > SILENT_MS;
-    const isUnanswered = now - Math.max(answeredAt, this.#chosenAt + FIRST_ANSWER_MS - SILENT_MS) > SILENT_MS;
-    return isQuiet || isUnanswered;
+    const { intervalMs, retryMs } = this.pace;
+    const silentMs = intervalMs + OVERDUE_RETRIES * retryMs;
+    const retries = (now - this.#chosenAt) / retryMs;
+    const isQuiet = now - this.#heardAt > silentMs;
+    const isUnanswered = now - answeredAt > silentMs;
+    // Responses that still arrive through the previous voter show that the cluster is slow. Switching would add load.
+    const isBridged = !isUnanswered && this.#heardAt < this.#chosenAt;
+    if (isQuiet && !isBridged) return retries > 1 + OVERDUE_RETRIES;
+    return (isQuiet || isUnanswered) && retries > FIRST_ANSWER_RETRIES;
   }
 
   /** Returns the voter to poll, if a poll is due. Switches voters if the followed one is silent, cut off or gone. */
   poll({ known, possible, answeredAt }: FollowChoice, now: MonotonicMs): MemberId | undefined {
     if (now < this.#nextPollAt) return undefined;
-    this.#nextPollAt = now + (this.#isSeeking ? SEEK_INTERVAL_MS : FOLLOW_INTERVAL_MS);
+    const rounds = Math.floor(this.#misses / (2 * Math.max(1, possible.length)));
+    const seekMs = Math.min(SEEK_INTERVAL_MAX_MS, SEEK_INTERVAL_MS * 2 ** rounds);
+    this.#nextPollAt = now + (this.#isSeeking ? seekMs : this.pace.retryMs);
+    this.#polledAt = now;
     if (
       this.#followed === undefined ||
       this.#isSeeking ||

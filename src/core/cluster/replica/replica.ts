@@ -9,6 +9,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
 import type { EtcdLog } from '../../etcd-backend/etcd-backend.ts';
 import type { EtcdInput } from '../../etcd-backend/messages.ts';
+import type { FollowPace } from '../../../model/follow-pace.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../model/ids.ts';
 import { NO_INDEX, NO_TERM, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/log.ts';
@@ -121,6 +122,16 @@ export class Replica {
     return this.#client.followed;
   }
 
+  /** How often nodes outside the Raft group contact their voters. It depends on the cluster's timing. */
+  get pace(): FollowPace {
+    return this.#client.pace;
+  }
+
+  set pace(pace: FollowPace) {
+    this.#client.pace = pace;
+    this.#followers.pace = pace;
+  }
+
   /**
    * The latest configuration known to this node. It comes from the node's own log if possible, and otherwise from the
    * applied state.
@@ -179,7 +190,9 @@ export class Replica {
   knownLeader(self: MemberId, now: MonotonicMs): KnownLeader {
     const raft = this.#consensus;
     if (raft === undefined || !this.isInGroup(self)) {
-      const isFresh = now - this.#client.heardAt <= leaderSilentMs(this.#context.timing);
+      // A follower needs up to three intervals to notice that its voter is silent and to hear from another one.
+      const silentMs = Math.max(leaderSilentMs(this.#context.timing), 4 * this.pace.intervalMs);
+      const isFresh = now - this.#client.heardAt <= silentMs;
       return isFresh ? this.#followedLeader : { leader: undefined, term: this.#followedLeader.term };
     }
     return { leader: this.#hasLiveLeaderAt(now) && raft.leader ? nodeIdOf(raft.leader) : undefined, term: raft.term };
@@ -280,10 +293,32 @@ export class Replica {
 
   /** Polls a voter for new entries, if a poll is due. */
   follow(choice: FollowChoice, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { followed, isAnswered } = this.#client;
     const voter = this.#client.poll(choice, now);
     if (voter === undefined) return;
-    const reads = this.#context.ownMember.features.readsFor(voter);
-    this.#send(voter, { kind: 'follow', appliedIndex: this.state.appliedIndex, reads }, effects);
+    const { ownMember, router } = this.#context;
+    if (voter !== followed) this.#context.hasChanged = true;
+    ownMember.shardingDriver.renewThrough(voter, now, effects);
+    const poll = {
+      kind: 'follow',
+      appliedIndex: this.state.appliedIndex,
+      reads: ownMember.features.readsFor(voter),
+    } as const;
+    router.send(voter, poll, effects, isAnswered && voter === followed ? 'routine' : undefined);
+  }
+
+  /** Sends a lease message to the followed voter, if there is one. A poll follows in the same turn. */
+  sendThroughVoter(bytes: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { followed, isAnswered } = this.#client;
+    if (followed === undefined) return;
+    const when = isAnswered ? 'routine' : undefined;
+    this.#context.router.send(followed, { kind: 'lease', bytes, relayFor: undefined }, effects, when);
+    this.#client.onRenewal(now);
+  }
+
+  /** Responds to a follower's poll. Without a leader, not responding makes the follower switch to another voter. */
+  answerPoll(to: MemberId, when: 'routine' | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#consensus?.leader !== undefined) this.#sendEntries(to, when, now, effects);
   }
 
   check(): void {
@@ -300,8 +335,7 @@ export class Replica {
         // Without a leader, this node's entries may be stale. Not responding makes the follower switch to another
         // voter.
         if (this.#consensus?.leader === undefined || !features.mayFollow(from, message.reads, effects)) return;
-        if (this.#followers.onFollow(from, message.appliedIndex, now))
-          this.#sendEntries(from, this.#consensus, now, effects);
+        if (this.#followers.onFollow(from, message.appliedIndex, now)) this.#onPoll(from, now, effects);
         return;
       case 'followEntries':
         this.#onFollowEntries(from, message, now, effects);
@@ -358,8 +392,10 @@ export class Replica {
     return this.#diskSpace !== 'enough';
   }
 
-  #send(to: MemberId, message: PeerMessage, effects: ClusterEffect[]): void {
-    this.#context.router.send(to, message, effects);
+  #onPoll(from: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const isCurrent = this.#followers.hasApplied(from, this.state.appliedIndex);
+    const when = isCurrent ? this.#context.ownMember.shardingDriver.relay.onPoll(from) : undefined;
+    if (when !== 'deferred') this.#sendEntries(from, when, now, effects);
   }
 
   #onRaftBytes(from: MemberId, bytes: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -447,7 +483,7 @@ export class Replica {
     this.#context.ownMember.onApplied(this.state.appliedIndex, now, effects);
     this.step({ kind: 'applied', index: last }, now, effects);
     if (this.#consensus !== undefined && this.#followers.size > 0)
-      for (const member of this.#followers.present(now)) this.#sendEntries(member, this.#consensus, now, effects);
+      for (const member of this.#followers.present(now)) this.#sendEntries(member, undefined, now, effects);
     this.snapshots.onApplied(last, now, effects);
   }
 
@@ -494,12 +530,19 @@ export class Replica {
   }
 
   /** Sends a follower the entries that it is missing, or an empty message as a heartbeat. */
-  #sendEntries(to: MemberId, { leader, term }: Consensus, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #sendEntries(to: MemberId, when: 'routine' | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { leader, term } = this.#consensus as Consensus;
     const { appliedIndex: commitIndex } = this.state;
     const entries = this.snapshots.isSendingTo(to) ? [] : this.#followers.take(to, commitIndex, now);
     if (entries === undefined) this.snapshots.send(to, false, now, effects);
-    const leaderNode = leader && nodeIdOf(leader);
-    this.#send(to, { kind: 'followEntries', leader: leaderNode, term, commitIndex, entries: entries ?? [] }, effects);
+    const message = {
+      kind: 'followEntries',
+      leader: leader && nodeIdOf(leader),
+      term,
+      commitIndex,
+      entries: entries ?? [],
+    } as const;
+    this.#context.router.send(to, message, effects, when);
   }
 
   /**
@@ -517,6 +560,8 @@ export class Replica {
     effects: ClusterEffect[],
   ): void {
     if (!this.#isFollowAnswer(from, now)) return;
+    if (message.leader !== this.#followedLeader.leader || message.term !== this.#followedLeader.term)
+      this.#context.hasChanged = true;
     this.#followedLeader = { leader: message.leader, term: message.term };
     const entries = entriesAfterApplied(message.entries, this.state.appliedIndex);
     if (entries.length > 0) {

@@ -6,6 +6,7 @@
 import { unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { FAST_PACE } from '../../../model/follow-pace.ts';
 import type { Boot, LogIndex, MemberId, NodeId, ShardId, Term } from '../../../model/ids.ts';
 import { NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry } from '../../../model/log.ts';
@@ -25,6 +26,7 @@ import type { ClusterContext } from '../context.ts';
 import { drop, notify, warn } from '../effects.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
 import { unreadableEntry } from '../replica/unreadable-state.ts';
+import { LeaseRelay } from './lease-relay.ts';
 import { ShardStateTransfer, type StateAck, type StateMessage } from './shard-state-transfer.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
@@ -50,6 +52,7 @@ export class ShardingDriver {
   /** This process's boot ID, which is generated at startup and again on each call to `renewOwnership`. */
   readonly boot: Boot;
   readonly stateTransfer: ShardStateTransfer;
+  readonly relay: LeaseRelay;
   readonly #context: ClusterContext;
   readonly #routes: Map<NodeId, MemberId> = new Map();
   #last: LastInputs = { leader: undefined, term: undefined, lease: undefined, isSettled: undefined, isReady: false };
@@ -58,6 +61,10 @@ export class ShardingDriver {
   /** The space-separated IDs of the nodes that the first map is waiting for. */
   #awaited = '';
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
+  /** The renewal interval last passed to the core. It is undefined if the core uses its own. */
+  #renewIntervalMs: number | undefined;
+  /** The last lease message that this node sent through a voter. */
+  #relayed: { readonly voter: MemberId | undefined; readonly at: MonotonicMs } | undefined;
   /** Whether this node was asked to drain and no longer appears in any shard map. */
   isDrained = false;
 
@@ -66,10 +73,11 @@ export class ShardingDriver {
     this.boot = boot;
     this.sharding = sharding;
     this.stateTransfer = new ShardStateTransfer(context, boot);
+    this.relay = new LeaseRelay(context);
   }
 
   nextDeadline(): MonotonicMs {
-    return Math.min(this.sharding.nextDeadline(), this.stateTransfer.nextDeadline());
+    return Math.min(this.sharding.nextDeadline(), this.stateTransfer.nextDeadline(), this.relay.nextDeadline());
   }
 
   step(input: ShardingInput, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -121,6 +129,14 @@ export class ShardingDriver {
     this.sharding.tick(now, out);
     this.#perform(out, now, effects);
     this.#settleStateTransfer(now, effects);
+    if (now >= this.relay.nextDeadline()) this.relay.flush(effects);
+  }
+
+  /** Called before a poll is sent to `voter`, so that the poll shares its packet with a renewal. */
+  renewThrough(voter: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { replica, self } = this.#context.ownMember;
+    const isSent = this.#relayed?.at === now && this.#relayed.voter === voter;
+    if (!isSent && !replica.isInGroup(self)) this.step({ kind: 'renewNow' }, now, effects);
   }
 
   undrain(now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -225,6 +241,11 @@ export class ShardingDriver {
 
   #refreshReplica(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, self } = this.#context.ownMember;
+    const intervalMs = replica.pace === FAST_PACE || replica.isInGroup(self) ? undefined : replica.pace.intervalMs;
+    if (intervalMs !== this.#renewIntervalMs) {
+      this.#renewIntervalMs = intervalMs;
+      this.step({ kind: 'renewInterval', intervalMs }, now, effects);
+    }
     const known = replica.knownLeader(self, now);
     const { leader } = known;
     if (leader !== this.#last.leader || known.term !== this.#last.term) {
@@ -247,8 +268,9 @@ export class ShardingDriver {
 
   /** Called when a Raft message from `from` has been processed in this step. */
   onRaftFrame(from: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#election === undefined && this.#context.ownMember.replica.raft?.leader === from)
-      this.step({ kind: 'leaderHeard' }, now, effects);
+    if (this.#election !== undefined || this.#context.ownMember.replica.raft?.leader !== from) return;
+    this.step({ kind: 'leaderHeard' }, now, effects);
+    this.relay.flush(effects);
   }
 
   /** Handles a lease message that is either addressed to this node or must be relayed. */
@@ -263,23 +285,25 @@ export class ShardingDriver {
       drop('peer', 'lease message', effects);
       return;
     }
-    const isForLeader = lease.kind === 'renew' || lease.kind === 'release';
-    if (!isForLeader) {
-      if (lease.node === this.#context.config.nodeId) this.step({ kind: 'received', message: lease }, now, effects);
-      else
-        this.#context.router.sendToNode(
-          lease.node,
-          { kind: 'lease', bytes: message.bytes, relayFor: undefined },
-          effects,
-        );
+    const { config, peers, ownMember, livenessWatch } = this.#context;
+    const holder = peers.peer(lease.node)?.member;
+    if (lease.kind === 'grant' || lease.kind === 'refusal') {
+      if (lease.node === config.nodeId) this.step({ kind: 'received', message: lease }, now, effects);
+      else if (holder !== undefined) this.relay.toHolder(holder, message.bytes, now, effects);
       return;
     }
     if (!this.#maySpeakFor(lease.node, from, message.relayFor)) return;
     if (this.#isExcluded(lease.node)) return;
+    const isDirect = message.relayFor === undefined;
+    const isFollower = !isDirect || !ownMember.replica.isInGroup(from);
+    if (isDirect && isFollower) this.relay.onRequest(lease);
     if (this.#election === undefined) {
-      if (message.relayFor === undefined) this.#relayToLeader(lease.node, message.bytes, effects);
+      // While a map is pending, a renewal may carry an acknowledgement that the leader is waiting for.
+      const mayWait = this.sharding.pendingVersion === undefined;
+      if (isDirect) this.relay.toLeader({ bytes: message.bytes, relayFor: lease.node }, mayWait, now, effects);
       return;
     }
+    if (isFollower && holder !== undefined) livenessWatch.onRenewal(holder, now);
     if (this.#routes.has(lease.node) || this.#routes.size < ROUTES_MAX) this.#routes.set(lease.node, from);
     this.step({ kind: 'received', message: lease }, now, effects);
   }
@@ -313,8 +337,13 @@ export class ShardingDriver {
     switch (effect.kind) {
       case 'sendToLeader': {
         const { replica, self } = ownMember;
-        const to = replica.isInGroup(self) ? replica.raft?.leader : replica.followed;
         const bytes = encodeLeaseMessage(effect.message);
+        if (!replica.isInGroup(self)) {
+          this.#relayed = { voter: replica.followed, at: now };
+          replica.sendThroughVoter(bytes, now, effects);
+          return;
+        }
+        const to = replica.raft?.leader;
         // The leader serves its shards under the leader lease, so it does not send lease messages to itself (O-3).
         if (to !== undefined && to !== self) router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects);
         return;
@@ -322,8 +351,9 @@ export class ShardingDriver {
       case 'sendToHolder': {
         const to = this.#routes.get(effect.node) ?? peers.peer(effect.node)?.member;
         if (to === undefined) return;
-        const relayFor = nodeIdOf(to) === effect.node ? undefined : effect.node;
-        router.send(to, { kind: 'lease', bytes: encodeLeaseMessage(effect.message), relayFor }, effects);
+        const bytes = encodeLeaseMessage(effect.message);
+        if (nodeIdOf(to) === effect.node) this.relay.toHolder(to, bytes, now, effects);
+        else router.send(to, { kind: 'lease', bytes, relayFor: effect.node }, effects);
         return;
       }
       case 'append':
@@ -436,13 +466,6 @@ export class ShardingDriver {
 
   #encode(command: WrittenShardCommand): Uint8Array {
     return encodeCommand({ kind: 'shard', bytes: encodeShardCommand(command, this.sharding.activeMap()) });
-  }
-
-  #relayToLeader(holder: NodeId, bytes: Uint8Array, effects: ClusterEffect[]): void {
-    const { replica, self } = this.#context.ownMember;
-    const leader = replica.raft?.leader;
-    if (leader === undefined || leader === self) return;
-    this.#context.router.send(leader, { kind: 'lease', bytes, relayFor: holder }, effects);
   }
 }
 

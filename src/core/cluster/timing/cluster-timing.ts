@@ -3,6 +3,7 @@
  * instead of their own options, or a shard could have two owners (docs/ownership.md section 12).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { followPace } from '../../../model/follow-pace.ts';
 import { NO_INDEX } from '../../../model/ids.ts';
 import {
   type AppliedTiming,
@@ -73,6 +74,7 @@ export class ClusterTiming {
     const { replica, shardingDriver } = this.#context.ownMember;
     this.#initial = replica.state.creation?.timing ?? created ?? this.#initial;
     this.#record = replica.state.timing;
+    replica.pace = followPace(this.current);
     replica.step(this.raftInput, now, effects);
     shardingDriver.step(this.shardingInput, now, effects);
   }

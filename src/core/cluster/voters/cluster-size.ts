@@ -80,8 +80,8 @@ export class ClusterSize {
   #highestDeclared(): number {
     const { peers, ownMember, config } = this.#context;
     let highest = config.votersMin ?? 0;
-    for (const { isAlive, kind, clusterId, member, votersMin } of peers.all()) {
-      if (votersMin <= highest || !isAlive || kind !== 'voter' || clusterId !== ownMember.replica.clusterId) continue;
+    for (const { isAlive, clusterId, member, votersMin } of peers.withVoterRole()) {
+      if (votersMin <= highest || !isAlive || clusterId !== ownMember.replica.clusterId) continue;
       if (!ownMember.replica.state.isExcluded(member)) highest = votersMin;
     }
     return highest;

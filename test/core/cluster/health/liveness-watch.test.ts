@@ -13,7 +13,7 @@ function peer(node: string, host: string, isAlive = true): object {
 /** Returns the first characters of the IDs of the probed peers. `present` lists the peers in order of appearance. */
 function asked(present: readonly object[]): string[] {
   const configuration = { voters: ['self', ...present.map((each) => (each as { member: string }).member)] };
-  const ownMember = { self: 'self', replica: { configuration, isLeader: true, clusterId: 'c' } };
+  const ownMember = { self: 'self', replica: { configuration, isLeader: true, clusterId: 'c', isInGroup: () => true } };
   const peers = { all: () => present, since: (each: object) => present.indexOf(each) };
   const watch = new LivenessWatch(fakeContext({ config: { liveness: DEFAULT_LIVENESS_CONFIG }, ownMember, peers }));
   watch.refresh(1_000, []);

@@ -1,0 +1,68 @@
+/**
+ * Builds the member list of the node's view. Callers read the view for every event and many requests, so the list is
+ * cached until gossip or the configuration changes, and unchanged members are reused.
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { MemberId, NodeId } from '../../../model/ids.ts';
+import type { Configuration } from '../../../model/log.ts';
+import type { Member } from '../../../model/member.ts';
+import type { MemberView } from '../../../model/node-view.ts';
+import type { ClusterContext } from '../context.ts';
+
+export class MemberViews {
+  readonly #context: ClusterContext;
+  /** The members and the configuration that `#views` was built from. */
+  #members: readonly Member[] = [];
+  #configuration: Configuration | undefined;
+  #views: readonly MemberView[] = [];
+  #isStale = true;
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+  }
+
+  /** Must be called whenever gossip has processed an input or a deadline. */
+  onGossip(): void {
+    this.#isStale = true;
+  }
+
+  /** Must be called whenever the log has removed or readmitted members. */
+  onRemovals(): void {
+    this.#configuration = undefined;
+  }
+
+  list(now: MonotonicMs): readonly MemberView[] {
+    const { serf, ownMember } = this.#context;
+    const { configuration } = ownMember.replica;
+    const isSameConfiguration = configuration === this.#configuration;
+    if (isSameConfiguration && !this.#isStale) return this.#views;
+    const members = serf.members();
+    this.#views = members.map((member, index) => {
+      const lastHeard = serf.lastHeard(member.name);
+      const before = isSameConfiguration && this.#members[index] === member ? this.#views[index] : undefined;
+      return before !== undefined && before.lastHeard === lastHeard ? before : this.#build(member, lastHeard, now);
+    });
+    this.#members = members;
+    this.#configuration = configuration;
+    this.#isStale = false;
+    return this.#views;
+  }
+
+  #build(member: Member, lastHeard: MonotonicMs | undefined, now: MonotonicMs): MemberView {
+    const { serf, peers, gossip, ownMember } = this.#context;
+    const peer = peers.peer(member.name as NodeId);
+    return {
+      ...member,
+      ...(gossip.removed.has(member) && { status: 'left', isRemoved: true }),
+      raft: peer === undefined ? '' : raftStateOf(peer.member, ownMember.replica.configuration),
+      memberId: peer?.member,
+      knownSince: serf.knownSince(member.name) ?? lastHeard ?? now,
+      lastHeard,
+    };
+  }
+}
+
+function raftStateOf(member: MemberId, configuration: Configuration): MemberView['raft'] {
+  if (configuration.voters.includes(member) || configuration.votersOutgoing.includes(member)) return 'Voter';
+  return configuration.learners.includes(member) ? 'Nonvoter' : '';
+}
