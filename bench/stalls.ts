@@ -114,11 +114,24 @@ async function inParallel(count: number, width: number, act: (at: number) => Pro
   await Promise.all(Array.from({ length: width }, work));
 }
 
-function putOf(at: number, lease: number): Buffer {
-  const value = Buffer.alloc(VALUE_BYTES, 0x61);
-  value.writeUInt32BE(Math.imul(at, 0x9e3779b1) >>> 0);
-  const key = Buffer.from(`key/${String(at).padStart(8, '0')}`);
-  return operation(2, message().bytes(1, key).bytes(2, value).varint(3, lease));
+/** Encodes a transaction that puts `count` keys, starting with key number `first`. */
+function putsOf(first: number, count: number, leaseOf: (at: number) => number): Buffer {
+  const [key, value] = [Buffer.from('key/00000000'), Buffer.alloc(VALUE_BYTES, 0x61)];
+  const puts: Buffer[] = [];
+  let template: { readonly lease: number; readonly bytes: Buffer } = { lease: -1, bytes: key };
+  for (let at = first; at < first + count; at++) {
+    const lease = leaseOf(at);
+    if (lease !== template.lease) {
+      const put = operation(2, message().varint(3, lease).bytes(1, key).bytes(2, value));
+      template = { lease, bytes: message().bytes(2, put).finish() };
+    }
+    // The key's digits, the value's tag and length, and the value are the last bytes.
+    const bytes = Buffer.from(template.bytes);
+    bytes.write(String(at).padStart(8, '0'), bytes.length - VALUE_BYTES - 10, 'latin1');
+    bytes.writeUInt32BE(Math.imul(at, 0x9e3779b1) >>> 0, bytes.length - VALUE_BYTES);
+    puts.push(bytes);
+  }
+  return Buffer.concat(puts);
 }
 
 async function fill(store: Store, holds: Store['holds']): Promise<void> {
@@ -126,10 +139,9 @@ async function fill(store: Store, holds: Store['holds']): Promise<void> {
   const lease = holds === 'leased keys' ? LEASE : 0;
   if (lease !== 0) await cluster.call('Lease/LeaseGrant', message().varint(1, 3_600).varint(2, lease).finish());
   await inParallel(Math.ceil(flags.keys / PUTS_PER_TXN), FILLERS, async (txn) => {
-    const puts = message();
-    for (let at = txn * PUTS_PER_TXN; at < Math.min(flags.keys, (txn + 1) * PUTS_PER_TXN); at++)
-      puts.bytes(2, putOf(at, lease));
-    const revision = revisionOf(await retry(() => cluster.call('KV/Txn', puts.finish())));
+    const first = txn * PUTS_PER_TXN;
+    const puts = putsOf(first, Math.min(PUTS_PER_TXN, flags.keys - first), () => lease);
+    const revision = revisionOf(await retry(() => cluster.call('KV/Txn', puts)));
     store.revision = Math.max(store.revision, revision);
   });
   store.holds = holds;
@@ -182,7 +194,10 @@ async function expireLeases({ cluster }: Store): Promise<string> {
     const keys = Array.from({ length: Math.min(PUTS_PER_TXN, flags.leases - first) }, (_, at) => first + at);
     const ends = await Promise.all(keys.map((at) => grant(firstId + at, endsAt)));
     lastEnd = Math.max(lastEnd, ...ends);
-    await cluster.call('KV/Txn', keys.reduce((puts, at) => puts.bytes(2, putOf(at, firstId + at)), message()).finish());
+    await cluster.call(
+      'KV/Txn',
+      putsOf(first, keys.length, (at) => firstId + at),
+    );
   });
   // Start on a whole number of seconds before the expiry, because TTLs are in seconds.
   await sleep(Math.max(0, lastEnd - performance.now()) % 1_000);

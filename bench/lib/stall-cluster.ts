@@ -36,7 +36,8 @@ export class StallCluster {
     const join = [1, 2, 3].map((at) => `127.0.0.${at}:7946`).join();
     this.nodes = [1, 2, 3].map((at) => {
       const addresses = ['--interface', `127.0.0.${at}`, '--client-endpoint', `127.0.0.${at}:2479`];
-      const args = [...addresses, '--bootstrap-expect', '3', '--join', join];
+      // The timing is fixed, because a cluster that slowed itself down would hide the effects of a stall.
+      const args = [...addresses, '--raft-profile', 'fast', '--bootstrap-expect', '3', '--join', join];
       return new Funknode({ id: `n${at}`, cluster, args, main, nodeArgs: ['--import', PROBE] });
     });
   }

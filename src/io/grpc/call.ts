@@ -4,7 +4,8 @@ import { ListExpiredError } from '../../model/item-list.ts';
 import { ChunkPump, type ChunkSink } from '../chunk-pump.ts';
 import { ERROR } from './http2/protocol.ts';
 import type { GrpcCall, GrpcMethod } from './grpc-call.ts';
-import { framedChunks, type LargeReply } from './large-reply.ts';
+import type { MessagePart } from '../../wire/etcd/message-parts.ts';
+import { frame, framedChunks, type LargeReply } from './large-reply.ts';
 import type { GrpcLimits } from './limits.ts';
 import { MessageReader, PREFIX_BYTES } from './message-reader.ts';
 import type { Metadata } from './metadata.ts';
@@ -140,15 +141,25 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   }
 
   send(message: Uint8Array, front?: Uint8Array): boolean {
-    if (this.isOver) return false;
-    const { sender, limits } = this.#host;
-    if ((this.unsent?.size ?? 0) > limits.unreadBytesMax) {
-      this.cancel({ code: STATUS.resourceExhausted, message: 'the client is not reading its responses' });
-      return false;
-    }
-    sender.send(this, message, front);
+    if (!this.#maySend()) return false;
+    this.#host.sender.send(this, message, front);
     this.#isFull = this.unsent !== undefined;
     return !this.#isFull;
+  }
+
+  sendParts(parts: readonly MessagePart[]): boolean {
+    if (!this.#maySend()) return false;
+    // `onWritable` must not be called between the chunks.
+    this.#isFull = false;
+    for (const chunk of frame(parts)) this.#host.sender.sendChunk(this, chunk);
+    this.#isFull = this.unsent !== undefined;
+    return !this.#isFull;
+  }
+
+  #maySend(): boolean {
+    if ((this.unsent?.size ?? 0) > this.#host.limits.unreadBytesMax)
+      this.cancel({ code: STATUS.resourceExhausted, message: 'the client is not reading its responses' });
+    return !this.isOver;
   }
 
   reply(message: Uint8Array): void {

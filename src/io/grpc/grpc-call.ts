@@ -1,5 +1,6 @@
 /** The gRPC interfaces that services use. They describe a call and the map from paths to methods. */
 import type { Peer } from '../../model/access.ts';
+import type { MessagePart } from '../../wire/etcd/message-parts.ts';
 import type { LargeReply } from './large-reply.ts';
 import type { Metadata } from './metadata.ts';
 import type { GrpcStatus } from './status.ts';
@@ -42,6 +43,8 @@ export interface GrpcCall {
    * will accumulate in memory. `front` holds the first few bytes of the message when the rest is shared by many calls.
    */
   send(message: Uint8Array, front?: Uint8Array): boolean;
+  /** Like `send`, for a large message that has already been encoded in chunks. */
+  sendParts(parts: readonly MessagePart[]): boolean;
   /** Sends a single response message and ends the call successfully. */
   reply(message: Uint8Array): void;
   /** Like `reply`, but encodes the message in slices, and only as fast as the client reads it. */

@@ -16,7 +16,11 @@ export interface LargeReply {
 
 /** Yields the gRPC length prefix and then the chunks of the message. */
 export function* framedChunks(steps: LargeReply['parts']): Generator<Uint8Array | void, void, undefined> {
-  const parts = yield* steps;
+  yield* frame(yield* steps);
+}
+
+/** Like {@link framedChunks}, for a message that has been measured. */
+export function* frame(parts: readonly MessagePart[]): Generator<Uint8Array, void, undefined> {
   const prefix = Buffer.allocUnsafe(PREFIX_BYTES);
   writePrefix(prefix, 0, sizeOfParts(parts), EMPTY_BYTES);
   yield prefix;

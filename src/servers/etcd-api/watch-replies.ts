@@ -6,7 +6,9 @@
 import type { Revision } from '../../model/kv.ts';
 import type { WatchOutcome } from '../../model/store-request.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../wire/kv/limits.ts';
-import { encodeEvent, encodeWatchId, encodeWatchReply } from './codec/watch-replies.ts';
+import { type MessagePart, sizeOfParts } from '../../wire/etcd/message-parts.ts';
+import { encodeEvent, EVENTS, encodeWatchId, encodeWatchReply } from './codec/watch-replies.ts';
+import { type ChunkedPart, encodeInSlices, isLargeBatch } from './large-events.ts';
 import type { ServiceContext } from './service.ts';
 
 /** The target size of a reply. Once it is reached, the reply ends at the next revision boundary. */
@@ -39,6 +41,7 @@ export class WatchReplies {
   readonly #context: Pick<ServiceContext, 'header' | 'writer'>;
   readonly #fragmentBytes: number;
   #encoded: { readonly outcome: WatchedEvents; readonly parts: readonly Part[] } | undefined;
+  readonly #large: WeakMap<WatchedEvents, Promise<ChunkedPart[]>> = new WeakMap();
 
   constructor(context: Pick<ServiceContext, 'header' | 'writer' | 'requestBytesMax'>) {
     this.#fragmentBytes = (context.requestBytesMax ?? KV_REQUEST_BYTES_MAX) + FRAGMENT_OVERHEAD_BYTES;
@@ -47,6 +50,25 @@ export class WatchReplies {
 
   idField(watchId: string): Uint8Array {
     return encodeWatchId(this.#context.writer, watchId);
+  }
+
+  /** Returns whether the outcome must be encoded with {@link encodeLarge}. */
+  isLarge(outcome: WatchedEvents): boolean {
+    return this.#encoded?.outcome !== outcome && isLargeBatch(outcome.events);
+  }
+
+  /** Encodes an outcome in slices, and resolves with its replies. */
+  async encodeLarge(outcome: WatchedEvents, to: Recipient): Promise<MessagePart[][]> {
+    const encoding = this.#large.get(outcome) ?? encodeInSlices(outcome.events, outcome.revision, REPLY_BYTES);
+    this.#large.set(outcome, encoding);
+    return (await encoding).flatMap(({ revision, chunks }) => {
+      const fragments = to.acceptsFragments ? groupChunks(chunks, this.#fragmentBytes) : [chunks];
+      return fragments.map((fragment, at) => [
+        to.idField,
+        this.#encode(revision, [], at < fragments.length - 1),
+        { field: EVENTS, length: sizeOfParts(fragment), chunks: () => fragment },
+      ]);
+    });
   }
 
   /** Calls `send` with each reply, in order. */
@@ -105,4 +127,19 @@ export class WatchReplies {
     }
     return parts;
   }
+}
+
+/** Splits chunks into groups that are smaller than `bytesMax`, unless a group has only one chunk. */
+function groupChunks(chunks: readonly Uint8Array[], bytesMax: number): Uint8Array[][] {
+  const groups: Uint8Array[][] = [];
+  let size = Number.POSITIVE_INFINITY;
+  for (const chunk of chunks) {
+    if (size + chunk.length >= bytesMax) {
+      groups.push([]);
+      size = 0;
+    }
+    groups.at(-1)?.push(chunk);
+    size += chunk.length;
+  }
+  return groups;
 }

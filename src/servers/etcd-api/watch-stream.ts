@@ -11,11 +11,13 @@ import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
+import { sizeOfParts } from '../../wire/etcd/message-parts.ts';
 import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
 import type { ServiceContext } from './service.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
-import type { Recipient, WatchReplies } from './watch-replies.ts';
+import { WatchOutbox } from './watch-outbox.ts';
+import type { Recipient, WatchedEvents, WatchReplies } from './watch-replies.ts';
 
 /** The watch ID for replies that do not belong to a single watch. */
 const NO_WATCH = '-1';
@@ -58,6 +60,7 @@ export class WatchStream {
   readonly #context: Pick<ServiceContext, 'store' | 'header'>;
   readonly #replies: WatchReplies;
   readonly #watches: Map<string, OpenWatch> = new Map();
+  readonly #outbox: WatchOutbox = new WatchOutbox();
   #waiting: QueuedRequest[] = [];
   #nextId = 0;
   /** The number of bytes sent since the client last caught up. */
@@ -221,7 +224,8 @@ export class WatchStream {
   #onOutcome(open: OpenWatch, outcome: StoreWatchOutcome): void {
     if (outcome.kind === 'events') {
       open.isQuiet = false;
-      this.#replies.forEach(outcome, open, this.#send);
+      if (this.#replies.isLarge(outcome)) this.#sendLarge(outcome, open);
+      else this.#replies.forEach(outcome, open, this.#send);
       return;
     }
     if (outcome.kind === 'ended') {
@@ -260,17 +264,41 @@ export class WatchStream {
   }
 
   readonly #send = (message: Uint8Array, front?: Uint8Array): void => {
-    if (this.#call.send(message, front) || this.#call.isOver) return;
-    this.#unreadBytes += message.length;
-    if (this.#isPaused || this.#unreadBytes <= UNREAD_BYTES_MAX) return;
+    if (this.#outbox.isEmpty) this.#onSent(this.#call.send(message, front), message.length);
+    else this.#outbox.add(() => this.#onSent(this.#call.send(message, front), message.length));
+  };
+
+  /** The watches are paused while the events are encoded, so that few messages have to wait for them. */
+  #sendLarge(outcome: WatchedEvents, to: Recipient): void {
+    const fill = this.#outbox.reserve();
+    this.#pause();
+    this.#replies
+      .encodeLarge(outcome, to)
+      .then((replies) => {
+        fill(() => {
+          for (const parts of replies) this.#onSent(this.#call.sendParts(parts), sizeOfParts(parts));
+        });
+        if (this.#unreadBytes === 0 && !this.#call.isOver) this.#onRead();
+      })
+      .catch((error: unknown) => this.#onError(error));
+  }
+
+  #onSent(isWritable: boolean, bytes: number): void {
+    if (isWritable || this.#call.isOver) return;
+    this.#unreadBytes += bytes;
+    if (this.#unreadBytes > UNREAD_BYTES_MAX) this.#pause();
+  }
+
+  #pause(): void {
+    if (this.#isPaused) return;
     this.#isPaused = true;
     for (const { watch } of this.#watches.values()) watch.pause();
     this.#updateBackpressure();
-  };
+  }
 
   #onRead(): void {
     this.#unreadBytes = 0;
-    if (!this.#isPaused) return;
+    if (!this.#isPaused || !this.#outbox.isEmpty) return;
     this.#isPaused = false;
     for (const { watch } of this.#watches.values()) watch.resume();
     this.#updateBackpressure();

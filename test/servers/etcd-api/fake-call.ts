@@ -5,7 +5,7 @@ import type { GrpcCall } from '../../../src/io/grpc/grpc-call.ts';
 import { type GrpcStatus, INTERNAL_ERROR } from '../../../src/io/grpc/status.ts';
 import { inOneTurn } from '../../../src/base/steps.ts';
 import type { LargeReply } from '../../../src/io/grpc/large-reply.ts';
-import { chunksOf } from '../../../src/wire/etcd/message-parts.ts';
+import { chunksOf, type MessagePart } from '../../../src/wire/etcd/message-parts.ts';
 import { failTest } from '../../fake-failures.ts';
 
 export class FakeCall implements GrpcCall {
@@ -36,6 +36,10 @@ export class FakeCall implements GrpcCall {
   send(message: Uint8Array, front?: Uint8Array): boolean {
     if (!this.isOver) this.sent.push(front === undefined ? message : Buffer.concat([front, message]));
     return true;
+  }
+
+  sendParts(parts: readonly MessagePart[]): boolean {
+    return this.send(Buffer.concat([...chunksOf(parts)]));
   }
 
   reply(message: Uint8Array): void {

@@ -165,6 +165,38 @@ describe('a watch stream', () => {
     ]);
   });
 
+  it('encodes a large revision in slices, and keeps later replies behind it', async () => {
+    const client = new Client();
+    const keys = Array.from({ length: 3_000 }, (_, at) => `a${String(at).padStart(4, '0')}`);
+    for (const key of keys) client.store.put(key, 'v'.repeat(1_000));
+    const range = { rangeEnd: utf8('b'), prevKv: true };
+    await client
+      .watch('a', range)
+      .watch('a', { ...range, fragment: true })
+      .replies();
+    const revision = client.store.write({ kind: 'delete', key: utf8('a'), rangeEnd: utf8('b'), prevKv: false });
+    client.store.put('a');
+    const replies: WatchResponse[] = [];
+    while (replies.filter(({ header }) => header?.revision === revision + 1).length < 2)
+      replies.push(...(await client.replies()));
+    const repliesTo = (id: string): WatchResponse[] => replies.filter(({ watchId }) => watchId === id);
+    const outline = (id: string): unknown => repliesTo(id).map(({ header, fragment }) => [header?.revision, fragment]);
+    assert.deepEqual(outline('0'), [
+      [revision, false],
+      [revision + 1, false],
+    ]);
+    assert.deepEqual(outline('1'), [
+      [revision, true],
+      [revision, false],
+      [revision + 1, false],
+    ]);
+    for (const id of ['0', '1']) {
+      const events = repliesTo(id).flatMap((reply) => reply.events);
+      const seen = events.map(({ kv, prevKv }) => `${fromUtf8(kv?.key ?? utf8('?'))} ${prevKv?.value.length ?? 0}`);
+      assert.deepEqual(seen, [...keys.map((key) => `${key} 1000`), 'a 0']);
+    }
+  });
+
   it('includes the previous value unless it was compacted, and omits filtered events', async () => {
     const client = new Client();
     client.store.put('a', '1');

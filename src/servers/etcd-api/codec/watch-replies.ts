@@ -4,7 +4,8 @@ import type { ReplyHeader } from '../reply-header.ts';
 import { writeKeyValue } from './kv-replies.ts';
 import type { MessageWriter } from '../../../wire/etcd/message-writer.ts';
 
-const EVENTS = 11;
+/** The number of the WatchResponse field that holds the events. */
+export const EVENTS = 11;
 const DELETE = 1;
 
 export interface WatchReply {
@@ -13,14 +14,18 @@ export interface WatchReply {
 }
 
 /** Encodes an event as a WatchResponse field. Each event is encoded once for all watchers. */
-export function encodeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): Uint8Array {
+export function encodeEvent(out: MessageWriter, event: KvEvent): Uint8Array {
   out.begin();
+  writeEvent(out, event);
+  return out.finish();
+}
+
+export function writeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): void {
   const before = out.size;
   if (prev !== undefined) writeKeyValue(out, 3, prev);
   writeKeyValue(out, 2, kv);
   if (kind === 'delete') out.number(1, DELETE);
   out.message(EVENTS, before);
-  return out.finish();
 }
 
 /** Encodes the WatchResponse field that holds the watch ID. */

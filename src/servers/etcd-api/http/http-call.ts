@@ -6,12 +6,13 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
 import type { LargeReply } from '../../../io/grpc/large-reply.ts';
-import { ChunkPump, type ChunkSink } from '../../../io/chunk-pump.ts';
+import type { MessagePart } from '../../../wire/etcd/message-parts.ts';
+import { ChunkPump, type Chunks, type ChunkSink } from '../../../io/chunk-pump.ts';
 import { ListExpiredError } from '../../../model/item-list.ts';
 import { jsonChunks } from './json-chunks.ts';
 import { Metadata } from '../../../io/grpc/metadata.ts';
 import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from '../../../io/grpc/status.ts';
-import { decodeMessage } from '../../../wire/etcd/message-codec.ts';
+import { decodeMessage, type MessageName } from '../../../wire/etcd/message-codec.ts';
 import { messageToJson, jsonText } from './json-codec.ts';
 import { sendError, streamErrorText } from './http-errors.ts';
 import type { ReportFailure } from '../../../model/contained-failures.ts';
@@ -47,6 +48,9 @@ export class HttpCall implements GrpcCall {
   #isEndReported = false;
   /** Sends the large reply that is in progress, if any. */
   #pump: ChunkPump<string> | undefined;
+  /** The messages of a stream that wait for a large one, starting with that one. */
+  readonly #unsent: (readonly MessagePart[])[] = [];
+  #endsWhenSent = false;
 
   constructor(
     path: keyof Methods,
@@ -68,7 +72,7 @@ export class HttpCall implements GrpcCall {
     });
     response.on('drain', () => {
       this.#pump?.resume();
-      if (!this.isOver) this.#run(() => this.onWritable?.());
+      if (!this.isOver && this.#unsent.length === 0) this.#run(() => this.onWritable?.());
     });
   }
 
@@ -94,6 +98,7 @@ export class HttpCall implements GrpcCall {
       this.#cancel(UNREAD);
       return false;
     }
+    if (this.#unsent.length > 0) return this.sendParts([Buffer.concat(front ? [front, message] : [message])]);
     const { response: name } = METHODS[this.path];
     const json = messageToJson(
       name,
@@ -103,6 +108,19 @@ export class HttpCall implements GrpcCall {
     return this.#response.write(this.#isStream ? `${jsonText({ result: json })}\n` : jsonText(json));
   }
 
+  sendParts(parts: readonly MessagePart[]): boolean {
+    if (this.isOver || this.#unsent.push(parts) > 1) return false;
+    const onSent = (): void => {
+      this.#response.setTimeout(0);
+      for (const waiting of this.#unsent.splice(0).slice(1)) this.sendParts(waiting);
+      if (this.#unsent.length > 0) return;
+      if (this.#endsWhenSent) this.end();
+      else if (!this.#response.writableNeedDrain) this.#run(() => this.onWritable?.());
+    };
+    this.#pumpText(streamedJson(METHODS[this.path].response, parts), onSent, () => undefined);
+    return false;
+  }
+
   reply(message: Uint8Array): void {
     this.send(message);
     this.end();
@@ -110,11 +128,19 @@ export class HttpCall implements GrpcCall {
 
   replyLarge(reply: LargeReply): void {
     if (this.isOver) return reply.release();
-    const response = this.#response;
     const { response: name } = METHODS[this.path];
     function* chunks(): Generator<string | void, void, undefined> {
       yield* jsonChunks(name, yield* reply.parts);
     }
+    this.#pumpText(
+      chunks(),
+      () => this.end(),
+      () => reply.release(),
+    );
+  }
+
+  #pumpText(chunks: Chunks<string>, onSent: () => void, release: () => void): void {
+    const response = this.#response;
     const sink: ChunkSink<string> = {
       isReady: () => !response.writableNeedDrain,
       write: (text) => {
@@ -123,7 +149,7 @@ export class HttpCall implements GrpcCall {
       },
       end: () => {
         this.#pump = undefined;
-        this.end();
+        onSent();
       },
       fail: (error) => {
         if (error instanceof ListExpiredError) this.#cancel({ code: STATUS.aborted, message: error.message });
@@ -131,11 +157,15 @@ export class HttpCall implements GrpcCall {
       },
     };
     response.setTimeout(DEFAULT_LIMITS.unreadMs);
-    this.#pump = new ChunkPump(chunks(), sink, () => reply.release());
+    this.#pump = new ChunkPump(chunks, sink, release);
   }
 
   end(status: GrpcStatus = OK): void {
     if (this.isOver) return;
+    if (status.code === OK.code && this.#unsent.length > 0) {
+      this.#endsWhenSent = true;
+      return;
+    }
     this.isOver = true;
     const response = this.#response;
     this.#pump?.stop();
@@ -182,6 +212,13 @@ export class HttpCall implements GrpcCall {
       }
     }
   }
+}
+
+/** Converts one message of a stream to a line of JSON. */
+function* streamedJson(name: MessageName, parts: readonly MessagePart[]): Generator<string, void, undefined> {
+  yield '{"result":';
+  yield* jsonChunks(name, parts);
+  yield '}\n';
 }
 
 function toMetadata({ headers }: IncomingMessage): Metadata {

@@ -15,6 +15,7 @@ import { failTest } from '../../../fake-failures.ts';
 
 const GRANT = '/etcdserverpb.Lease/LeaseGrant';
 const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
+const KEEP_ALIVE_RESPONSE = 'etcdserverpb.LeaseKeepAliveResponse';
 const text = (value: string): string => Buffer.from(value).toString('base64');
 
 /** Responds to each request on the stream with its ID, and fails for ID 13. */
@@ -24,6 +25,8 @@ const keepAlive: GrpcMethod = {
     call.onMessage = (message) => {
       const { ID } = decodeMessage('etcdserverpb.LeaseKeepAliveRequest', message);
       if (ID === '13') call.end({ code: 14, message: 'etcdserver: no leader' });
+      else if (ID === '14')
+        call.sendParts([{ ID }, { TTL: 6 }].map((part) => encodeMessage(KEEP_ALIVE_RESPONSE, part)));
       else call.send(encodeMessage('etcdserverpb.LeaseKeepAliveResponse', { ID, TTL: 5 }));
     };
     call.onEnd = () => call.end();
@@ -156,4 +159,15 @@ test('64-bit JSON numbers keep all their digits', async () => {
 
 test('the gateway is also served at /v3beta/', async () => {
   assert.deepEqual(await post('/v3beta/lease/grant', { TTL: 5 }), await post('/v3/lease/grant', { TTL: 5 }));
+});
+
+test('a stream keeps its order and ends only after a message that is converted in slices', async () => {
+  const [, lines] = await post('/v3/lease/keepalive', [1, 14, 2, 14].map((id) => `{"ID": ${id}}`).join('\n'));
+  const expected = [
+    [1, 5],
+    [14, 6],
+    [2, 5],
+    [14, 6],
+  ].map(([id, ttl]) => `{"result":{"ID":"${id}","TTL":"${ttl}"}}\n`);
+  assert.equal(lines, expected.join(''));
 });
