@@ -11,6 +11,7 @@ import type * as QuietStories from './quiet-stories.ts';
 import type * as Scenarios from './scenarios.ts';
 import type * as StopStories from './stop-stories.ts';
 import type * as NodeSwarm from './swarm.ts';
+import type * as TimingStories from './timing-stories.ts';
 
 export interface Catch {
   /** The number of seeds that were run. The last one caught the bug. */
@@ -36,14 +37,19 @@ export async function loadTrial(bug: PlantedBug): Promise<Trial> {
     const { ETCD_STORIES } = await planted<typeof EtcdStories>(folder, 'test/sim/etcd-stories.js');
     const { QUIET_STORIES } = await planted<typeof QuietStories>(folder, 'test/sim/quiet-stories.js');
     const { STOP_STORIES } = await planted<typeof StopStories>(folder, 'test/sim/stop-stories.js');
-    const story = [...STOP_STORIES, ...LEASE_STORIES, ...ETCD_STORIES, ...QUIET_STORIES].find(({ name }) =>
-      name.startsWith(bug.play ?? '?'),
+    const { TIMING_STORIES } = await planted<typeof TimingStories>(folder, 'test/sim/timing-stories.js');
+    const story = [...STOP_STORIES, ...TIMING_STORIES, ...LEASE_STORIES, ...ETCD_STORIES, ...QUIET_STORIES].find(
+      ({ name }) => name.startsWith(bug.play ?? '?'),
     );
     return (seed) => messageOf(() => playScenario(present(story, `the story ${bug.play}`), seed));
   }
   if (bug.by === 'schedule') {
     const { playSchedule } = await planted<typeof Schedules>(folder, 'test/core/raft/schedules.js');
     return (seed) => messageOf(() => playSchedule(bug.play ?? '', seed));
+  }
+  if (bug.by === 'timing') {
+    const { runSeed } = await planted<typeof RaftSimulation>(folder, 'test/core/raft/simulation.js');
+    return (seed) => messageOf(() => runSeed(seed, { faultMs: 6_000, timing: 'targeted' }));
   }
   if (bug.by === 'raft' || isAboutLeases) {
     const { runSeed } = await planted<typeof RaftSimulation>(folder, 'test/core/raft/simulation.js');

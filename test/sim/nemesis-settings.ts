@@ -1,6 +1,7 @@
-/** Faults that change the shard settings, one at a time. */
+/** Faults that change the shard settings or the timing, one at a time. */
 import type { NodeId } from '../../src/model/ids.ts';
 import type { ShardSettingsChange } from '../../src/model/shard-plan.ts';
+import type { TimingChange } from '../../src/model/timing.ts';
 import type { Chance } from './chance.ts';
 
 /**
@@ -31,4 +32,10 @@ export function drawSettings(chance: Chance, nodes: readonly NodeId[], shards: n
     default:
       return { unpin: [{ from: 0, to: shards - 1 }] };
   }
+}
+
+/** The values differ by enough to expose a node that uses the wrong ones, but keep recovery within its time limits. */
+export function drawTiming(chance: Chance, hasEtcd: boolean): TimingChange {
+  const lease = { leaseMs: chance.pick([600, 900, 2_500]), isAdaptive: chance.isHit(0.3) };
+  return hasEtcd ? lease : { ...lease, heartbeatMs: 30, electionMs: chance.pick([150, 250, 600]) };
 }

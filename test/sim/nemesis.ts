@@ -4,7 +4,7 @@
  */
 import { Chance } from './chance.ts';
 import { PartitionNemesis } from './nemesis-network.ts';
-import { drawSettings } from './nemesis-settings.ts';
+import { drawSettings, drawTiming } from './nemesis-settings.ts';
 import { type FaultFamily, type PlannedFault, SHRINKING } from './options.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { EtcdFaults } from './simulated-etcd.ts';
@@ -211,6 +211,12 @@ export class Nemesis {
         simulation.request(simulation.leader() ?? machine, { kind: 'configureShards', change });
         return;
       }
+      case 'retime':
+        simulation.request(simulation.leader() ?? machine, {
+          kind: 'setTiming',
+          change: drawTiming(chance, simulation.options.hasEtcd),
+        });
+        return;
       case 'slowDisk':
         machine.slowness = chance.between(20, 200);
         this.#after(chance.between(500, 5_000), () => {

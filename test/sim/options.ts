@@ -33,6 +33,7 @@ export const FAULT_FAMILIES = [
   'slowDisk',
   'failedWrite',
   'fullDisk',
+  'retime',
 ] as const;
 
 export type FaultFamily = (typeof FAULT_FAMILIES)[number];
@@ -87,6 +88,8 @@ export interface SimulationOptions {
   readonly founders?: readonly NodeId[];
   /** The `--lease` of all machines at their first start. */
   readonly leaseMs: number;
+  /** Whether the cluster is created with an adaptive timing. */
+  readonly isTimingAdaptive: boolean;
   readonly restartGraceMs: number;
   /** Whether a standalone etcd stores the log instead of Raft. */
   readonly hasEtcd: boolean;
@@ -142,6 +145,7 @@ export function quietOptions(seed: number, overrides: Partial<SimulationOptions>
     votersMin: 0,
     priorities: [],
     leaseMs: 900,
+    isTimingAdaptive: false,
     restartGraceMs: 0,
     hasEtcd: false,
     hasFiles: false,
@@ -174,7 +178,11 @@ export function drawOptions(seed: number): SimulationOptions {
   const isCreationDisturbed = chance.isHit(0.25);
   // A power cut during creation is drawn from a separate stream, so that it does not change the other draws.
   const families = FAULT_FAMILIES.filter(
-    (family) => family !== 'rot' && family !== 'configure' && !(isCreationDisturbed && family === 'powerCut'),
+    (family) =>
+      family !== 'rot' &&
+      family !== 'configure' &&
+      family !== 'retime' &&
+      !(isCreationDisturbed && family === 'powerCut'),
   );
   const faults: FaultFamily[] = families.filter(() => chance.isHit(0.35));
   if (isCreationDisturbed && new Chance(seed, 'powerCut').isHit(0.35)) faults.push('powerCut');
@@ -192,6 +200,8 @@ export function drawOptions(seed: number): SimulationOptions {
   const priorities = wishes.isHit(0.2) ? Array.from({ length: 7 }, () => wishes.below(4)) : [];
   if (wishes.isHit(0.25)) faults.push('configure');
   const restartGraceMs = wishes.isHit(0.2) ? wishes.between(500, 4_000) : 0;
+  const timing = new Chance(seed, 'timing');
+  if (timing.isHit(0.25)) faults.push('retime');
   const isLan = chance.isHit(0.6);
   const options = quietOptions(seed, {
     voters: chooseVoterCount(seed, 1 + chance.below(7)),
@@ -210,6 +220,7 @@ export function drawOptions(seed: number): SimulationOptions {
     diskMs: chance.isHit(0.7) ? chance.between(0.2, 2) : chance.between(2, 15),
     clockDrift: chance.isHit(0.7) ? 0.02 : 0,
     priorities,
+    isTimingAdaptive: timing.isHit(0.25),
     restartGraceMs,
     hasEtcd,
     hasFiles,

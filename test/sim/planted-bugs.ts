@@ -9,15 +9,16 @@ import { GOSSIP_BUGS } from './planted-gossip-bugs.ts';
 import { KV_BUGS } from './planted-kv-bugs.ts';
 import { QUIET_BUGS } from './planted-quiet-bugs.ts';
 import { STOP_BUGS } from './planted-stop-bugs.ts';
+import { TIMING_BUGS } from './planted-timing-bugs.ts';
 import type { Change } from './planting.ts';
 
 export interface PlantedBug extends Change {
   readonly name: string;
   /**
-   * The simulator that searches for the bug: the Raft cores alone, the Raft cores with lease-related faults, a scripted
-   * Raft schedule, complete nodes, a scripted scenario with complete nodes, or gossip alone.
+   * The simulator that searches for the bug: the Raft cores alone, the Raft cores with lease-related faults or timing
+   * changes, a scripted Raft schedule, complete nodes, a scripted scenario with complete nodes, or gossip alone.
    */
-  readonly by: 'raft' | 'leases' | 'schedule' | 'node' | 'story' | 'gossip';
+  readonly by: 'raft' | 'leases' | 'timing' | 'schedule' | 'node' | 'story' | 'gossip';
   /** The name of the schedule, or a prefix of the story's name. */
   readonly play?: string;
   /** The failure message that is expected when the bug is detected. */
@@ -432,4 +433,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GOSSIP_BUGS,
   ...QUIET_BUGS,
   ...STOP_BUGS,
+  ...TIMING_BUGS,
 ];

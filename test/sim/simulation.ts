@@ -406,6 +406,7 @@ export class Simulation implements ProcessHost {
       startedAt: clock.monotonic(),
       serf: serfConfig({ swim: { name: machine.nodeId, advertise: gossip } }),
       raft: DEFAULT_RAFT_CONFIG,
+      isTimingAdaptive: this.options.isTimingAdaptive,
       // These times are shorter than the defaults, because faults occur much more often than in production.
       sharding: shardingConfig({
         shardCount: this.options.shards,

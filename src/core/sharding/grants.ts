@@ -368,6 +368,7 @@ export class Grants {
     holder.kept = undefined;
     this.#holders.answered(holder, renew.seq, now);
     if (this.#leftOut.has(keyOf(holder))) {
+      this.#strain.onLeftOut(holder, now);
       this.#refuse(renew, 'leftOut', effects);
     } else if (renew.appliedIndex < this.floor) {
       this.#refuse(renew, 'behind', effects);

@@ -177,8 +177,7 @@ export class HolderLease {
     // The leader's clock may run faster than this node's, so it could consider a grant expired before this node does.
     if (this.#rates.isApart) return;
     const from = this.#rules.grantCountsFrom({ sentAt, receivedAt: now });
-    const { initialLeaseMs: initial, leaseMs: applied } = this.#config;
-    const leaseMs = this.#rules.grantDuration({ stated: grant.leaseMs, initial, applied });
+    const leaseMs = this.#rules.grantDuration({ stated: grant.leaseMs, initial: this.#config.initialLeaseMs });
     this.#grantUntil = Math.max(this.#grantUntil, from + leaseMs - LEASE_MARGIN_MS);
   }
 

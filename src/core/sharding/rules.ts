@@ -16,14 +16,10 @@ export interface OwnershipRules {
   /** Returns the time from which a granted lease is measured (O-2). */
   grantCountsFrom(grant: { readonly sentAt: number; readonly receivedAt: number }): number;
   /**
-   * Returns the duration of a granted lease (O-24). `stated` is the duration in the grant, `initial` is the one that
-   * the cluster was created with, and `applied` is the latest that the holder has applied.
+   * Returns the duration of a granted lease (O-24). `stated` is the duration in the grant, and `initial` is the one
+   * that the cluster was created with.
    */
-  grantDuration(ms: {
-    readonly stated: number | undefined;
-    readonly initial: number;
-    readonly applied: number;
-  }): number;
+  grantDuration(ms: { readonly stated: number | undefined; readonly initial: number }): number;
   /** Returns true if a new leader keeps its grant or its outstanding renewals when it becomes ready (O-3). */
   keepsAtReadiness(what: 'grant' | 'openRequests'): boolean;
   /** Returns true if the leader may grant leases (O-9). */

@@ -24,6 +24,8 @@ export class Strain {
   #deposed: { readonly incidents: number; readonly at: number } | undefined;
   /** On a new leader, the series that its predecessor reported, and the voters that ran before the election. */
   #election: { readonly term: Term; readonly survivors: Set<NodeId>; incidents: number } | undefined;
+  /** For each holder that was left out, its last grant before that, so that repeated refusals count once. */
+  readonly #leftOutAfter: WeakMap<Holder, number> = new WeakMap();
   #leaderUntil = NEVER;
   #isShortened = false;
   #longestSilenceMs = 0;
@@ -123,6 +125,13 @@ export class Strain {
       this.#lastAt = now;
       election.incidents = 0;
     }
+  }
+
+  /** Called whenever a holder is refused a lease because its acknowledgement was overdue (O-12). */
+  onLeftOut(holder: Holder, now: number): void {
+    const grantedAt = holder.grantedAt ?? NEVER;
+    if (this.#leftOutAfter.get(holder) !== grantedAt) this.#onIncident(now);
+    this.#leftOutAfter.set(holder, grantedAt);
   }
 
   #onIncident(now: number): void {

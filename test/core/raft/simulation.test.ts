@@ -48,6 +48,16 @@ describe('raft simulation', () => {
     assert.ok(leaders > 2 * count);
   });
 
+  it('7.5: maintains its invariants while the election timeout changes in both directions', () => {
+    const count = budget({ quick: 2, full: 15, long: 2_000 });
+    let leaders = 0;
+    for (let seed = 1; seed <= count; seed++) {
+      leaders += runSeed(seed, { faultMs: 2 * FAULT_MS, timing: 'targeted' }).leaders;
+      leaders += runSeed(seed, { faultMs: FAULT_MS, timing: 'mixed', isAboutLeases: seed % 2 === 0 }).leaders;
+    }
+    assert.ok(leaders > 3 * count, `${leaders} leaders were elected`);
+  });
+
   for (const name of Object.keys(SCHEDULES))
     it(`maintains its invariants in the ${name} schedule`, () => {
       for (let seed = 1; seed <= SCHEDULE_SEEDS; seed++) playSchedule(name, seed);

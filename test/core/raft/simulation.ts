@@ -13,6 +13,7 @@ import type { MembershipChange } from '../../../src/core/raft/messages.ts';
 import type { Raft } from '../../../src/core/raft/raft.ts';
 import { isJoint, isMember } from '../../../src/core/raft/quorum.ts';
 import { LeaseNemesis } from './lease-nemesis.ts';
+import { proposeTiming, TimingNemesis } from './timing-nemesis.ts';
 import { CALM_WORLD, World, nameOf } from './world.ts';
 import type { Node, WorldOptions } from './world.ts';
 
@@ -29,6 +30,8 @@ export interface RunOptions {
   readonly raft?: typeof Raft;
   /** Whether to inject only the faults of lease-nemesis.ts, instead of those that the seed selects. */
   readonly isAboutLeases?: boolean;
+  /** Changes the timing, either in addition to the other faults (`mixed`), or with those of timing-nemesis.ts only. */
+  readonly timing?: 'mixed' | 'targeted';
 }
 
 type Fault =
@@ -81,15 +84,19 @@ class Run {
   readonly faults: ReadonlySet<Fault>;
   readonly #faultMs: number;
   readonly #isAboutLeases: boolean;
+  readonly #timing: RunOptions['timing'];
   #dataId = 1;
   #proposed = 0;
   #quietUntil = 0;
 
-  constructor(seed: number, { faultMs, raft, isAboutLeases = false }: RunOptions) {
+  constructor(seed: number, { faultMs, raft, isAboutLeases = false, timing }: RunOptions) {
     const base: WorldOptions = { ...CALM_WORLD, seed, rateError: 0.02, ...(raft === undefined ? {} : { raft }) };
     const draw = new World(base).random;
     const drawn = FAULTS.filter(() => draw.next() < 0.5);
-    this.faults = new Set(isAboutLeases ? [] : drawn);
+    this.faults = new Set(
+      isAboutLeases ? [] : timing === 'targeted' ? drawn.filter((one) => one === 'compaction') : drawn,
+    );
+    this.#timing = timing;
     this.#isAboutLeases = isAboutLeases;
     this.#faultMs = faultMs;
     const isSlow = this.faults.has('delay');
@@ -102,7 +109,7 @@ class Run {
       lateFlush: draw.next() < 0.5 ? 0.3 : 0,
       ...(draw.next() < 0.5 ? { config: TIGHT_CONFIG } : {}),
     });
-    const sizes = isAboutLeases ? [3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 4, 5, 5];
+    const sizes = timing === 'targeted' ? [3, 3, 5] : isAboutLeases ? [3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 4, 5, 5];
     const voters = ['n1', 'n2', 'n3', 'n4', 'n5'].slice(0, sizes[randomBelow(draw, sizes.length)]);
     this.world.found(voters);
   }
@@ -124,6 +131,8 @@ class Run {
     if (this.faults.has('transfer')) this.#every([200, 1_500], () => this.#transfer());
     if (this.faults.has('compaction')) this.#every([50, 500], () => this.#compact());
     if (this.#isAboutLeases) new LeaseNemesis(world, this.#faultMs).begin();
+    if (this.#timing === 'targeted') new TimingNemesis(world, this.#faultMs).begin();
+    if (this.#timing === 'mixed') this.#every([50, 600], () => this.#changeTiming());
     world.advance(this.#faultMs);
     this.#heal();
     return {
@@ -221,6 +230,11 @@ class Run {
     if (node !== undefined) this.world.ask(node.id, (requestId) => ({ kind: 'transferLeader', requestId }));
   }
 
+  #changeTiming(): void {
+    const leader = this.world.leader();
+    if (leader !== undefined) proposeTiming(this.world, leader);
+  }
+
   #compact(): void {
     const node = this.#any();
     if (node !== undefined) this.world.compact(node.id, randomBelow(this.world.random, 20));
@@ -280,8 +294,10 @@ class Run {
       return isSettled && world.outcomeOf(written)?.kind === 'committed' && this.#areEqual(leader);
     };
     world.advance(1_000); // Wait for the longest pause to end.
-    assert(world.advanceUntil(isDone, HEAL_MS), `I-27: not healed: ${this.#describe()}`);
-    world.advance(3 * world.options.config.electionMs); // Give forwarded reads time to complete.
+    // The timing may have been changed to an election timeout that is almost four times as long.
+    const slowdown = this.#timing === undefined ? 1 : 4;
+    assert(world.advanceUntil(isDone, slowdown * HEAL_MS), `I-27: not healed: ${this.#describe()}`);
+    world.advance(slowdown * 3 * world.options.config.electionMs); // Give forwarded reads time to complete.
     for (const [requestId, asked] of world.asked) {
       const node = world.nodes.get(asked.node);
       if (node?.life !== asked.life) continue;

@@ -24,6 +24,7 @@ import type { RaftEffect, RaftEvent, RaftInput, RaftMessage, RaftOutcome } from 
 import { Raft } from '../../../src/core/raft/raft.ts';
 import { encodeConfiguration } from '../../../src/wire/raft/entry.ts';
 import { decodeRaftMessage, encodeRaftMessage } from '../../../src/wire/raft/rpc.ts';
+import { timingRecordIn } from '../../../src/wire/command/timing-record.ts';
 import { WorldChecks } from './world-checks.ts';
 
 export const WORLD_CLUSTER: ClusterId = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
@@ -123,6 +124,8 @@ export class World {
   readonly recent: { readonly from: MemberId; readonly to: MemberId; readonly bytes: Uint8Array }[] = [];
   now = 0;
   turns = 0;
+  /** The applied timing entries by index, which stand in for the contents of snapshots. */
+  readonly #timings: Map<LogIndex, Extract<RaftInput, { kind: 'timing' }>> = new Map();
   #nextRequest = 1;
   readonly #events: DeadlineHeap<() => void> = new DeadlineHeap();
 
@@ -197,6 +200,7 @@ export class World {
     const random = new SeededRandom(Math.floor(this.random.next() * 2 ** 32));
     node.raft = new this.options.raft(this.options.config, id, recovered, random, this.localNow(node));
     node.appliedIndex = disk.snapshot?.lastLog.index ?? 0;
+    this.#reportTiming(node);
     this.checks.started(node);
     this.#wake(node);
   }
@@ -318,6 +322,13 @@ export class World {
     return true;
   }
 
+  /** Passes the timing in the node's snapshot to its core, as the replica does. */
+  #reportTiming(node: Node): void {
+    const index = Math.max(...[...this.#timings.keys()].filter((at) => at <= node.appliedIndex));
+    const input = this.#timings.get(index as LogIndex);
+    if (input !== undefined) node.raft?.step(input, this.localNow(node), []);
+  }
+
   #whenAwake(node: Node, act: () => void): void {
     if (node.pausedUntil <= this.now) return act();
     const { life } = node;
@@ -370,6 +381,10 @@ export class World {
       case 'send':
         return this.#send(node, effect.to, effect.message);
       case 'commit':
+        for (const entry of effect.entries) {
+          const timing = timingRecordIn(entry)?.timing;
+          if (timing !== undefined) this.#timings.set(entry.index, { kind: 'timing', timing, index: entry.index });
+        }
         node.appliedIndex = present(effect.entries.at(-1), 'a commit has entries').index;
         return this.step(node, { kind: 'applied', index: node.appliedIndex as LogIndex });
       case 'reply':
@@ -407,6 +422,7 @@ export class World {
       if (work.kind === 'batch') this.step(node, { kind: 'persisted', batchSeq: work.batch.batchSeq });
       else {
         node.appliedIndex = work.meta.lastLog.index;
+        this.#reportTiming(node);
         this.step(node, { kind: 'snapshotInstalled', meta: work.meta });
       }
     });

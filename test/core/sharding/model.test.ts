@@ -21,6 +21,8 @@ const BUDGETS: Readonly<Record<string, number>> = {
   'O-13: a lock is trusted from a boot that may be the older one': 200,
   'O-14: a new leader does not wait for old leases to expire': 30,
   'O-17: any acknowledgement will do': 10,
+  'O-24: a holder uses the lease that the cluster was created with': 60,
+  'O-26: a change to a shorter lease is completed immediately': 60,
   'section 1: an owner is known by its id alone': 30,
   'section 1: nobody looks for a suspended guest': 60,
 };
@@ -45,6 +47,11 @@ describe('sharding: the model', () => {
     }
     t.diagnostic(`${elections} elections, ${commits} maps`);
     assert.ok(elections > 2 * SEEDS && commits > 3 * SEEDS, 'the storms are storms');
+  });
+
+  it('maintains them while the lease changes in both directions (O-24 to O-27)', () => {
+    for (let seed = 1; seed <= SEEDS / 4; seed++)
+      assert.doesNotThrow(() => runSeed({ seed, changesTiming: true }), `seed ${seed}`);
   });
 
   it('replays a seed exactly', () => {

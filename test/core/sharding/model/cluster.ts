@@ -11,12 +11,14 @@ import type { ShardCommit, ShardingEffect } from '../../../../src/core/sharding/
 import { OWNERSHIP_RULES, type OwnershipRules } from '../../../../src/core/sharding/rules.ts';
 import type { Disk } from './consensus.ts';
 import { Member, type ModelEnvironment } from './member.ts';
+import { changeLease } from './timing.ts';
 import { CALM, Network, Timeline } from './world.ts';
 
 const VOTERS = ['v1', 'v2', 'v3'];
 const NON_VOTERS = ['x1', 'x2'];
 const NAMES = [...VOTERS, ...NON_VOTERS];
 const SHARDS = 7;
+const LEASES_MS = [300, 450, 900, 2_000];
 
 export interface RunOptions {
   readonly seed: number;
@@ -26,6 +28,8 @@ export interface RunOptions {
   readonly ignoresJumps?: boolean;
   /** If false, only externally visible behavior is checked, and the state machine's own assertions are skipped. */
   readonly hasInsideChecks?: boolean;
+  /** If true, the leader keeps changing the lease while there are faults. */
+  readonly changesTiming?: boolean;
   readonly stormMs?: number;
   readonly calmMs?: number;
 }
@@ -41,8 +45,10 @@ export interface RunReport {
 export function runSeed(options: RunOptions): RunReport {
   const cluster = new Cluster(options);
   cluster.hasInsideChecks = options.hasInsideChecks ?? true;
-  cluster.storm(options.stormMs ?? 6_000);
-  cluster.calm(options.calmMs ?? 4_500);
+  const { stormMs = 6_000, changesTiming = false } = options;
+  if (changesTiming) cluster.changeTimingUntil(stormMs);
+  cluster.storm(stormMs);
+  cluster.calm(options.calmMs ?? (changesTiming ? 10_000 : 4_500));
   return cluster.report();
 }
 
@@ -138,6 +144,19 @@ export class Cluster implements ModelEnvironment {
     }
     this.timeline.runUntil(this.timeline.now + ms);
     this.#checkHealed();
+  }
+
+  /** Changes the lease at random times. Often a node is isolated at about the same time, so that it misses a change. */
+  changeTimingUntil(end: number): void {
+    const { random } = this.timeline;
+    this.timeline.after(randomBetween(random, 100, 1_200), () => {
+      if (this.timeline.now >= end || this.#members.length === 0) return;
+      const leader = this.#leader();
+      const leaseMs = LEASES_MS[randomBelow(random, LEASES_MS.length)] as number;
+      leader.run(() => changeLease(leader, leaseMs, random.next() < 0.3));
+      if (random.next() < 0.5) this.timeline.after(randomBetween(random, 0, 10), () => this.#faults['isolate']?.());
+      this.changeTimingUntil(end);
+    });
   }
 
   /** Disables random faults, leaving only those that the test injects. */

@@ -6,6 +6,8 @@
 import { randomBetween } from '../../../../src/base/random.ts';
 import type { LogIndex, NodeId, Term } from '../../../../src/model/ids.ts';
 import type { ShardCommand } from '../../../../src/core/sharding/messages.ts';
+import type { TimingRecord } from '../../../../src/model/timing.ts';
+import { timingInput } from './timing.ts';
 import type { Network, Timeline } from './world.ts';
 import type { Member } from './member.ts';
 
@@ -17,6 +19,7 @@ const HEARTBEAT_MS = 50;
 export interface LogEntry {
   readonly term: Term;
   readonly command: ShardCommand | undefined;
+  readonly timing?: TimingRecord;
 }
 
 /** A leader's message, which carries the first `length` entries of a log that is append-only during its leadership. */
@@ -100,8 +103,22 @@ export class Consensus {
 
   /** Handles an `append` from the state machine. It occasionally refuses, as a busy core might. */
   append(command: ShardCommand): void {
+    this.#appendEntry({ command });
+  }
+
+  appendTiming(timing: TimingRecord): void {
+    this.#appendEntry({ command: undefined, timing });
+  }
+
+  /** Passes the timing in the applied entries to the state machine. */
+  reportTiming(): void {
+    const input = timingInput(this.disk.log, this.applied);
+    if (input !== undefined) this.#member.feed(input);
+  }
+
+  #appendEntry(entry: Omit<LogEntry, 'term'>): void {
     if (this.leading === undefined || this.leading.isTransferring || this.#timeline.random.next() < 0.03) return;
-    this.disk.log.push({ term: this.leading.term, command });
+    this.disk.log.push({ term: this.leading.term, ...entry });
     this.#member.feed({ kind: 'logSettled', settled: false });
     this.#round(this.leading, randomBetween(this.#timeline.random, 0.2, 3));
   }
@@ -277,6 +294,7 @@ export class Consensus {
       const entry = log[this.applied] as LogEntry;
       this.applied += 1;
       const index = this.applied as LogIndex;
+      if (entry.timing !== undefined) this.reportTiming();
       if (entry.command !== undefined) {
         this.#member.feed({ kind: 'applied', index, term: entry.term, command: entry.command });
       }

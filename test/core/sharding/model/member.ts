@@ -10,6 +10,7 @@ import type { OwnershipRules } from '../../../../src/core/sharding/rules.ts';
 import { Sharding } from '../../../../src/core/sharding/sharding.ts';
 import { Consensus, type Disk } from './consensus.ts';
 import type { Term } from '../../../../src/model/ids.ts';
+import { completeChange } from './timing.ts';
 import { Host, type Network, type Timeline } from './world.ts';
 
 const RELAY_TIMEOUT_MS = 180;
@@ -87,6 +88,7 @@ export class Member {
         this.consensus.onJump(jump);
       }
       thunk();
+      completeChange(this);
       if (this.host.mono() >= this.machine.nextDeadline()) this.#tick();
       this.#world.turned(this);
       this.#arm();
@@ -137,6 +139,7 @@ export class Member {
       .find(({ consensus }) => consensus.applied > applied && consensus.applied <= commit);
     if (source === undefined) return;
     this.consensus.applied = source.consensus.applied;
+    this.consensus.reportTiming();
     this.feed({ kind: 'imageInstalled', index: source.consensus.applied as LogIndex, image: source.machine.image() });
   }
 

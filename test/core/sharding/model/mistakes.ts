@@ -20,6 +20,8 @@ const MISTAKES: Readonly<Record<string, Partial<OwnershipRules>>> = {
     lastGrantAt: (times) => times.recordedAt ?? Number.NEGATIVE_INFINITY,
   },
   'O-17: any acknowledgement will do': { isAcknowledged: (released) => released > 0 },
+  'O-24: a holder uses the lease that the cluster was created with': { grantDuration: (ms) => ms.initial },
+  'O-26: a change to a shorter lease is completed immediately': { longLeasesEndAt: (times) => times.since },
   'section 1: an owner is known by its id alone': { isSameOwner: (a, b) => a.node === b.node },
 };
 
@@ -32,5 +34,6 @@ export const PLANTED: readonly string[] = [...Object.keys(MISTAKES), ...Object.k
 
 /** Returns the run options that plant the given bug. */
 export function plant(mistake: string): Partial<RunOptions> {
-  return { rules: { ...OWNERSHIP_RULES, ...MISTAKES[mistake] }, hasInsideChecks: false, ...SETTINGS[mistake] };
+  const rules = { ...OWNERSHIP_RULES, ...MISTAKES[mistake] };
+  return { rules, hasInsideChecks: false, changesTiming: /^O-2[4-6]/.test(mistake), ...SETTINGS[mistake] };
 }

@@ -1,0 +1,60 @@
+/**
+ * An application with an embedded node, for bench/overload.ts. On SIGUSR2, it keeps its main thread and a number of
+ * worker threads busy for a limited time. It prints the node's events as lines of JSON.
+ *
+ * Arguments: the entry point of the build to use, the node's options as JSON, the number of busy threads, and the
+ * duration of the load in milliseconds.
+ */
+import { pathToFileURL } from 'node:url';
+import { Worker } from 'node:worker_threads';
+import type * as Library from '../../src/index.ts';
+
+/** The CPU time of one request on the main thread, and of loading or saving one shard. */
+const REQUEST_MS = 20;
+const SHARD_MS = 0.2;
+const SPIN = 'const end = Date.now() + require("node:worker_threads").workerData; while (Date.now() < end);';
+
+const [entryPoint = '', options = '{}', threads = '1', loadMs = '0'] = process.argv.slice(2);
+const { FunkNode } = (await import(pathToFileURL(entryPoint).href)) as typeof Library;
+
+function spin(rounds: number): number {
+  let sum = 0;
+  for (let i = 0; i < rounds; i++) sum += Math.sqrt(i);
+  return sum;
+}
+
+/** Work is counted in rounds instead of elapsed time, so that it takes longer when the thread gets less CPU time. */
+function measureRoundsPerMs(): number {
+  const rounds = 20_000_000;
+  spin(rounds);
+  const before = process.cpuUsage();
+  spin(rounds);
+  return rounds / (process.cpuUsage(before).user / 1_000);
+}
+
+const roundsPerMs: number = measureRoundsPerMs();
+
+function work(cpuMs: number): void {
+  spin(cpuMs * roundsPerMs);
+}
+
+const node = new FunkNode(JSON.parse(options) as Library.NodeOptions, {
+  onAcquire: async ({ shards }) => work(SHARD_MS * shards.length),
+  onRelease: async (shards) => work(SHARD_MS * shards.length),
+});
+await node.start();
+node.events.subscribe((event) => {
+  const owners = event.kind === 'shardMapChanged' ? event.map.owners.length : undefined;
+  const timing = event.kind === 'timingChanged' ? event.timing : undefined;
+  process.stdout.write(`${JSON.stringify({ kind: event.kind, owners, timing })}\n`);
+});
+
+process.once('SIGUSR2', () => {
+  const end = performance.now() + Number(loadMs);
+  for (let i = 1; i < Number(threads); i++) new Worker(SPIN, { eval: true, workerData: Number(loadMs) }).unref();
+  const serve = (): void => {
+    work(REQUEST_MS);
+    if (performance.now() < end) setImmediate(serve);
+  };
+  serve();
+});

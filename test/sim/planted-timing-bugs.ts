@@ -1,0 +1,83 @@
+/** The planted bugs in changes of the timing (raft.md 7.5, ownership.md 12). */
+import type { PlantedBug } from './planted-bugs.ts';
+
+const LOG_TIMING = 'src/core/raft/log-timing.js';
+
+export const TIMING_BUGS: readonly PlantedBug[] = [
+  {
+    name: '7.5 rule 1: a voter uses a longer election timeout only once it is committed',
+    by: 'timing',
+    file: LOG_TIMING,
+    rule: 'Math.max(...all.map((timing) => timing.electionMs))',
+    broken: 'this.#committed.electionMs',
+    foundBy: /I-33/,
+    seeds: 200,
+  },
+  {
+    name: '7.5 rule 1: a restarted voter ignores the timing entries in its log',
+    by: 'timing',
+    file: 'src/core/raft/state.js',
+    rule: 'for (const entry of recovered.entries)',
+    broken: 'for (const entry of [])',
+    foundBy: /I-33/,
+    seeds: 200,
+  },
+  {
+    name: '7.5 rule 2: the leader lease grows before the longer election timeout is committed',
+    by: 'timing',
+    file: LOG_TIMING,
+    rule: 'shortest = Math.min(shortest, timing.electionMs);',
+    broken: 'shortest = timing.electionMs;',
+    foundBy: /I-33/,
+    seeds: 200,
+  },
+  {
+    name: '7.5 rule 3: a voter without the timing entry counts towards the leader lease',
+    by: 'timing',
+    file: 'src/core/raft/leader.js',
+    rule: 'this.#quorumRound(timing.committedIndex)',
+    broken: 'this.#quorumRound()',
+    foundBy: /I-33/,
+    seeds: 400,
+  },
+  {
+    name: 'O-24: grants do not state their duration',
+    by: 'story',
+    play: 'O-24',
+    file: 'src/core/sharding/config.js',
+    rule: 'hasTimingChanged: record !== undefined',
+    broken: 'hasTimingChanged: false',
+    foundBy: /SO-1/,
+    seeds: 3,
+  },
+  {
+    name: 'O-25: a node ignores the timing in a snapshot',
+    by: 'story',
+    play: 'O-25',
+    file: 'src/core/cluster/replica/replicated-state.js',
+    rule: 'this.#timing = timing;',
+    broken: '',
+    foundBy: /SO-1/,
+    seeds: 3,
+  },
+  {
+    name: 'O-25: the lease wait is computed from the current lease instead of the longest',
+    by: 'story',
+    play: 'O-26',
+    file: 'src/core/sharding/config.js',
+    rule: 'config.longestLeaseMs * (1',
+    broken: 'config.leaseMs * (1',
+    foundBy: /SO-1/,
+    seeds: 3,
+  },
+  {
+    name: 'O-26: a change to a shorter lease is completed immediately',
+    by: 'story',
+    play: 'O-26',
+    file: 'src/core/cluster/timing/timing-changes.js',
+    rule: 'now > shardingDriver.sharding.longLeasesEndAt',
+    broken: 'true',
+    foundBy: /SO-1/,
+    seeds: 3,
+  },
+];

@@ -1,0 +1,15 @@
+/** Tests changes of the timing in simulated clusters of complete nodes. */
+// Command: npm run test:proofs
+import { describe, it } from 'node:test';
+import { budget } from '../budget.ts';
+import { playScenario } from './scenarios.ts';
+import { TIMING_STORIES } from './timing-stories.ts';
+
+const SEEDS = budget({ full: 1, long: 50 });
+
+describe('changes of the timing', () => {
+  for (const story of TIMING_STORIES)
+    it(story.name, () => {
+      for (let seed = 1; seed <= SEEDS; seed++) playScenario(story, seed);
+    });
+});

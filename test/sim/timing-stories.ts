@@ -1,0 +1,274 @@
+/** Changes of the timing in clusters of complete nodes, by operators and automatically (docs/ownership.md 12). */
+import assert from 'node:assert/strict';
+import type { ClusterOutcome } from '../../src/core/cluster/messages.ts';
+import type { NodeEvent } from '../../src/model/node-event.ts';
+import type { TimingChange, TimingView } from '../../src/model/timing.ts';
+import { missing } from './health.ts';
+import { followerOf, form, leaderOf, type Scenario, split, whole } from './scenarios.ts';
+import type { Machine, Simulation } from './simulation.ts';
+import { mustBecome } from './swarm.ts';
+
+const SLOW = { leaseMs: 6_000, heartbeatMs: 150, electionMs: 1_500 };
+const FAST = { leaseMs: 900, heartbeatMs: 50, electionMs: 250 };
+
+/** Returns the reason if the leader rejects the change, and otherwise `done`. */
+function setTiming(simulation: Simulation, change: TimingChange): string {
+  const outcomes: ClusterOutcome[] = [];
+  simulation.request(leaderOf(simulation), { kind: 'setTiming', change }, (outcome) => outcomes.push(outcome));
+  mustBecome(simulation, 'the response', () => (outcomes.length > 0 ? undefined : 'there is none'), 5_000);
+  const outcome = outcomes[0] as ClusterOutcome;
+  return outcome.kind === 'refused' ? outcome.reason : outcome.kind;
+}
+
+function timingOf(simulation: Simulation, machine: Machine = leaderOf(simulation)): TimingView | undefined {
+  return simulation.view(machine)?.timing;
+}
+
+function mustUseLease(simulation: Simulation, leaseMs: number, withinMs: number): number {
+  const lacking = (): string | undefined => {
+    const other = simulation.running().find((machine) => timingOf(simulation, machine)?.leaseMs !== leaseMs);
+    return other && `${other.nodeId} uses a lease of ${timingOf(simulation, other)?.leaseMs} ms`;
+  };
+  return mustBecome(simulation, `a lease of ${leaseMs} ms`, lacking, withinMs);
+}
+
+/** Returns a list that collects the events of this kind from all nodes. */
+function collect(simulation: Simulation, kind: NodeEvent['kind']): NodeEvent[] {
+  const events: NodeEvent[] = [];
+  simulation.watchers.push((_process, event) => {
+    if (event.kind === kind) events.push(event);
+  });
+  return events;
+}
+
+function nonVoters(simulation: Simulation): Machine[] {
+  return simulation.machines.filter(({ kind }) => kind === 'non-voter');
+}
+
+/** Returns the time until the leader's map no longer lists any of the machines. */
+function mustReplace(simulation: Simulation, machines: readonly Machine[], withinMs: number): number {
+  const lacking = (): string | undefined => {
+    const leader = simulation
+      .running()
+      .find((one) => !machines.includes(one) && one.process?.cluster.raftStatus?.isReady);
+    const owners = leader && simulation.view(leader)?.shardMap?.owners;
+    const isListed = owners?.some(({ node }) => machines.some(({ nodeId }) => nodeId === node)) ?? true;
+    return isListed ? 'their shards have not moved' : undefined;
+  };
+  return mustBecome(simulation, 'the failover', lacking, withinMs);
+}
+
+/** Stalls each machine again and again for up to `longestMs`, as an overloaded host does. */
+function overload(simulation: Simulation, machines: readonly Machine[], longestMs: number, forMs: number): void {
+  const { chance } = simulation;
+  const end = simulation.now + forMs;
+  const stall = (machine: Machine): void => {
+    if (simulation.now >= end) return;
+    const ms = chance.between(0.2 * longestMs, longestMs);
+    machine.process?.pause(ms, 'stopped');
+    simulation.at(simulation.now + ms + chance.between(500, 5_000), () => stall(machine));
+  };
+  for (const machine of machines) simulation.at(simulation.now + chance.between(0, 2_000), () => stall(machine));
+}
+
+export const TIMING_STORIES: readonly Scenario[] = [
+  {
+    name: 'an operator changes the timing in both directions, and no node loses its lease or its leader',
+    options: { nonVoters: 2 },
+    play: (simulation) => {
+      form(simulation);
+      const disturbances = [collect(simulation, 'leaseLost'), collect(simulation, 'leaderChanged')];
+      const changes = collect(simulation, 'timingChanged');
+      for (const durations of [SLOW, FAST]) {
+        assert.equal(setTiming(simulation, durations), 'done');
+        mustUseLease(simulation, durations.leaseMs, 500);
+        simulation.run(8_000);
+      }
+      assert.deepEqual(disturbances.flat(), []);
+      assert.equal(changes.length, 2 * simulation.machines.length, 'each node reports each change once');
+      const victim = followerOf(simulation);
+      simulation.crash(victim, 'killed');
+      return mustReplace(simulation, [victim], 1_100);
+    },
+  },
+  {
+    name: 'O-24: an isolated holder stops serving after the current lease, not the one that the cluster was created with',
+    options: { nonVoters: 1, leaseMs: 4_000 },
+    play: (simulation) => {
+      form(simulation);
+      assert.equal(setTiming(simulation, FAST), 'done');
+      simulation.run(5_000);
+      split(simulation, nonVoters(simulation));
+      return mustReplace(simulation, nonVoters(simulation), 1_100);
+    },
+  },
+  {
+    name: 'O-25: voters that restart from snapshots wait for a longer lease that their options do not know',
+    options: { nonVoters: 1, snapshots: { entries: 3, trailing: 0 } },
+    play: (simulation) => {
+      form(simulation);
+      assert.equal(setTiming(simulation, { leaseMs: 8_000 }), 'done');
+      for (let replicas = 0; replicas < 8; replicas++) {
+        simulation.request(leaderOf(simulation), { kind: 'configureShards', change: { replicas: replicas % 2 } });
+        simulation.run(300);
+      }
+      split(simulation, nonVoters(simulation));
+      const voters = simulation.machines.filter(({ kind }) => kind === 'voter');
+      for (const voter of voters) simulation.crash(voter, 'poweredOff');
+      for (const voter of voters) simulation.start(voter);
+      const took = mustReplace(simulation, nonVoters(simulation), 15_000);
+      simulation.start(simulation.addMachine('non-voter'));
+      mustUseLease(simulation, 8_000, 10_000);
+      return took;
+    },
+  },
+  {
+    name: 'O-26: a holder that missed a change to a shorter lease keeps its shards for the old lease, even across an election',
+    options: { nonVoters: 1 },
+    play: (simulation) => {
+      form(simulation);
+      assert.equal(setTiming(simulation, { leaseMs: 6_000 }), 'done');
+      simulation.run(2_000);
+      split(simulation, nonVoters(simulation));
+      assert.equal(setTiming(simulation, FAST), 'done');
+      simulation.run(400);
+      simulation.request(leaderOf(simulation), { kind: 'stepDown' });
+      return mustReplace(simulation, nonVoters(simulation), 8_000);
+    },
+  },
+  {
+    name: 'a change is rejected if it is invalid or a node runs an older version, and an adaptive cluster reports that node',
+    options: { nonVoters: 1, isTimingAdaptive: true },
+    play: (simulation) => {
+      const [old] = nonVoters(simulation) as [Machine];
+      old.reads = 2;
+      form(simulation);
+      assert.match(setTiming(simulation, { leaseMs: 100 }), /^the lease must be .* from 300ms to 60s, not 100ms$/);
+      assert.match(setTiming(simulation, { heartbeatMs: 100 }), /at least five times the heartbeat interval/);
+      assert.match(setTiming(simulation, { electionMs: 1_000 }), /must not exceed the lease/);
+      assert.match(setTiming(simulation, SLOW), new RegExp(`requires version 0.3.0 .* ${old.nodeId} runs an older`));
+      const warnings = collect(simulation, 'warning');
+      for (let i = 0; i < 4; i++) {
+        old.process?.pause(1_200, 'stopped');
+        simulation.run(4_000);
+      }
+      assert.equal(warnings.filter((event) => /cannot adapt its timing/.test(JSON.stringify(event))).length, 1);
+      return mustUseLease(simulation, 900, 0);
+    },
+  },
+  {
+    name: 'with a standalone etcd, only the lease changes',
+    options: { hasEtcd: true, isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      assert.equal(timingOf(simulation)?.isAdaptive, true);
+      assert.match(setTiming(simulation, SLOW), /stores its log in etcd.*only the lease can be changed/);
+      assert.equal(setTiming(simulation, { leaseMs: 4_000 }), 'done');
+      mustUseLease(simulation, 4_000, 1_000);
+      const victim = simulation.machines.find((machine) => machine !== leaderOf(simulation)) as Machine;
+      split(simulation, [victim]);
+      const took = mustReplace(simulation, [victim], 5_000);
+      assert.ok(took > 3_000, `its shards moved after ${took} ms`);
+      return took;
+    },
+  },
+  {
+    name: 'an overloaded adaptive cluster settles within a minute, and speeds up again after the overload',
+    options: { isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      overload(simulation, simulation.machines, 1_200, 200_000);
+      simulation.run(60_000);
+      const disturbances = [collect(simulation, 'leaseLost'), collect(simulation, 'shardMapChanged')];
+      assert.equal(timingOf(simulation)?.cause, 'instability');
+      simulation.run(140_000);
+      assert.deepEqual(disturbances.flat(), []);
+      const took = mustUseLease(simulation, 900, 520_000);
+      assert.equal(timingOf(simulation)?.cause, 'recovery');
+      return took;
+    },
+  },
+  {
+    name: 'an adaptive cluster slows down if it keeps losing leaders, even though the leases survive',
+    options: { isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      for (let i = 0; i < 3; i++) {
+        assert.equal(timingOf(simulation)?.cause, undefined);
+        const { term } = simulation.view(leaderOf(simulation)) ?? {};
+        split(simulation, [leaderOf(simulation)]);
+        simulation.runUntil(() => simulation.running().some((one) => simulation.view(one)?.term !== term), 2_000);
+        simulation.network.heal();
+        simulation.run(5_000);
+      }
+      return mustUseLease(simulation, 3_000, 0);
+    },
+  },
+  {
+    name: 'a cluster with a fixed timing keeps it under overload, until the operator turns adaptation on',
+    options: {},
+    play: (simulation) => {
+      form(simulation);
+      overload(simulation, simulation.machines, 1_200, 30_000);
+      simulation.run(32_000);
+      whole(simulation, 'the recovery', 20_000);
+      assert.deepEqual([timingOf(simulation)?.cause, timingOf(simulation)?.isAdaptive], [undefined, false]);
+      assert.equal(setTiming(simulation, { isAdaptive: true }), 'done');
+      overload(simulation, simulation.machines, 1_200, 30_000);
+      return mustUseLease(simulation, 3_000, 30_000);
+    },
+  },
+  {
+    name: 'crashes, restarts and leadership transfers do not slow an adaptive cluster down',
+    options: { nonVoters: 2, isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      const { chance } = simulation;
+      const voters = simulation.machines.filter(({ kind }) => kind === 'voter');
+      const groups = [
+        () => [leaderOf(simulation)],
+        () => [followerOf(simulation)],
+        () => voters.filter((voter) => voter !== leaderOf(simulation)),
+        () => [leaderOf(simulation), followerOf(simulation)],
+        () => nonVoters(simulation),
+        () => voters,
+      ];
+      for (const group of groups.flatMap((one) => [one, one, one])) {
+        const victims = group();
+        for (const victim of victims) simulation.crash(victim, 'killed');
+        simulation.run(chance.pick([20, 250, 700, 2_500]) as number);
+        for (const victim of victims) simulation.start(victim);
+        mustBecome(simulation, 'the restart', () => missing(simulation, 'gossip may lag'), 15_000);
+        simulation.request(leaderOf(simulation), { kind: 'stepDown' });
+        simulation.run(2_200);
+      }
+      assert.deepEqual([timingOf(simulation)?.cause, timingOf(simulation)?.isAdaptive], [undefined, true]);
+      return 0;
+    },
+  },
+  {
+    name: 'O-27: when many owners stall at once, no shard moves, but when they die, they are replaced after three leases',
+    options: { nonVoters: 4, isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      const maps = collect(simulation, 'shardMapProposed');
+      for (const [i, machine] of nonVoters(simulation).entries()) machine.process?.pause(1_200 + 300 * i, 'stopped');
+      simulation.run(5_000);
+      assert.deepEqual(maps, []);
+      for (const machine of nonVoters(simulation)) simulation.crash(machine, 'killed');
+      return mustReplace(simulation, nonVoters(simulation), 3_000);
+    },
+  },
+  {
+    name: 'an adaptive cluster slows down when it grows to 24 nodes',
+    options: { nonVoters: 20, votersWanted: 3, isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      assert.equal(timingOf(simulation)?.cause, undefined);
+      simulation.start(simulation.addMachine('non-voter'));
+      const took = mustUseLease(simulation, 1_500, 5_000);
+      assert.equal(timingOf(simulation)?.cause, 'size');
+      return took;
+    },
+  },
+];
