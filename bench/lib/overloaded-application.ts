@@ -12,7 +12,11 @@ import type * as Library from '../../src/index.ts';
 /** The CPU time of one request on the main thread, and of loading or saving one shard. */
 const REQUEST_MS = 20;
 const SHARD_MS = 0.2;
-const SPIN = 'const end = Date.now() + require("node:worker_threads").workerData; while (Date.now() < end);';
+/** The worker threads allocate like a real application, so their garbage collection competes with the node's. */
+const BUSY_THREAD = `
+const end = Date.now() + require('node:worker_threads').workerData;
+const cache = new Array(20_000);
+for (let i = 0; Date.now() < end; i++) cache[i % cache.length] = JSON.parse(JSON.stringify({ id: i, tags: [i, 'a' + i] }));`;
 
 const [entryPoint = '', options = '{}', threads = '1', loadMs = '0'] = process.argv.slice(2);
 const { FunkNode } = (await import(pathToFileURL(entryPoint).href)) as typeof Library;
@@ -51,7 +55,7 @@ node.events.subscribe((event) => {
 
 process.once('SIGUSR2', () => {
   const end = performance.now() + Number(loadMs);
-  for (let i = 1; i < Number(threads); i++) new Worker(SPIN, { eval: true, workerData: Number(loadMs) }).unref();
+  for (let i = 1; i < Number(threads); i++) new Worker(BUSY_THREAD, { eval: true, workerData: Number(loadMs) }).unref();
   const serve = (): void => {
     work(REQUEST_MS);
     if (performance.now() < end) setImmediate(serve);

@@ -1,0 +1,82 @@
+/** Tests when an adaptive cluster changes its timing (docs/operating.md#timing). */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { Adaptation, type Observation } from '../../../../src/core/cluster/timing/adaptation.ts';
+import { RAFT_PROFILES } from '../../../../src/core/raft/config.ts';
+import { type Durations, electionWarning, TIMING_PROFILES, timingProblem } from '../../../../src/model/timing.ts';
+import { TIMING_STEPS } from '../../../../src/model/timing-steps.ts';
+
+/** An adaptive cluster that applies every decision immediately. */
+class AdaptiveCluster {
+  readonly #adaptation = new Adaptation(0);
+  #now = 0;
+  #state: Pick<Observation, 'timing' | 'cause'>;
+
+  constructor(timing: Durations = TIMING_PROFILES.fast) {
+    this.#state = { timing, cause: undefined };
+  }
+
+  /** Makes the same observation once a second, and returns the changes as `second: lease cause`. */
+  observe(seconds: number, observed: Partial<Observation> = {}): string[] {
+    const changes: string[] = [];
+    for (let second = 1; second <= seconds; second++) {
+      this.#now += 1_000;
+      const quiet = { nodes: 3, incidents: 0, renewalMs: 100, roundMs: this.#state.timing.heartbeatMs };
+      const decision = this.#adaptation.decide({ ...quiet, ...this.#state, ...observed }, this.#now);
+      if (decision === undefined) continue;
+      this.#state = { timing: decision.step, cause: decision.cause };
+      this.#adaptation.onChanged(decision.cause, this.#now);
+      changes.push(`${second}: ${decision.step.leaseMs} ${decision.cause}`);
+    }
+    return changes;
+  }
+}
+
+describe('adaptive timing', () => {
+  it('uses only valid timings, under which shards are served throughout an election', () => {
+    for (const timing of [...TIMING_STEPS, ...Object.values(TIMING_PROFILES)]) {
+      assert.equal(timingProblem(timing, true), undefined);
+      assert.equal(electionWarning({ ...timing, clockDrift: 0.02 }), undefined);
+    }
+    for (const name of ['fast', 'steady'] as const) {
+      const { heartbeatMs, electionMs } = RAFT_PROFILES[name];
+      assert.deepEqual({ ...TIMING_PROFILES[name], heartbeatMs, electionMs }, TIMING_PROFILES[name]);
+    }
+  });
+
+  it('slows down after three incidents and then after two, up to the slowest step', () => {
+    const cluster = new AdaptiveCluster();
+    assert.deepEqual(cluster.observe(5, { incidents: 2 }), []);
+    assert.deepEqual(cluster.observe(1, { incidents: 3 }), ['1: 3000 instability']);
+    assert.deepEqual(cluster.observe(5, { incidents: 1 }), []);
+    assert.deepEqual(cluster.observe(5, { incidents: 2 }), ['1: 6000 instability', '2: 12000 instability']);
+  });
+
+  it('speeds up by one step every two minutes, and waits twice as long after a relapse', () => {
+    const cluster = new AdaptiveCluster();
+    cluster.observe(1, { incidents: 3 });
+    assert.deepEqual(cluster.observe(300), ['120: 1500 recovery', '240: 900 recovery']);
+    cluster.observe(1, { incidents: 3 });
+    assert.deepEqual(cluster.observe(300), ['240: 1500 recovery']);
+  });
+
+  it('does not speed up while the faster step would not tolerate the delays', () => {
+    for (const delays of [{ roundMs: 300 }, { renewalMs: 1_700 }, { incidents: 1 }])
+      assert.deepEqual(new AdaptiveCluster(TIMING_STEPS[2]).observe(600, delays), []);
+  });
+
+  it('follows the size up immediately, and down only after shrinking by a quarter', () => {
+    const cluster = new AdaptiveCluster();
+    assert.deepEqual(cluster.observe(5, { nodes: 23 }), []);
+    assert.deepEqual(cluster.observe(5, { nodes: 24 }), ['1: 1500 size']);
+    assert.deepEqual(cluster.observe(600, { nodes: 5_000 }), ['1: 3000 size']);
+    assert.deepEqual(cluster.observe(600, { nodes: 60 }), []);
+    assert.deepEqual(cluster.observe(600, { nodes: 59 }), ['120: 1500 recovery']);
+  });
+
+  it('continues from a timing that an operator chose', () => {
+    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.steady).observe(1, { incidents: 3 }), ['1: 6000 instability']);
+    assert.deepEqual(new AdaptiveCluster(TIMING_PROFILES.steady).observe(130), ['120: 3000 recovery']);
+    assert.deepEqual(new AdaptiveCluster({ ...TIMING_PROFILES.fast, leaseMs: 500 }).observe(600), []);
+  });
+});
