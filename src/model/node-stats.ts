@@ -198,6 +198,8 @@ export interface PeerStats {
   bytesSent: number;
   bytesReceived: number;
   reconnects: number;
+  /** The number of messages that could not be sent, by node ID. Only the most recently failing nodes are listed. */
+  sendFailures?: Record<string, number>;
   /** The number of connections accepted on the Raft port since the node started. */
   connectionsAccepted: number;
   /** The number of connections that were rejected because there were too many. */

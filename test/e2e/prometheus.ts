@@ -21,7 +21,7 @@ interface Target {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-interface Sample {
+export interface Sample {
   readonly metric: Readonly<Record<string, string>>;
   readonly value: readonly [number, string];
 }
@@ -36,7 +36,7 @@ async function ask<T>(base: string, path: string): Promise<T | string> {
   }
 }
 
-async function query(base: string, expression: string): Promise<readonly Sample[]> {
+export async function query(base: string, expression: string): Promise<readonly Sample[]> {
   const found = await ask<{ readonly result: readonly Sample[] }>(
     base,
     `/api/v1/query?query=${encodeURIComponent(expression)}`,

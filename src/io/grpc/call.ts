@@ -82,6 +82,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     this.openedAt = host.sender.now;
     this.#receivedAt = this.openedAt;
     this.deadline = this.openedAt + head.timeoutMs;
+    if (method.tally !== undefined) method.tally.started += 1;
   }
 
   get path(): string {
@@ -168,7 +169,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
       this.end(REPLY_DROPPED);
       return;
     }
-    this.isOver = true;
+    this.#finish(STATUS.ok);
     this.#host.sender.reply(this, message);
   }
 
@@ -200,7 +201,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
 
   end(status: GrpcStatus = OK): void {
     if (this.isOver) return;
-    this.isOver = true;
+    this.#finish(status.code);
     this.#pump?.stop();
     // A status cannot follow a partial message.
     if (this.#pump !== undefined && this.hasHead) this.#host.resetCall(this, ERROR.cancel);
@@ -218,7 +219,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
    */
   cancel(status?: GrpcStatus): void {
     if (this.isOver) return;
-    if (status === undefined) this.isOver = true;
+    if (status === undefined) this.#finish(STATUS.cancelled);
     else this.end(status);
     this.#pump?.stop();
     if (this.#isStarted) this.#run(() => this.onCancel?.());
@@ -249,6 +250,11 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     if (!this.#isFull) return;
     this.#isFull = false;
     this.#run(() => this.onWritable?.());
+  }
+
+  #finish(code: number): void {
+    this.isOver = true;
+    this.#method.tally?.finish(code, this.openedAt);
   }
 
   /** Runs one of the method's handlers. An exception must not reach the connection, which other calls share. */

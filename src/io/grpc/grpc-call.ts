@@ -2,6 +2,7 @@
 import type { Peer } from '../../model/access.ts';
 import type { MessagePart } from '../../wire/etcd/message-parts.ts';
 import type { LargeReply } from './large-reply.ts';
+import type { CallTally } from './call-tally.ts';
 import type { Metadata } from './metadata.ts';
 import type { GrpcStatus } from './status.ts';
 
@@ -64,9 +65,13 @@ export interface GrpcCall {
  * If a method or one of its call's handlers throws, only that call fails. A method must pass errors from its own
  * callbacks and promises to `fail`.
  */
-export type GrpcMethod =
+export type GrpcMethod = (
   | { readonly kind: 'unary'; readonly handle: (call: GrpcCall, request: Uint8Array) => void }
-  | { readonly kind: 'stream'; readonly open: (call: GrpcCall) => void };
+  | { readonly kind: 'stream'; readonly open: (call: GrpcCall) => void }
+) & {
+  /** Counts the method's calls, if they are exported as metrics. */
+  readonly tally?: CallTally;
+};
 
 /** The methods, keyed by paths of the form `/package.Service/Method`. */
 export type GrpcMethods = ReadonlyMap<string, GrpcMethod>;

@@ -19,7 +19,7 @@ import { readFirstBytes } from './first-bytes.ts';
 import type { GrpcMethods } from './grpc-call.ts';
 import { DEFAULT_LIMITS, type GrpcLimits } from './limits.ts';
 import { STATUS } from './status.ts';
-import { Transport, type TransportHost } from './transport.ts';
+import { type Traffic, Transport, type TransportHost } from './transport.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 export interface GrpcServerOptions {
@@ -44,6 +44,7 @@ export class GrpcServer implements TransportHost {
   readonly limits: GrpcLimits;
   readonly onFault: (() => void) | undefined;
   readonly reportFailure: ReportFailure;
+  readonly traffic: Traffic = { received: 0, sent: 0 };
   readonly #http: Server | undefined;
   readonly #transports: Set<Transport> = new Set();
   /** A close function for each connection whose protocol is not known yet. */

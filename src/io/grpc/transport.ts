@@ -11,11 +11,18 @@ const READ_STOP_BYTES = 1_048_576;
 /** The time allowed for the client to read GOAWAY and close its side of the connection. */
 const CLOSING_MS = 1_000;
 
+/** The bytes of HTTP/2 that a server has received and sent. */
+export interface Traffic {
+  received: number;
+  sent: number;
+}
+
 export interface TransportHost extends Omit<ConnectionOptions, 'onOutput' | 'now' | 'peer'> {
   /**
    * Called when the transport has data to write. The host must call {@link Transport.flush} in this turn of the event
    * loop.
    */
+  readonly traffic: Traffic;
   onOutput(transport: Transport): void;
   /** Requests a call to {@link Transport.tick} at the given time. */
   wakeAt(at: number): void;
@@ -57,6 +64,7 @@ export class Transport {
   }
 
   receive(bytes: Buffer): void {
+    this.#host.traffic.received += bytes.length;
     this.#guard(() => {
       this.connection.receive(bytes, performance.now());
       if (this.connection.isClosed) this.#end();
@@ -73,6 +81,7 @@ export class Transport {
     const socket = this.#socket;
     const { sender } = this.connection;
     let pieces: readonly Uint8Array[] = sender.output.take();
+    for (const piece of pieces) this.#host.traffic.sent += piece.length;
     // If more data is queued, write through the stream, because sending resumes only when the stream reports a
     // completed write.
     if (sender.unsentBytes === 0 && socket.writable) pieces = writeDirectly(socket, pieces);

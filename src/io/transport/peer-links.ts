@@ -7,7 +7,7 @@ import { BytePool } from '../../base/byte-pool.ts';
 import { plainBytes } from '../../base/bytes.ts';
 import { formatEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { NodeProof } from '../../model/identity.ts';
-import type { MemberId } from '../../model/ids.ts';
+import { type MemberId, type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { PeerStats } from '../../model/node-stats.ts';
 import {
   BATCH_FRAMES_MAX,
@@ -48,6 +48,8 @@ const ECHO_MS = 250;
 /** The maximum number of bytes queued per link. Further frames are dropped. It exceeds the largest frame. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
 const LINKS_MAX = 4_096;
+/** The maximum number of nodes whose send failures are counted. The node that failed least recently is dropped. */
+const FAILING_NODES_MAX = 128;
 /** The maximum time that a deferred frame waits for another frame to the same peer before it is sent. */
 const DEFER_MS = 2;
 /** The maximum size of a batched frame. Larger frames are sent separately, because batching would copy them. */
@@ -117,6 +119,7 @@ export class PeerLinks implements AsyncDisposable {
   #malformed = 0;
   readonly #links: Map<MemberId, Link> = new Map();
   readonly #dialled: Map<MemberId, { readonly address: string; readonly at: number }> = new Map();
+  readonly #sendFailures: Map<NodeId, number> = new Map();
   readonly #incoming: Set<Incoming> = new Set();
   readonly #pool: BytePool = new BytePool();
   #due: Link[] = [];
@@ -173,6 +176,7 @@ export class PeerLinks implements AsyncDisposable {
     return {
       ...this.#stats,
       links: this.#links.size,
+      ...(this.#sendFailures.size > 0 && { sendFailures: Object.fromEntries(this.#sendFailures) }),
       connectionsAccepted: accepted,
       connectionsRefused: refused + this.#acceptErrors,
       connectionsMalformed: this.#malformed,
@@ -228,6 +232,7 @@ export class PeerLinks implements AsyncDisposable {
     const link = this.#linkTo(to, endpoint);
     if (link === undefined || link.stream.waitingBytes > QUEUED_BYTES_MAX) {
       this.#stats.messagesDropped += 1;
+      this.#countSendFailure(nodeIdOf(to));
       return;
     }
     const now = this.#now();
@@ -262,6 +267,14 @@ export class PeerLinks implements AsyncDisposable {
     const due = this.#due;
     this.#due = [];
     for (const link of due) this.#flushLink(link);
+  }
+
+  #countSendFailure(node: NodeId): void {
+    const failures = this.#sendFailures;
+    const count = failures.get(node) ?? 0;
+    failures.delete(node);
+    failures.set(node, count + 1);
+    if (failures.size > FAILING_NODES_MAX) failures.delete(failures.keys().next().value as NodeId);
   }
 
   #flushLink(link: Link): void {

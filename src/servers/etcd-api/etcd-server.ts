@@ -7,6 +7,7 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
+import { CallTally } from '../../io/grpc/call-tally.ts';
 import { GrpcServer } from '../../io/grpc/grpc-server.ts';
 import { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from './etcd-version.ts';
@@ -31,7 +32,7 @@ export interface EtcdServerOptions {
   readonly access: AccessControl & Logins;
   /** The listen address. Port 0 selects any free port. */
   readonly endpoint: Endpoint;
-  /** Renders the `/metrics` page. If this is undefined, the page is not served. */
+  /** Renders the node's own metrics for the `/metrics` page. If this is undefined, the page is not served. */
   readonly metrics: (() => Promise<{ readonly contentType: string; readonly body: string }>) | undefined;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
@@ -57,6 +58,7 @@ export class EtcdServer {
   readonly #grpc: GrpcServer;
   readonly #http: ReturnType<typeof createGateway>;
   readonly #unsubscribe: readonly (() => void)[];
+  #leaderChanges: number;
 
   private constructor(options: EtcdServerOptions) {
     const { handle, store, access, identity, failures, admit, requestBytesMax, progressIntervalMs } = options;
@@ -65,12 +67,14 @@ export class EtcdServer {
     const header = new ReplyHeader(view);
     const leader = new LeaderRequirement();
     leader.update(view.leader !== undefined);
+    this.#leaderChanges = Number(view.leader !== undefined);
     const context = { handle, store, header, writer, logins: access, identity, requestBytesMax, progressIntervalMs };
     const guarded = guardedMethods({ ...context, leaderClients: new Map() }, access, methodsOf);
-    const methods = new Map([...leader.guard(guarded), ...healthMethods()]);
+    const all = [...leader.guard(guarded), ...healthMethods()];
+    const methods = new Map(all.map(([path, method]) => [path, { ...method, tally: new CallTally() }]));
     this.#http = createGateway({
       methods,
-      pages: createPages(options),
+      pages: createPages(options, () => this.#renderMetrics(handle)),
       requestBytesMax,
       access,
       identity,
@@ -93,6 +97,7 @@ export class EtcdServer {
       store.onTurn(() => this.#grpc.flush()),
       handle.subscribe(({ kind }) => {
         if (!HEADER_EVENTS.has(kind)) return;
+        if (kind === 'leaderChanged') this.#leaderChanges += 1;
         const current = handle.view();
         header.update(current);
         leader.update(current.leader !== undefined);
@@ -130,12 +135,26 @@ export class EtcdServer {
     await this.#grpc.close(CLOSE_GRACE_MS);
     this.#http.closeAllConnections();
   }
+
+  async #renderMetrics(handle: NodeHandle): Promise<string> {
+    const { renderEtcdMetrics } = await import('./etcd-metrics.ts');
+    const { methods, traffic } = this.#grpc;
+    const leaderChanges = this.#leaderChanges;
+    return renderEtcdMetrics({ view: handle.view(), stats: handle.stats(), methods, traffic, leaderChanges });
+  }
 }
 
-function createPages({ handle, store, metrics }: EtcdServerOptions): ReadonlyMap<string, PageHandler> {
+function createPages(
+  { handle, store, metrics }: EtcdServerOptions,
+  etcdMetrics: () => Promise<string>,
+): ReadonlyMap<string, PageHandler> {
   const body = JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_CLUSTER_VERSION });
   const pages = new Map(healthPages({ handle, store }));
   pages.set('/version', async () => ({ status: 200, contentType: 'application/json', body }));
-  if (metrics !== undefined) pages.set('/metrics', async () => ({ status: 200, ...(await metrics()) }));
+  if (metrics !== undefined)
+    pages.set('/metrics', async () => {
+      const { contentType, body: own } = await metrics();
+      return { status: 200, contentType, body: `${own}\n${await etcdMetrics()}` };
+    });
   return pages;
 }

@@ -2,6 +2,7 @@
 import type { AlarmRequest } from '../../gen/etcd-messages.ts';
 import type { Alarm } from '../../model/alarm.ts';
 import { activeAlarms, includesAlarm } from './alarms.ts';
+import { databaseSize } from './database-size.ts';
 import { EtcdError } from './etcd-error.ts';
 import { ETCD_VERSION } from './etcd-version.ts';
 import { isLearner, memberOf } from './members.ts';
@@ -10,9 +11,6 @@ import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { sendSnapshot } from './maintenance-snapshot.ts';
 import { askStore, FRESH_READ } from './store-answers.ts';
-
-/** The size reported for an empty store. It counts the store's revision and limits as if they were one key. */
-const EMPTY_STORE_BYTES = 64;
 
 export function maintenanceService(context: ServiceContext): Service {
   const { handle, store, header } = context;
@@ -25,7 +23,7 @@ export function maintenanceService(context: ServiceContext): Service {
     ...unary('/etcdserverpb.Maintenance/Status', () => {
       const view = handle.view();
       const { leader, term, commitIndex, appliedIndex } = view;
-      const size = EMPTY_STORE_BYTES + handle.stats().kv.bytes;
+      const size = databaseSize(handle.stats().kv);
       const errors = activeAlarms(handle).map(({ memberId, type }) => `memberID:${memberId} alarm:${type} `);
       return {
         header: header.at(store.revision),

@@ -139,7 +139,7 @@ function callMethod(url: string, options: GatewayOptions, request: IncomingMessa
   if (path === undefined) return send(response, NO_METHOD);
   if (request.method !== 'POST') return send(response, NOT_ALLOWED);
   if (request.headers.origin !== undefined) return refuse(request, response, BROWSER_REJECTED);
-  const call = new HttpCall(path, request, response, options);
+  const call = new HttpCall(path, request, response, options, options.methods.get(path)?.tally);
   const { requestBytesMax = DEFAULT_LIMITS.requestBytes } = options;
   const bytesMax = Math.max(OPEN_BODY_BYTES_MAX, isOpenToAnybody(path) ? 0 : BODY_FACTOR * requestBytesMax);
   answer(call, options, () => readBody(request, response, bytesMax)).catch((error: unknown) =>

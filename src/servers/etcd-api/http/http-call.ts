@@ -4,6 +4,7 @@ import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
+import type { CallTally } from '../../../io/grpc/call-tally.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
 import type { LargeReply } from '../../../io/grpc/large-reply.ts';
 import type { MessagePart } from '../../../wire/etcd/message-parts.ts';
@@ -42,6 +43,8 @@ export class HttpCall implements GrpcCall {
   readonly #response: ServerResponse;
   readonly #reportFailure: ReportFailure;
   readonly #isStream: boolean;
+  readonly #tally: CallTally | undefined;
+  readonly #startedAt: number = performance.now();
   /** The client's messages that have not been delivered yet. `onEnd` is called after the last one. */
   #waiting: Uint8Array[] = [];
   #isPaused = false;
@@ -57,7 +60,10 @@ export class HttpCall implements GrpcCall {
     request: IncomingMessage,
     response: ServerResponse,
     { identity, reportFailure }: HttpCallOptions,
+    tally?: CallTally,
   ) {
+    this.#tally = tally;
+    if (tally !== undefined) tally.started += 1;
     this.#reportFailure = reportFailure;
     this.path = path;
     this.metadata = toMetadata(request);
@@ -66,7 +72,7 @@ export class HttpCall implements GrpcCall {
     this.#isStream = METHODS[path].streams !== '';
     response.on('close', () => {
       if (this.isOver) return;
-      this.isOver = true;
+      this.#finish(STATUS.cancelled);
       this.#pump?.stop();
       this.#run(() => this.onCancel?.());
     });
@@ -166,7 +172,7 @@ export class HttpCall implements GrpcCall {
       this.#endsWhenSent = true;
       return;
     }
-    this.isOver = true;
+    this.#finish(status.code);
     const response = this.#response;
     this.#pump?.stop();
     // An error cannot follow a partial message.
@@ -184,6 +190,11 @@ export class HttpCall implements GrpcCall {
   fail(error: unknown): void {
     this.#reportFailure(error, this.path);
     this.#run(() => this.#cancel(INTERNAL_ERROR));
+  }
+
+  #finish(code: number): void {
+    this.isOver = true;
+    this.#tally?.finish(code, this.#startedAt);
   }
 
   #cancel(status: GrpcStatus): void {
