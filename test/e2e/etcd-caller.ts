@@ -14,14 +14,25 @@ export interface OpenWatch {
   cancel(): void;
 }
 
-/** Starts the voters n1, n2 and so on. They may not have formed a cluster yet when the promise resolves. */
+/** Starts the nodes n1, n2 and so on, with timing that tolerates a busy machine, and waits until all are voters. */
 export async function startVoters(scratch: Scratch, count: number, options: readonly string[]): Promise<NodeProcess[]> {
   const cluster = freshClusterName();
   const start = (id: string, ...args: string[]): NodeProcess =>
-    scratch.start({ id, cluster, args: [...args, '--client-endpoint', '127.0.0.1:0', ...options] });
+    scratch.start({
+      id,
+      cluster,
+      args: [...args, '--client-endpoint', '127.0.0.1:0', '--raft-profile', 'steady', ...options],
+    });
   const first = start('n1', '--bootstrap');
   const seed = await first.endpoint('ep.serf');
-  return [first, ...Array.from({ length: count - 1 }, (_, at) => start(`n${at + 2}`, '--join', seed))];
+  const nodes = [first, ...Array.from({ length: count - 1 }, (_, at) => start(`n${at + 2}`, '--join', seed))];
+  using caller = new EtcdCaller(await first.endpoint('ep.client'));
+  const areAllVoters = async (): Promise<boolean> => {
+    const { members } = await caller.callUntilDone('/etcdserverpb.Cluster/MemberList', { linearizable: true });
+    return members.filter(({ isLearner }) => !isLearner).length === count;
+  };
+  await until(`${count} voters`, areAllVoters, E2E_TIMEOUT_MS);
+  return nodes;
 }
 
 export class EtcdCaller implements Disposable {

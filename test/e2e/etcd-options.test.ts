@@ -6,7 +6,7 @@ import { utf8 } from '../../src/base/bytes.ts';
 import type { WatchResponse } from '../../src/gen/etcd-messages.ts';
 import { until } from '../support/until.ts';
 import { EtcdCaller, startVoters } from './etcd-caller.ts';
-import { E2E_TIMEOUT_MS, type NodeProcess, Scratch, settled } from './node-process.ts';
+import { E2E_TIMEOUT_MS, type NodeProcess, Scratch } from './node-process.ts';
 
 const MIB = 1024 * 1024;
 const PUT = '/etcdserverpb.KV/Put';
@@ -25,8 +25,7 @@ let follower = '';
 
 before(async () => {
   nodes = await startVoters(scratch, 3, OPTIONS);
-  const state = await settled(nodes, { voters: 3 });
-  nodes.sort((a, b) => Number(b.id === state.leader) - Number(a.id === state.leader));
+  // The first node created the cluster, so it is normally the leader. The tests do not depend on that.
   [leader = '', follower = ''] = await Promise.all(nodes.map((node) => node.endpoint('ep.client')));
 });
 after(() => scratch[Symbol.asyncDispose]());

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { EtcdCaller, startVoters } from '../e2e/etcd-caller.ts';
-import { E2E_TIMEOUT_MS, Scratch, settled } from '../e2e/node-process.ts';
+import { E2E_TIMEOUT_MS, Scratch } from '../e2e/node-process.ts';
 import { query } from '../e2e/prometheus.ts';
 import { freePort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
@@ -69,7 +69,6 @@ it("Prometheus finds the metrics of etcd's alerts and dashboard on the client po
   ]);
   const base = `http://127.0.0.1:${port}`;
   try {
-    await settled(nodes, { voters: 3 });
     using caller = new EtcdCaller(targets[0] as string);
     const key = Uint8Array.of(1);
     const [open, canceled] = [caller.watch({ key }), caller.watch({ key })];

@@ -48,6 +48,12 @@ const ECHO_MS = 250;
 /** The maximum number of bytes queued per link. Further frames are dropped. It exceeds the largest frame. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
 const LINKS_MAX = 4_096;
+/**
+ * A peer cannot send an echo until a frame has arrived completely. For frames above this size, the timeout therefore
+ * starts only after the time that the transfer takes at the minimum rate.
+ */
+const LARGE_FRAME_BYTES = 2 * 1024 * 1024;
+const BYTES_PER_MS_MIN = 4 * 1024;
 /** The maximum number of nodes whose send failures are counted. The node that failed least recently is dropped. */
 const FAILING_NODES_MAX = 128;
 /** The maximum time that a deferred frame waits for another frame to the same peer before it is sent. */
@@ -79,6 +85,8 @@ interface Link {
   confirmedUntil: number;
   /** Whether any of the gathered frames requires an echo. */
   needsEcho: boolean;
+  /** The time by which the last large frame should have arrived. */
+  largeFrameDueAt: number;
   usedAt: number;
   /** The frames that are sent together at the end of this turn, including deferred frames from earlier turns. */
   gathered: Uint8Array[];
@@ -237,6 +245,8 @@ export class PeerLinks implements AsyncDisposable {
     }
     const now = this.#now();
     link.usedAt = now;
+    if (bytes.length > LARGE_FRAME_BYTES)
+      link.largeFrameDueAt = now + (link.stream.waitingBytes + bytes.length) / BYTES_PER_MS_MIN;
     this.#stats.messagesSent += 1;
     this.#stats.bytesSent += bytes.length;
     const isSmall = bytes.length <= GATHERED_FRAME_BYTES_MAX;
@@ -366,6 +376,7 @@ export class PeerLinks implements AsyncDisposable {
       unansweredSince: undefined,
       confirmedUntil: Number.NEGATIVE_INFINITY,
       needsEcho: false,
+      largeFrameDueAt: Number.NEGATIVE_INFINITY,
       usedAt: this.#now(),
       gathered: [],
       isFlushDue: false,
@@ -401,7 +412,9 @@ export class PeerLinks implements AsyncDisposable {
     this.#wasSweepLate = isLate;
     this.#sweeper = undefined;
     for (const [peer, link] of this.#links) {
-      const isSilent = link.unansweredSince !== undefined && now - link.unansweredSince > timeoutMs;
+      const isSilent =
+        link.unansweredSince !== undefined &&
+        now - Math.max(link.unansweredSince, link.largeFrameDueAt) > timeoutMs;
       if (isSilent && !link.isBroken) {
         this.#events.unreachable(peer);
         this.#drop(peer, link);
