@@ -1,7 +1,7 @@
 /** Tests TLS links between nodes on real sockets. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
-import { connect } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { describe, it } from 'node:test';
 import type { TlsIdentity } from '../../../src/io/tls/tls-identity.ts';
 import { PeerLinks } from '../../../src/io/transport/peer-links.ts';
@@ -112,4 +112,33 @@ describe('links between secured nodes', () => {
     for await (const bytes of socket) answer += String(bytes);
     assert.match(answer, /^HTTP\/1.1 400 .*this port speaks TLS/s);
   });
+});
+
+it('waits longer for the echo of a large frame, and counts the messages that it cannot send', async (t) => {
+  t.mock.timers.enable({ apis: ['setInterval'] });
+  const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  t.after(() => silent.close());
+  const at = { host: '127.0.0.1', port: (silent.address() as AddressInfo).port };
+  const N2 = 'n2@0000000000000002' as MemberId;
+  const unreachable: MemberId[] = [];
+  let now = 0;
+  const advance = (ms: number): void => {
+    now += ms;
+    t.mock.timers.tick(ms);
+  };
+  await using links = new PeerLinks(
+    { frame: () => undefined, unreachable: (peer) => void unreachable.push(peer) },
+    () => now,
+  );
+  links.send(N1, at, FRAME);
+  links.send(N2, at, new Uint8Array(8 * 1024 * 1024));
+  advance(750);
+  assert.deepEqual(unreachable, [N1]);
+  links.send(N1, at, FRAME);
+  assert.deepEqual(links.stats.sendFailures, { n1: 1 });
+  advance(1_500);
+  assert.deepEqual(unreachable, [N1]);
+  advance(500);
+  assert.deepEqual(unreachable, [N1, N2]);
 });
