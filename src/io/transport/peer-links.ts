@@ -413,8 +413,7 @@ export class PeerLinks implements AsyncDisposable {
     this.#sweeper = undefined;
     for (const [peer, link] of this.#links) {
       const isSilent =
-        link.unansweredSince !== undefined &&
-        now - Math.max(link.unansweredSince, link.largeFrameDueAt) > timeoutMs;
+        link.unansweredSince !== undefined && now - Math.max(link.unansweredSince, link.largeFrameDueAt) > timeoutMs;
       if (isSilent && !link.isBroken) {
         this.#events.unreachable(peer);
         this.#drop(peer, link);

@@ -115,7 +115,7 @@ describe('links between secured nodes', () => {
 });
 
 it('waits longer for the echo of a large frame, and counts the messages that it cannot send', async (t) => {
-  t.mock.timers.enable({ apis: ['setInterval'] });
+  t.mock.timers.enable({ apis: ['setTimeout'] });
   const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
   await once(silent, 'listening');
   t.after(() => silent.close());
@@ -124,8 +124,10 @@ it('waits longer for the echo of a large frame, and counts the messages that it 
   const unreachable: MemberId[] = [];
   let now = 0;
   const advance = (ms: number): void => {
-    now += ms;
-    t.mock.timers.tick(ms);
+    for (const end = now + ms; now < end; ) {
+      now += 50;
+      t.mock.timers.tick(50);
+    }
   };
   await using links = new PeerLinks(
     { frame: () => undefined, unreachable: (peer) => void unreachable.push(peer) },
