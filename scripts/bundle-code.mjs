@@ -39,6 +39,8 @@ const OPTIONS = {
  * names for stack traces.
  */
 const SHORT_NAMES = { minifyIdentifiers: true };
+/** The input format that `shortenLocalNames` needs. */
+const UNCOMPRESSED = { minifyWhitespace: false, lineLimit: 0 };
 
 /**
  * Bundles the code. Modules are named by their paths relative to `dist/`, and `entries` lists the library's entry
@@ -59,8 +61,13 @@ export async function bundleCode(esbuild, root, entries) {
     const { outputFiles } = await esbuild.build({ ...OPTIONS, ...input, ...options });
     return outputFiles[0].text;
   };
+  const named = async (modules, options) =>
+    await shortenLocalNames(esbuild, await bundle(moduleTable(modules), { ...options, ...UNCOMPRESSED }));
   const library = (part, from) =>
-    bundle(moduleTable(shared.filter((name) => partOf(name) === part)), { from, packages: 'external' });
+    named(
+      shared.filter((name) => partOf(name) === part),
+      { from, packages: 'external' },
+    );
   const external = (...parts) => parts.flatMap((part) => PACKAGE_PARTS[part]);
   const alone = (name, options) => bundle('', { stdin: undefined, entryPoints: [name], ...options });
   const walWorker = alone(WAL_WORKER);
@@ -68,7 +75,7 @@ export async function bundleCode(esbuild, root, entries) {
   const pending = {
     client: library('client', []),
     node: library('node', ['client']),
-    funknode: bundle(moduleTable(['cmd/funknode/main.js']), {
+    funknode: named(['cmd/funknode/main.js'], {
       from: ['client', 'node'],
       external: external(...Object.keys(PACKAGE_PARTS)),
     }),
@@ -91,6 +98,24 @@ export async function bundleCode(esbuild, root, entries) {
     files: Object.fromEntries(files),
     entries: entries.map((name) => ({ name, part: partOf(name), exports: exported.get(name) })),
   };
+}
+
+/**
+ * Shortens local variables and private fields, but keeps the names that appear in stack traces. When esbuild transforms
+ * a script, it keeps top-level names and properties, so private methods are disguised as properties in the meantime.
+ */
+async function shortenLocalNames(esbuild, code) {
+  const disguise = '$private$';
+  const methods = new Set([...code.matchAll(/^ *(?:static |async |\*)*#(\w+)\(/gm)].map(([, name]) => name));
+  // Names of one or two letters are not kept, because a shortened field could get the same name.
+  const disguised = code.replace(/#(\w+)/g, (whole, name) =>
+    methods.has(name) && name.length > 2 ? disguise + name : whole,
+  );
+  const { target, minifyWhitespace, legalComments } = OPTIONS;
+  const result = await esbuild.transform(disguised, { target, minifyWhitespace, legalComments, ...SHORT_NAMES });
+  // Lines are wrapped in a separate step, because wrapping can split the disguise in a string.
+  const restored = result.code.replaceAll(disguise, '#');
+  return (await esbuild.transform(restored, { target, minifyWhitespace, lineLimit: OPTIONS.lineLimit })).code;
 }
 
 function nameOf(dist, path) {

@@ -41,6 +41,7 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   recipes: 'base model wire gen io api client',
   config: 'base model wire io core/cluster core/liveness core/raft core/serf core/sharding core/swim',
   node: '*',
+  entities: 'base model io api node',
   testing: '*',
 };
 /** The only files of a core that other directories may import, besides the file named after the core. */
@@ -53,6 +54,7 @@ const CORE_ENTRIES = ['messages', 'config', 'errors'];
 const PUBLIC = [
   'src/index.ts',
   'src/client.ts',
+  'src/entities.ts',
   'src/offline.ts',
   'src/recipes.ts',
   'src/routing.ts',
@@ -89,6 +91,10 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   picocolors: ['cmd', 'examples', 'bench'],
   'cli-table3': ['cmd', 'examples'],
   'cli-progress': ['examples'],
+  express: ['examples'],
+  fastify: ['examples'],
+  ws: ['examples'],
+  funknode: ['examples'],
 };
 
 /** The packages that are loaded lazily, on the first call to or from another program. */

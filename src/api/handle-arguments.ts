@@ -1,5 +1,6 @@
 /** The argument checks for the methods of a node handle. Requests are checked separately, in `node-requests.ts`. */
 import { bytes, callback, type Check, fields, listOf, optional, text, booleanValue } from '../base/arguments.ts';
+import { noEntityCounts } from '../model/entity-counts.ts';
 import type { MethodChecks } from './checked-methods.ts';
 import type { NodeHandle } from './node-handle.ts';
 import { count, endpoint, number } from './shared-checks.ts';
@@ -12,6 +13,7 @@ const routingReport: Check = fields({
   waiting: number,
   connections: number,
   waits: fields({ sum: number, count, counts: listOf(count) }),
+  entities: optional(fields(Object.fromEntries(Object.keys(noEntityCounts()).map((name) => [name, count])))),
   troubles: optional(
     listOf(
       fields({

@@ -1,5 +1,6 @@
 /** The counters that an application's router has collected since its last report. The node aggregates them. */
 import type { DestinationTrouble } from './destination-troubles.ts';
+import type { EntityCounts } from './entity-counts.ts';
 
 export interface RoutingReport {
   /** The service name, which is the endpoint name without the `ep.` prefix. */
@@ -20,6 +21,8 @@ export interface RoutingReport {
   readonly waits: { readonly sum: number; readonly count: number; readonly counts: readonly number[] };
   /** The waits, retries and rejections, broken down by destination. It is absent if there are none. */
   readonly troubles?: readonly DestinationTrouble[];
+  /** The current totals, if the service consists of entities. */
+  readonly entities?: EntityCounts;
 }
 
 /**

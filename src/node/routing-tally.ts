@@ -1,5 +1,6 @@
 /** Aggregates the reports from the application's routers into a bounded number of rows. */
 import { DestinationTroubles } from '../model/destination-troubles.ts';
+import type { EntityCounts } from '../model/entity-counts.ts';
 import type { RoutingStats } from '../model/node-stats.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/routing-report.ts';
 
@@ -18,6 +19,7 @@ export class RoutingTally {
   readonly #refusals: Map<string, Counted<{ service: string; reason: string }>> = new Map();
   readonly #waitCounts: number[] = ROUTING_WAIT_BOUNDS.map(() => 0);
   readonly #troubles: DestinationTroubles = new DestinationTroubles();
+  readonly #entities: Map<string, EntityCounts> = new Map();
   #waitSum = 0;
   #waitCount = 0;
   #retries = 0;
@@ -39,6 +41,8 @@ export class RoutingTally {
         count,
       });
     for (const trouble of report.troubles ?? []) this.#troubles.add(trouble);
+    if (report.entities !== undefined && (this.#entities.size < ROWS_MAX || this.#entities.has(service)))
+      this.#entities.set(service, report.entities);
     this.#retries += report.retries;
     this.#waiting += report.waiting;
     this.#connections += report.connections;
@@ -55,6 +59,7 @@ export class RoutingTally {
       return { le, count: below };
     });
     const troubles = this.#troubles.rows();
+    const entities = [...this.#entities].map(([service, counts]) => ({ service, counts }));
     return {
       requests: [...this.#requests.values()].map((row) => ({ ...row })),
       refusals: [...this.#refusals.values()].map((row) => ({ ...row })),
@@ -63,6 +68,7 @@ export class RoutingTally {
       connections: this.#connections,
       waits: { sum: this.#waitSum, count: this.#waitCount, buckets },
       ...(troubles.length > 0 && { troubles }),
+      ...(entities.length > 0 && { entities }),
     };
   }
 }

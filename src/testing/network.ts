@@ -6,6 +6,7 @@ import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { StreamId } from '../model/ids.ts';
 import type { ClusterClock } from './cluster-clock.ts';
+import type { EntityListeners } from './entity-network.ts';
 
 /** The ports that nodes publish. Nothing listens on them. */
 export const PORTS = { gossip: 7946, raft: 7947, liveness: 7949 } as const;
@@ -35,6 +36,7 @@ interface StreamEnd {
 }
 
 export class Network {
+  readonly entityListeners: EntityListeners = new Map();
   readonly #clock: ClusterClock;
   readonly #sockets: Map<string, Socket> = new Map();
   /**

@@ -1,12 +1,14 @@
 /** A `FunkNode` in a test cluster, together with the controls that the cluster uses for it. */
 import { checkCall, optional } from '../base/arguments.ts';
 import type { NodeConfig } from '../config/node-config.ts';
+import { CREATE_ENVIRONMENT, type CreateEnvironment, type Environment } from '../entities/environment.ts';
 import { FunkNode, type FunkNodeHooks } from '../node/library/funk-node.ts';
 import { HOOKS } from '../node/library/node-arguments.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
 import { CREATE_RUNNER, type CreateRunner } from '../node/node-runner.ts';
 import { OPEN_CONTEXT, type OpenContext } from '../recipes/context.ts';
 import { type NodeSetup, refusePromise } from './cluster-options.ts';
+import { SimulatedEntityNetwork } from './entity-network.ts';
 import { NodeProcess, type ProcessEnvironment } from './node-process.ts';
 import { NodeStore } from './node-store.ts';
 import type { Schedules } from './schedules.ts';
@@ -47,6 +49,7 @@ export class TestNode {
           return environment.clusterClock.skip(stop());
         },
       },
+      [CREATE_ENVIRONMENT]: { value: (() => this.#createEntityEnvironment()) satisfies CreateEnvironment },
       [OPEN_CONTEXT]: { value: ((options) => this.#openContext(options, schedules)) satisfies OpenContext },
     });
   }
@@ -82,6 +85,11 @@ export class TestNode {
     this.#isEnded = true;
     this.#process?.end(reason, exitCode);
     for (const context of this.contexts) void context.close(0);
+  }
+
+  #createEntityEnvironment(): Environment {
+    const { clock } = this.environment;
+    return { timers: clock, wall: () => clock.wall(), network: new SimulatedEntityNetwork(this.environment) };
   }
 
   #openContext(options: Parameters<OpenContext>[0], schedules: Schedules): TestContext {

@@ -17,6 +17,8 @@ export interface Program {
   readonly prints: readonly RegExp[];
   /** For a program that runs until Ctrl-C, the output after which it is interrupted. */
   readonly interruptAfter?: string;
+  /** For a server that runs until Ctrl-C, the port that must respond before it is interrupted. */
+  readonly port?: number;
   /** Whether the program starts all nodes of its cluster itself. */
   readonly isSelfContained?: boolean;
   readonly only?: Restriction;
@@ -32,12 +34,16 @@ const TEST_CLUSTER: Partial<Program> = {
   only: { placement: 'embedded', security: 'plain', because: 'a test cluster runs in one process, without TLS' },
 };
 
+/** test/e2e/example-servers.test.ts checks what these servers do. */
+const SERVER: Partial<Program> = { port: 8080, prints: [] };
+
 /**
  * The programs that need special handling. Any other file directly in examples/ runs without arguments, and must print
  * `done` last.
  */
 const SPECIAL: Readonly<Record<string, Partial<Program>>> = {
   'examples/client.ts': { args: '10.0.0.1', interruptAfter: 'synced:', prints: [/^status: n1 is \w+/mu] },
+  ...Object.fromEntries(['chat', 'express', 'fastify', 'ws'].map((name) => [`examples/${name}.ts`, SERVER])),
   'examples/recipes.ts': { args: '10.0.0.1:2379' },
   'examples/demo/demo.ts': {
     args: '--rate 60 --seconds 4',
@@ -65,6 +71,7 @@ export function readPrograms(root: string): Program[] {
       text,
       prints: promisedLines(text),
       ...(text.includes("'funknode/testing'") && TEST_CLUSTER),
+      ...(text.includes('new WebSocketServer({ port') && SERVER),
       ...(text.includes("schedule('tick'") && { ...SELF_CONTAINED, interruptAfter: 'tick at' }),
     }));
   const names = readdirSync(join(root, 'examples')).filter((name) => name.endsWith('.ts'));
@@ -101,9 +108,11 @@ function promisedLines(text: string): RegExp[] {
 export async function runProgram(project: string, cell: Cell, program: Program): Promise<void> {
   using machine = new Machine(project, cell);
   const command = `${await prepare(machine, project, cell, program)} ${program.args ?? ''}`;
+  const responds = `curl -s -o /dev/null --retry 60 --retry-delay 1 --retry-connrefused 10.0.0.1:${program.port}/`;
+  const untilDone = program.port === undefined ? command : `${command} & ${responds} && kill -INT $! && wait $!`;
   const script =
     program.interruptAfter === undefined
-      ? command
+      ? untilDone
       : `: >example.log; ${command} >example.log & echo $! >example.pid
          background await example '${program.interruptAfter}'; kill -INT $!; wait $!; cat example.log`;
   const outcome = await machine.run(script);

@@ -108,6 +108,14 @@ export class RequestTrace {
     return api === undefined ? serve() : api.context.with(findParentContext(api, read), serve);
   }
 
+  /** Works like `continued`, but ignores the active context, which belongs to another request in a shared queue. */
+  static resumed<T>(headers: Readonly<Record<string, string>> | undefined, serve: () => T): T {
+    const api = registeredApi();
+    if (api === undefined) return serve();
+    const read: HeaderReader = (name) => headers?.[name];
+    return api.context.with(api.propagation.extract(api.ROOT_CONTEXT, read, GETTER), serve);
+  }
+
   /** Works like `continued`, for a request that already has a trace. */
   serve(handle: () => void): void {
     this.#api.context.with(this.#origin, handle);

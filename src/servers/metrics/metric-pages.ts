@@ -10,6 +10,7 @@ import { registerNode } from './node.ts';
 import { registerPeers } from './peers.ts';
 import { registerProcess } from './process.ts';
 import { registerRaft } from './raft.ts';
+import { registerEntities } from './entities.ts';
 import { registerRouting } from './routing.ts';
 import { registerSerf } from './serf.ts';
 import { registerServices } from './services.ts';
@@ -73,6 +74,7 @@ export class MetricPages {
       registerLoop,
       registerServices,
       registerRouting,
+      registerEntities,
     ];
     for (const register of groups) register(families);
     registerProcess(registry, families);

@@ -27,6 +27,7 @@ const SUBSYSTEMS: readonly (readonly [string, string])[] = [
   ['discovery', 'Discovery'],
   ['http', 'HTTP'],
   ['routing', 'Routing'],
+  ['entities', 'Entities'],
 ];
 
 const INTRODUCTION = `# Metrics

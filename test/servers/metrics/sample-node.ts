@@ -1,5 +1,6 @@
 /** A sample running node. Every metric family has a sample, and all values within a subsystem are distinct. */
 import type { NodeId } from '../../../src/model/ids.ts';
+import { noEntityCounts } from '../../../src/model/entity-counts.ts';
 import type { NodeStats } from '../../../src/model/node-stats.ts';
 import { NodeMetrics } from '../../../src/servers/metrics/node-metrics.ts';
 import type { ServerStats } from '../../../src/servers/metrics/server-stats.ts';
@@ -59,6 +60,7 @@ export function countingStats(): NodeStats {
     routing: {
       ...stats.routing,
       requests: [{ service: 'demo', destination: 'n2', method: '/demo.DemoService/Liff', count: 11 }],
+      entities: [{ service: 'entities', counts: { ...noEntityCounts(), live: 4, saves: 9 } }],
       refusals: [{ service: 'demo', reason: 'moving', count: 2 }],
       waits: { sum: 1.5, count: 3, buckets: [{ le: 1, count: 2 }] },
     },

@@ -1,0 +1,30 @@
+/**
+ * Routes the requests to an Express application by user ID. Run one copy on each machine, or several on one machine
+ * with different values of `PORT`, and send `POST /users/ID/visits` to any of them.
+ */
+import { createServer, type IncomingMessage } from 'node:http';
+import express from 'express';
+import { FunkNode } from 'funknode';
+import { HttpRouting, ShardRouter, shardOfString } from 'funknode/routing';
+
+const port = Number(process.env['PORT'] ?? 8080);
+const node = new FunkNode({ zeroconf: true });
+await node.start();
+
+// Middleware and handlers run only on the owner.
+const app = express().use(express.json());
+app.post('/users/:id/visits', (request, response) => {
+  response.json({ user: request.params.id, visit: request.body, servedBy: node.id });
+});
+
+/** Requests without a user ID are served by the node that receives them. */
+function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>, shardCount: number): number | undefined {
+  const id = /^\/users\/([^/?]+)/i.exec(url)?.[1];
+  return id === undefined ? undefined : shardOfString(decodeURIComponent(id), shardCount);
+}
+
+const routing = new HttpRouting(new ShardRouter(node, { service: 'users' }));
+const server = createServer(routing.handler(shardOf, (request, response) => app(request, response))).listen(port);
+process.once('SIGINT', () => void node.stop().then(() => server.close()));
+await node.setEndpoint('users', { host: node.config.interface.address, port });
+console.log(`listening on port ${port}`);

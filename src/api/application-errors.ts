@@ -1,0 +1,36 @@
+/** Reports errors from application code that the library runs, when no caller can receive them. */
+import { ContainedFailures, type ReportFailure } from '../model/contained-failures.ts';
+import type { Logger } from '../model/ports/logger.ts';
+import { printable } from '../model/text/printed-text.ts';
+
+/**
+ * Returns a function that passes errors to `onError` and never throws. If there is no `onError`, or if it fails, errors
+ * are emitted as process warnings that start with `source`, at most five per minute.
+ */
+export function applicationErrorReporter(source: string, onError: ReportFailure | undefined): ReportFailure {
+  const warn = warningReporter(source);
+  return (error, operation) => {
+    const notify = async (): Promise<void> => (onError ?? warn)(error, operation);
+    notify().catch((failure: unknown) => {
+      warn(error, operation);
+      warn(failure, 'onError');
+    });
+  };
+}
+
+function warningReporter(source: string): ReportFailure {
+  const warnings: Logger = {
+    log: (_level, _event, { text, stack, suppressed }) => {
+      const more = typeof suppressed === 'number' ? ` (${suppressed} earlier errors were not printed)` : '';
+      const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
+      // Escape control characters. An error message may quote the request, which must not be able to forge log lines or
+      // control the terminal.
+      process.emitWarning(`${source}: ${printable(String(text))}${more}`, {
+        type: 'FunknodeWarning',
+        ...(frames.length > 0 && { detail: frames.map(printable).join('\n') }),
+      });
+    },
+    child: () => warnings,
+  };
+  return new ContainedFailures(warnings, () => performance.now()).reporter('other');
+}

@@ -1,0 +1,131 @@
+/** Starts calls: it gives each an ID and a deadline, and links it to the method that makes it, if there is one. */
+import { randomBytes } from 'node:crypto';
+import { RequestTrace } from '../api/routing/request-trace.ts';
+import { RUNS } from './entity.ts';
+import { EntityError } from './errors.ts';
+import { CHAIN_LENGTH_MAX } from './mailbox.ts';
+import type { CallId, Request } from './messages.ts';
+import type { MethodRun, NestedCall } from './method-run.ts';
+import { type CallContext, OutgoingCall } from './outgoing-call.ts';
+
+export interface CallOptions {
+  /** The timeout for each call, including its retries, in milliseconds. Default: 10,000. */
+  readonly timeoutMs?: number;
+  /** Aborts calls, which then reject with the signal's reason. A call may still take effect. */
+  readonly signal?: AbortSignal;
+}
+
+type Target = Pick<Request, 'kind' | 'entity' | 'method' | 'payload'>;
+
+const TIMEOUT_MS = 10_000;
+const PROBE_TIMEOUT_MS = 1_000;
+const PENDING_MAX = 100_000;
+const NO_CHAIN: readonly string[] = [];
+
+export class Caller {
+  /** Identifies this caller in receipts. */
+  readonly id: string = randomBytes(9).toString('base64url');
+  readonly #context: CallContext;
+  readonly #wall: () => number;
+  readonly #name: string;
+  /** The unfinished calls by their number. */
+  readonly #pending: Map<number, OutgoingCall> = new Map();
+  readonly #freeSlots: string[] = [];
+  #slots = 0;
+  #nextSeq = 0;
+  #floor = 0;
+  #closed: Error | undefined;
+
+  constructor(context: CallContext, wall: () => number, name: string) {
+    this.#context = context;
+    this.#wall = wall;
+    this.#name = name;
+  }
+
+  /** Resolves with the encoded result. */
+  call(target: Target, options: CallOptions): Promise<string> {
+    const run = RUNS.getStore();
+    if (run?.isAbandoned === true) throw new EntityError('FUNK_TIMED_OUT', 'the calling method has been abandoned');
+    if (run === undefined || run.hasEnded) return this.#start(target, options, NO_CHAIN, undefined);
+    const chain = [...run.setup.request.chain, run.setup.id];
+    if (chain.length > CHAIN_LENGTH_MAX)
+      throw new EntityError('FUNK_TOO_LARGE', `calls between entities are nested over ${CHAIN_LENGTH_MAX} levels deep`);
+    const result = this.#start(target, options, chain, run);
+    const forget = (): void => void run.nested.delete(nested);
+    const nested: NestedCall = {
+      settled: result.then(forget, forget),
+      probe: (runs, visited) => this.#probe(target.entity, runs, visited),
+    };
+    run.nested.add(nested);
+    return result;
+  }
+
+  /** Sends waiting calls, and resends those whose entity has moved. */
+  advanceAll(): void {
+    for (const call of [...this.#pending.values()]) call.advance();
+  }
+
+  /** Fails the unfinished calls, and rejects later ones with `error`. */
+  close(error: Error): void {
+    this.#closed ??= error;
+    for (const call of [...this.#pending.values()]) call.giveUp('FUNK_STOPPED', `ended because ${error.message}`);
+  }
+
+  async #probe(entity: string, chain: readonly string[], visited: readonly string[]): Promise<readonly string[]> {
+    const target = { kind: 'probe', entity, method: '', payload: JSON.stringify(visited) } as const;
+    try {
+      return JSON.parse(await this.#start(target, { timeoutMs: PROBE_TIMEOUT_MS }, chain, undefined)) as string[];
+    } catch {
+      return []; // The mailbox probes again if its calls are still waiting.
+    }
+  }
+
+  #start(target: Target, options: CallOptions, chain: readonly string[], run: MethodRun | undefined): Promise<string> {
+    const { signal, timeoutMs = TIMEOUT_MS } = options;
+    signal?.throwIfAborted();
+    if (this.#closed !== undefined) throw this.#closed;
+    if (this.#pending.size >= PENDING_MAX) throw new EntityError('FUNK_BUSY', `${PENDING_MAX} calls are unfinished`);
+    const { kind, entity, method, payload } = target;
+    const number = this.#nextSeq++;
+    const inherited = run?.nestedId(entity, method);
+    const { caller, slot, seq, floor } = inherited ?? this.#takeId(number);
+    const until = Math.min(this.#context.timers.now() + timeoutMs, run?.setup.until ?? Number.POSITIVE_INFINITY);
+    // A nested call's receipt must last as long as the outer call can be retried.
+    const deadline = run?.setup.request.deadline ?? Math.ceil(this.#wall() + timeoutMs);
+    return new Promise((resolve, reject) => {
+      const onAbort = (): void => call.fail(signal?.reason);
+      const call = new OutgoingCall(this.#context, {
+        request: { kind, entity, method, payload, caller, slot, seq, floor, deadline, chain },
+        until,
+        trace: kind === 'call' ? this.#trace(target, chain) : undefined,
+        onEnd: (outcome) => {
+          signal?.removeEventListener('abort', onAbort);
+          this.#pending.delete(number);
+          while (this.#floor < this.#nextSeq && !this.#pending.has(this.#floor)) this.#floor += 1;
+          if (inherited === undefined) this.#freeSlots.push(slot);
+          if (kind === 'call') this.#context.counts['payload' in outcome ? 'calls' : 'failedCalls'] += 1;
+          if ('payload' in outcome) resolve(outcome.payload);
+          else reject(outcome.error);
+        },
+      });
+      this.#pending.set(number, call);
+      signal?.addEventListener('abort', onAbort);
+      call.advance();
+    });
+  }
+
+  #takeId(seq: number): CallId {
+    return { caller: this.id, slot: this.#freeSlots.pop() ?? (this.#slots++).toString(36), seq, floor: this.#floor };
+  }
+
+  #trace({ entity, method }: Target, chain: readonly string[]): RequestTrace | undefined {
+    return RequestTrace.of(
+      () => {
+        const type = entity.slice(0, entity.indexOf('/'));
+        const attributes = { 'rpc.system': 'funknode', 'rpc.service': type, 'rpc.method': method };
+        return { name: `${type}/${method}`, service: this.#name, hops: chain.length, attributes };
+      },
+      () => undefined,
+    );
+  }
+}

@@ -1,0 +1,113 @@
+/** The base class of entities, and the context in which their methods run. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { InvalidArgumentError } from '../base/arguments.ts';
+import type { Entities } from './entities.ts';
+import type { MethodRun } from './method-run.ts';
+
+/** The method run that the current code belongs to. It may have ended, for example in a timer's callback. */
+export const RUNS: AsyncLocalStorage<MethodRun | undefined> = new AsyncLocalStorage();
+
+/** A longer delay is almost certainly a timestamp. */
+const DELAY_MS_MAX = 20 * 365 * 86_400_000;
+
+/**
+ * The base class of entities. A subclass keeps its data in a field named `state`, which is saved after each call that
+ * changes it. Its methods can be called from any node, except for these optional hooks:
+ *
+ * - `onActivate()` runs after the state has been loaded, before the first call.
+ * - `onAlarm()` runs when the alarm is due.
+ * - `onDeactivate()` runs when the object is discarded. It cannot save anything.
+ */
+export class Entity {
+  readonly #key: string = RUNS.getStore()?.key ?? '';
+
+  /** The key that identifies this entity within its class. */
+  protected get key(): string {
+    return this.#key;
+  }
+
+  /** The object that `entities()` returned on this node. Use it to call other entities. */
+  protected get entities(): Entities {
+    return runOf(this, 'entities').setup.entities;
+  }
+
+  /** Increases whenever the entity moves to another process. Send it with writes to other systems. */
+  protected get fencingToken(): number {
+    return runOf(this, 'fencingToken').token;
+  }
+
+  /** Aborted when the current call's deadline passes, or when this process loses the entity. */
+  protected get signal(): AbortSignal {
+    return runOf(this, 'signal').signal;
+  }
+
+  /** The time at which `onAlarm` is due, or undefined if no alarm is set. */
+  protected get alarm(): Date | undefined {
+    const { alarmAt } = runOf(this, 'alarm');
+    return alarmAt === undefined ? undefined : new Date(alarmAt);
+  }
+
+  /**
+   * Schedules `onAlarm` after a delay in milliseconds or at a date, or cancels it if `when` is undefined. An entity has
+   * one alarm, which is saved together with the state.
+   */
+  protected setAlarm(when: number | Date | undefined): void {
+    const run = runOf(this, 'setAlarm');
+    const at = typeof when === 'number' && when <= DELAY_MS_MAX ? run.wall() + when : (when as Date)?.getTime?.();
+    if (when !== undefined && !Number.isFinite(at))
+      throw new InvalidArgumentError('setAlarm takes a delay in milliseconds (at most 20 years), or a valid Date');
+    if (when !== undefined && typeof Reflect.get(this, 'onAlarm') !== 'function')
+      throw new InvalidArgumentError('setAlarm requires the class to have an onAlarm method');
+    run.alarmAt = when === undefined ? undefined : Math.max(0, Math.ceil(at));
+  }
+
+  /**
+   * Implements long polling. If `condition` is false, the method ends here, and is run again from its start after the
+   * next change to the state. Other calls run in the meantime. Shortly before the call's deadline, the method continues
+   * even if the condition is false.
+   */
+  protected waitFor(condition: boolean): void {
+    if (!condition) runOf(this, 'waitFor').postpone();
+  }
+
+  /** Deletes the state and the alarm when the current call succeeds. The next call gets a new entity. */
+  protected destroy(): void {
+    runOf(this, 'destroy').isDestroyed = true;
+  }
+}
+
+function runOf(entity: Entity, member: string): MethodRun {
+  const run = RUNS.getStore();
+  if (run?.instance === entity && !run.hasEnded) return run;
+  throw new InvalidArgumentError(`this.${member} is available only while one of the entity's methods is running`);
+}
+
+export type EntityClass<Instance extends Entity = Entity> = new () => Instance;
+
+const HOOKS = ['onActivate', 'onAlarm', 'onDeactivate'] as const;
+
+/** A reference to an entity. It has the entity's public methods, each of which returns a promise. */
+export type EntityRef<Instance extends Entity> = {
+  readonly [Name in Exclude<keyof Instance, (typeof HOOKS)[number]> as Instance[Name] extends (
+    ...args: never[]
+  ) => unknown
+    ? Name
+    : never]: Instance[Name] extends (...args: infer Args) => infer Result
+    ? (...args: Args) => Promise<Awaited<Result>>
+    : never;
+};
+
+/** Returns the names of the methods that other nodes may call. */
+export function methodsOf(Class: EntityClass): Set<string> {
+  const names = new Set<string>();
+  for (let at = Class.prototype as object; at !== Entity.prototype; at = Object.getPrototypeOf(at) as object)
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(at)))
+      if (typeof value === 'function') names.add(name);
+  for (const name of ['constructor', ...HOOKS]) names.delete(name);
+  return names;
+}
+
+/** Calls a method if the entity has it. */
+export function invoke(entity: Entity, method: string, args: readonly unknown[] = []): unknown {
+  return (Reflect.get(entity, method) as ((...args: unknown[]) => unknown) | undefined)?.apply(entity, args as never);
+}

@@ -1,0 +1,37 @@
+/** Decides which connections may carry entity calls, by the same rules as the node's own ports. */
+import { X509Certificate } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { SystemClock } from '../io/system-clock.ts';
+import { identityIn } from '../io/tls/secure-names.ts';
+import type { PlainConnections } from '../io/tls/tls-identity.ts';
+import { TAG_PLAIN } from '../model/tags.ts';
+import type { FunkNode } from '../node/library/funk-node.ts';
+
+/** Returns how the node treats plaintext connections, which changes while a running cluster is being secured. */
+export function plainConnections(node: FunkNode): PlainConnections {
+  if (node.tls === undefined) return 'sent';
+  const mode = node.members.find(({ name }) => name === node.id)?.tags.get(TAG_PLAIN);
+  return mode === 'sent' || mode === 'accepted' ? mode : 'refused';
+}
+
+/**
+ * Returns a check for an accepted connection, which is repeated while the connection is in use. It rejects users,
+ * non-members and removed nodes, whose certificates come from the same CA. It also fails once the certificate has
+ * expired or the trusted CAs have changed, so that the peer must authenticate again.
+ */
+export function trustCheck(node: FunkNode, socket: Socket): () => boolean {
+  const { tls } = node;
+  if (!(socket instanceof TLSSocket) || tls?.cert === undefined) return () => plainConnections(node) !== 'refused';
+  const certificate = socket.getPeerCertificate();
+  // Certificates from the user's own CA have no trust domain, and do not have to name a node.
+  const domain = /URI:spiffe:\/\/([0-9a-f]{16})\/node\//.exec(new X509Certificate(tls.cert).subjectAltName ?? '')?.[1];
+  const peer = identityIn(certificate, domain);
+  if (peer?.kind !== 'node' || peer.role === 'non-member') return () => false;
+  const isMember = (): boolean =>
+    node.members.some(({ name, status }) => name === peer.nodeId && (status === 'alive' || status === 'leaving'));
+  return () =>
+    new SystemClock().wall() < Date.parse(certificate.valid_to) &&
+    node.tls?.ca.join() === tls.ca.join() &&
+    (domain === undefined || isMember());
+}

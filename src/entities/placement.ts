@@ -1,0 +1,96 @@
+/** Tracks where entities live, from the node's shard map and the endpoints that other nodes publish. */
+import type { Endpoint } from '../model/endpoint.ts';
+import type { NodeEvent } from '../model/node-event.ts';
+import { shardOfString } from '../model/shard-functions.ts';
+import type { ShardMap } from '../model/shard-map.ts';
+import type { FunkNode } from '../node/library/funk-node.ts';
+import { keyOf } from './messages.ts';
+import type { Tenure } from './stored-entity.ts';
+
+export interface ShardTenure extends Tenure {
+  readonly ownership: NonNullable<ReturnType<FunkNode['owns']>>;
+  readonly shardCount: number;
+}
+
+export interface Place {
+  readonly owner: string;
+  readonly epoch: number;
+}
+
+const CHANGES: ReadonlySet<NodeEvent['kind']> = new Set([
+  'shardMapChanged',
+  'shardsStarted',
+  'endpointChanged',
+  'leaseGained',
+  'leaseLost',
+  'clusterFounded',
+  'clusterJoined',
+  'clusterConflict',
+  'clusterDissolved',
+  'eventsForgotten',
+]);
+
+export function changesPlacement(event: NodeEvent): boolean {
+  return CHANGES.has(event.kind);
+}
+
+export class Placement {
+  self = '';
+  cluster = '';
+  map: ShardMap | undefined;
+  endpoints: ReadonlyMap<string, Endpoint> = new Map();
+  readonly #node: FunkNode;
+  readonly #service: string;
+  readonly #tenures: Map<number, ShardTenure> = new Map();
+
+  constructor(node: FunkNode, service: string) {
+    this.#node = node;
+    this.#service = service;
+  }
+
+  /** Rereads the node's view. The view is not read for each call, because the node may run in another thread. */
+  refresh(): void {
+    const { id, clusterId, shardMap } = this.#node.view();
+    this.self = id;
+    this.cluster = String(clusterId ?? '');
+    this.map = shardMap;
+    this.endpoints = this.#node.endpoints(this.#service);
+  }
+
+  placeOf(entity: string): Place | undefined {
+    const { map } = this;
+    if (map === undefined) return undefined;
+    const shard = shardOfString(keyOf(entity), map.shardCount);
+    const owner = map.owners[map.ownerOf[shard] as number]?.node;
+    return owner === undefined ? undefined : { owner, epoch: map.epochs[shard] as number };
+  }
+
+  /** Returns the tenure under which this process serves the entity. It is the same object until the tenure ends. */
+  tenureOf(entity: string): ShardTenure | undefined {
+    const { map } = this;
+    if (map === undefined) return undefined;
+    const { shardCount } = map;
+    const shard = shardOfString(keyOf(entity), shardCount);
+    const ownership = this.#owns(shard, shardCount);
+    if (ownership === undefined || ownership.epoch !== map.epochs[shard]) return undefined;
+    const known = this.#tenures.get(shard);
+    if (known?.ownership === ownership && known.shardCount === shardCount) return known;
+    const tenure: ShardTenure = {
+      ownership,
+      shardCount,
+      // After a resize, a key's new shard can have a lower epoch than its old one. The map's version is higher.
+      token: Math.max(ownership.epoch, map.version),
+      cluster: this.cluster,
+      isValid: () => this.#owns(shard, shardCount) === ownership,
+    };
+    this.#tenures.set(shard, tenure);
+    return tenure;
+  }
+
+  #owns(shard: number, shardCount: number): ShardTenure['ownership'] | undefined {
+    const ownership = this.#node.owns(shard);
+    // When a resize ends, shard numbers change their meaning before the event about it arrives.
+    const current = this.map?.nextShardCount === undefined ? this.map?.shardCount : this.#node.shards.count;
+    return current === shardCount ? ownership : undefined;
+  }
+}

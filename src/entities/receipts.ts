@@ -1,0 +1,74 @@
+/**
+ * Receipts make a retried call take effect once. A call that changes an entity saves its ID and result together with
+ * the state, and a retry gets that result instead of running again.
+ *
+ * A caller numbers its calls (`seq`). Two rules limit the number of receipts. Each call reports the caller's oldest
+ * unfinished call (`floor`), below which nothing is retried. Each call also occupies a `slot`, which the caller reuses
+ * only once that call has ended, so one receipt per slot is enough even while a long call holds the floor down.
+ */
+import { EntityError } from './errors.ts';
+import type { CallId } from './messages.ts';
+
+/**
+ * Owners refuse a call this long after its deadline, and keep its receipt twice as long. A call therefore takes effect
+ * once as long as the owners' clocks differ by less than this.
+ */
+export const CLOCK_SKEW_MS = 60_000;
+const RECEIPTS_MAX = 2_000;
+/** Results are kept up to this total length. Beyond it, the oldest are dropped and only their IDs remain. */
+const RESULTS_LENGTH_MAX = 64 * 1024;
+
+type Receipt = readonly [slot: string, seq: number, result: string | null];
+type CallerReceipts = readonly [caller: string, floor: number, expiresAt: number, calls: readonly Receipt[]];
+/** The most recent caller comes first, as does each caller's most recent call. */
+export type Receipts = readonly CallerReceipts[];
+
+/** Returns the result of a call that has taken effect, or undefined for a new call. Throws if the result is gone. */
+export function findResult(receipts: Receipts, { caller, slot, seq }: CallId): string | undefined {
+  const [, floor = 0, , calls = []] = receipts.find((one) => one[0] === caller) ?? [];
+  const [, lastSeq = -1, result] = calls.find((one) => one[0] === slot) ?? [];
+  if (seq < floor || seq < lastSeq) throw new EntityError('FUNK_OUTCOME_UNKNOWN', 'the caller has stopped waiting');
+  if (seq > lastSeq) return undefined;
+  if (typeof result === 'string') return result;
+  throw new EntityError('FUNK_REPLY_GONE', 'the call took effect, but its result was lost in a failover');
+}
+
+export function withReceipt(
+  receipts: Receipts,
+  call: CallId & { readonly deadline: number },
+  result: string,
+  now: number,
+): Receipts {
+  const [, oldFloor = 0, expiresAt = 0, calls = []] = receipts.find((one) => one[0] === call.caller) ?? [];
+  const floor = Math.max(oldFloor, call.floor);
+  const own: CallerReceipts = [
+    call.caller,
+    floor,
+    Math.max(expiresAt, call.deadline + 2 * CLOCK_SKEW_MS),
+    [[call.slot, call.seq, result], ...calls.filter(([slot, seq]) => slot !== call.slot && seq >= floor)],
+  ];
+  return withinLimits([own, ...unexpired(receipts, now).filter((one) => one[0] !== call.caller)]);
+}
+
+export function unexpired(receipts: Receipts, now: number): Receipts {
+  return receipts.filter((one) => one[2] > now);
+}
+
+/** Returns the time in Unix milliseconds after which none of these receipts is needed. */
+export function lastExpiry(receipts: Receipts): number {
+  return Math.max(0, ...receipts.map((one) => one[2]));
+}
+
+function withinLimits(receipts: Receipts): Receipts {
+  let count = 0;
+  let length = 0;
+  const limit = (receipt: Receipt): Receipt => {
+    if (++count > RECEIPTS_MAX)
+      throw new EntityError('FUNK_BUSY', `the entity already tracks ${RECEIPTS_MAX} recent calls; try again later`);
+    const size = receipt[2]?.length ?? 0;
+    if (length + size > RESULTS_LENGTH_MAX) return [receipt[0], receipt[1], null];
+    length += size;
+    return receipt;
+  };
+  return receipts.map(([caller, floor, expiresAt, calls]) => [caller, floor, expiresAt, calls.map(limit)]);
+}

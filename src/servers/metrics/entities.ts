@@ -1,0 +1,27 @@
+/** Metrics for the application's entities. The values can be up to a second old. */
+import type { EntityCounts } from '../../model/entity-counts.ts';
+import type { NodeStats } from '../../model/node-stats.ts';
+import type { Families } from './families.ts';
+
+const COUNTERS: readonly (readonly [name: string, field: keyof EntityCounts, help: string])[] = [
+  ['calls', 'calls', 'Successful calls from this process to entities.'],
+  ['failed_calls', 'failedCalls', 'Calls from this process that failed, including those whose method threw an error.'],
+  ['retries', 'retries', 'Attempts that were repeated because an entity was moving or unreachable.'],
+  ['duplicates', 'duplicates', 'Retries that were answered with the saved result of an earlier attempt.'],
+  ['activations', 'activations', 'Entities that were loaded.'],
+  ['evictions', 'evictions', 'Idle entities that were discarded because of a limit or because they moved.'],
+  ['saves', 'saves', 'Changes to entities that were saved.'],
+  ['fenced', 'fenced', 'Loads and saves that were rejected because the entity had moved.'],
+  ['store_errors', 'storeErrors', 'Loads and saves that failed because of the store.'],
+  ['alarms', 'alarms', 'Alarms that ran successfully.'],
+];
+
+export function registerEntities(families: Families): void {
+  const rows =
+    (field: keyof EntityCounts) =>
+    ({ stats }: { readonly stats: NodeStats }): [string, number][] =>
+      (stats.routing.entities ?? []).map(({ service, counts }) => [service, counts[field]]);
+  families.gauges('funknode_entities_live', 'Entities in memory.', ['service'], rows('live'));
+  for (const [name, field, help] of COUNTERS)
+    families.counters(`funknode_entities_${name}_total`, help, ['service'], rows(field));
+}

@@ -1,0 +1,79 @@
+/** Connects the entities in a test cluster in memory. The connections follow partitions, pauses and kills. */
+import type { Channel, ChannelListener, EntityNetwork } from '../entities/environment.ts';
+import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
+import type { ProcessEnvironment } from './node-process.ts';
+
+const LATENCY_MS = 0.1;
+/** A connection across a partition fails after this time. */
+const TIMEOUT_MS = 1_000;
+const FIRST_PORT = 8_000;
+
+type Accept = (channel: Channel) => ChannelListener;
+
+/** The listeners in a cluster, by address. */
+export type EntityListeners = Map<string, { readonly network: SimulatedEntityNetwork; readonly accept: Accept }>;
+
+export class SimulatedEntityNetwork implements EntityNetwork {
+  readonly #environment: ProcessEnvironment;
+  readonly #connections: Set<() => void> = new Set();
+  #address = '';
+  #isClosed = false;
+
+  constructor(environment: ProcessEnvironment) {
+    this.#environment = environment;
+  }
+
+  async listen(accept: Accept): Promise<Endpoint> {
+    const { host, network } = this.#environment;
+    const endpoint = { host, port: FIRST_PORT };
+    while (network.entityListeners.has(formatEndpoint(endpoint))) endpoint.port += 1;
+    this.#address = formatEndpoint(endpoint);
+    if (!this.#isClosed) network.entityListeners.set(this.#address, { network: this, accept });
+    return endpoint;
+  }
+
+  connect(to: Endpoint, listener: ChannelListener): Channel {
+    const server = this.#environment.network.entityListeners.get(formatEndpoint(to));
+    if (server === undefined || this.#isClosed || !this.#reaches(server.network)) {
+      this.#deliver(() => listener.onClose('the connection failed', false));
+      return { send: () => undefined, close: () => undefined };
+    }
+    const other = server.network;
+    let state: 'open' | 'broken' | 'closed' = 'open';
+    const close = (): void => {
+      if (state === 'closed') return;
+      state = 'closed';
+      for (const [end, endListener] of [[this, listener] as const, [other, otherListener] as const]) {
+        end.#connections.delete(close);
+        end.#deliver(() => endListener.onClose('the connection was closed', true));
+      }
+    };
+    const send = (end: SimulatedEntityNetwork, endListener: ChannelListener, line: string): void => {
+      if (state !== 'open') return;
+      if (this.#reaches(other)) return end.#deliver(() => endListener.onLine(line));
+      state = 'broken';
+      for (const { clock } of [this.#environment, other.#environment]) clock.after(TIMEOUT_MS, close);
+    };
+    const otherListener = server.accept({ send: (line) => send(this, listener, line), close });
+    this.#connections.add(close);
+    other.#connections.add(close);
+    return { send: (line) => send(other, otherListener, line), close };
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    const listeners = this.#environment.network.entityListeners;
+    if (listeners.get(this.#address)?.network === this) listeners.delete(this.#address);
+    for (const close of this.#connections) close();
+  }
+
+  #reaches(other: SimulatedEntityNetwork): boolean {
+    const { network, host } = this.#environment;
+    return network.sideOf(host) === network.sideOf(other.#environment.host);
+  }
+
+  #deliver(callback: () => void): void {
+    const { clusterClock, clock } = this.#environment;
+    clusterClock.urgently(LATENCY_MS, () => clock.run(callback));
+  }
+}

@@ -1,0 +1,58 @@
+/** The history that `programs/entity-client.ts` records, and the checker for it. */
+
+/** An entry in a ledger: the ID of the call that appended it, and the fencing token and process that saved it. */
+export type Entry = readonly [id: string, token: number, process: number];
+
+/** Times are in milliseconds on the machine's monotonic clock. */
+export type Operation = { readonly key: string; readonly start: number; readonly end: number } & (
+  | { readonly kind: 'append'; readonly id: string; readonly length: number }
+  | { readonly kind: 'read'; readonly length: number }
+  | { readonly kind: 'failed'; readonly id: string; readonly code: string }
+  | { readonly kind: 'armed' | 'rang' }
+);
+
+/** Returns the violations in a history, given the final entries of each ledger and the rings of each alarm. */
+export function checkHistory(
+  operations: readonly Operation[],
+  ledgers: ReadonlyMap<string, readonly Entry[]>,
+  rings: ReadonlyMap<string, number>,
+): string[] {
+  const violations: string[] = [];
+  for (const [key, entries] of ledgers) {
+    const own = operations.filter((operation) => operation.key === key);
+    violations.push(...[...checkLedger(own, entries), ...checkOrder(own)].map((text) => `${key}: ${text}`));
+  }
+  for (const { kind, key } of operations)
+    if (kind === 'armed' && rings.get(key) !== 1) violations.push(`${key}: the alarm rang ${rings.get(key)} times`);
+  return violations;
+}
+
+function* checkLedger(operations: readonly Operation[], entries: readonly Entry[]): Generator<string> {
+  const ids = new Set<string>();
+  for (const [at, [id, token, process]] of entries.entries()) {
+    if (ids.has(id)) yield `${id} was applied twice`;
+    ids.add(id);
+    const [, lastToken = 0, lastProcess] = entries[at - 1] ?? [];
+    if (token < lastToken || (token === lastToken && process !== lastProcess))
+      yield `${id} was saved by a second owner`;
+  }
+  for (const operation of operations) {
+    if (operation.kind === 'append' && entries[operation.length - 1]?.[0] !== operation.id)
+      yield `${operation.id} was acknowledged, but is lost`;
+    if (operation.kind === 'failed' && operation.code !== 'FUNK_OUTCOME_UNKNOWN' && ids.has(operation.id))
+      yield `${operation.id} failed with ${operation.code}, but was applied`;
+  }
+}
+
+/** Each call must see everything that the calls that ended before its start had seen. */
+function* checkOrder(operations: readonly Operation[]): Generator<string> {
+  const calls = operations.filter((operation) => 'length' in operation);
+  const byEnd = calls.toSorted((a, b) => a.end - b.end);
+  let [ended, seen] = [0, 0];
+  for (const call of calls.toSorted((a, b) => a.start - b.start)) {
+    for (let next = byEnd[ended]; next !== undefined && next.end < call.start; next = byEnd[++ended])
+      seen = Math.max(seen, next.length);
+    if (call.length - (call.kind === 'append' ? 1 : 0) < seen)
+      yield `a stale ${call.kind} saw ${call.length} of ${seen}`;
+  }
+}

@@ -1,0 +1,32 @@
+/** Runs the example servers unchanged on several hosts, which find each other through mDNS. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { runProgram } from '../peers/peer.ts';
+import { ROOT } from '../tools/source-tree.ts';
+import { Namespaces, skipWithoutNamespaces } from './network-namespaces.ts';
+
+const PROGRAM = fileURLToPath(new URL('./programs/server-clients.js', import.meta.url));
+const EXAMPLES = {
+  express: 'forwards each request to the owner',
+  fastify: 'forwards each request to the owner',
+  ws: 'joins the members of a room in one process, and disconnects them when it moves',
+  chat: "keeps its messages and its clients' connections when a room's process is killed",
+};
+
+describe('the example servers', () => {
+  for (const [name, behavior] of Object.entries(EXAMPLES))
+    it(`${name} ${behavior}`, { skip: skipWithoutNamespaces() }, async () => {
+      using namespaces = new Namespaces(3);
+      const inside = ['netns', 'exec', namespaces.middle, process.execPath, '--enable-source-maps', PROGRAM];
+      assert.equal(await runProgram('ip', [...inside, namespaces.prefix, name], 240_000), 'passed\n');
+    });
+
+  it('the README shows the whole chat example, which has at most 30 lines', () => {
+    const chat = readFileSync(join(ROOT, 'examples/chat.ts'), 'utf8');
+    assert.ok(readFileSync(join(ROOT, 'README.md'), 'utf8').includes(chat));
+    assert.ok(chat.trimEnd().split('\n').length <= 30);
+  });
+});

@@ -1,0 +1,183 @@
+/**
+ * Runs three processes that call each other's entities through rolling restarts, kills, pauses and partitions. It runs
+ * in the bridge's namespace (network-namespaces.ts), takes a {@link Trial} as JSON, and prints a {@link Verdict}.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { connectManagement, readCredential } from '../../../src/client.ts';
+import type { NodeOptions } from '../../../src/index.ts';
+import { tempDir } from '../../support/temp-dir.ts';
+import { until } from '../../support/until.ts';
+import { checkHistory, type Entry, type Operation } from '../entity-history.ts';
+import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
+import type { ClientSettings, Command } from './entity-client.ts';
+
+export interface Trial {
+  readonly prefix: string;
+  readonly rounds: number;
+  readonly postgres?: string;
+  readonly isSecured?: boolean;
+  readonly isUnfenced?: boolean;
+}
+
+export interface Verdict {
+  readonly violations: readonly string[];
+  /** The number of operations of each kind. */
+  readonly counts: Readonly<Record<string, number>>;
+  /** The number of times that a ledger changed owners. */
+  readonly moves: number;
+}
+
+const PROGRAM = fileURLToPath(new URL('entity-client.js', import.meta.url));
+const ALL = [1, 2, 3] as const;
+const WAIT_MS = 90_000;
+const trial = JSON.parse(process.argv[2] ?? '') as Trial;
+const folder = tempDir('entities');
+const children: Map<number, ChildProcess> = new Map();
+const ledgers: string[] = [];
+let keys: readonly string[] = [];
+let token: string | undefined;
+
+const now = (): number => Number(process.hrtime.bigint()) / 1e6;
+const child = (at: number): ChildProcess => children.get(at) as ChildProcess;
+const send = (at: number, command: Command): boolean => child(at).send(command);
+const historyFile = (at: number): string => join(folder, `history-${at}`);
+
+function historyOf(at: number): Operation[] {
+  const lines = readFileSync(historyFile(at), 'utf8').split('\n').slice(0, -1);
+  return lines.map((line) => JSON.parse(line) as Operation);
+}
+
+function start(at: number): void {
+  const security: NodeOptions = at === 1 ? { secure: true } : { token: token ?? '' };
+  const node: NodeOptions = {
+    clusterName: 'ledgers',
+    interface: addressOf(at),
+    dataDir: join(folder, `n${at}`),
+    flapHold: '0ms',
+    minVoters: 3,
+    ...(at === 1 ? { bootstrap: true } : { join: `${addressOf(1)}:7946` }),
+    ...(trial.isSecured === true && security),
+  };
+  const { postgres, isUnfenced = false } = trial;
+  const settings: ClientSettings = { node, history: historyFile(at), postgres, isUnfenced };
+  const words = ['netns', 'exec', namespaceOf(trial.prefix, at), process.execPath, PROGRAM, JSON.stringify(settings)];
+  const env = { ...process.env, XDG_CONFIG_HOME: folder };
+  children.set(at, spawn('ip', words, { env, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] }));
+  send(at, { keys });
+}
+
+/** Waits until these nodes have appended to every ledger, which includes those of a node that has failed. */
+async function progressOn(nodes: readonly number[]): Promise<void> {
+  const since = now();
+  const check = (): true | string => {
+    const fresh = nodes.map((at) => historyOf(at).filter(({ kind, start }) => kind === 'append' && start > since));
+    const written = new Set(fresh.flat().map(({ key }) => key));
+    return (fresh.every(({ length }) => length > 0) && keys.every((key) => written.has(key))) || [...written].join();
+  };
+  await until(`nodes ${nodes.join()} have written to every ledger`, check, WAIT_MS);
+}
+
+async function withClient<T>(use: (client: Awaited<ReturnType<typeof connectManagement>>) => Promise<T>): Promise<T> {
+  const file = join(folder, 'funkctl', 'ledgers.json');
+  if (trial.isSecured === true) await until('the credential exists', () => existsSync(file), WAIT_MS);
+  const options = trial.isSecured === true ? { credentials: readCredential(file) } : {};
+  const client = await connectManagement(`${addressOf(1)}:7948`, options);
+  return await use(client).finally(() => client.close());
+}
+
+async function hasThreeVoters(): Promise<true | string> {
+  const { nodes } = await withClient((client) => client.nodes());
+  return (
+    nodes.filter(({ raftState, serfState }) => raftState === 'Voter' && serfState === 'alive').length === 3 || 'fewer'
+  );
+}
+
+async function restart(at: number, signal: NodeJS.Signals): Promise<void> {
+  child(at).kill(signal);
+  await once(child(at), 'exit');
+  await progressOn(ALL.filter((other) => other !== at));
+  start(at);
+}
+
+const FAULTS: Readonly<Record<string, (at: number) => Promise<void>>> = {
+  kill: (at) => restart(at, 'SIGKILL'),
+  pause: async (at) => {
+    child(at).kill('SIGSTOP');
+    await progressOn(ALL.filter((other) => other !== at));
+    child(at).kill('SIGCONT');
+  },
+  partition: async (at) => {
+    split([at]);
+    await progressOn(ALL.filter((other) => other !== at));
+    heal([at]);
+  },
+  rollingRestart: async () => {
+    for (const at of ALL) {
+      await restart(at, 'SIGTERM');
+      await recovery();
+    }
+  },
+};
+
+async function recovery(): Promise<void> {
+  await until('there are three voters', () => hasThreeVoters().catch(String), WAIT_MS);
+  await progressOn(ALL);
+}
+
+async function judge(): Promise<Verdict> {
+  const operations = ALL.flatMap(historyOf);
+  const alarms = operations.filter(({ kind }) => kind === 'armed').map(({ key }) => key);
+  const silent = (): true | string => {
+    const rang = new Set(ALL.flatMap(historyOf).flatMap(({ kind, key }) => (kind === 'rang' ? [key] : [])));
+    return alarms.every((key) => rang.has(key)) || alarms.filter((key) => !rang.has(key)).join();
+  };
+  if (trial.isUnfenced !== true) await until('every alarm has rung', silent, WAIT_MS);
+  const ask = async (): Promise<{ ledgers: [string, Entry[]][]; rings: [string, number][] }> => {
+    send(1, { ledgers, alarms });
+    return (await once(child(1), 'message'))[0];
+  };
+  // A ring whose save was fenced is repeated by the next owner.
+  const isSaved = async (): Promise<boolean> => (await ask()).rings.every(([, count]) => count > 0);
+  if (trial.isUnfenced !== true) await until('every ring is saved', isSaved, WAIT_MS);
+  const final = await ask();
+  const counts: Record<string, number> = {};
+  for (const { kind } of operations) counts[kind] = (counts[kind] ?? 0) + 1;
+  const calls = operations.filter(({ kind }) => trial.isUnfenced !== true || kind !== 'armed');
+  return {
+    violations: checkHistory(calls, new Map(final.ledgers), new Map(final.rings)).slice(0, 20),
+    counts,
+    moves: final.ledgers.reduce((sum, [, entries]) => sum + new Set(entries.map((entry) => entry[2])).size - 1, 0),
+  };
+}
+
+try {
+  for (const at of ALL) writeFileSync(historyFile(at), '');
+  start(1);
+  const createToken = async (): Promise<true> => {
+    ({ token } = await withClient((client) => client.createToken({ nodeRole: 'voter' })));
+    return true;
+  };
+  if (trial.isSecured === true) await until('a token is issued', () => createToken().catch(String), WAIT_MS);
+  for (const at of [2, 3]) start(at);
+  const faults = Object.entries(FAULTS).filter(([name]) => trial.isUnfenced !== true || name === 'pause');
+  let verdict: Verdict | undefined;
+  for (let round = 0; round < trial.rounds && !verdict?.violations.length; round++) {
+    // New keys keep the ledgers small.
+    keys = Array.from({ length: 16 }, (_, at) => `ledger-${round}-${at}`);
+    ledgers.push(...keys);
+    for (const at of ALL) send(at, { keys });
+    await recovery();
+    for (const [, fault] of faults) {
+      await fault(1 + Math.floor(Math.random() * ALL.length));
+      await recovery();
+    }
+    if (trial.isUnfenced === true || round === trial.rounds - 1) verdict = await judge();
+  }
+  process.stdout.write(`${JSON.stringify(verdict)}\n`);
+} finally {
+  for (const one of children.values()) one.kill('SIGKILL');
+}

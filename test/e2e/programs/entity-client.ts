@@ -1,0 +1,126 @@
+/**
+ * A node that hosts entities, calls them continuously, and appends each outcome to a history file. Its argument is a
+ * {@link ClientSettings} as JSON. SIGTERM stops it gracefully.
+ */
+import { openSync, writeSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Entity } from '../../../src/entities.ts';
+import { EntityRuntime } from '../../../src/entities/entities.ts';
+import type { Store } from '../../../src/entities/store.ts';
+import { FunkNode, type NodeOptions } from '../../../src/index.ts';
+import type { Entry, Operation } from '../entity-history.ts';
+
+export interface ClientSettings {
+  readonly node: NodeOptions;
+  readonly history: string;
+  readonly postgres: string | undefined;
+  /** Whether to plant a bug: writes ignore the version that they require. */
+  readonly isUnfenced: boolean;
+}
+
+/** The parent sends the keys to use, or asks for the final state. */
+export type Command = { readonly keys: readonly string[] } | { readonly ledgers: string[]; readonly alarms: string[] };
+
+const settings = JSON.parse(process.argv[2] ?? '') as ClientSettings;
+const history = openSync(settings.history, 'a');
+const now = (): number => Number(process.hrtime.bigint()) / 1e6;
+const record = (operation: Operation): void => void writeSync(history, `${JSON.stringify(operation)}\n`);
+
+class Ledger extends Entity {
+  state: Entry[] = [];
+  append(id: string): number {
+    return this.state.push([id, this.fencingToken, process.pid]);
+  }
+  length(): number {
+    return this.state.length;
+  }
+  entries(): Entry[] {
+    return this.state;
+  }
+}
+
+/** Appends through a second entity, so that a failover can run the nested call again. */
+class Clerk extends Entity {
+  state = 0;
+  async append(key: string, id: string): Promise<number> {
+    const length = await this.entities.get(Ledger, key).append(id);
+    this.state += 1;
+    return length;
+  }
+}
+
+/** Nothing calls a bell between `arm` and the end of the run, so only its saved alarm can wake it. */
+class Bell extends Entity {
+  state = 0;
+  arm(): void {
+    this.setAlarm(2_000);
+  }
+  onAlarm(): void {
+    this.state += 1;
+    record({ kind: 'rang', key: this.key, start: now(), end: now() });
+  }
+  rings(): number {
+    return this.state;
+  }
+}
+
+/** Delays writes and their responses, so that faults often find one in flight. */
+const slowStore = (store: Store): Store => ({
+  read: (entity) => store.read(entity),
+  due: (before, after, limit) => store.due(before, after, limit),
+  close: () => store.close(),
+  write: async (changes) => {
+    await sleep(Math.random() * 20);
+    const current = settings.isUnfenced ? await Promise.all(changes.map(({ entity }) => store.read(entity))) : [];
+    const versions = await store.write(changes.map((change, at) => ({ ...change, from: current[at] ?? change.from })));
+    await sleep(Math.random() * 10);
+    return versions;
+  },
+});
+
+const node = new FunkNode(settings.node);
+const { postgres } = settings;
+const options = { ...(postgres !== undefined && { postgres }), onError: () => undefined };
+const app: EntityRuntime = new EntityRuntime(node, { Ledger, Clerk, Bell }, options, slowStore);
+let keys: readonly string[] = [];
+let calls = 0;
+
+async function callOnce(key: string): Promise<void> {
+  const [id, start, dice] = [`${process.pid}.${calls++}`, now(), Math.random()];
+  const ledger = app.get(Ledger, key);
+  try {
+    if (dice < 0.05) {
+      await app.get(Bell, id).arm();
+      record({ kind: 'armed', key: id, start, end: now() });
+    } else if (dice < 0.3) record({ kind: 'read', key, start, length: await ledger.length(), end: now() });
+    else {
+      const length = await (dice < 0.5 ? app.get(Clerk, `clerk-${calls % 20}`).append(key, id) : ledger.append(id));
+      record({ kind: 'append', key, id, start, length, end: now() });
+    }
+  } catch (error) {
+    // The nested call is not rolled back when the outer one fails.
+    const code = dice < 0.5 ? 'FUNK_OUTCOME_UNKNOWN' : String((error as { readonly code?: string }).code);
+    record({ kind: 'failed', key, id, start, code, end: now() });
+  }
+}
+
+async function callForever(): Promise<void> {
+  for (;;) {
+    await sleep(10);
+    if (keys.length > 0) await callOnce(keys[Math.floor(Math.random() * keys.length)] as string);
+  }
+}
+
+async function obey(command: Command): Promise<void> {
+  if ('keys' in command) return void ({ keys } = command);
+  const patient = { timeoutMs: 60_000 };
+  const ledgers = command.ledgers.map(async (key) => [key, await app.get(Ledger, key, patient).entries()]);
+  const rings = command.alarms.map(async (key) => [key, await app.get(Bell, key, patient).rings()]);
+  process.send?.({ ledgers: await Promise.all(ledgers), rings: await Promise.all(rings) });
+}
+
+process.on('message', (command: Command) => void obey(command));
+process.on('disconnect', () => process.exit(1));
+process.on('SIGTERM', () => void node.stop().then(() => process.exit(0)));
+for (let loop = 0; loop < 8; loop++) void callForever();
+await node.start();

@@ -1,0 +1,104 @@
+/**
+ * Runs copies of one example server on separate hosts, and uses them as a client would. It runs in the bridge's
+ * namespace (network-namespaces.ts). Its arguments are the namespace prefix and the example's name.
+ */
+import assert from 'node:assert/strict';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { WebSocket } from 'ws';
+import { connectManagement } from '../../../src/client.ts';
+import { shardOfString } from '../../../src/routing.ts';
+import { addressOf, namespaceOf } from '../network-namespaces.ts';
+import { tempDir } from '../../support/temp-dir.ts';
+import { until } from '../../support/until.ts';
+import { ROOT } from '../../tools/source-tree.ts';
+
+const [prefix = '', example = ''] = process.argv.slice(2);
+const HOSTS = example === 'chat' ? [1, 2, 3] : [1, 2];
+const WAIT_MS = 60_000;
+const servers: readonly ChildProcess[] = HOSTS.map((at) => {
+  const home = tempDir('example');
+  const env = { ...process.env, HOME: home, XDG_STATE_HOME: home, XDG_DATA_HOME: home, TMPDIR: home };
+  const words = ['netns', 'exec', namespaceOf(prefix, at), process.execPath, join(ROOT, `dist/examples/${example}.js`)];
+  return spawn('ip', words, { cwd: home, env, stdio: ['ignore', 'ignore', 'inherit'] });
+});
+
+/** Resolves with the host that owns a key, once all hosts vote and own shards. */
+async function ownerOf(key: string): Promise<number> {
+  let owner = 0;
+  const look = async (): Promise<boolean> => {
+    const clients = await Promise.all(HOSTS.map((at) => connectManagement(`${addressOf(at)}:7948`)));
+    try {
+      const statuses = await Promise.all(clients.map((client) => client.status()));
+      const answers = await Promise.all(clients.map((client) => client.owns(shardOfString(key, 10_000))));
+      const { nodes } = await (clients[0] ?? assert.fail()).nodes();
+      owner = answers.findIndex(({ owned }) => owned) + 1;
+      const voters = nodes.filter(({ raftState }) => raftState === 'Voter').length;
+      return owner > 0 && voters === HOSTS.length && statuses.every(({ status }) => status.state === 'Operational');
+    } finally {
+      for (const client of clients) client.close();
+    }
+  };
+  await until('the cluster has formed', () => look().catch(String), WAIT_MS);
+  return owner;
+}
+
+async function connect(at: number, path: string): Promise<{ socket: WebSocket; received: string[] }> {
+  const socket = new WebSocket(`ws://${addressOf(at)}:8080${path}`);
+  const received: string[] = [];
+  socket.on('message', (text) => received.push(String(text))).on('error', () => undefined);
+  await once(socket, 'open');
+  return { socket, received };
+}
+
+async function checkHttp(): Promise<void> {
+  const owners = new Set<string>();
+  await ownerOf('any');
+  for (let user = 0; user < 20; user++) {
+    const visit = { page: 'é'.repeat(20_000) };
+    const post = async (at: number): Promise<Record<string, unknown>> => {
+      const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(visit) };
+      const name = at === 1 ? `${user}@x` : `${user}%40x`;
+      return (await (await fetch(`http://${addressOf(at)}:8080/users/${name}/visits`, options)).json()) as never;
+    };
+    const [first, second] = await Promise.all(HOSTS.map(post));
+    assert.deepEqual(first, { user: `${user}@x`, visit, servedBy: second?.['servedBy'] });
+    owners.add(String(first?.['servedBy']));
+  }
+  assert.equal(owners.size, 2);
+  assert.equal((await fetch(`http://${addressOf(1)}:8080/users/%ff/visits`, { method: 'POST' })).status, 400);
+  assert.equal((await fetch(`http://${addressOf(1)}:8080/other`)).status, 404);
+}
+
+async function checkWs(): Promise<void> {
+  const owner = await ownerOf('/lobby');
+  const [local, remote] = [await connect(owner, '/lobby'), await connect(3 - owner, '/lobby')];
+  remote.socket.send('hello');
+  await until('both members have the message', () => `${local.received}${remote.received}` === 'hellohello', WAIT_MS);
+  const closed = once(remote.socket, 'close');
+  servers[owner - 1]?.kill('SIGINT');
+  assert.equal((await closed)[0], 1012);
+}
+
+async function checkChat(): Promise<void> {
+  const owner = await ownerOf('/lobby');
+  const [ann, bob] = await Promise.all(HOSTS.filter((at) => at !== owner).map((at) => connect(at, '/lobby')));
+  assert.ok(ann !== undefined && bob !== undefined);
+  ann.socket.send('before');
+  await until('the first message arrives', () => bob.received.length === 1, WAIT_MS);
+  servers[owner - 1]?.kill('SIGKILL');
+  bob.socket.send('after');
+  const late = await connect((owner % 3) + 1, '/lobby');
+  const all = [ann, bob, late];
+  await until('the second message arrives', () => all.every(({ received }) => received.length >= 2), WAIT_MS);
+  for (const { received } of all) assert.deepEqual(received, ['before', 'after']);
+}
+
+try {
+  await (example === 'chat' ? checkChat() : example === 'ws' ? checkWs() : checkHttp());
+  process.stdout.write('passed\n');
+} finally {
+  for (const server of servers) server.kill('SIGKILL');
+}
+process.exit();

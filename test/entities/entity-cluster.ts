@@ -1,0 +1,63 @@
+/** A test cluster whose nodes host entities, with a hook for faults in their writes. */
+import type { TestContext } from 'node:test';
+import type { Entities, EntitiesOptions, EntityClass } from '../../src/entities.ts';
+import { EntityRuntime } from '../../src/entities/entities.ts';
+import type { Change, Store } from '../../src/entities/store.ts';
+import type { FunkNode } from '../../src/index.ts';
+import { startCluster, type TestCluster } from '../../src/testing.ts';
+
+type Write = () => ReturnType<Store['write']>;
+
+export interface EntityCluster {
+  readonly cluster: TestCluster;
+  /** What was passed to `onError`. */
+  readonly errors: string[];
+  on(node: FunkNode | undefined): Entities;
+  /** Returns a node that does not own the key. */
+  awayFrom(key: string): FunkNode;
+  /** Lets `fault` perform the next write that contains state. */
+  interceptSave(fault: (write: Write, changes: readonly Change[]) => ReturnType<Write>): void;
+}
+
+export async function startEntities(
+  test: TestContext,
+  classes: Readonly<Record<string, EntityClass>>,
+  options: EntitiesOptions & { readonly size?: number } = {},
+): Promise<EntityCluster> {
+  const { size = 3, ...entitiesOptions } = options;
+  const apps = new Map<FunkNode | undefined, Entities>();
+  const errors: string[] = [];
+  const faults: Parameters<EntityCluster['interceptSave']>[0][] = [];
+  const wrap = (store: Store): Store => ({
+    read: (entity) => store.read(entity),
+    due: (before, after, limit) => store.due(before, after, limit),
+    close: () => store.close(),
+    write: (changes) => {
+      const fault = changes.some(({ to }) => to?.state) ? faults.shift() : undefined;
+      return fault === undefined ? store.write(changes) : fault(() => store.write(changes), changes);
+    },
+  });
+  const onError = (error: unknown, operation: string): void => void errors.push(`${operation}: ${error}`);
+  const cluster = await startCluster({
+    size,
+    nodeOptions: { shards: 64 },
+    setup: (node) => void apps.set(node, new EntityRuntime(node, classes, { onError, ...entitiesOptions }, wrap)),
+  });
+  test.after(() => cluster.stop());
+  return {
+    cluster,
+    errors,
+    on: (node) => apps.get(node) as Entities,
+    awayFrom: (key) => cluster.nodes.find((node) => node !== cluster.ownerOf(key)) as FunkNode,
+    interceptSave: (fault) => void faults.push(fault),
+  };
+}
+
+/** A promise that the test resolves. */
+export function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
+  let open = (): void => undefined;
+  const opened = new Promise<void>((resolve) => {
+    open = resolve;
+  });
+  return { opened, open };
+}

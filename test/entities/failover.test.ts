@@ -1,0 +1,153 @@
+/** Places a fault at each point of a call where it could lose a change or apply it twice. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { Entity } from '../../src/entities.ts';
+import { EntityError } from '../../src/entities/errors.ts';
+import type { FunkNode } from '../../src/index.ts';
+import { gate, startEntities } from './entity-cluster.ts';
+
+class Counter extends Entity {
+  state = 0;
+  add(): number {
+    return ++this.state;
+  }
+  read(): number {
+    return this.state;
+  }
+  token(): number {
+    return this.fencingToken;
+  }
+}
+
+const FOREVER: Promise<never> = new Promise(() => undefined);
+
+describe('entities in a failover', () => {
+  for (const isSaved of [true, false])
+    it(`apply a call once if the owner dies ${isSaved ? 'after' : 'before'} saving it`, async (t) => {
+      const { cluster, on, awayFrom, interceptSave } = await startEntities(t, { Counter });
+      const counter = on(awayFrom('a')).get(Counter, 'a');
+      await counter.add();
+      const token = await counter.token();
+      const reached = gate();
+      interceptSave(async (write) => {
+        if (isSaved) await write();
+        reached.open();
+        return await FOREVER;
+      });
+      const call = counter.add();
+      await reached.opened;
+      await cluster.kill(cluster.ownerOf('a'));
+      assert.deepEqual([await call, await counter.read()], [2, 2]);
+      assert.equal(on(cluster.ownerOf('a')).stats().duplicates, isSaved ? 1 : 0);
+      assert.ok((await counter.token()) > token);
+    });
+
+  it('reject the delayed save of a previous owner, even if the new owner has only read', async (t) => {
+    const { cluster, on, awayFrom, interceptSave } = await startEntities(t, { Counter });
+    const [old, other] = [cluster.ownerOf('a'), awayFrom('a')];
+    const [reached, resumed, landed] = [gate(), gate(), gate()];
+    let versions: unknown;
+    interceptSave(async (write) => {
+      reached.open();
+      await resumed.opened;
+      const written = await write();
+      versions = written;
+      landed.open();
+      return written;
+    });
+    const controller = new AbortController();
+    const call = on(old).get(Counter, 'a', { signal: controller.signal }).add();
+    await reached.opened;
+    controller.abort();
+    await assert.rejects(call);
+    await cluster.partition(old);
+    assert.equal(await on(other).get(Counter, 'a').read(), 0);
+    await cluster.heal();
+    resumed.open();
+    await landed.opened;
+    assert.deepEqual(versions, [undefined]);
+    assert.equal(await on(other).get(Counter, 'a').add(), 1);
+  });
+
+  it('apply a call once if the outcome of its save is unknown, and report a refused save', async (t) => {
+    const { on, awayFrom, interceptSave } = await startEntities(t, { Counter });
+    const counter = on(awayFrom('a')).get(Counter, 'a');
+    interceptSave(async (write) => {
+      await write();
+      throw new Error('connection lost');
+    });
+    assert.equal(await counter.add(), 1);
+    interceptSave(() => Promise.reject(new EntityError('FUNK_STORE_REFUSED', 'the disk is full')));
+    await assert.rejects(counter.add(), { code: 'FUNK_STORE_REFUSED' });
+    assert.equal(await counter.add(), 2);
+  });
+
+  it('apply the nested calls of a method once when it runs again', async (t) => {
+    let runs = 0;
+    const reached = gate();
+    class Order extends Entity {
+      async place(): Promise<number[]> {
+        const stock = this.entities.get(Counter, 'stock');
+        const results = [await stock.add(), await stock.add()];
+        if (++runs > 1) return results;
+        reached.open();
+        return await FOREVER;
+      }
+    }
+    const { cluster, on, awayFrom } = await startEntities(t, { Counter, Order });
+    const app = on(awayFrom('a'));
+    const call = app.get(Order, 'a').place();
+    await reached.opened;
+    await cluster.kill(cluster.ownerOf('a'));
+    assert.deepEqual(await call, [1, 2]);
+    assert.deepEqual(await app.get(Order, 'a').place(), [3, 4]);
+  });
+
+  it('finish a running method before a graceful move, and abort it when the lease is lost', async (t) => {
+    const signals: AbortSignal[] = [];
+    let [reached, resumed] = [gate(), gate()];
+    class Slow extends Counter {
+      async slowAdd(): Promise<number> {
+        signals.push(this.signal);
+        reached.open();
+        await resumed.opened;
+        return this.add();
+      }
+    }
+    const { cluster, on, awayFrom } = await startEntities(t, { Slow }, { size: 4 });
+    await on(awayFrom('a')).get(Slow, 'a').add();
+    let call = on(awayFrom('a')).get(Slow, 'a').slowAdd();
+    await reached.opened;
+    const drained = cluster.ownerOf('a').handle.drain();
+    await cluster.advance(3_000);
+    resumed.open();
+    await drained;
+    assert.deepEqual([await call, signals.map(({ aborted }) => aborted)], [2, [false]]);
+
+    [reached, resumed] = [gate(), gate()];
+    call = on(awayFrom('a')).get(Slow, 'a', { timeoutMs: 60_000 }).slowAdd();
+    await reached.opened;
+    await cluster.partition(cluster.ownerOf('a'));
+    assert.equal(signals[1]?.reason.code, 'FUNK_OWNERSHIP_ENDED');
+    resumed.open();
+    assert.equal(await call, 3);
+  });
+
+  it('keep their state when the number of shards changes', async (t) => {
+    const { cluster, on } = await startEntities(t, { Counter });
+    const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
+    const addAll = () => Promise.all(keys.map((key) => on(cluster.nodes[0]).get(Counter, key).add()));
+    await cluster.add();
+    await addAll();
+    const { handle } = cluster.leader as FunkNode;
+    await handle.configureShards({ resize: { kind: 'begin', to: 50 } });
+    await cluster.advance(1_000);
+    await addAll();
+    await handle.configureShards({ resize: { kind: 'done' } });
+    const during = addAll();
+    await cluster.advance(1_000);
+    await during;
+    assert.equal(cluster.nodes[0]?.shards.count, 50);
+    assert.deepEqual(await addAll(), new Array(30).fill(4));
+  });
+});

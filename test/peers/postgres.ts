@@ -1,0 +1,60 @@
+/** Runs Debian's PostgreSQL server for a test. It listens only on a Unix socket in a temporary directory. */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { tempDir } from '../support/temp-dir.ts';
+import { until } from '../support/until.ts';
+import { skipWithout } from './peer.ts';
+
+const VERSIONS = '/usr/lib/postgresql';
+/** The server refuses to run as root. */
+const USER = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : {};
+
+function binaries(): string | undefined {
+  const folders = existsSync(VERSIONS) ? readdirSync(VERSIONS).map((version) => join(VERSIONS, version, 'bin')) : [];
+  return folders.find((folder) => existsSync(join(folder, 'initdb')));
+}
+
+export function skipWithoutPostgres(): string | false {
+  return binaries() === undefined && skipWithout('initdb');
+}
+
+export interface Postgres {
+  readonly url: string;
+  /** Starts the server again after `stop`. */
+  start(): Promise<void>;
+  /** Stops the server without a checkpoint, as a crash would. */
+  stop(): Promise<void>;
+}
+
+export async function startPostgres(): Promise<Postgres> {
+  const folder = tempDir('postgres');
+  chmodSync(folder, 0o777);
+  const program = (name: string): string => join(binaries() ?? '', name);
+  const options = { ...USER, cwd: folder };
+  const data = join(folder, 'data');
+  execFileSync(program('initdb'), ['-D', data, '-U', 'test', '-A', 'trust', '-E', 'UTF8', '--locale=C', '-N'], options);
+  let stop = async (): Promise<void> => undefined;
+  const start = async (): Promise<void> => {
+    const server = spawn(program('postgres'), ['-D', data, '-k', folder, '-h', ''], {
+      ...options,
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
+    const quit = (): void => void server.kill('SIGQUIT');
+    const exited = once(server, 'exit');
+    let log = '';
+    server.stderr.on('data', (text) => {
+      log += text;
+    });
+    process.on('exit', quit);
+    stop = async () => {
+      process.off('exit', quit);
+      quit();
+      await exited;
+    };
+    await until('PostgreSQL is ready', () => log.includes('ready to accept connections') || log, 60_000);
+  };
+  await start();
+  return { url: `postgres://test@${encodeURIComponent(folder)}/postgres`, start, stop: () => stop() };
+}
