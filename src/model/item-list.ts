@@ -1,5 +1,5 @@
 /** The long lists in the key-value store's results, which are read and encoded a few items at a time. */
-import type { KeyValue, KvResult } from './kv.ts';
+import type { KeyValue, KvEvent, KvResult } from './kv.ts';
 import type { StoreResult } from './store-request.ts';
 
 export interface ItemList<Item> {
@@ -9,6 +9,39 @@ export interface ItemList<Item> {
    * `bytesMax`. The items' bytes are valid only until the node's next turn. Throws {@link ListExpiredError}.
    */
   read(from: number, countMax: number, bytesMax: number): readonly Item[];
+}
+
+/** A list that owns its items. */
+export interface SizedList<Item> extends ItemList<Item> {
+  /** The total size of the keys and values. */
+  readonly bytes: number;
+}
+
+const LIST: unique symbol = Symbol('list');
+
+/**
+ * Adds an array to an object, but builds it from `list` only when it is first accessed. That takes too long for a
+ * million items, so code that may get so many calls {@link listBehind} first.
+ */
+export function withLazyArray<Base extends object, Name extends string, Item>(
+  base: Base,
+  name: Name,
+  list: SizedList<Item>,
+): Base & Readonly<Record<Name, readonly Item[]>> {
+  let items: readonly Item[] | undefined;
+  const get = (): readonly Item[] => {
+    items ??= list.read(0, list.length, Number.POSITIVE_INFINITY);
+    return items;
+  };
+  const properties = { [name]: { get, enumerable: true }, [LIST]: { value: list } };
+  return Object.defineProperties(base, properties) as Base & Readonly<Record<Name, readonly Item[]>>;
+}
+
+/** Returns the list that was given to {@link withLazyArray}, or undefined if the object has an ordinary array. */
+export function listBehind(holder: { readonly events: readonly KvEvent[] }): SizedList<KvEvent> | undefined;
+export function listBehind(holder: KvResult): SizedList<KeyValue> | undefined;
+export function listBehind(holder: object): SizedList<unknown> | undefined {
+  return (holder as { readonly [LIST]?: SizedList<unknown> })[LIST];
 }
 
 /**
@@ -54,7 +87,7 @@ export function arrayList<Item>(items: readonly Item[], sizeOf: (item: Item) => 
 
 /** Returns the pairs of a result, whether they are in the result itself or in `lists`. A transaction has none. */
 export function pairsOf(result: KvResult, lists: PinnedLists | undefined): ItemList<KeyValue> {
-  return lists?.listOf(result) ?? arrayList(pairsIn(result), sizeOfPair);
+  return lists?.listOf(result) ?? listBehind(result) ?? arrayList(pairsIn(result), sizeOfPair);
 }
 
 /**
@@ -66,12 +99,15 @@ export function sizeOfResult(result: StoreResult, bytesMax: number = Number.POSI
     case 'put':
       return result.prev === undefined ? size : size + sizeOfPair(result.prev);
     case 'range':
-    case 'delete':
+    case 'delete': {
+      const list = listBehind(result);
+      if (list !== undefined) return size + list.bytes + list.length * ITEM_OVERHEAD_BYTES;
       for (const kv of pairsIn(result)) {
         size += sizeOfPair(kv) + ITEM_OVERHEAD_BYTES;
         if (size > bytesMax) break;
       }
       return size;
+    }
     case 'txn':
       for (const part of result.results) size += sizeOfResult(part, bytesMax - size);
       return size;

@@ -15,7 +15,8 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { inOneTurn, type Steps, type Work } from '../../base/steps.ts';
-import type { KeyRange, KeyValue, KvEvent, LeaseId, Revision, StoreOperation, StoreQuery } from '../../model/kv.ts';
+import type { KeyRange, KeyValue, LeaseId, Revision, StoreOperation, StoreQuery } from '../../model/kv.ts';
+import { withLazyArray } from '../../model/item-list.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import { AddressList } from './address-list.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
@@ -23,10 +24,12 @@ import { EventLog } from './event-log.ts';
 import { KeyIndex, type KeyPosition } from './key-index.ts';
 import { Leases } from './leases.ts';
 import type { KvResult } from './messages.ts';
+import { PackedList, PAIRS, UNPACKED_MAX } from './packed-list.ts';
 import { RangeCursor, toUpperBound } from './range-cursor.ts';
 import { KEY_OVERHEAD_BYTES, LATEST, RangeReader } from './range-reader.ts';
 import { type NewRecord, Records } from './records.ts';
 import type { ResultBudget } from './result-budget.ts';
+import { StoredEvent } from './stored-event.ts';
 import { COST } from './work-costs.ts';
 
 /** The revision of an empty store, as in etcd. */
@@ -164,7 +167,7 @@ export class Keyspace {
     revision: Revision,
     budget: ResultBudget,
     work: Work,
-  ): Steps<{ deleted: number; prevs: KeyValue[] }> {
+  ): Steps<Extract<KvResult, { kind: 'delete' }>> {
     const found = new AddressList();
     let deleted = 0;
     let bytes = 0;
@@ -177,7 +180,9 @@ export class Keyspace {
       this.#deleteAt(position, revision, work);
     });
     const hasPrevs = range.prevKv && budget.add(deleted, 0) && budget.add(0, bytes);
-    return { deleted, prevs: hasPrevs ? yield* this.reader.copy(found, false, work) : [] };
+    if (hasPrevs && deleted > UNPACKED_MAX)
+      return withLazyArray({ kind: 'delete', deleted } as const, 'prevs', yield* this.#pack(found, false, work));
+    return { kind: 'delete', deleted, prevs: hasPrevs ? yield* this.reader.copy(found, false, work) : [] };
   }
 
   /** Revokes a lease and deletes its keys in a single write. Returns false if the lease does not exist. */
@@ -349,6 +354,12 @@ export class Keyspace {
   /** Like `range`, but in steps. Without a revision, it sees the write in progress, so no other write may intervene. */
   *rangeSteps(query: StoreQuery, budget: ResultBudget, work: Work): Steps<Extract<KvResult, { kind: 'range' }>> {
     const { found, more, count } = yield* this.reader.select(query, query.revision || LATEST, budget, work);
+    if (found.length > UNPACKED_MAX)
+      return withLazyArray(
+        { kind: 'range', more, count } as const,
+        'kvs',
+        yield* this.#pack(found, query.keysOnly, work),
+      );
     return { kind: 'range', kvs: yield* this.reader.copy(found, query.keysOnly, work), more, count };
   }
 
@@ -486,6 +497,20 @@ export class Keyspace {
     work.left -= COST.deletion + key.length * COST.byte;
   }
 
+  *#pack(found: AddressList, isKeyOnly: boolean, work: Work): Steps<PackedList<KeyValue>> {
+    const records = this.#records;
+    const list = new PackedList(PAIRS);
+    for (let at = 0; at < found.length; at++) {
+      if (work.left <= 0) yield;
+      const address = found.at(at);
+      const kv =
+        list.isPacking && !isKeyOnly ? records.view(address) : (records.readAll([address], isKeyOnly)[0] as KeyValue);
+      list.push(kv);
+      work.left -= COST.copy + PAIRS.sizeOf(kv) * COST.byte;
+    }
+    return list;
+  }
+
   #newest(key: Uint8Array): CellAddress {
     return this.#at(this.#index.newest(key));
   }
@@ -549,52 +574,5 @@ export class Keyspace {
 
   #chargedSize(address: CellAddress): number {
     return this.#records.length(address) + KEY_OVERHEAD_BYTES;
-  }
-}
-
-/** An event that is read lazily from its record. It is valid until the next write. */
-export class StoredEvent {
-  readonly #records: Records;
-  readonly #address: CellAddress;
-  readonly #compacted: Revision;
-
-  constructor(records: Records, address: CellAddress, compacted: Revision) {
-    this.#records = records;
-    this.#address = address;
-    this.#compacted = compacted;
-  }
-
-  get revision(): Revision {
-    return this.#records.modRevision(this.#address);
-  }
-
-  get kind(): KvEvent['kind'] {
-    return this.#records.isDeletion(this.#address) ? 'delete' : 'put';
-  }
-
-  get key(): Uint8Array {
-    return this.#records.keyView(this.#address);
-  }
-
-  get kv(): KeyValue {
-    return this.#records.read(this.#address);
-  }
-
-  /** Like `kv`, but without copying. The bytes are valid until the store changes. */
-  get view(): KeyValue {
-    return this.#records.view(this.#address);
-  }
-
-  /**
-   * The key's value before this revision. It is undefined if that value has been compacted, or if this event created
-   * the key, even if the key was deleted earlier in the same revision.
-   */
-  get prev(): KeyValue | undefined {
-    const { revision } = this;
-    if (revision <= this.#compacted || this.#records.createRevision(this.#address) === revision) return undefined;
-    let address = this.#records.previous(this.#address);
-    while (address !== NO_CELL && this.#records.modRevision(address) === revision)
-      address = this.#records.previous(address);
-    return address === NO_CELL || this.#records.isDeletion(address) ? undefined : this.#records.read(address);
   }
 }

@@ -141,7 +141,8 @@ export class Records {
   lease(address: CellAddress): LeaseId {
     const { words } = this.#cells.pageOf(address);
     const at = offsetInPage(address) * 2 + LEASE;
-    const [high, low] = [words[at] as number, words[at + 1] as number];
+    const high = words[at] as number;
+    const low = words[at + 1] as number;
     if (high === 0 && low === 0) return NO_LEASE;
     if (high !== this.#lastLease.high || low !== this.#lastLease.low)
       this.#lastLease = { high, low, id: leaseOfWords(high, low) };
@@ -250,7 +251,7 @@ export class Records {
       copyWords(page, word * 4 + HEADER_BYTES, copies, at, length);
       const key = copies.bytes.subarray(at, at + keyLength);
       const value = length === keyLength ? EMPTY_BYTES : copies.bytes.subarray(at + keyLength, at + length);
-      kvs.push(toKeyValue(page, word, key, value));
+      kvs.push(toKeyValue(page, word / 2, key, value, this.lease(address)));
     }
   }
 
@@ -267,7 +268,7 @@ export class Records {
   /** Like `read`, but without copying. The bytes are valid until the record is freed. */
   view(address: CellAddress): KeyValue {
     const page = this.#cells.pageOf(address);
-    return toKeyValue(page, offsetInPage(address) * 2, this.keyView(address), this.valueView(address));
+    return toKeyValue(page, offsetInPage(address), this.keyView(address), this.valueView(address), this.lease(address));
   }
 
   #keyLength(address: CellAddress): number {
@@ -286,17 +287,19 @@ function hashRecord({ key, value, createRevision, modRevision, version, lease }:
   return lease === NO_LEASE ? hash : crc32c(utf8(lease), hash);
 }
 
-function toKeyValue({ words, numbers }: Page, word: number, key: Uint8Array, value: Uint8Array): KeyValue {
-  const cellOffset = word / 2;
-  const kv = {
-    key,
-    value,
-    createRevision: compactNumber(numbers[cellOffset + 1] as number),
-    modRevision: compactNumber(numbers[cellOffset] as number),
-    version: compactNumber(numbers[cellOffset + 2] as number),
-  };
-  if (words[word + LEASE] === 0 && words[word + LEASE + 1] === 0) return kv;
-  return { ...kv, lease: leaseOfWords(words[word + LEASE] as number, words[word + LEASE + 1] as number) };
+function toKeyValue(
+  { numbers }: Page,
+  cellOffset: number,
+  key: Uint8Array,
+  value: Uint8Array,
+  lease: LeaseId,
+): KeyValue {
+  const modRevision = compactNumber(numbers[cellOffset] as number);
+  const createRevision = compactNumber(numbers[cellOffset + 1] as number);
+  const version = compactNumber(numbers[cellOffset + 2] as number);
+  return lease === NO_LEASE
+    ? { key, value, createRevision, modRevision, version }
+    : { key, value, createRevision, modRevision, version, lease };
 }
 
 /** V8 boxes a number that is read from an array of doubles, unless it is converted to a 32-bit integer. */

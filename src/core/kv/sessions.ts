@@ -3,6 +3,7 @@
  * takes effect only once (raft.md 6.4; Ongaro's dissertation 6.3). Sessions expire by log time, which is the same on
  * all replicas.
  */
+import { listBehind } from '../../model/item-list.ts';
 import type { KeyValue, KvReply, KvResult, Revision, SessionMark } from '../../model/kv.ts';
 
 export const SESSIONS_MAX = 10_000;
@@ -175,6 +176,8 @@ function sizeOf(reply: KvReply): number {
 }
 
 function sizeOfResult(result: KvResult): number {
+  // Such a result is far too large to keep.
+  if (listBehind(result) !== undefined) return Number.POSITIVE_INFINITY;
   switch (result.kind) {
     case 'put':
       return result.prev === undefined ? 0 : sizeOfKv(result.prev);

@@ -224,10 +224,8 @@ function* perform(keys: Keyspace, step: Step, limits: WriteLimits): Steps<KvResu
   switch (step.kind) {
     case 'put':
       return performPut(keys, step, limits);
-    case 'delete': {
-      const { deleted, prevs } = yield* keys.delete(step, keys.revision + 1, budget, work);
-      return { kind: 'delete', deleted, prevs };
-    }
+    case 'delete':
+      return yield* keys.delete(step, keys.revision + 1, budget, work);
     case 'range':
       return step.rangeEnd.length === 0 ? keys.range(step, budget) : yield* keys.rangeSteps(step, budget, work);
     case 'branch': {

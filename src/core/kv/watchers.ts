@@ -10,10 +10,13 @@
  * The events of a large revision are collected over many steps, and delivered together after the last one.
  */
 import type { Steps, Work } from '../../base/steps.ts';
+import { withLazyArray } from '../../model/item-list.ts';
 import type { KeyValue, KvEvent, Revision } from '../../model/kv.ts';
-import type { WatchRequest } from '../../model/store-request.ts';
-import type { Keyspace, StoredEvent } from './keyspace.ts';
+import type { WatchOutcome, WatchRequest } from '../../model/store-request.ts';
+import type { Keyspace } from './keyspace.ts';
 import type { WatchId, WatchOutput } from './messages.ts';
+import { EVENTS, PackedList } from './packed-list.ts';
+import type { StoredEvent } from './stored-event.ts';
 import { type WatchGroup, WatchGroups } from './watch-groups.ts';
 import { COST } from './work-costs.ts';
 
@@ -38,6 +41,9 @@ const EVENT_WORK: number = 2 * COST.copy;
  * The number of references that count as one event, because a reference takes far less memory than the event itself.
  */
 const REFERENCES_PER_EVENT = 32;
+/** What a packed key-value pair counts toward the event limit, and the cost of packing an event. */
+const PACKED_SHARE = 1 / 4;
+const PACKING_COST = 0.25;
 /** A watch that receives at most this many events at once is never canceled for exceeding the event limit. */
 const FEW_EVENTS = 1_024;
 
@@ -52,7 +58,7 @@ interface Scope {
 }
 
 interface Collected {
-  readonly collected: ReadonlyMap<WatchGroup, KvEvent[]>;
+  readonly collected: ReadonlyMap<WatchGroup, PackedList<KvEvent>>;
   /** The groups that exceeded the event limit, each with the last revision that it missed. */
   readonly overflowed: ReadonlyMap<WatchGroup, Revision>;
   /** The first revision that was not collected. */
@@ -174,7 +180,7 @@ export class Watchers {
     this.#isPublishing = false;
     this.#published = revision;
     for (const [{ live }, events] of collected)
-      if (live.size > 0) this.#output.push({ watches: [...live], outcome: { kind: 'events', revision, events } });
+      if (live.size > 0) this.#output.push({ watches: [...live], outcome: toOutcome(events, 0, revision) });
     const started = starting.filter(({ state }) => state === 'waiting');
     this.#deliverRemaining(started, collected, revision);
     for (const watch of started) this.#moveTo(watch, revision + 1);
@@ -265,7 +271,7 @@ export class Watchers {
   /** Collects the events from a revision onward for each group that wants them. */
   *#collect({ from, last, countMax, isWanted, costOf }: Scope, work: Work): Steps<Collected> {
     const keys = this.#keys();
-    const collected = new Map<WatchGroup, KvEvent[]>();
+    const collected = new Map<WatchGroup, PackedList<KvEvent>>();
     const overflowed = new Map<WatchGroup, Revision>();
     let [built, cost, current] = [0, 0, from];
     const add = (group: WatchGroup, event: StoredEvent, copies: EventCopies): void => {
@@ -276,10 +282,17 @@ export class Watchers {
         collected.delete(group);
         return;
       }
-      const copy = copies.for(group);
+      const list = events ?? new PackedList(EVENTS);
+      if (events === undefined) collected.set(group, list);
+      if (list.isPacking) {
+        const { bytes } = list;
+        list.push(event.viewAsEvent(group.prevKv));
+        built += group.prevKv ? 2 * PACKED_SHARE : PACKED_SHARE;
+        cost += (list.bytes - bytes) / COPIED_BYTES_PER_UNIT + PACKING_COST;
+        return;
+      }
+      list.push(copies.for(group));
       built += 1 / REFERENCES_PER_EVENT;
-      if (events === undefined) collected.set(group, [copy]);
-      else events.push(copy);
       cost += costOf?.(group) ?? DELIVERY_COST;
     };
     const release = keys.keepFrom(from);
@@ -305,7 +318,7 @@ export class Watchers {
   /** Delivers the events collected for each watch's group, skipping those that precede the watch's next revision. */
   #deliverRemaining(
     watches: readonly Watch[],
-    collected: ReadonlyMap<WatchGroup, readonly KvEvent[]>,
+    collected: ReadonlyMap<WatchGroup, PackedList<KvEvent>>,
     revision: Revision,
   ): void {
     const sharing = new Map<WatchGroup, Map<Revision, WatchId[]>>();
@@ -318,11 +331,10 @@ export class Watchers {
       else ids.push(id);
     }
     for (const [group, idsByRevision] of sharing) {
-      const all = collected.get(group) ?? [];
+      const all = collected.get(group) as PackedList<KvEvent>;
       for (const [next, ids] of idsByRevision) {
-        const events =
-          next <= (all[0] as KvEvent).kv.modRevision ? all : all.filter(({ kv }) => kv.modRevision >= next);
-        if (events.length > 0) this.#output.push({ watches: ids, outcome: { kind: 'events', revision, events } });
+        const first = positionOf(all, next);
+        if (first < all.length) this.#output.push({ watches: ids, outcome: toOutcome(all, first, revision) });
       }
     }
   }
@@ -358,6 +370,30 @@ export class Watchers {
       this.#waiting.add(watch);
     }
   }
+}
+
+/** Returns the position of the first event at or after `revision`. */
+function positionOf(events: PackedList<KvEvent>, revision: Revision): number {
+  if (events.at(0).kv.modRevision >= revision) return 0;
+  let [low, high] = [1, events.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (events.at(middle).kv.modRevision < revision) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Returns the outcome that delivers the events from position `first` onward. */
+function toOutcome(events: PackedList<KvEvent>, first: number, revision: Revision): WatchOutcome {
+  const { unpacked, length, bytes } = events;
+  if (unpacked.length === length)
+    return { kind: 'events', revision, events: first === 0 ? unpacked : unpacked.slice(first) };
+  return withLazyArray({ kind: 'events', revision } as const, 'events', {
+    length: length - first,
+    bytes,
+    read: (from, countMax, bytesMax) => events.read(first + from, countMax, bytesMax),
+  });
 }
 
 /**

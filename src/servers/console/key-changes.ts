@@ -1,4 +1,5 @@
 /** Notifies the page when keys change, so that it does not have to poll repeatedly. */
+import { listBehind } from '../../model/item-list.ts';
 import { utf8 } from '../../base/bytes.ts';
 import type { StoreAccess, StoreWatch } from '../../api/store-access.ts';
 import { prefixRange } from '../../model/prefix-range.ts';
@@ -31,7 +32,7 @@ export function keysChanged(store: StoreAccess, { prefix, after }: KeysWatched, 
     const onEnd = (): void => end(false);
     // If the watch is terminated for any reason, the page finds out when it reads the keys again.
     const watch: StoreWatch = store.watch(watched, (outcome) => {
-      if (outcome.kind !== 'events' || outcome.events.length > 0) end(true);
+      if (outcome.kind !== 'events' || (listBehind(outcome) ?? outcome.events).length > 0) end(true);
     });
     ended.addEventListener('abort', onEnd);
     if (ended.aborted) onEnd();

@@ -4,17 +4,23 @@
  */
 import type { Steps } from '../../base/steps.ts';
 import { ChunkPump } from '../../io/chunk-pump.ts';
+import { arrayList, listBehind } from '../../model/item-list.ts';
 import type { KvEvent, Revision } from '../../model/kv.ts';
 import { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { writeEvent } from './codec/watch-replies.ts';
 
-/** A batch is large if it exceeds either limit. A smaller one takes a few milliseconds to encode. */
-const SMALL_EVENTS_MAX = 2_048;
+/** A batch is large if it is packed, or exceeds this size. A smaller one takes a few milliseconds to encode. */
 const SMALL_BYTES_MAX: number = 8 * 1024 * 1024;
-/** The size of a chunk, unless a single event is larger. */
+/** A chunk ends with the event that reaches either limit. */
+const CHUNK_EVENTS = 512;
 const CHUNK_BYTES = 64 * 1024;
 /** An estimate of what the encoding adds to the keys and values of an event. */
 const EVENT_OVERHEAD_BYTES = 32;
+
+interface Batch {
+  readonly revision: Revision;
+  readonly events: readonly KvEvent[];
+}
 
 /** The encoded events of one or more complete revisions. Each chunk holds complete events. */
 export interface ChunkedPart {
@@ -23,47 +29,41 @@ export interface ChunkedPart {
   readonly chunks: readonly Uint8Array[];
 }
 
-export function isLargeBatch(events: readonly KvEvent[]): boolean {
-  if (events.length > SMALL_EVENTS_MAX) return true;
+export function isLargeBatch(batch: Batch): boolean {
+  if (listBehind(batch) !== undefined) return true;
   let bytes = 0;
-  for (const event of events) bytes += sizeOf(event);
+  for (const event of batch.events) bytes += sizeOf(event);
   return bytes > SMALL_BYTES_MAX;
 }
 
-/** Encodes the events of the revisions up to `revision`. A part ends with the revision that reaches `partBytes`. */
-export function encodeInSlices(
-  events: readonly KvEvent[],
-  revision: Revision,
-  partBytes: number,
-): Promise<ChunkedPart[]> {
+/** Encodes a batch. A part ends with the revision that reaches `partBytes`. */
+export function encodeInSlices(batch: Batch, partBytes: number): Promise<ChunkedPart[]> {
   const parts: ChunkedPart[] = [];
   return new Promise((resolve, reject) => {
     const sink = { isReady: () => true, write: () => undefined, end: () => resolve(parts), fail: reject };
-    void new ChunkPump(encodeParts(events, { revision, partBytes }, parts), sink, () => undefined);
+    void new ChunkPump(encodeParts(batch, partBytes, parts), sink, () => undefined);
   });
 }
 
-function* encodeParts(
-  events: readonly KvEvent[],
-  { revision, partBytes }: { readonly revision: Revision; readonly partBytes: number },
-  parts: ChunkedPart[],
-): Steps<void> {
+function* encodeParts(batch: Batch, partBytes: number, parts: ChunkedPart[]): Steps<void> {
+  const list = listBehind(batch) ?? arrayList(batch.events, sizeOf);
   const out = new MessageWriter();
   let chunks: Uint8Array[] = [];
-  let [from, chunkSize, partSize] = [0, 0, 0];
-  for (let at = 0; at < events.length; at++) {
-    const event = events[at] as KvEvent;
-    const next = events[at + 1];
-    chunkSize += sizeOf(event);
-    const isRevisionComplete = next?.kv.modRevision !== event.kv.modRevision;
-    const endsPart = next === undefined || (isRevisionComplete && partSize + chunkSize >= partBytes);
-    if (!endsPart && chunkSize + sizeOf(next) <= CHUNK_BYTES) continue;
-    out.begin(chunkSize);
-    for (let i = at; i >= from; i--) writeEvent(out, events[i] as KvEvent);
+  let partSize = 0;
+  for (let from = 0; from < list.length; ) {
+    const read = list.read(from, CHUNK_EVENTS, CHUNK_BYTES);
+    const revision = (read[0] as KvEvent).kv.modRevision;
+    // Once a part is full, end it at the next revision.
+    const events = partSize < partBytes ? read : read.filter(({ kv }) => kv.modRevision === revision);
+    out.begin(events.reduce((sum, event) => sum + sizeOf(event), 0));
+    for (let at = events.length - 1; at >= 0; at--) writeEvent(out, events[at] as KvEvent);
+    partSize += out.size;
     chunks.push(out.finish());
-    [from, chunkSize, partSize] = [at + 1, 0, partSize + chunkSize];
-    if (endsPart) {
-      parts.push({ revision: next === undefined ? revision : event.kv.modRevision, chunks });
+    from += events.length;
+    const last = (events.at(-1) as KvEvent).kv.modRevision;
+    const next = from < list.length ? list.read(from, 1, 1)[0] : undefined;
+    if (next === undefined || (partSize >= partBytes && next.kv.modRevision !== last)) {
+      parts.push({ revision: next === undefined ? batch.revision : last, chunks });
       [chunks, partSize] = [[], 0];
     }
     yield;

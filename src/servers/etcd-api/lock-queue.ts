@@ -2,6 +2,7 @@
  * The wait queue behind locks and elections. Each waiter has a key `NAME/LEASE`, with the lease ID in hexadecimal, and
  * the oldest key is first. Go's `concurrency` package, `etcdctl lock` and `etcdctl elect` share the same queues.
  */
+import { listBehind } from '../../model/item-list.ts';
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import type { StoreAccess, StoreWatchOutcome } from '../../api/store-access.ts';
 import type {
@@ -118,7 +119,8 @@ export class LockQueue {
       const onOutcome = (outcome: StoreWatchOutcome): void => {
         if (outcome.kind === 'ended' || outcome.kind === 'refused') end(outcome.reason);
         else if (outcome.kind === 'compacted') end();
-        else if (outcome.events.some(isEnough)) end();
+        // Checking the state again is quicker than reading a long list of events.
+        else if (listBehind(outcome) !== undefined || outcome.events.some(isEnough)) end();
       };
       const watches = ranges.map((range) => this.#store.watch({ ...range, startRevision, prevKv: false }, onOutcome));
       const onCancel = (): void => end('the caller stopped waiting');

@@ -54,12 +54,12 @@ export class WatchReplies {
 
   /** Returns whether the outcome must be encoded with {@link encodeLarge}. */
   isLarge(outcome: WatchedEvents): boolean {
-    return this.#encoded?.outcome !== outcome && isLargeBatch(outcome.events);
+    return this.#encoded?.outcome !== outcome && isLargeBatch(outcome);
   }
 
   /** Encodes an outcome in slices, and resolves with its replies. */
   async encodeLarge(outcome: WatchedEvents, to: Recipient): Promise<MessagePart[][]> {
-    const encoding = this.#large.get(outcome) ?? encodeInSlices(outcome.events, outcome.revision, REPLY_BYTES);
+    const encoding = this.#large.get(outcome) ?? encodeInSlices(outcome, REPLY_BYTES);
     this.#large.set(outcome, encoding);
     return (await encoding).flatMap(({ revision, chunks }) => {
       const fragments = to.acceptsFragments ? groupChunks(chunks, this.#fragmentBytes) : [chunks];

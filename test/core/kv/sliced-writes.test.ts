@@ -6,6 +6,7 @@ import { SeededRandom, randomBelow } from '../../../src/base/random.ts';
 import { unlimitedWork } from '../../../src/base/steps.ts';
 import { Kv, ResultLimits } from '../../../src/core/kv/kv.ts';
 import type { LogIndex } from '../../../src/model/ids.ts';
+import { listBehind } from '../../../src/model/item-list.ts';
 import type { KvEvent, KvReply, StoreOperation } from '../../../src/model/kv.ts';
 import type { KvItem } from '../../../src/wire/kv/batch.ts';
 import { TERM } from './driven-store.ts';
@@ -128,6 +129,31 @@ describe('a write in steps', () => {
     assert.equal(names(seen.get(1)?.map(({ kv: { key } }) => key)), names(leased.map(keyOf)));
     assert.equal(kv.stats.keys, 9_000 - leased.length);
     assert.ok(steps > 50, `${steps} steps`);
+  });
+
+  it('returns long lists of previous values and events from packed bytes, exactly as they were stored', () => {
+    const kv = filled(5_000);
+    const pages = [0, 1_250, 2_500, 3_750].map((at) => kv.read({ ...RANGE, key: keyOf(at), limit: 1_250 }));
+    const pairs = pages.flatMap((page) =>
+      page.kind === 'done' && page.result.kind === 'range' ? page.result.kvs : [],
+    );
+    const { revision } = kv;
+    kv.watchers.open(1, { ...ALL, startRevision: 0, prevKv: true });
+    const [reply] = apply(kv, write({ kind: 'delete', ...ALL, prevKv: true }));
+    assert(reply?.kind === 'done' && reply.result.kind === 'delete');
+    assert.deepEqual(listBehind(reply.result)?.read(2_040, 20, 1_000), pairs.slice(2_040, 2_060));
+    assert.deepEqual(reply.result.prevs, pairs);
+    // These watches share one pass over the history, but start at different revisions.
+    kv.watchers.open(2, { ...ALL, startRevision: revision, prevKv: true });
+    kv.watchers.open(3, { ...ALL, startRevision: revision + 1, prevKv: true });
+    while (kv.watchers.isBehind) kv.watchers.catchUp(1_000);
+    const seen = new Map<number, KvEvent[]>();
+    eventsFor(kv, seen);
+    assert.deepEqual(
+      seen.get(1)?.map(({ prev }) => prev),
+      pairs,
+    );
+    assert.deepEqual([seen.get(2)?.slice(100), seen.get(3)], [seen.get(1), seen.get(1)]);
   });
 
   it('delivers a large revision once and in full to watches that open, pause or close between the steps', () => {
