@@ -5,6 +5,7 @@ import { permissionsForKvRequest, permissionsForResult } from '../../api/access/
 import { type KvDone, ReplyGoneError } from '../../api/kv/kv-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Caller } from '../../model/access.ts';
+import { isLargeResult } from '../../model/item-list.ts';
 import type { KvRequest } from '../../model/kv.ts';
 import { indexOfSession, markedSession, type SessionOwner, withOwnSession } from './own-sessions.ts';
 import { KV_SERVICE } from '../../api/management/protos.ts';
@@ -54,11 +55,11 @@ async function askChecked(
   const done = await handle.kv(hasSession ? withOwnSession(asked, owner()) : asked, options);
   // Check again, because a permission may have been revoked before the read started, and this node may have learned
   // about it only now. Also, a request that reuses another request's session and sequence number receives that
-  // request's stored reply.
+  // request's stored reply. A large reply is never stored.
   const currentRefusal = firstRefusal(
     access,
     caller,
-    asked.kind === 'read' ? needs : permissionsForResult(done.result),
+    asked.kind === 'read' || isLargeResult(done.result, undefined) ? needs : permissionsForResult(done.result),
   );
   if (currentRefusal !== undefined && currentRefusal.kind !== 'unready') {
     const hasLostPermission = asked.kind === 'mutate' && firstRefusal(access, caller, needs) !== undefined;
