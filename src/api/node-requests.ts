@@ -19,6 +19,7 @@ import type { Backup } from '../model/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { GossipOutcome, GossipRequest } from '../model/gossip-request.ts';
 import { isNodeId, type NodeId } from '../model/ids.ts';
+import type { ListDelivery } from '../model/item-list.ts';
 import type { KvRequest } from '../model/kv.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
 import type { ShardSettings } from '../model/shard-settings.ts';
@@ -46,7 +47,12 @@ export interface NodeRequests {
   join(input: { readonly addresses: readonly Endpoint[]; readonly replay: boolean }): number;
   setTags(input: { readonly tags: ReadonlyMap<string, string | undefined> }): void;
   gossip(input: { readonly request: GossipRequest }): GossipOutcome;
-  kv(input: { readonly request: KvRequest; readonly leaderWaitMs: number | undefined }): KvDone;
+  /** `delivery` is set only by the node's own servers. */
+  kv(input: {
+    readonly request: KvRequest;
+    readonly leaderWaitMs: number | undefined;
+    readonly delivery?: ListDelivery | undefined;
+  }): KvDone;
   addNode(input: { readonly node: NodeId }): void;
   removeNode(input: { readonly node: NodeId }): void;
   /** `to` is the voter that should become the leader. If it is omitted, the leader chooses one. */
@@ -119,7 +125,11 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   join: { addresses: listOf(endpoint), replay: booleanValue },
   setTags: { tags: mapOf(optional(text)) },
   gossip: { request: gossipRequest },
-  kv: { request: kvRequest, leaderWaitMs: optional(milliseconds) },
+  kv: {
+    request: kvRequest,
+    leaderWaitMs: optional(milliseconds),
+    delivery: optional(oneOf('streamed', 'transferred')),
+  },
   addNode: { node: nodeId },
   removeNode: { node: nodeId },
   stepDown: { to: optional(nodeId) },

@@ -58,9 +58,15 @@ export interface PinnedLists {
 export interface Reader {
   /** Whether the caller is no longer waiting. A large read checks this before each step, and stops if it is set. */
   readonly isOver: boolean;
-  /** Whether the caller accepts {@link PinnedLists}. Otherwise, the pairs are copied into the result. */
-  readonly acceptsLists?: boolean;
+  /** If this is set, the caller accepts {@link PinnedLists}. Otherwise, the pairs are copied into the result. */
+  readonly delivery?: ListDelivery | undefined;
 }
+
+/**
+ * What a caller does with lists. It either streams them to a client, or transfers them to another node or thread. In
+ * the second case, they are copied into that node's heap, so the limit on keys in one result applies.
+ */
+export type ListDelivery = 'streamed' | 'transferred';
 
 /** The store has released a list, because its caller took too long to read it. */
 export class ListExpiredError extends Error {

@@ -1,6 +1,7 @@
 /**
  * The types of the key-value store, used by callers and by the state machine. The store has the same semantics as etcd.
  */
+import type { PinnedLists } from './item-list.ts';
 import type { Alarm } from './alarm.ts';
 
 /**
@@ -205,7 +206,13 @@ export type KvResult =
 /** The state machine's reply to a command. */
 export type KvReply =
   /** `revision` is the store's revision after the write, or at the time of the read. */
-  | { readonly kind: 'done'; readonly revision: Revision; readonly result: KvResult }
+  | {
+      readonly kind: 'done';
+      readonly revision: Revision;
+      readonly result: KvResult;
+      /** Only the node's own servers receive this field. */
+      readonly lists?: PinnedLists;
+    }
   /** The command was rejected. Nothing has changed, unless the code is `REPLY_GONE`. */
   | { readonly kind: 'refused'; readonly code: KvStateRefusal; readonly reason: string };
 

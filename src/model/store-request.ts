@@ -4,6 +4,7 @@
  */
 import type { AlarmChange } from './alarm.ts';
 import type { AuthChange, AuthView } from './auth.ts';
+import type { PinnedLists } from './item-list.ts';
 import type { KeyRange, KvConsistency, KvEvent, KvRefusal, KvResult, LeaseId, Revision, StoreOperation } from './kv.ts';
 
 export type StoreRequest =
@@ -48,7 +49,7 @@ export type StoreResult =
 
 export type StoreAnswer =
   /** `revision` is the store's revision after the write, or at the time of the read. */
-  | { readonly kind: 'done'; readonly revision: Revision; readonly result: StoreResult }
+  | { readonly kind: 'done'; readonly revision: Revision; readonly result: StoreResult; readonly lists?: PinnedLists }
   /**
    * Nothing has changed. For `INVALID` and `NO_SPACE`, the reason is one of the messages in `wire/kv/store-errors.ts`
    * or `auth-errors.ts`.

@@ -170,15 +170,19 @@ export class LocalNodeHandle extends NodeHandle {
     this.#loop.post({ kind: 'discovered', ...found });
   }
 
-  #askKv({ request, leaderWaitMs }: RequestInput<'kv'>, options: CallOptions | undefined): Promise<KvDone> {
+  #askKv({ request, leaderWaitMs, delivery }: RequestInput<'kv'>, options: CallOptions | undefined): Promise<KvDone> {
     return abortable(options?.signal, (resolve, reject) => {
       const answered = (answer: KvAnswer): void => {
         const outcome = doneOrError(answer);
         if (outcome instanceof Error) reject(outcome);
         else resolve(outcome);
       };
-      const requestId = this.#loop.askKv(request, answered, leaderWaitMs);
-      return () => this.#loop.abandon(requestId);
+      const reader = { isOver: false, delivery };
+      const requestId = this.#loop.askKv(request, answered, leaderWaitMs, reader);
+      return () => {
+        reader.isOver = true;
+        this.#loop.abandon(requestId);
+      };
     });
   }
 

@@ -15,6 +15,7 @@ import type {
 } from '../core/cluster/messages.ts';
 import type { AuthView } from '../model/auth.ts';
 import type { RequestId } from '../model/ids.ts';
+import type { Reader } from '../model/item-list.ts';
 import type { KvAnswer, KvRequest } from '../model/kv.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { LoopStats } from '../model/node-stats.ts';
@@ -165,7 +166,7 @@ export class NodeLoop {
   }
 
   /** Submits a key-value request. `answer` is called exactly once. */
-  askKv(request: KvRequest, answer: (answer: KvAnswer) => void, leaderWaitMs?: number): RequestId {
+  askKv(request: KvRequest, answer: (answer: KvAnswer) => void, leaderWaitMs?: number, reader?: Reader): RequestId {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     if (this.#isStopped) {
@@ -181,12 +182,12 @@ export class NodeLoop {
       this.#kvRequests = [];
       this.post({ kind: 'kvRequests', requests: this.#kvRequests });
     }
-    this.#kvRequests.push({ requestId, request, leaderWaitMs });
+    this.#kvRequests.push({ requestId, request, leaderWaitMs, reader });
     return requestId;
   }
 
   /** Submits an etcd client's request. `answer` is called exactly once, and never synchronously. */
-  askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void): void {
+  askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void, reader?: Reader): void {
     if (this.#isStopped) {
       queueMicrotask(() => answer({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
       return;
@@ -203,7 +204,7 @@ export class NodeLoop {
       this.#storeRequests = [];
       this.post({ kind: 'storeRequests', requests: this.#storeRequests });
     }
-    this.#storeRequests.push({ requestId, request });
+    this.#storeRequests.push({ requestId, request, reader });
   }
 
   /** Calls `listener` after each turn that responded to etcd clients or delivered events to watches. */
@@ -378,6 +379,7 @@ export class NodeLoop {
   #answerKv(requestId: RequestId, answer: KvAnswer): void {
     const settle = this.#kvWaiting.get(requestId);
     this.#kvWaiting.delete(requestId);
+    if (settle === undefined && answer.kind === 'reply' && answer.reply.kind === 'done') answer.reply.lists?.release();
     this.#deliver(settle, answer);
   }
 

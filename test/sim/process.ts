@@ -8,6 +8,7 @@ import type { ClusterConfig } from '../../src/core/cluster/config.ts';
 import type { ClusterEffect, ClusterInput, ClusterOutcome, ClusterRequest } from '../../src/core/cluster/messages.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';
 import type { RequestId, ShardId, StreamId } from '../../src/model/ids.ts';
+import type { Reader } from '../../src/model/item-list.ts';
 import type { KvAnswer, KvRequest } from '../../src/model/kv.ts';
 import type { StoreAnswer, StoreRequest } from '../../src/model/store-request.ts';
 import type { RecoveredLog } from '../../src/model/log.ts';
@@ -181,11 +182,11 @@ export class SimulatedProcess {
   }
 
   /** Sends an etcd client's request. There is no response once the process has exited. */
-  askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void): void {
+  askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void, reader?: Reader): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
     this.#storeWaiting.set(requestId, answer);
-    this.post({ kind: 'storeRequests', requests: [{ requestId, request }] });
+    this.post({ kind: 'storeRequests', requests: [{ requestId, request, reader }] });
   }
 
   /** Delivers an input from a socket. `onTaken` runs when the loop has received it. */

@@ -32,7 +32,7 @@ import {
   toKvMutation,
   toKeyRange,
 } from './kv-arguments.ts';
-import { toKvEntry, type KvOperationResult, type KvText, toOperationResult } from './kv-entries.ts';
+import { toKvEntries, toKvEntry, type KvOperationResult, type KvText, toOperationResult } from './kv-entries.ts';
 import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
 import type { NodeHandle } from '../node-handle.ts';
 import { type Lane, Lanes, type Ticket } from './kv-sessions.ts';
@@ -188,7 +188,7 @@ export class KvClient implements AsyncDisposable {
     const query = { ...toKeyRange(keys), limit, keysOnly, countOnly: false };
     const { revision, result } = await this.#read({ kind: 'read', query, consistency }, options);
     assert(result.kind === 'range', 'a range request must return a range result');
-    return { revision, kvs: result.kvs.map(toKvEntry), more: result.more, count: result.count };
+    return { revision, kvs: await toKvEntries(result.kvs), more: result.more, count: result.count };
   }
 
   /** Deletes a key or a range of keys. Resolves with the revision and the number of deleted keys. */

@@ -1,9 +1,15 @@
 /**
  * The key-value entries that applications receive. They are copies of the store's bytes, and can also be read as text.
  */
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/bytes.ts';
 import type { KeyValue, KvResult } from '../../model/kv.ts';
+
+/** Creating an entry takes about as long as copying this many bytes. */
+const ENTRY_COST_BYTES = 2_048;
+/** A batch takes a few milliseconds. */
+const BATCH_BYTES: number = 4 * 1024 * 1024;
 
 /** Invalid UTF-8 becomes U+FFFD. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -31,6 +37,24 @@ export type KvOperationResult =
 export function toKvEntry(kv: KeyValue): KeyValue & KvText {
   return Object.defineProperties({ ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) }, TEXTS) as KeyValue &
     KvText;
+}
+
+/**
+ * Converts the pairs of a read, and lets the event loop run between batches. The array is converted in place, so that
+ * the original bytes can be freed along the way.
+ */
+export async function toKvEntries(kvs: readonly KeyValue[]): Promise<(KeyValue & KvText)[]> {
+  const entries = kvs as (KeyValue & KvText)[];
+  let size = 0;
+  for (const [at, kv] of entries.entries()) {
+    if (size >= BATCH_BYTES) {
+      await nextIteration();
+      size = 0;
+    }
+    entries[at] = toKvEntry(kv);
+    size += ENTRY_COST_BYTES + kv.key.length + kv.value.length;
+  }
+  return entries;
 }
 
 /** These are getters, so that the text is decoded on demand and is not enumerated, compared or printed. */

@@ -38,7 +38,9 @@ function codecOf(
 ): { readonly write: (message: object) => Buffer; readonly read: (bytes: Buffer) => object } {
   const type = service.lookupType(typeName);
   return {
-    write: (message) => type.encode(type.fromObject(message)).finish() as Buffer,
+    // A buffer is a message that is already encoded.
+    write: (message) =>
+      Buffer.isBuffer(message) ? message : (type.encode(type.fromObject(message)).finish() as Buffer),
     read: (bytes) => type.toObject(type.decode(bytes), CONVERSION_OPTIONS),
   };
 }

@@ -12,6 +12,7 @@ import type { JoinName } from '../../model/join-name.ts';
 import type { GossipOutcome, GossipRequest } from '../../model/gossip-request.ts';
 import type { NodeProof } from '../../model/identity.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, RequestId, ShardId, DataId, StreamId } from '../../model/ids.ts';
+import type { Reader } from '../../model/item-list.ts';
 import type { KvAnswer, KvRequest } from '../../model/kv.ts';
 import type { PersistBatch, SnapshotMeta } from '../../model/log.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
@@ -101,11 +102,13 @@ export interface KvCall {
    * normally 4 s.
    */
   readonly leaderWaitMs?: number | undefined;
+  readonly reader?: Reader | undefined;
 }
 
 export interface StoreCall {
   readonly requestId: RequestId;
   readonly request: StoreRequest;
+  readonly reader?: Reader | undefined;
 }
 
 export interface StoreOutcome {

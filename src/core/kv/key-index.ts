@@ -114,20 +114,6 @@ export class KeyIndex {
     });
   }
 
-  /** Returns the newest records of the first `countMax` live keys in [`from`, `end`). */
-  list(from: Uint8Array, end: Uint8Array | undefined, countMax: number): CellAddress[] {
-    const found: CellAddress[] = [];
-    this.#visitParts(from, end, ({ addresses, size, live }, first, stop) => {
-      for (let at = first; live > 0 && at < stop && found.length < countMax; at++) {
-        const address = addresses[at] as CellAddress;
-        // Records are scattered in memory, so read one only if it might be a deletion.
-        if (live === size || !this.#records.isDeletion(address)) found.push(address);
-      }
-      return found.length < countMax;
-    });
-    return found;
-  }
-
   /** Returns the part of [`from`, `end`) with the smallest keys. It is valid until the next insertion or removal. */
   firstPart(from: Uint8Array, end: Uint8Array | undefined): IndexPart {
     const number = this.#blockOf(from);

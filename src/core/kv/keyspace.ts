@@ -36,8 +36,6 @@ import { COST } from './work-costs.ts';
 export const FIRST_REVISION = 1;
 export { KEY_OVERHEAD_BYTES };
 
-/** The range end that means "unbounded", as in etcd. */
-const NO_END = new Uint8Array(1);
 const DELETION = { value: EMPTY_BYTES, createRevision: 0, version: 0, lease: NO_LEASE } as const;
 
 export class Keyspace {
@@ -107,13 +105,6 @@ export class Keyspace {
   /** The number of bytes of memory used for keys, values and their history. */
   get memory(): number {
     return this.#records.bytes;
-  }
-
-  /** Returns {@link sum} as of a revision, which must not have been compacted. Revision 0 means the latest. */
-  sumAt(revision: Revision): number {
-    if (this.#isNewest(revision)) return this.#sum;
-    const found = this.#visible({ key: EMPTY_BYTES, rangeEnd: NO_END }, revision);
-    return found.reduce((sum, address) => (sum + this.#records.hash(address)) >>> 0, 0);
   }
 
   /** The total size of all keys and values ever written, plus {@link KEY_OVERHEAD_BYTES} per write. */
@@ -224,7 +215,7 @@ export class Keyspace {
         cursor.advance(work, visit);
         if (work.left <= 0) yield;
       }
-      return (yield* this.reader.copy(found, true, work)).map(({ key }) => key);
+      return yield* this.reader.copyKeys(found, work);
     } finally {
       release();
     }
@@ -516,25 +507,9 @@ export class Keyspace {
   }
 
   /** Returns true if the revision is unspecified, or nothing was written after it. */
-  #isNewest(revision = 0): boolean {
+  isNewest(revision = 0): boolean {
     const { size } = this.#events;
     return revision === 0 || size === 0 || this.#records.modRevision(this.#events.at(size - 1)) <= revision;
-  }
-
-  /** Returns the first `countMax` records in a range that are visible at `revision`, in key order. */
-  #visible({ key, rangeEnd }: KeyRange, revision?: Revision, countMax = Number.POSITIVE_INFINITY): CellAddress[] {
-    if (rangeEnd.length === 0) {
-      const address = this.#at(this.#index.newest(key), revision);
-      return address === NO_CELL ? [] : [address];
-    }
-    if (revision === undefined) return this.#index.list(key, toUpperBound(rangeEnd), countMax);
-    const found: CellAddress[] = [];
-    this.#index.visit(key, toUpperBound(rangeEnd), (newest) => {
-      const address = this.#at(newest, revision);
-      if (address !== NO_CELL) found.push(address);
-      return found.length < countMax;
-    });
-    return found;
   }
 
   /** Returns the key's record that is visible at `revision`, or {@link NO_CELL} if the key did not exist then. */

@@ -24,35 +24,38 @@ import { crc32c } from '../../base/crc32c.ts';
 import type { Alarm } from '../../model/alarm.ts';
 import type { AuthView } from '../../model/auth.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
-import type { HistoryLimits, KvStats, Lease, LeaseId, RangeQuery, Revision, StoreOperation } from '../../model/kv.ts';
+import type {
+  HistoryLimits,
+  KvStats,
+  Lease,
+  LeaseId,
+  RangeQuery,
+  Revision,
+  StoreOperation,
+  StoreQuery,
+} from '../../model/kv.ts';
+import { SMALL_RESULT_BYTES } from '../../model/item-list.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import { writeLimits } from '../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX, KV_BYTES_MAX, KV_LARGE_BYTES_MAX, LEASE_SECONDS_MAX } from '../../wire/kv/limits.ts';
-import { isReadOnly } from '../../wire/kv/store-checks.ts';
+import { isReadOnly, validateStoreRequest } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { changeAlarms, readAlarmsPart, writeAlarmsPart } from './alarms.ts';
 import { Auth, readAuthPart } from './auth.ts';
 import { type CapturedKv, captureKv, type KvImage, readKvImage } from './image.ts';
 import { FIRST_REVISION, KEY_OVERHEAD_BYTES, Keyspace } from './keyspace.ts';
 import type { KvBatch, KvItem, KvReply, KvResult } from './messages.ts';
+import { PinnedRead } from './pinned-read.ts';
 import { NO_RESULT, ResultBudget, ResultLimits, SESSION_RESULT } from './result-budget.ts';
 import { Retention } from './retention.ts';
 import { replyGone, Sessions } from './sessions.ts';
 import { Watchers } from './watchers.ts';
 import { COST, SLICE_WORK } from './work-costs.ts';
-import {
-  estimate,
-  growthBy,
-  invalid,
-  mutate,
-  mutateStore,
-  validateRevision,
-  readStore,
-  type Refused,
-} from './transaction.ts';
+import { estimate, growthBy, invalid, mutate, mutateStore, type Refused } from './transaction.ts';
 
 export { type CapturedKv, KEY_OVERHEAD_BYTES, ResultLimits, Retention, SLICE_WORK };
 export { buildStore, listContents, summarizeStore } from './store-contents.ts';
+export type { PinnedRead };
 
 /** A decoded image. */
 export interface RestoredKv extends KvImage {
@@ -88,6 +91,8 @@ const BYTES_MAX_WITHOUT_HISTORY: number = 64 * 1024 * 1024;
  */
 const FREED_PER_ENTRY = 256;
 const FREED_PER_PUT = 3;
+
+const KEY_RESULT = { keys: 1, bytes: SMALL_RESULT_BYTES, scanned: 1 } as const;
 
 /** The result of a request that returns no data. */
 const EMPTY_RESULT: KvResult = { kind: 'session', session: 0 };
@@ -234,20 +239,37 @@ export class Kv {
     return this.#freeingDue <= 0 || !this.#keys.hasGarbage;
   }
 
-  /** Reads a range for `node.kv`. The request is rejected if its result exceeds the limits. */
-  range(query: RangeQuery, limits: ResultLimits = new ResultLimits()): KvReply {
-    const budget = limits.budgetFor('range', this.#keys.bytes);
-    return this.#answerRead(this.#keys.range(query, budget), budget, limits);
+  /** Starts a read at the current revision. The caller must release it. */
+  beginRead(): PinnedRead {
+    return new PinnedRead(this.#keys);
   }
 
   /**
-   * Performs a range request or a read-only transaction for an etcd client. The request is rejected if its result
-   * exceeds the limits.
+   * Reads the latest value of one key, which is the most common read and needs no steps. Returns undefined if the query
+   * is for anything else, or if the value is large.
+   */
+  readKey(query: StoreQuery, limits: ResultLimits): KvReply | undefined {
+    if (query.rangeEnd.length > 0 || (query.revision ?? 0) !== 0) return undefined;
+    const budget = new ResultBudget(KEY_RESULT);
+    const result = this.#keys.range(query, budget);
+    if (budget.isExceeded) return undefined;
+    limits.charge(budget);
+    return this.#done(result);
+  }
+
+  /** Like `read`, but for `node.kv`, whose queries need no validation. */
+  range(query: RangeQuery, limits: ResultLimits = new ResultLimits()): KvReply {
+    return this.#readAtOnce({ kind: 'range', ...query }, limits);
+  }
+
+  /**
+   * Performs a range request or a read-only transaction in one turn. The request is rejected if its result exceeds the
+   * limits.
    */
   read(operation: StoreOperation, limits: ResultLimits = new ResultLimits()): KvReply {
     assert(isReadOnly(operation), 'requests that change the store must go through the log');
-    const budget = limits.budgetFor(operation.kind, this.#keys.bytes);
-    return this.#answerRead(readStore(this.#keys, operation, budget), budget, limits);
+    const problem = validateStoreRequest(operation);
+    return problem === undefined ? this.#readAtOnce(operation, limits) : invalid(problem);
   }
 
   /** Measures the result that a write would have now, without performing it. The store may change between steps. */
@@ -291,6 +313,10 @@ export class Kv {
     return this.#keys.leases.size;
   }
 
+  leaseIds(): LeaseId[] {
+    return this.#keys.leases.ids();
+  }
+
   keyCountOfLease(id: LeaseId): number {
     return this.#keys.leases.keyCountOf(id);
   }
@@ -314,7 +340,7 @@ export class Kv {
    * revision. Returns an error message if the revision is not available.
    */
   hash(revision: Revision): number | string {
-    return validateRevision(this.#keys, revision) ?? this.#keys.sumAt(revision);
+    return this.#inOneTurn((read) => read.hash(revision));
   }
 
   /** Returns a checksum of the state in constant time. It is equal on replicas that have applied the same entries. */
@@ -517,9 +543,17 @@ export class Kv {
     return isAffordable ? wanted.budgetFor(kind, this.#keys.bytes) : new ResultBudget(SESSION_RESULT);
   }
 
-  #answerRead(result: KvResult | Refused, budget: ResultBudget, limits: ResultLimits): KvReply {
-    limits.charge(budget);
-    return budget.isExceeded ? invalid(budget.problem) : this.#answer(result);
+  #readAtOnce(operation: StoreOperation, limits: ResultLimits): KvReply {
+    const budget = limits.budgetFor(operation.kind, this.#keys.bytes);
+    return this.#inOneTurn((read) => read.perform(operation, budget, Number.POSITIVE_INFINITY));
+  }
+
+  #inOneTurn<T>(stepsOf: (read: PinnedRead) => Steps<T>): T {
+    const read = this.beginRead();
+    read.work.left = Number.POSITIVE_INFINITY;
+    const result = inOneTurn(stepsOf(read));
+    read.release();
+    return result;
   }
 
   #answer(result: KvResult | Refused): KvReply {

@@ -45,6 +45,10 @@ export class Leases {
     return this.#leases.get(id);
   }
 
+  ids(): LeaseId[] {
+    return [...this.#leases.keys()];
+  }
+
   /** Returns all leases, in the order in which they were granted. */
   all(): Lease[] {
     return [...this.#leases.values()].map(({ id, ttlSeconds, remainingMs }) => ({ id, ttlSeconds, remainingMs }));

@@ -266,9 +266,10 @@ export class Records {
   }
 
   /** Like `read`, but without copying. The bytes are valid until the record is freed. */
-  view(address: CellAddress): KeyValue {
+  view(address: CellAddress, isKeyOnly = false): KeyValue {
     const page = this.#cells.pageOf(address);
-    return toKeyValue(page, offsetInPage(address), this.keyView(address), this.valueView(address), this.lease(address));
+    const value = isKeyOnly ? EMPTY_BYTES : this.valueView(address);
+    return toKeyValue(page, offsetInPage(address), this.keyView(address), value, this.lease(address));
   }
 
   #keyLength(address: CellAddress): number {

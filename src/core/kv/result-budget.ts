@@ -77,11 +77,15 @@ export class ResultLimits {
 
   /**
    * Returns the budget for one request. A single operation returns each key at most once, so only a transaction needs a
-   * limit in bytes.
+   * limit in bytes. A result that is streamed from the store takes no heap memory, so its keys are not limited.
    */
-  budgetFor(kind: StoreOperation['kind'], storeBytes: number): ResultBudget {
+  budgetFor(kind: StoreOperation['kind'], storeBytes: number, isStreamed = false): ResultBudget {
     const bytes = kind === 'txn' ? Math.max(KV_RESULT_BYTES_MAX, storeBytes) : Number.POSITIVE_INFINITY;
-    return new ResultBudget({ keys: this.keysMax, bytes, scanned: KV_SCANNED_KEYS_MAX });
+    return new ResultBudget({
+      keys: isStreamed ? KV_SCANNED_KEYS_MAX : this.keysMax,
+      bytes,
+      scanned: KV_SCANNED_KEYS_MAX,
+    });
   }
 
   /** Returns the size of a result as a fraction of the limits. */

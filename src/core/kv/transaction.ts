@@ -12,7 +12,7 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import { binaryText, compareBytes, EMPTY_BYTES } from '../../base/bytes.ts';
-import { inOneTurn, type Steps, unlimitedWork, type Work } from '../../base/steps.ts';
+import { type Steps, type Work } from '../../base/steps.ts';
 import {
   type KeyValue,
   type KvMutation,
@@ -90,16 +90,6 @@ export function* mutateStore(
   return step.kind === 'put' ? writePut(keys, step, limits) : yield* write(keys, step, limits);
 }
 
-/** Performs a read-only operation. Its comparisons count against the budget, unlike the comparisons in a write. */
-export function readStore(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): KvResult | Refused {
-  const problem = validateStoreRequest(operation);
-  if (problem !== undefined) return invalid(problem);
-  const work = unlimitedWork();
-  const step = inOneTurn(resolveStep(keys, operation, { revision: keys.revision, work, budget }));
-  const missing = validateReads(keys, step);
-  return missing === undefined ? inOneTurn(perform(keys, step, { bytesMax: 0, budget, work })) : invalid(missing);
-}
-
 /**
  * Counts a write against the budget without performing it. Each of its operations is measured against the state before
  * the write. The store may change between the steps.
@@ -141,7 +131,10 @@ function* measure(keys: Keyspace, step: Step, scope: Required<ReadScope>): Steps
 }
 
 /** Returns an error message if the revision cannot be read, or undefined if it can. */
-export function validateRevision({ revision: now, compacted }: Keyspace, revision = 0): string | undefined {
+export function validateRevision(
+  { revision: now, compacted }: Pick<Keyspace, 'revision' | 'compacted'>,
+  revision = 0,
+): string | undefined {
   if (revision === 0) return undefined;
   if (revision > now) return STORE_ERRORS.futureRevision;
   return revision < compacted ? STORE_ERRORS.compacted : undefined;
@@ -285,7 +278,7 @@ function* holdsForAll(keys: Keyspace, compare: StoreCompare, { revision, work, b
 }
 
 /** For a key that does not exist, the lease, the revisions and the version are 0, and no value matches. */
-function holdsFor(kv: KeyValue | undefined, compare: StoreCompare): boolean {
+export function holdsFor(kv: KeyValue | undefined, compare: StoreCompare): boolean {
   const { target, operand, relation } = compare;
   if (target === 'value') return kv !== undefined && satisfiesRelation(compareBytes(kv.value, operand), relation);
   if (target !== 'lease') return satisfiesRelation((kv?.[target] ?? 0) - operand, relation);

@@ -10,8 +10,13 @@ export interface LargeReply {
   readonly parts: Steps<readonly MessagePart[]>;
   /** The amount of memory that stays allocated only because the reply has not been sent yet. */
   readonly heldBytes: number;
-  /** Called exactly once, when the reply has been encoded or abandoned. */
+  /** Called when the reply has been encoded or abandoned. */
   release(): void;
+}
+
+/** Distinguishes a large reply from a decoded message, which never contains a function. */
+export function isLargeReply(response: unknown): response is LargeReply {
+  return typeof (response as Partial<LargeReply> | undefined)?.release === 'function';
 }
 
 /** Yields the gRPC length prefix and then the chunks of the message. */

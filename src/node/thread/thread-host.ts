@@ -13,6 +13,8 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import type { RequestInput } from '../../api/node-requests.ts';
 import type { NodeRunner } from '../node-runner.ts';
 import { hookEndOf } from '../library/shard-hooks.ts';
+import { isLargeResult } from '../../model/item-list.ts';
+import { sendInChunks } from './thread-kv.ts';
 import { toThreadFailure } from './thread-failures.ts';
 import type { SyncResponse, FromThread, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
 import { ThreadEventQueue } from './thread-event-queue.ts';
@@ -181,8 +183,12 @@ export class ThreadHost {
     const handle = present(this.#handle, 'requests must not arrive before the node is running');
     const controller = new AbortController();
     this.#calls.set(id, controller);
-    void handle
-      .ask(name, input as RequestInput<typeof name>, { signal: controller.signal })
+    const { signal } = controller;
+    const answer =
+      name === 'kv'
+        ? this.#askKv(handle, id, input as RequestInput<'kv'>, signal)
+        : handle.ask(name, input as RequestInput<typeof name>, { signal });
+    void answer
       .then(
         (value): FromThread => ({ kind: 'answer', id, value }),
         (error: unknown): FromThread => ({ kind: 'failed', id, failure: toThreadFailure(error) }),
@@ -192,6 +198,13 @@ export class ThreadHost {
         // An aborted request has already been rejected in the application's thread.
         if (!controller.signal.aborted) this.#queue.send(notice);
       });
+  }
+
+  /** Resolves with undefined if the result has been sent in chunks. */
+  async #askKv(handle: NodeHandle, id: number, input: RequestInput<'kv'>, signal: AbortSignal): Promise<unknown> {
+    const done = await handle.ask('kv', { ...input, delivery: 'transferred' }, { signal });
+    if (!isLargeResult(done.result, done.lists)) return done;
+    return await sendInChunks(done, signal, (chunk) => this.#queue.send({ kind: 'answerChunk', id, chunk }));
   }
 
   #reload({ id, config, problems }: Extract<ToThread, { kind: 'reload' }>): void {

@@ -87,6 +87,8 @@ export type FromThread =
       readonly fields: Readonly<Record<string, unknown>>;
     }
   | { readonly kind: 'answer'; readonly id: number; readonly value: unknown }
+  /** Part of a large key-value result (`answer-chunks.ts`). The `answer` that follows the last part has no value. */
+  | { readonly kind: 'answerChunk'; readonly id: number; readonly chunk: Uint8Array }
   | { readonly kind: 'failed'; readonly id: number; readonly failure: ThreadFailure }
   /**
    * The final message, sent when everything has been closed. It carries the last view and statistics, if the core was

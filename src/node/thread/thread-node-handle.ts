@@ -22,6 +22,7 @@ import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { Ownerships } from '../ownerships.ts';
+import { AnswerAssembler } from '../../wire/kv/answer-chunks.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
 import type { SyncResponse, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
@@ -41,6 +42,8 @@ interface PendingRequest {
   readonly reject: (error: Error) => void;
   /** Whether the request writes keys, in which case it may take effect even if the thread exits without responding. */
   readonly isWrite?: boolean;
+  /** Collects a result that arrives in chunks. */
+  assembler?: AnswerAssembler;
 }
 
 interface Subscription {
@@ -206,12 +209,22 @@ export class ThreadNodeHandle extends NodeHandle {
     for (const { listener, after } of this.#subscriptions) if (seq > after || isLast) callListener(listener, event);
   }
 
+  addChunk(id: number, chunk: Uint8Array): void {
+    const waiting = this.#waiting.get(id);
+    if (waiting === undefined) return;
+    waiting.assembler ??= new AnswerAssembler();
+    waiting.assembler.add(chunk);
+  }
+
   /** Settles a request. The outcome is ignored if the request was aborted. */
   settle(id: number, outcome: { readonly value: unknown } | { readonly error: Error }): void {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
     if ('error' in outcome) waiting?.reject(outcome.error);
-    else waiting?.resolve(outcome.value);
+    else {
+      const assembled = waiting?.assembler?.finish();
+      waiting?.resolve(assembled?.kind === 'reply' ? assembled.reply : outcome.value);
+    }
   }
 
   /**

@@ -201,6 +201,9 @@ export class ThreadNode implements NodeRunner {
       case 'log':
         this.#loggerOf(notice.components)?.log(notice.level, notice.event, notice.fields);
         return;
+      case 'answerChunk':
+        this.#handle?.addChunk(notice.id, notice.chunk);
+        return;
       case 'answer':
         this.#handle?.settle(notice.id, { value: notice.value });
         return;

@@ -3,6 +3,7 @@
  * Services use it exactly like the store itself, so every request is checked in one place regardless of its method,
  * including nested transactions, previous values, and keys attached to a lease.
  */
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { unreachable } from '../../base/assert.ts';
 import { type AccessControl, decide, firstRefusal } from '../../api/access/access-control.ts';
@@ -10,6 +11,7 @@ import { leasesOf, permissionsForOperation } from '../../api/access/key-permissi
 import type { StoreAccess, StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
 import type { Caller, AccessRequirement, Refusal } from '../../model/access.ts';
 import type { AuthView } from '../../model/auth.ts';
+import type { Reader } from '../../model/item-list.ts';
 import type { LeaseId, Revision } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-request.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
@@ -17,6 +19,9 @@ import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { EtcdError } from './etcd-error.ts';
 import { LeaseGrants } from './lease-grants.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
+
+/** The number of a lease's keys whose permissions are checked in one iteration of the event loop. */
+const KEYS_PER_CHECK = 1_024;
 
 interface Refused {
   readonly refusal: Refusal;
@@ -51,13 +56,13 @@ export class GuardedStore implements StoreAccess {
     return this.#store.onTurn(listener);
   }
 
-  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void {
-    if (!this.#access.isEnforced) return this.#store.ask(request, answered);
+  ask(request: StoreRequest, answered: (answer: StoreAnswer) => void, reader?: Reader): void {
+    if (!this.#access.isEnforced) return this.#store.ask(request, answered, reader);
     const failed = (error: unknown): StoreAnswer => {
       this.#store.reportFailure?.(error, `checking permissions for ${request.kind}`);
       return { kind: 'unknown', reason: 'internal error' };
     };
-    this.#ask(request).catch(failed).then(answered).catch(failed);
+    this.#ask(request, reader).catch(failed).then(answered).catch(failed);
   }
 
   /**
@@ -100,8 +105,8 @@ export class GuardedStore implements StoreAccess {
     };
   }
 
-  async #ask(request: StoreRequest): Promise<StoreAnswer> {
-    const answer = await this.#askChecked(request);
+  async #ask(request: StoreRequest, reader: Reader | undefined): Promise<StoreAnswer> {
+    const answer = await this.#askChecked(request, reader);
     if ('kind' in answer) return answer;
     const { refusal } = answer;
     if (refusal.kind === 'unready') return { kind: 'refused', code: 'NO_LEADER', reason: refusal.reason };
@@ -109,7 +114,7 @@ export class GuardedStore implements StoreAccess {
     return { kind: 'refused', code: 'INVALID', reason: toEtcdMessage(refusal, this.#caller) };
   }
 
-  async #askChecked(request: StoreRequest): Promise<StoreAnswer | Refused> {
+  async #askChecked(request: StoreRequest, reader: Reader | undefined): Promise<StoreAnswer | Refused> {
     const needs = requirementsForRequest(request);
     const isStale = request.kind === 'store' && request.consistency === 'stale';
     const refusal = isStale ? firstRefusal(this.#access, this.#caller, needs) : await this.#decide(needs);
@@ -118,7 +123,7 @@ export class GuardedStore implements StoreAccess {
       const refused = await this.#checkLeaseAccess(lease);
       if (refused !== undefined) return refused;
     }
-    const answer = await this.#forward(request);
+    const answer = await this.#forward(request, reader);
     if (request.kind === 'grantLease' && answer.kind === 'done' && answer.result.kind === 'lease') {
       const user = this.#userWithoutWrites();
       if (user !== undefined) this.#grants.add(answer.result.id, user);
@@ -128,11 +133,13 @@ export class GuardedStore implements StoreAccess {
     // Check again, because a permission may have been revoked before the read started, and this node may have learned
     // about it only now.
     const currentRefusal = isRead(request) ? firstRefusal(this.#access, this.#caller, needs) : undefined;
-    return currentRefusal === undefined || currentRefusal.kind === 'unready' ? answer : { refusal: currentRefusal };
+    if (currentRefusal === undefined || currentRefusal.kind === 'unready') return answer;
+    if (answer.kind === 'done') answer.lists?.release();
+    return { refusal: currentRefusal };
   }
 
-  #forward(request: StoreRequest): Promise<StoreAnswer> {
-    return new Promise((resolve) => this.#store.ask(request, resolve));
+  #forward(request: StoreRequest, reader?: Reader): Promise<StoreAnswer> {
+    return new Promise((resolve) => this.#store.ask(request, resolve, reader));
   }
 
   #decide(needs: readonly AccessRequirement[]): Promise<Refusal | undefined> {
@@ -170,8 +177,13 @@ export class GuardedStore implements StoreAccess {
   }
 
   async #checkKeyAccess(keys: readonly Uint8Array[], kind: 'readKeys' | 'writeKeys'): Promise<Refused | undefined> {
-    const refusal = await this.#decide(keys.map((key) => ({ kind, range: { key, rangeEnd: EMPTY_BYTES } })));
-    return refusal && { refusal };
+    for (let from = 0; from < keys.length; from += KEYS_PER_CHECK) {
+      if (from > 0) await nextIteration();
+      const some = keys.slice(from, from + KEYS_PER_CHECK);
+      const refusal = await this.#decide(some.map((key) => ({ kind, range: { key, rangeEnd: EMPTY_BYTES } })));
+      if (refusal !== undefined) return { refusal };
+    }
+    return undefined;
   }
 }
 

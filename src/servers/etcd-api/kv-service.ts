@@ -5,6 +5,8 @@
 import type { KvResult, StoreOperation } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
 import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';
+import { isLargeResult } from '../../model/item-list.ts';
+import { CallReader, largeKvReply } from './codec/large-replies.ts';
 import { writeKvReply } from './codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from './codec/kv-requests.ts';
 import { endWithError } from './etcd-error.ts';
@@ -13,11 +15,12 @@ import { askStore, answerToEtcdError } from './store-answers.ts';
 
 export function kvService({ store, header, writer }: ServiceContext): Service {
   const answer = (call: GrpcCall, answered: StoreAnswer): void => {
-    if (call.isOver) return;
     try {
-      if (answered.kind === 'done')
-        call.reply(writeKvReply(writer, header, answered.revision, answered.result as KvResult));
-      else call.end(answerToEtcdError(answered).status);
+      if (answered.kind !== 'done') return call.end(answerToEtcdError(answered).status);
+      const { revision, lists } = answered;
+      const result = answered.result as KvResult;
+      if (isLargeResult(result, lists)) call.replyLarge(largeKvReply(header, revision, result, lists));
+      else if (!call.isOver) call.reply(writeKvReply(writer, header, revision, result));
     } catch (error) {
       call.fail(error);
     }
@@ -31,7 +34,7 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
       } catch (error) {
         return endWithError(call, error);
       }
-      store.ask(request, (answered) => answer(call, answered));
+      store.ask(request, (answered) => answer(call, answered), new CallReader(call));
     },
   });
   return {

@@ -1,6 +1,8 @@
 /** Implements etcd's Lease service. */
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
+import { isLargeResult } from '../../model/item-list.ts';
+import { largeLeaseReply } from './codec/large-replies.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { askStore } from './store-answers.ts';
@@ -21,16 +23,21 @@ export function leaseService(context: ServiceContext): Service {
       return { header: header.at(revision) };
     }),
 
-    ...unary('/etcdserverpb.Lease/LeaseTimeToLive', async ({ ID, keys }) => {
-      const { revision, result } = await askStore(store, { kind: 'readLease', id: ID, withKeys: keys }, 'lease');
+    ...unary('/etcdserverpb.Lease/LeaseTimeToLive', async ({ ID, keys }, call) => {
+      const request = { kind: 'readLease', id: ID, withKeys: keys } as const;
+      const { revision, result } = await askStore(store, request, 'lease', call);
       const { remainingSeconds, ttlSeconds } = result;
       if (remainingSeconds < 0) return { header: header.at(revision), ID, TTL: -1 };
-      return { header: header.at(revision), ID, TTL: remainingSeconds, grantedTTL: ttlSeconds, keys: result.keys };
+      const response = { header: header.at(revision), ID, TTL: remainingSeconds, grantedTTL: ttlSeconds };
+      if (!isLargeResult(result, undefined)) return { ...response, keys: result.keys };
+      return largeLeaseReply(encodeMessage('etcdserverpb.LeaseTimeToLiveResponse', response), result);
     }),
 
     ...unary('/etcdserverpb.Lease/LeaseLeases', async () => {
       const { revision, result } = await askStore(store, { kind: 'listLeases' }, 'leases');
-      return { header: header.at(revision), leases: result.ids.map((ID) => ({ ID })) };
+      const response = { header: header.at(revision) };
+      if (!isLargeResult(result, undefined)) return { ...response, leases: result.ids.map((ID) => ({ ID })) };
+      return largeLeaseReply(encodeMessage('etcdserverpb.LeaseLeasesResponse', response), result);
     }),
 
     '/etcdserverpb.Lease/LeaseKeepAlive': { kind: 'stream', open: (call) => keepAlive(call, context) },

@@ -2,6 +2,7 @@
 import type { AlarmRequest } from '../../gen/etcd-messages.ts';
 import type { Alarm } from '../../model/alarm.ts';
 import { activeAlarms, includesAlarm } from './alarms.ts';
+import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { databaseSize } from './database-size.ts';
 import { EtcdError } from './etcd-error.ts';
 import { ETCD_VERSION } from './etcd-version.ts';
@@ -14,8 +15,11 @@ import { askStore, FRESH_READ } from './store-answers.ts';
 
 export function maintenanceService(context: ServiceContext): Service {
   const { handle, store, header } = context;
-  const hash = async (revision: number): Promise<{ hash: number; compactRevision: number; at: number }> => {
-    const answer = await askStore(store, { kind: 'hash', revision }, 'hash');
+  const hash = async (
+    revision: number,
+    call: GrpcCall,
+  ): Promise<{ hash: number; compactRevision: number; at: number }> => {
+    const answer = await askStore(store, { kind: 'hash', revision }, 'hash', call);
     return { hash: answer.result.hash, compactRevision: answer.result.compacted, at: answer.revision };
   };
 
@@ -50,12 +54,12 @@ export function maintenanceService(context: ServiceContext): Service {
     // This is a no-op, because the store never needs defragmentation.
     ...unary('/etcdserverpb.Maintenance/Defragment', () => ({ header: header.at(store.revision) })),
 
-    ...unary('/etcdserverpb.Maintenance/Hash', async () => {
-      const { hash: sum, at } = await hash(0);
+    ...unary('/etcdserverpb.Maintenance/Hash', async (_, call) => {
+      const { hash: sum, at } = await hash(0, call);
       return { header: header.at(at), hash: sum };
     }),
-    ...unary('/etcdserverpb.Maintenance/HashKV', async ({ revision }) => {
-      const { at, ...reply } = await hash(revision);
+    ...unary('/etcdserverpb.Maintenance/HashKV', async ({ revision }, call) => {
+      const { at, ...reply } = await hash(revision, call);
       return { header: header.at(at), ...reply };
     }),
 

@@ -5,6 +5,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';
+import { isLargeReply, type LargeReply } from '../../io/grpc/large-reply.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { endWithError } from './etcd-error.ts';
@@ -61,13 +62,15 @@ type Response<Path extends keyof Methods> = MessageInit<Messages[Methods[Path]['
  */
 export function unary<Path extends keyof Methods>(
   path: Path,
-  answer: (request: Request<Path>, call: GrpcCall) => Response<Path> | Promise<Response<Path>>,
+  answer: (request: Request<Path>, call: GrpcCall) => Response<Path> | Promise<Response<Path> | LargeReply>,
 ): Service {
   const { request: requestName, response: responseName } = METHODS[path];
   const handle = async (call: GrpcCall, bytes: Uint8Array): Promise<void> => {
     try {
       const request = decodeMessage(requestName, bytes) as Request<Path>;
-      call.reply(encodeMessage(responseName, (await answer(request, call)) as never));
+      const response = await answer(request, call);
+      if (isLargeReply(response)) call.replyLarge(response);
+      else call.reply(encodeMessage(responseName, response as never));
     } catch (error) {
       endWithError(call, error);
     }

@@ -4,6 +4,7 @@
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
+import type { Reader } from '../../model/item-list.ts';
 import type { Revision } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRefusal, StoreRequest, StoreResult } from '../../model/store-request.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
@@ -102,14 +103,15 @@ interface Done<Kind extends StoreResult['kind']> {
 
 /**
  * Sends a request to the store and waits for its result, for use outside the hot path. `kind` is the expected kind of
- * result. Rejects with an {@link EtcdError}.
+ * result. A large read stops once `caller` is over. Rejects with an {@link EtcdError}.
  */
 export async function askStore<Kind extends StoreResult['kind']>(
   store: StoreAccess,
   request: StoreRequest,
   kind: Kind,
+  caller?: Pick<Reader, 'isOver'>,
 ): Promise<Done<Kind>> {
-  const answer = await new Promise<StoreAnswer>((resolve) => store.ask(request, resolve));
+  const answer = await new Promise<StoreAnswer>((resolve) => store.ask(request, resolve, caller));
   if (answer.kind !== 'done') throw answerToEtcdError(answer);
   const { revision, result } = answer;
   assert(result.kind === kind, 'the result type must match the request type');

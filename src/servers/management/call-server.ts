@@ -8,6 +8,7 @@ import { OPEN_ACCESS } from '../../api/access/access-control.ts';
 import { type CallCount, CallCounts } from './call-counts.ts';
 import { SERVER_OPTIONS } from '../../api/management/grpc-options.ts';
 import { addHealth } from './health.ts';
+import { createLargeResponseInterceptor } from './large-responses.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { LocalMethods } from './local-methods.ts';
 import type { MapHistory } from './map-history.ts';
@@ -45,6 +46,7 @@ export class CallServer implements Disposable {
     const parts = { handle, forwarder, maps, protos, counts, access, logger, store, identity, issuer };
     const context: HandlerContext = { ...parts, history, reload, securing, reportFailure };
     const interceptors = [
+      createLargeResponseInterceptor(reportFailure),
       createAuthInterceptor(access, (call, metadata) => callerOf(call, metadata, identity), reportFailure),
     ];
     const server = new Server({ ...SERVER_OPTIONS, interceptors });

@@ -5,13 +5,18 @@ import { permissionsForKvRequest, permissionsForResult } from '../../api/access/
 import { type KvDone, ReplyGoneError } from '../../api/kv/kv-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Caller } from '../../model/access.ts';
-import { isLargeResult } from '../../model/item-list.ts';
+import { isLargeResult, type ListDelivery } from '../../model/item-list.ts';
 import type { KvRequest } from '../../model/kv.ts';
 import { indexOfSession, markedSession, type SessionOwner, withOwnSession } from './own-sessions.ts';
 import { KV_SERVICE } from '../../api/management/protos.ts';
 import type { HandlerContext } from './rpc.ts';
 
 type Context = Pick<HandlerContext, 'handle' | 'access'> & Partial<Pick<HandlerContext, 'issuer'>>;
+
+type KvOptions = Parameters<NodeHandle['kv']>[1] & {
+  /** If this is set, the caller must release the lists of a large result. */
+  readonly delivery?: ListDelivery | undefined;
+};
 
 /**
  * For each node, the log index of the last session that was opened through it. A non-member has no other way to learn a
@@ -20,21 +25,21 @@ type Context = Pick<HandlerContext, 'handle' | 'access'> & Partial<Pick<HandlerC
 const openedAt: WeakMap<NodeHandle, number> = new WeakMap();
 
 /** Works like the handle's `kv` method, but can also reject with the errors in `access-errors.ts`. */
-export function askKv(
-  context: Context,
-  caller: Caller,
-  request: KvRequest,
-  options: Parameters<NodeHandle['kv']>[1],
-): Promise<KvDone> {
+export function askKv(context: Context, caller: Caller, request: KvRequest, options: KvOptions): Promise<KvDone> {
   const { handle, access } = context;
-  return access.isEnforced ? askChecked(context, caller, request, options) : handle.kv(request, options);
+  return access.isEnforced ? askChecked(context, caller, request, options) : ask(handle, request, options);
+}
+
+function ask(handle: NodeHandle, request: KvRequest, { delivery, ...options }: KvOptions): Promise<KvDone> {
+  if (request.kind !== 'read') return handle.kv(request, options);
+  return handle.ask('kv', { request, leaderWaitMs: options.leaderWaitMs, delivery }, options);
 }
 
 async function askChecked(
   { handle, access, issuer }: Context,
   caller: Caller,
   asked: KvRequest,
-  options: Parameters<NodeHandle['kv']>[1],
+  options: KvOptions,
 ): Promise<KvDone> {
   const owner = (): SessionOwner => {
     const { user, node = 'nobody' } = access.principalOf(caller);
@@ -52,7 +57,7 @@ async function askChecked(
     throw toAccessError(refusal);
   }
   // At this point the caller has been authenticated, even if it used a password.
-  const done = await handle.kv(hasSession ? withOwnSession(asked, owner()) : asked, options);
+  const done = await ask(handle, hasSession ? withOwnSession(asked, owner()) : asked, options);
   // Check again, because a permission may have been revoked before the read started, and this node may have learned
   // about it only now. Also, a request that reuses another request's session and sequence number receives that
   // request's stored reply. A large reply is never stored.
@@ -62,6 +67,7 @@ async function askChecked(
     asked.kind === 'read' || isLargeResult(done.result, undefined) ? needs : permissionsForResult(done.result),
   );
   if (currentRefusal !== undefined && currentRefusal.kind !== 'unready') {
+    done.lists?.release();
     const hasLostPermission = asked.kind === 'mutate' && firstRefusal(access, caller, needs) !== undefined;
     if (!hasLostPermission) throw toAccessError(currentRefusal);
     throw new ReplyGoneError(

@@ -70,6 +70,8 @@ export interface UnaryCall<Request> {
   readonly deadline: Date | number;
   /** A signal that is aborted when the caller disconnects or the method times out. */
   readonly signal: AbortSignal;
+  /** Whether the response is sent over a connection, and so can be one from `large-responses.ts`. */
+  readonly isRemote?: boolean;
 }
 
 export type UnaryHandler<Request, Response> = (
@@ -265,6 +267,7 @@ function toUnaryCall<Request, Response>(
     hops: Number.isSafeInteger(hops) ? hops : 1,
     deadline: call.getDeadline(),
     signal,
+    isRemote: true,
   };
 }
 

@@ -2,6 +2,7 @@
  * Describes a protobuf message that is too large to encode at once. Its long lists are measured first, because gRPC and
  * nested messages start with a length, and are encoded one chunk at a time while the message is being sent.
  */
+import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { Steps } from '../../base/steps.ts';
 import type { ItemList } from '../../model/item-list.ts';
 import { MessageWriter } from './message-writer.ts';
@@ -11,6 +12,9 @@ const CHUNK_ITEMS = 512;
 const CHUNK_BYTES = 128 * 1024;
 /** Measuring does not read the items' bytes, so only their number is limited. */
 const MEASURED_ITEMS = 1_024;
+
+/** Each use is complete before the next one starts, so all messages can share one writer. */
+const WRITER: MessageWriter = new MessageWriter();
 
 /** One or more consecutive fields of a message. A byte array holds complete, encoded fields. */
 export type MessagePart = Uint8Array | ListPart | NestedPart;
@@ -43,7 +47,7 @@ export function* listPart<Item>(field: number, list: ItemList<Item>, codec: Item
     yield;
   }
   function* chunks(): Generator<Uint8Array> {
-    const out = new MessageWriter();
+    const out = WRITER;
     for (let from = 0; from < list.length; ) {
       const items = list.read(from, CHUNK_ITEMS, CHUNK_BYTES);
       from += items.length;
@@ -61,9 +65,15 @@ export function nestedPart(field: number, parts: readonly MessagePart[]): Messag
 
 /** Returns the fields that `write` writes as one part. */
 export function fieldsPart(write: (out: MessageWriter) => void): Uint8Array {
-  const out = new MessageWriter();
+  const out = WRITER;
+  out.begin();
   write(out);
   return out.finish();
+}
+
+/** Returns an integer or boolean field, which is omitted if it is 0. */
+export function numberPart(field: number, value: number): MessagePart {
+  return value === 0 ? EMPTY_BYTES : fieldsPart((out) => out.number(field, value));
 }
 
 export function sizeOfParts(parts: readonly MessagePart[]): number {

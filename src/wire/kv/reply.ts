@@ -6,6 +6,7 @@ import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { KeyValue, KvAnswer, KvRefusal, KvReply, KvResult, KvStateRefusal, Revision } from '../../model/kv.ts';
+import type { LogIndex } from '../../model/ids.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import type { StoreResult } from '../../model/store-request.ts';
 import { readAuthView, readList, writeAuthView } from './auth-view.ts';
@@ -43,6 +44,8 @@ export type StoreOnlyResult = Exclude<StoreResult, KvResult>;
  */
 export type ForwardedResponse =
   | KvAnswer
+  /** The read is large, so the forwarding node must serve it from its own replica once it has applied `index`. */
+  | { readonly kind: 'readLocally'; readonly index: LogIndex }
   | { readonly kind: 'refused'; readonly code: 'OLD_MEMBER'; readonly reason: string }
   | { readonly kind: 'store'; readonly revision: Revision; readonly result: StoreOnlyResult };
 
@@ -93,6 +96,9 @@ export function writeAnswer(out: ByteWriter, answer: ForwardedResponse): void {
     case 'store':
       writeStoreResult(out.u8(4).varint(answer.revision), answer.result);
       return;
+    case 'readLocally':
+      out.u8(5).varint(answer.index);
+      return;
     default:
       unreachable(answer);
   }
@@ -113,6 +119,8 @@ export function readAnswer(reader: ByteReader): ForwardedResponse {
       return { kind: 'unknown', reason: reader.text(REASON_BYTES_MAX) };
     case 4:
       return { kind: 'store', revision: reader.varint(), result: readStoreResult(reader) };
+    case 5:
+      return { kind: 'readLocally', index: reader.varint() as LogIndex };
     default:
       throw new DecodeError(`unknown key-value response type ${kind}`);
   }
@@ -224,11 +232,11 @@ function readStoreResult(reader: ByteReader): StoreOnlyResult {
   }
 }
 
-function leasesFlag(kvs: readonly KeyValue[]): number {
+export function leasesFlag(kvs: readonly KeyValue[]): number {
   return kvs.some(({ lease }) => lease !== undefined) ? WITH_LEASES : 0;
 }
 
-function writeKvs(out: ByteWriter, kvs: readonly KeyValue[]): void {
+export function writeKvs(out: ByteWriter, kvs: readonly KeyValue[]): void {
   const hasLeases = leasesFlag(kvs) > 0;
   out.varint(kvs.length);
   for (const kv of kvs) {
@@ -237,7 +245,7 @@ function writeKvs(out: ByteWriter, kvs: readonly KeyValue[]): void {
   }
 }
 
-function readKvs(reader: ByteReader, hasLeases: boolean): KeyValue[] {
+export function readKvs(reader: ByteReader, hasLeases: boolean): KeyValue[] {
   const count = reader.varint();
   const kvs: KeyValue[] = [];
   for (let i = 0; i < count; i++) {

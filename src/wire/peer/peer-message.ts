@@ -95,19 +95,16 @@ export type PeerMessage =
    */
   | { readonly kind: 'kvRequests'; readonly hops: number; readonly asks: readonly ForwardedRequest[] }
   | { readonly kind: 'kvAnswers'; readonly answers: readonly ForwardedAnswer[] }
-  /**
-   * One part of a large encoded response, whose total size is `size` bytes. An empty part announces that the response
-   * is available.
-   */
+  /** One chunk of a large response (`answer-chunks.ts`), or an announcement without any bytes. */
   | {
       readonly kind: 'kvAnswerPart';
       readonly id: number;
-      readonly offset: number;
-      readonly size: number;
+      readonly index: number;
+      readonly state: (typeof PART_STATES)[number];
       readonly bytes: Uint8Array;
     }
-  /** Requests the part at `offset`. An offset equal to the total size lets the other node discard the response. */
-  | { readonly kind: 'kvAnswerPull'; readonly id: number; readonly offset: number }
+  /** Requests a chunk. Requesting the one after the last lets the other node discard the response. */
+  | { readonly kind: 'kvAnswerPull'; readonly id: number; readonly index: number }
   /**
    * Transfers shards' application state, in pieces, from their current owner to their next owner. `version` identifies
    * the proposal that moves them. The message is resent until a `handOverAck` with the same `seq` arrives.
@@ -130,6 +127,12 @@ export function isKvMessage(message: PeerMessage): message is KvMessage {
   const { kind } = message;
   return kind === 'kvRequests' || kind === 'kvAnswers' || kind === 'kvAnswerPart' || kind === 'kvAnswerPull';
 }
+
+/**
+ * `preparing` announces that a read is still running, and `ready` that its response can be pulled. The other states
+ * indicate whether more chunks follow.
+ */
+const PART_STATES = ['preparing', 'ready', 'more', 'last'] as const;
 
 export interface ForwardedRequest {
   /** A unique ID that the sender chooses and the response echoes. */
@@ -311,10 +314,10 @@ export function writeMessage(out: ByteWriter, message: PeerMessage): void {
       for (const { id, answer } of message.answers) writeAnswer(out.varint(id), answer);
       return;
     case 'kvAnswerPart':
-      out.u8(30).varint(message.id).varint(message.offset).varint(message.size).blob(message.bytes);
+      out.u8(30).varint(message.id).varint(message.index).u8(PART_STATES.indexOf(message.state)).blob(message.bytes);
       return;
     case 'kvAnswerPull':
-      out.u8(31).varint(message.id).varint(message.offset);
+      out.u8(31).varint(message.id).varint(message.index);
       return;
     case 'handOver':
       out.u8(20).varint(message.version).varint(message.seq).varint(message.fromBoot).varint(message.toBoot);
@@ -388,15 +391,21 @@ function readMessage(reader: ByteReader): PeerMessage {
       return {
         kind: 'kvAnswerPart',
         id: reader.varint(),
-        offset: reader.varint(),
-        size: reader.varint(),
+        index: reader.varint(),
+        state: readPartState(reader),
         bytes: reader.blob(),
       };
     case 31:
-      return { kind: 'kvAnswerPull', id: reader.varint(), offset: reader.varint() };
+      return { kind: 'kvAnswerPull', id: reader.varint(), index: reader.varint() };
     default:
       throw new DecodeError(`peer message kind ${kind} is unknown`);
   }
+}
+
+function readPartState(reader: ByteReader): (typeof PART_STATES)[number] {
+  const state = PART_STATES[reader.u8()];
+  if (state === undefined) throw new DecodeError('unknown state in a part of a key-value response');
+  return state;
 }
 
 function readForwardedRequest(reader: ByteReader): ForwardedRequest {

@@ -51,7 +51,12 @@ test('keys are found, counted and listed in order, regardless of their common pr
     for (let i = 0; i < 50; i++) {
       const [from, end] = [randomKey(random), i % 5 === 0 ? undefined : randomKey(random)];
       const expected = sorted.filter((name) => name >= from && (end === undefined || name < end));
-      const found = index.list(bytesOf(from), end === undefined ? undefined : bytesOf(end), 1_000);
+      const found: number[] = [];
+      index.visit(
+        bytesOf(from),
+        end === undefined ? undefined : bytesOf(end),
+        (address) => found.push(address) < 1_000,
+      );
       assert.deepEqual(
         found.map((address) => binaryText(records.keyView(address))),
         expected.slice(0, 1_000),

@@ -11,7 +11,8 @@ import { estimateSize } from '../../../wire/kv/request.ts';
 import type { ForwardedAnswer, ForwardedRequest, PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
-import { FIRST_PULLING_ID, PulledAnswers } from './large-answers.ts';
+import { FIRST_PULLING_ID, FIRST_REPLICA_ID, PulledAnswers } from './large-answers.ts';
+import type { KvReads } from './kv-reads.ts';
 import { Pace } from './pace.ts';
 import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
 
@@ -38,6 +39,7 @@ interface Sent {
 export class KvForwarding {
   readonly #context: ClusterContext;
   readonly #pending: PendingRequests;
+  readonly #reads: KvReads;
   /**
    * The IDs start at a random value, so that a response to an earlier run of this node is not mistaken for a response
    * to this run.
@@ -53,7 +55,8 @@ export class KvForwarding {
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   count = 0;
 
-  constructor(context: ClusterContext, pending: PendingRequests) {
+  constructor(context: ClusterContext, pending: PendingRequests, reads: KvReads) {
+    this.#reads = reads;
     this.#context = context;
     this.#pending = pending;
     this.#pulled = new PulledAnswers(context);
@@ -65,8 +68,9 @@ export class KvForwarding {
   }
 
   forward(request: OpenRequest, to: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const id = this.#nextId ?? FIRST_PULLING_ID + Math.floor(this.#context.random.next() * 2 ** 31) * 2 ** 20;
-    this.#nextId = id + 1;
+    const number = this.#nextId ?? Math.floor(this.#context.random.next() * 2 ** 30) * 2 ** 20;
+    this.#nextId = number + 1;
+    const id = number + (this.#reads.canServeLocally(request) ? FIRST_REPLICA_ID : FIRST_PULLING_ID);
     this.count += 1;
     // Do not wait longer than the caller does.
     const deadline = Math.min(now + RESPONSE_TIMEOUT_MS, Math.max(request.deadline, now + FORMER_LEADER_GRACE_MS));
@@ -99,6 +103,8 @@ export class KvForwarding {
       if (sent === undefined || sent.to !== from) continue;
       this.#sent.delete(id);
       if (answer.kind === 'refused' && answer.code === 'NO_LEADER') this.#pending.retry(sent.request, now);
+      else if (answer.kind === 'readLocally' && id >= FIRST_REPLICA_ID)
+        this.#reads.serveAt(sent.request, answer.index, now);
       else if (sent.request.request.kind === 'item' && answer.kind === 'refused' && answer.reason === OLD_TOO_LARGE)
         this.#pending.answer(sent.request.asker, committedWithoutResult(TOO_LARGE_FOR_OLD_LEADER));
       else this.#pending.answer(sent.request.asker, answer);
@@ -111,9 +117,13 @@ export class KvForwarding {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    const { id, size } = part;
+    const { id, state } = part;
     const sent = this.#sent.get(id);
     if (sent?.to !== from) return this.#pulled.onPart(from, part, now, effects);
+    if (state === 'preparing') {
+      sent.deadline = Math.max(sent.deadline, now + RESPONSE_TIMEOUT_MS);
+      return;
+    }
     this.#sent.delete(id);
     this.#inFlight = Math.max(0, this.#inFlight - 1);
     const { request } = sent;
@@ -123,7 +133,7 @@ export class KvForwarding {
       // The write must have been committed, because refusals are small and are never sent in parts.
       else this.#pending.answer(request.asker, committedWithoutResult('its response was lost between nodes'));
     };
-    this.#pulled.add(from, { id, size, done }, now, effects);
+    this.#pulled.add(from, { id, done }, now, effects);
   }
 
   /** Called when the member is unreachable or has lost its leadership. */

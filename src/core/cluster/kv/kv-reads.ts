@@ -2,24 +2,34 @@
  * Serves linearizable reads on a member of the Raft group. All reads in a turn share one read index (raft.md 7.1), and
  * are served from this node's state once it has applied that index. If lease reads are enabled, a leader serves them
  * immediately while its lease is valid (7.2).
+ *
+ * A non-voter forwards its reads. For a large one, it gets the read index back, and serves the read itself.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId } from '../../../model/ids.ts';
-import type { KvReply } from '../../../model/kv.ts';
-import { isResultLimitText, resultLimitText } from '../../../wire/kv/store-errors.ts';
+import type { Revision } from '../../../model/kv.ts';
+import { validateStoreRequest } from '../../../wire/kv/store-checks.ts';
+import { resultLimitText } from '../../../wire/kv/store-errors.ts';
 import { ResultLimits } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { LeaseClock } from './lease-clock.ts';
+import { FIRST_REPLICA_ID } from './large-answers.ts';
+import { LongReads } from './long-reads.ts';
 import { Pace } from './pace.ts';
-import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
+import { invalid, type KvCaller, type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
+import { hashRead, leaseKeysRead, operationRead } from './read-steps.ts';
 
 /**
  * The fraction of the result limits that one turn may use. Further reads are deferred to the next turn, when the
  * earlier results have been sent.
  */
 const TURN_LOAD_MAX = 1 / 8;
+/** How long a non-voter waits to reach a read index. After that, it requests the whole result from the voter. */
+const CATCH_UP_MS = 1_000;
+
+type KeyRead = Extract<OpenRequest['request'], { kind: 'read' | 'store' }>;
 
 export class KvReads {
   readonly #context: ClusterContext;
@@ -27,6 +37,9 @@ export class KvReads {
   readonly #leases: LeaseClock;
   readonly #pace: Pace = new Pace();
   readonly #limits: ResultLimits;
+  readonly #long: LongReads;
+  /** The large reads that a non-voter serves itself once it has applied their index. */
+  #catchingUp: { readonly open: OpenRequest; readonly index: LogIndex; readonly until: MonotonicMs }[] = [];
   #queued: OpenRequest[] = [];
   /** The reads that are ready to be served, but were deferred to the next turn. */
   #deferred: OpenRequest[] = [];
@@ -43,6 +56,7 @@ export class KvReads {
     this.#context = context;
     this.#pending = pending;
     this.#leases = leases;
+    this.#long = new LongReads(context, pending);
     this.#limits = new ResultLimits(context.config.resultKeysMax);
   }
 
@@ -52,17 +66,53 @@ export class KvReads {
 
   nextDeadline(): MonotonicMs {
     if (this.#deferred.length > 0) return Number.NEGATIVE_INFINITY;
-    return this.#queued.length === 0 ? this.#dueAt : Math.min(this.#dueAt, this.#pace.next(this.#awaitingIndex.size));
+    const dueAt = Math.min(
+      this.#dueAt,
+      this.#long.nextDeadline(),
+      this.#catchingUp[0]?.until ?? Number.POSITIVE_INFINITY,
+    );
+    return this.#queued.length === 0 ? dueAt : Math.min(dueAt, this.#pace.next(this.#awaitingIndex.size));
+  }
+
+  /** Returns whether this node could serve a request that it is about to forward, if it knew the read index. */
+  canServeLocally({ asker, request, isRetried }: OpenRequest): boolean {
+    const { config, ownMember } = this.#context;
+    if ((request.kind !== 'read' && request.kind !== 'store') || asker.kind === 'peer' || isRetried === true)
+      return false;
+    return (
+      config.kind !== 'non-member' &&
+      ownMember.replica.state.creation !== undefined &&
+      !ownMember.replica.state.isLoading
+    );
+  }
+
+  /** Serves a forwarded read from this node's replica once it has applied `index`. */
+  serveAt(open: OpenRequest, index: LogIndex, now: MonotonicMs): void {
+    if (index <= this.#context.ownMember.replica.state.appliedIndex) this.#serve(open, now);
+    else this.#catchingUp.push({ open, index, until: now + CATCH_UP_MS });
+  }
+
+  /** Computes a checksum of this node's keys. The request must be counted in `pending.open`. */
+  hash(asker: KvCaller, revision: Revision, now: MonotonicMs): void {
+    const { kv, isLoading } = this.#context.ownMember.replica.state;
+    if (isLoading) this.#pending.answer(asker, refused('BUSY', 'this node is loading a snapshot'));
+    else this.#long.begin(hashRead(kv, asker, revision), now);
   }
 
   /** Serves the deferred reads at the start of a turn. */
   beginTurn(now: MonotonicMs): void {
     this.#limits.reset();
+    this.#long.beginTurn();
     if (this.#deferred.length > 0) for (const request of this.#deferred.splice(0)) this.#serve(request, now);
   }
 
-  /** Rejects the reads that a leader or quorum did not confirm in time. */
-  tick(now: MonotonicMs): void {
+  /** Continues the long reads, and rejects the reads that a leader or quorum did not confirm in time. */
+  tick(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#long.tick(now, effects);
+    while (this.#catchingUp[0] !== undefined && this.#catchingUp[0].until <= now) {
+      this.#pending.retry(this.#catchingUp[0].open, now);
+      this.#catchingUp.shift();
+    }
     if (now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
     for (const [requestId, requests] of this.#awaitingIndex)
@@ -138,6 +188,11 @@ export class KvReads {
   }
 
   onApplied(index: LogIndex, now: MonotonicMs): void {
+    if (this.#catchingUp.length > 0) {
+      const reached = this.#catchingUp.filter((one) => one.index <= index);
+      this.#catchingUp = this.#catchingUp.filter((one) => one.index > index);
+      for (const { open } of reached) this.#serve(open, now);
+    }
     if (this.#confirmed.length === 0) return;
     const waiting = this.#confirmed;
     this.#confirmed = waiting.filter((one) => one.index > index);
@@ -145,8 +200,10 @@ export class KvReads {
   }
 
   end(reason: string): void {
+    this.#long.end(reason);
     const all = [
       this.#queued,
+      this.#catchingUp.splice(0).map(({ open }) => open),
       this.#deferred.splice(0),
       [...this.#awaitingStore],
       ...this.#awaitingIndex.values(),
@@ -188,24 +245,33 @@ export class KvReads {
     const { asker, request } = open;
     const { kv } = this.#context.ownMember.replica.state;
     const limits = this.#limits;
-    const hasResult = request.kind === 'read' || request.kind === 'store';
-    if (hasResult && limits.load >= TURN_LOAD_MAX) this.#deferred.push(open);
-    else if (request.kind === 'read') this.#answer(open, kv.range(request.query, limits));
-    else if (request.kind === 'store') this.#answer(open, kv.read(request.operation, limits));
+    if (request.kind === 'read' || request.kind === 'store') this.#serveKeys(open, request, now);
     else if (request.kind === 'readLease' && request.withKeys && kv.keyCountOfLease(request.id) > limits.keysMax)
       this.#pending.answer(asker, refused('TOO_LARGE', resultLimitText(`return more than ${limits.keysMax} keys`)));
+    else if (request.kind === 'readLease' && request.withKeys && this.#long.isTurnSpent) this.#deferred.push(open);
     else if (request.kind === 'readAuth')
       this.#pending.answer(asker, {
         kind: 'store',
         revision: kv.revision,
         result: { kind: 'auth', auth: kv.auth },
       });
-    else if (request.kind !== 'item') this.#leases.answer(open, request, now);
+    else if (request.kind !== 'item')
+      this.#leases.answer(open, request, now, (lease) => this.#long.begin(leaseKeysRead(kv, asker, lease), now));
   }
 
-  #answer({ asker }: OpenRequest, reply: KvReply): void {
-    const isTooLarge = reply.kind === 'refused' && isResultLimitText(reply.reason);
-    this.#pending.answer(asker, isTooLarge ? refused('TOO_LARGE', reply.reason) : { kind: 'reply', reply });
+  #serveKeys(open: OpenRequest, request: KeyRead, now: MonotonicMs): void {
+    const { asker } = open;
+    const { kv, appliedIndex } = this.#context.ownMember.replica.state;
+    if (this.#limits.load >= TURN_LOAD_MAX) return void this.#deferred.push(open);
+    const problem = request.kind === 'store' ? validateStoreRequest(request.operation) : undefined;
+    if (problem !== undefined) return this.#pending.answer(asker, invalid(problem));
+    const operation = request.kind === 'store' ? request.operation : ({ kind: 'range', ...request.query } as const);
+    const reply = operation.kind === 'range' ? kv.readKey(operation, this.#limits) : undefined;
+    if (reply !== undefined) return this.#pending.answer(asker, { kind: 'reply', reply });
+    if (this.#long.isTurnSpent) return void this.#deferred.push(open);
+    const hasReplica = asker.kind === 'peer' && asker.id >= FIRST_REPLICA_ID;
+    const instead = hasReplica ? ({ kind: 'readLocally', index: appliedIndex } as const) : undefined;
+    this.#long.begin(operationRead(kv, asker, operation, this.#limits), now, instead);
   }
 }
 

@@ -9,9 +9,10 @@ import { FunkError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
 import type { LogIndex, MemberId, RequestId } from '../../../model/ids.ts';
+import type { Reader } from '../../../model/item-list.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
 import type { KvDeskStats } from '../../../model/node-stats.ts';
-import type { KvReply, KvRequest, Revision } from '../../../model/kv.ts';
+import type { KvReply, KvRequest } from '../../../model/kv.ts';
 import type { StoreRequest } from '../../../model/store-request.ts';
 import type { Entry } from '../../../model/log.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
@@ -19,7 +20,6 @@ import type { WantedResults } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import {
   toForwardedRequest,
   type ForwardedKvRequest,
@@ -35,6 +35,7 @@ import { HISTORY } from './history.ts';
 import { KvForwarding } from './kv-forwarding.ts';
 import { KvProposals } from './kv-proposals.ts';
 import { KvReads } from './kv-reads.ts';
+import { FIRST_PULLING_ID } from './large-answers.ts';
 import { LeaseClock } from './lease-clock.ts';
 import {
   type KvCaller,
@@ -59,6 +60,8 @@ const HOPS_MAX = 2;
 const SESSION_IDLE_MS = 3_600_000;
 const SESSION_SWEEP_MS = 30_000;
 
+const PULLING_READER: Reader = { isOver: false, delivery: 'transferred' };
+
 export class KvService {
   readonly #context: ClusterContext;
   readonly #leaderTimeoutMs: number;
@@ -78,7 +81,7 @@ export class KvService {
     this.#proposals = new KvProposals(context, this.#pending);
     this.#leases = new LeaseClock(context, this.#pending, this.#proposals);
     this.#reads = new KvReads(context, this.#pending, this.#leases);
-    this.#forwarding = new KvForwarding(context, this.#pending);
+    this.#forwarding = new KvForwarding(context, this.#pending, this.#reads);
   }
 
   get stats(): KvDeskStats {
@@ -132,8 +135,8 @@ export class KvService {
   }
 
   onRequests(requests: readonly KvCall[], now: MonotonicMs, effects: ClusterEffect[]): void {
-    for (const { requestId, request, leaderWaitMs = this.#leaderTimeoutMs } of requests) {
-      const asker: KvCaller = { kind: 'local', requestId };
+    for (const { requestId, request, reader, leaderWaitMs = this.#leaderTimeoutMs } of requests) {
+      const asker: KvCaller = { kind: 'local', requestId, reader };
       const read = readRequest(request);
       if (typeof read === 'string') this.#pending.answerUncounted(asker, invalid(read));
       else
@@ -149,16 +152,17 @@ export class KvService {
 
   /** Handles requests from etcd clients. */
   onStoreRequests(requests: readonly StoreCall[], now: MonotonicMs, effects: ClusterEffect[]): void {
-    for (const { requestId, request } of requests) {
+    for (const { requestId, request, reader } of requests) {
       if (request.kind === 'hash') {
-        this.#pending.answerUncounted({ kind: 'store', requestId }, this.#hash(request.revision));
+        this.#pending.open += 1;
+        this.#reads.hash({ kind: 'store', requestId, reader }, request.revision, now);
         continue;
       }
       const read = this.#readStoreRequest(request);
       if (typeof read === 'string') this.#pending.answerUncounted({ kind: 'store', requestId }, invalid(read));
       else
         this.#accept(
-          { kind: 'store', requestId, done: read.done },
+          { kind: 'store', requestId, done: read.done, reader },
           read.request,
           { hops: 0, until: now + this.#leaderTimeoutMs },
           now,
@@ -181,14 +185,6 @@ export class KvService {
     }
   }
 
-  #hash(revision: Revision): ForwardedResponse {
-    const { kv, isLoading } = this.#context.ownMember.replica.state;
-    if (isLoading) return refused('BUSY', 'this node is loading a snapshot');
-    const hash = kv.hash(revision);
-    if (typeof hash === 'string') return invalid(hash);
-    return { kind: 'store', revision: kv.revision, result: { kind: 'hash', hash, compacted: kv.compacted } };
-  }
-
   /** Handles a message from a peer. `role` is the role in the sender's certificate, or undefined without TLS. */
   onPeerMessage(
     { from, role }: { readonly from: MemberId; readonly role: NodeKind | undefined },
@@ -201,7 +197,14 @@ export class KvService {
     if (message.kind === 'kvAnswerPull') return this.#pending.kept.onPull(from, message, now, effects);
     for (const { id, request } of message.asks)
       this.#accept(
-        { kind: 'peer', from, id, write: writeKindOf(request), hidesPasswords: role === 'non-member' },
+        {
+          kind: 'peer',
+          from,
+          id,
+          write: writeKindOf(request),
+          hidesPasswords: role === 'non-member',
+          reader: id >= FIRST_PULLING_ID ? PULLING_READER : undefined,
+        },
         request,
         { hops: message.hops, until: now + FORWARDED_TIMEOUT_MS },
         now,
@@ -237,7 +240,7 @@ export class KvService {
     this.#watchLeader(now);
     this.#forwarding.tick(now, effects);
     this.#pending.kept.tick(now);
-    this.#reads.tick(now);
+    this.#reads.tick(now, effects);
     this.#retryHeld(now, effects);
     this.#sweepSessions(now);
     this.#leases.flush(now);

@@ -1,15 +1,17 @@
 /**
- * Transfers responses between nodes when they are too large for one frame. The node that has the response stores it,
+ * Transfers responses between nodes when they are too large for one frame. The node that has the response keeps it,
  * and announces it by sending an empty part. The node that forwarded the request then pulls the response one part at a
- * time. As a result, a transfer never saturates the link, which also carries Raft traffic, and a lost part is simply
- * pulled again.
+ * time, and each part is encoded only when it is pulled. As a result, a transfer never stalls either node or saturates
+ * the link, which also carries Raft traffic, and a lost part is simply pulled again.
  */
-import { ByteReader, EMPTY_BYTES } from '../../../base/bytes.ts';
+import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import { KV_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import { type ForwardedResponse, readAnswer } from '../../../wire/kv/reply.ts';
+import { ListExpiredError } from '../../../model/item-list.ts';
+import { AnswerAssembler, answerChunks } from '../../../wire/kv/answer-chunks.ts';
+import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -18,7 +20,8 @@ import type { ClusterEffect } from '../messages.ts';
  * Request IDs at or above this value indicate that the sender supports pulling responses. Version 0.2.0 uses lower IDs.
  */
 export const FIRST_PULLING_ID: number = 2 ** 52;
-const PART_BYTES = 512 * 1024;
+/** Request IDs at or above this value also indicate that the sender can serve a large read from its own replica. */
+export const FIRST_REPLICA_ID: number = 2 ** 52 + 2 ** 51;
 /** The maximum number of bytes that a node keeps for other nodes to pull, unless a single response is larger. */
 const KEPT_BYTES_MAX: number = KV_BYTES_MAX;
 /** The maximum size of a response, which cannot be larger than the store including its history. */
@@ -28,15 +31,42 @@ const PULLS_MAX = 4;
 const PULL_AGAIN_MS = 500;
 /** The receiver gives up after this long without progress. The sender waits twice as long. */
 const STALLED_MS = 3_000;
-/** The maximum time that the sender keeps a response, even if the receiver is still pulling other responses. */
+/** The maximum time that the sender keeps an unused response, even if the receiver is still pulling other responses. */
 const KEPT_MS_MAX = 120_000;
 
 type Part = Extract<PeerMessage, { kind: 'kvAnswerPart' }>;
 type Pull = Extract<PeerMessage, { kind: 'kvAnswerPull' }>;
 
+/** A response that is too large to push. */
+export interface LargeAnswer {
+  readonly id: number;
+  readonly answer: ForwardedResponse;
+  /** The memory that the response takes, not counting pinned lists. */
+  readonly bytes: number;
+  release(): void;
+}
+
+interface KeptAnswer extends LargeAnswer {
+  readonly chunks: Iterator<Uint8Array, Uint8Array, undefined>;
+  /** The most recent part, which is sent again if it was lost. */
+  part: Part | undefined;
+  /** The time at which the response was offered or last pulled. */
+  usedAt: MonotonicMs;
+}
+
 interface KeptForPeer {
-  readonly answers: Map<number, { readonly bytes: Uint8Array; readonly keptAt: MonotonicMs }>;
+  readonly answers: Map<number, KeptAnswer>;
   activeAt: MonotonicMs;
+}
+
+/** Notifies the node that forwarded a read that it is still running, so that the node does not time out. */
+export function announcePreparing(
+  { router }: ClusterContext,
+  { from, id }: { readonly from: MemberId; readonly id: number },
+  effects: ClusterEffect[],
+): void {
+  if (id >= FIRST_PULLING_ID)
+    router.send(from, { kind: 'kvAnswerPart', id, index: 0, state: 'preparing', bytes: EMPTY_BYTES }, effects);
 }
 
 /** The sending side, which stores large responses until they are pulled. */
@@ -60,30 +90,33 @@ export class KeptAnswers {
     return (this.#peers.get(peer)?.answers.size ?? 0) > 0;
   }
 
-  /** Stores an encoded response and announces it. Returns false if there is no space for it. */
-  offer(to: MemberId, id: number, bytes: Uint8Array, effects: ClusterEffect[]): boolean {
+  /** Keeps a response and announces it. Returns false if there is no space for it. */
+  offer(to: MemberId, large: LargeAnswer, effects: ClusterEffect[]): boolean {
     const now = this.#now;
-    if (this.#bytes > 0 && this.#bytes + bytes.length > KEPT_BYTES_MAX) return false;
+    const { id, answer, bytes } = large;
+    if (this.#bytes > 0 && this.#bytes + bytes > KEPT_BYTES_MAX) return false;
     const kept = this.#peers.get(to) ?? { answers: new Map(), activeAt: now };
     this.#peers.set(to, kept);
     this.#drop(kept, id);
-    kept.answers.set(id, { bytes, keptAt: now });
+    kept.answers.set(id, { ...large, chunks: answerChunks(answer), part: undefined, usedAt: now });
     kept.activeAt = now;
-    this.#bytes += bytes.length;
+    this.#bytes += bytes;
     this.#sweepAt = Math.min(this.#sweepAt, now + STALLED_MS);
-    const announcement: Part = { kind: 'kvAnswerPart', id, offset: 0, size: bytes.length, bytes: EMPTY_BYTES };
-    this.#context.router.send(to, announcement, effects);
+    this.#context.router.send(to, { kind: 'kvAnswerPart', id, index: 0, state: 'ready', bytes: EMPTY_BYTES }, effects);
     return true;
   }
 
-  onPull(from: MemberId, { id, offset }: Pull, now: MonotonicMs, effects: ClusterEffect[]): void {
+  onPull(from: MemberId, { id, index }: Pull, now: MonotonicMs, effects: ClusterEffect[]): void {
     const kept = this.#peers.get(from);
-    const whole = kept?.answers.get(id)?.bytes;
-    if (kept === undefined || whole === undefined) return;
+    const answer = kept?.answers.get(id);
+    if (kept === undefined || answer === undefined) return;
     kept.activeAt = now;
-    if (offset >= whole.length) return this.#drop(kept, id);
-    const bytes = whole.subarray(offset, offset + PART_BYTES);
-    this.#context.router.send(from, { kind: 'kvAnswerPart', id, offset, size: whole.length, bytes }, effects);
+    answer.usedAt = now;
+    if (index === (answer.part?.index ?? -1) + 1) {
+      answer.part = answer.part?.state === 'last' ? undefined : nextPart(answer, index);
+      if (answer.part === undefined) return this.#drop(kept, id);
+    }
+    if (answer.part?.index === index) this.#context.router.send(from, answer.part, effects);
   }
 
   /** Must be called in each turn, before {@link offer}. */
@@ -92,28 +125,41 @@ export class KeptAnswers {
     if (now < this.#sweepAt) return;
     for (const [peer, kept] of this.#peers) {
       const isAbandoned = now - kept.activeAt >= 2 * STALLED_MS;
-      for (const [id, { keptAt }] of kept.answers) if (isAbandoned || now - keptAt >= KEPT_MS_MAX) this.#drop(kept, id);
+      for (const [id, { usedAt }] of kept.answers) if (isAbandoned || now - usedAt >= KEPT_MS_MAX) this.#drop(kept, id);
       if (kept.answers.size === 0) this.#peers.delete(peer);
     }
     this.#sweepAt = this.#peers.size === 0 ? Number.POSITIVE_INFINITY : now + STALLED_MS;
   }
 
   #drop({ answers }: KeptForPeer, id: number): void {
-    this.#bytes -= answers.get(id)?.bytes.length ?? 0;
+    this.#bytes -= answers.get(id)?.bytes ?? 0;
+    answers.get(id)?.release();
     answers.delete(id);
+  }
+}
+
+/** Encodes the next part. Returns undefined if the store has released the response's lists. */
+function nextPart({ id, chunks }: KeptAnswer, index: number): Part | undefined {
+  try {
+    const { done, value: bytes } = chunks.next();
+    return { kind: 'kvAnswerPart', id, index, state: done === true ? 'last' : 'more', bytes };
+  } catch (error) {
+    if (error instanceof ListExpiredError) return undefined;
+    throw error;
   }
 }
 
 interface Transfer {
   readonly id: number;
-  readonly size: number;
   /** Called once, with undefined if the transfer failed. */
   readonly done: (answer: ForwardedResponse | undefined, now: MonotonicMs) => void;
 }
 
 interface ActiveTransfer extends Transfer {
-  readonly bytes: Uint8Array;
-  received: number;
+  readonly assembler: AnswerAssembler;
+  /** The number of parts and bytes that have arrived. */
+  parts: number;
+  bytes: number;
   pulledAt: MonotonicMs;
   progressAt: MonotonicMs;
 }
@@ -142,27 +188,27 @@ export class PulledAnswers {
 
   /** Starts pulling a response that was announced. */
   add(from: MemberId, transfer: Transfer, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (transfer.size === 0 || transfer.size > ANSWER_BYTES_MAX) return transfer.done(undefined, now);
     const transfers: TransfersFromPeer = this.#peers.get(from) ?? { waiting: [], active: new Map(), progressAt: now };
     this.#peers.set(from, transfers);
     transfers.waiting.push(transfer);
     this.#startNext(from, transfers, now, effects);
   }
 
-  onPart(from: MemberId, { id, offset, bytes }: Part, now: MonotonicMs, effects: ClusterEffect[]): void {
+  onPart(from: MemberId, { id, index, state, bytes }: Part, now: MonotonicMs, effects: ClusterEffect[]): void {
     const transfers = this.#peers.get(from);
     const transfer = transfers?.active.get(id);
-    if (transfers === undefined || transfer?.received !== offset) return;
-    if (bytes.length === 0 || offset + bytes.length > transfer.size) return;
-    transfer.bytes.set(bytes, offset);
-    transfer.received += bytes.length;
+    if (transfers === undefined || transfer?.parts !== index || bytes.length === 0) return;
+    transfer.parts += 1;
+    transfer.bytes += bytes.length;
     transfer.progressAt = now;
     transfers.progressAt = now;
-    // Request the next part. After the last part, this request tells the sender to release its copy.
+    // Request the next part. After the last part, this request tells the sender to release the response.
     this.#pull(from, transfer, now, effects);
-    if (transfer.received < transfer.size) return;
+    const outcome =
+      transfer.bytes > ANSWER_BYTES_MAX ? undefined : assemble(transfer.assembler, bytes, state === 'last');
+    if (outcome === 'incomplete') return;
     transfers.active.delete(id);
-    transfer.done(decodeAnswer(transfer.bytes), now);
+    transfer.done(outcome, now);
     this.#startNext(from, transfers, now, effects);
   }
 
@@ -192,7 +238,14 @@ export class PulledAnswers {
   #startNext(from: MemberId, transfers: TransfersFromPeer, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { waiting, active } = transfers;
     for (const next of waiting.splice(0, PULLS_MAX - active.size)) {
-      const transfer = { ...next, bytes: new Uint8Array(next.size), received: 0, pulledAt: now, progressAt: now };
+      const transfer = {
+        ...next,
+        assembler: new AnswerAssembler(),
+        parts: 0,
+        bytes: 0,
+        pulledAt: now,
+        progressAt: now,
+      };
       active.set(next.id, transfer);
       this.#pull(from, transfer, now, effects);
     }
@@ -201,13 +254,19 @@ export class PulledAnswers {
 
   #pull(from: MemberId, transfer: ActiveTransfer, now: MonotonicMs, effects: ClusterEffect[]): void {
     transfer.pulledAt = now;
-    this.#context.router.send(from, { kind: 'kvAnswerPull', id: transfer.id, offset: transfer.received }, effects);
+    this.#context.router.send(from, { kind: 'kvAnswerPull', id: transfer.id, index: transfer.parts }, effects);
   }
 }
 
-function decodeAnswer(bytes: Uint8Array): ForwardedResponse | undefined {
+/** Adds a chunk to a response. Returns undefined if the data is malformed. */
+function assemble(
+  assembler: AnswerAssembler,
+  chunk: Uint8Array,
+  isLast: boolean,
+): ForwardedResponse | 'incomplete' | undefined {
   try {
-    return readAnswer(new ByteReader(bytes));
+    assembler.add(chunk);
+    return isLast ? assembler.finish() : 'incomplete';
   } catch (error) {
     if (error instanceof DecodeError) return undefined;
     throw error;

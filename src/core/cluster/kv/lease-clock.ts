@@ -53,6 +53,8 @@ const REVOKE_RETRY_MS = 2_000;
 const TTL_ELECTION_TIMEOUTS_MIN = 1.5;
 const TTL_SECONDS_MIN = 2;
 
+export type LeaseResult = Extract<StoreOnlyResult, { kind: 'lease' }>;
+
 interface HeldLease {
   readonly ttlMs: number;
   /** The expiry time on the lease clock, which does not advance while the process is not running. */
@@ -148,12 +150,17 @@ export class LeaseClock {
   }
 
   /** Responds to a request once it is confirmed that no other node was the leader when the request arrived. */
-  answer(open: OpenRequest, leaseRequest: LeaderLeaseRequest, now: MonotonicMs): void {
+  answer(
+    open: OpenRequest,
+    leaseRequest: LeaderLeaseRequest,
+    now: MonotonicMs,
+    answerWithKeys: (lease: LeaseResult) => void,
+  ): void {
     const { raft, state } = this.#context.ownMember.replica;
     if (this.#term === undefined || raft?.term !== this.#term || raft.role !== 'leader')
       return this.#pending.retry(open, now);
     if (leaseRequest.kind === 'listLeases') {
-      this.#answer(open, { kind: 'leases', ids: state.kv.leases().map(({ id }) => id) });
+      this.#answer(open, { kind: 'leases', ids: state.kv.leaseIds() });
       return;
     }
     const { id } = leaseRequest;
@@ -168,8 +175,9 @@ export class LeaseClock {
     const time = this.#time(now);
     if (leaseRequest.kind === 'readLease') {
       const remainingSeconds = Math.min(ttlSeconds, Math.max(0, Math.floor((lease.endsAt - time) / 1_000)));
-      const keys = leaseRequest.withKeys ? (state.kv.keysOfLease(id) ?? []) : [];
-      this.#answer(open, { kind: 'lease', id, ttlSeconds, remainingSeconds, keys });
+      const result: LeaseResult = { kind: 'lease', id, ttlSeconds, remainingSeconds, keys: [] };
+      if (leaseRequest.withKeys) answerWithKeys(result);
+      else this.#answer(open, result);
       return;
     }
     // The lease's revocation is already in the log, so the result is known only once that entry is applied.

@@ -4,6 +4,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
 import type { KvAnswer, KvRefusal } from '../../../model/kv.ts';
 import type { StoreAnswer, StoreResult } from '../../../model/store-request.ts';
+import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/item-list.ts';
 import type { ForwardedAnswer } from '../../../wire/peer/peer-message.ts';
 import { type ForwardedResponse, type StoreOnlyResult, writeAnswer } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
@@ -24,6 +25,9 @@ export const OLD_TOO_LARGE = 'the answer is too large to be sent between nodes: 
  */
 const PUSHED_BYTES_MAX: number = 1024 * 1024;
 const SMALL_ANSWER_BYTES = 1_024;
+const SMALLEST_ANSWER_BYTES = 64;
+/** `sizeOfResult` exceeds the encoded size by at most this factor, except for keys and values of a few bytes. */
+const ESTIMATE_FACTOR_MAX = 4;
 /** A frame is sent when it reaches this size. */
 const FRAME_BYTES = 256 * 1024;
 /** The interval at which requests that are waiting for a leader are retried. */
@@ -31,13 +35,17 @@ const RETRY_INTERVAL_MS = 20;
 
 export const NODE_REMOVED = 'this node was removed from the cluster and no longer serves keys: use another node';
 
+const MISMATCH = { kind: 'unknown', reason: 'the response does not match the request' } as const;
+
 export type WriteKind = 'kv' | 'etcd';
 
 interface PeerAnswer extends ForwardedAnswer {
   readonly write: WriteKind | undefined;
 }
 
-export type KvCaller =
+export type KvCaller = Caller & { readonly reader?: Reader | undefined };
+
+type Caller =
   | { readonly kind: 'local'; readonly requestId: RequestId }
   /** An etcd client. If `done` is set, it is returned instead of the store's reply when the request succeeds. */
   | { readonly kind: 'store'; readonly requestId: RequestId; readonly done?: StoreResult | undefined }
@@ -167,14 +175,14 @@ export class PendingRequests {
     let frameBytes = 0;
     let pushedBytes = this.kept.hasAnyFor(to) ? PUSHED_BYTES_MAX : 0;
     for (const { id, answer, write } of all) {
-      const encoded = encodeIfLarge(answer);
       const canPull = id >= FIRST_PULLING_ID;
       const bytesMax = canPull ? Math.max(SMALL_ANSWER_BYTES, PUSHED_BYTES_MAX - pushedBytes) : OLD_ANSWER_BYTES_MAX;
-      const isPushed = encoded === undefined || encoded.length <= bytesMax;
-      if (!isPushed && canPull && this.kept.offer(to, id, encoded, effects)) continue;
+      const encodedSize = sizeToPush(answer, bytesMax);
+      const isPushed = encodedSize <= bytesMax;
+      if (!isPushed && canPull && this.#offer(to, { id, answer }, effects)) continue;
       if (canPull) answers.push({ id, answer: isPushed ? answer : whenOutOfSpace(write) });
       else answers.push({ id, answer: forOldNode(isPushed ? answer : whenTooLargeForOldNode(write), write) });
-      const size = (isPushed ? encoded?.length : undefined) ?? 64;
+      const size = isPushed ? encodedSize : SMALLEST_ANSWER_BYTES;
       pushedBytes += size;
       frameBytes += size;
       if (frameBytes < FRAME_BYTES) continue;
@@ -184,6 +192,19 @@ export class PendingRequests {
     }
     if (answers.length > 0) this.#context.router.send(to, { kind: 'kvAnswers', answers }, effects);
   }
+
+  #offer(to: MemberId, { id, answer }: ForwardedAnswer, effects: ClusterEffect[]): boolean {
+    const result = resultIn(answer);
+    const release = (): void => listsOf(answer)?.release();
+    if (this.kept.offer(to, { id, answer, bytes: result === undefined ? 0 : sizeOfResult(result), release }, effects))
+      return true;
+    release();
+    return false;
+  }
+}
+
+export function listsOf(answer: ForwardedResponse): PinnedLists | undefined {
+  return answer.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.lists : undefined;
 }
 
 function whenOutOfSpace(write: WriteKind | undefined): KvAnswer {
@@ -224,12 +245,12 @@ function forOldNode(answer: ForwardedResponse, write: WriteKind | undefined): Fo
 
 function toKvAnswer(answer: ForwardedResponse): KvAnswer {
   const isForStore = answer.kind === 'store' || (answer.kind === 'refused' && answer.code === 'OLD_MEMBER');
-  return isForStore ? { kind: 'unknown', reason: 'the response does not match the request' } : (answer as KvAnswer);
+  return isForStore || answer.kind === 'readLocally' ? MISMATCH : (answer as KvAnswer);
 }
 
 function toStoreAnswer(answer: ForwardedResponse, done: StoreResult | undefined): StoreAnswer {
   if (answer.kind === 'store') return { kind: 'done', revision: answer.revision, result: answer.result };
-  if (answer.kind !== 'reply') return answer;
+  if (answer.kind !== 'reply') return answer.kind === 'readLocally' ? MISMATCH : answer;
   const { reply } = answer;
   if (reply.kind === 'done')
     return done === undefined ? reply : { kind: 'done', revision: reply.revision, result: done };
@@ -243,16 +264,21 @@ function withStoreResult(answer: ForwardedResponse, result: StoreOnlyResult): Fo
   return isDone ? { kind: 'store', revision: answer.reply.revision, result } : answer;
 }
 
+function resultIn(answer: ForwardedResponse): StoreResult | undefined {
+  if (answer.kind === 'store') return answer.result;
+  return answer.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.result : undefined;
+}
+
 /**
- * Encodes a response that may be large. Returns undefined for responses that are known to be small, which avoids
- * encoding most responses twice.
+ * Returns the encoded size of a response, or Infinity if it clearly exceeds `bytesMax`. The most common responses are
+ * known to be small, which avoids encoding them twice.
  */
-function encodeIfLarge(answer: ForwardedResponse): Uint8Array | undefined {
-  if (answer.kind === 'refused' || answer.kind === 'unknown') return undefined;
-  const result =
-    answer.kind === 'store' ? answer.result : answer.reply.kind === 'done' ? answer.reply.result : undefined;
-  if (result === undefined || (result.kind === 'put' && result.prev === undefined)) return undefined;
+function sizeToPush(answer: ForwardedResponse, bytesMax: number): number {
+  const result = resultIn(answer);
+  if (result === undefined || (result.kind === 'put' && result.prev === undefined)) return SMALLEST_ANSWER_BYTES;
+  const estimateMax = ESTIMATE_FACTOR_MAX * bytesMax;
+  if (listsOf(answer) !== undefined || sizeOfResult(result, estimateMax) > estimateMax) return Number.POSITIVE_INFINITY;
   const out = new ByteWriter(1_024);
   writeAnswer(out, answer);
-  return out.take();
+  return out.size;
 }

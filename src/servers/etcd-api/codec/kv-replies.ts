@@ -77,7 +77,7 @@ function writeOutcome(out: MessageWriter, { results, succeeded }: Transaction, r
 }
 
 /** Returns the ResponseOp field number for a result. */
-function fieldOf({ kind }: KvResult): number {
+export function fieldOf({ kind }: KvResult): number {
   if (kind === 'range') return 1;
   if (kind === 'put') return 2;
   return kind === 'delete' ? 3 : 4;
@@ -87,7 +87,7 @@ function fieldOf({ kind }: KvResult): number {
  * Returns the revision that etcd reports for each result, which is the store's revision at that point in the
  * transaction, or 0 for a nested transaction.
  */
-function revisionsInside(transaction: Transaction, after: Revision): Revision[] {
+export function revisionsInside(transaction: Transaction, after: Revision): Revision[] {
   const revisions: Revision[] = [];
   const written: boolean[] = [];
   let hasWritten = false;

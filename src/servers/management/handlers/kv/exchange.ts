@@ -2,6 +2,7 @@
  * Implements funk.v1 Exchange, which carries many requests on one stream. Requests and responses are batched, because
  * each message has a high fixed cost. If a client does not read its responses, the server stops reading its requests.
  */
+import { setMaxListeners } from 'node:events';
 import { type handleBidiStreamingCall, type ServerDuplexStream, status } from '@grpc/grpc-js';
 import type { KvAsk__Output } from '../../../../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest__Output } from '../../../../gen/funk/v1/KvExchangeRequest.ts';
@@ -12,12 +13,15 @@ import type { Caller } from '../../../../model/access.ts';
 import { errorAnswer, toKvResponseMessage } from '../../../../api/management/kv-replies.ts';
 import { fromKvRequestMessage } from '../../../../api/management/kv-requests.ts';
 import type { StreamRegistry } from '../../stream-registry.ts';
+import type { LargeReply } from '../../../../io/grpc/large-reply.ts';
+import { isLargeResult } from '../../../../model/item-list.ts';
+import { largeResponse } from '../../large-responses.ts';
 import { askKv } from '../../guarded-kv.ts';
 import { whileAllowed } from '../../method-permissions.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../../../api/management/status.ts';
 import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../../rpc.ts';
 import { contained } from '../../../../model/contained-failures.ts';
-import { InvalidRequestError } from '../../../../api/management/errors.ts';
+import { CallerGoneError, InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { KvOperationResult } from '../../../../gen/funk/v1/KvOperationResult.ts';
 import { REQUEST_BYTES_MAX } from '../../../../api/management/grpc-options.ts';
 
@@ -62,6 +66,10 @@ class Exchange {
   readonly #leave: () => void;
   #forget: () => void = () => undefined;
   #answers: KvTold[] = [];
+  /** The large responses that are waiting to be sent. They must be released if the stream is canceled first. */
+  readonly #large: Set<LargeReply> = new Set();
+  /** Stops the reads that are in progress when the stream is canceled. */
+  readonly #aborter: AbortController = new AbortController();
   #open = 0;
   #isOver = false;
   /** Whether the client has finished sending requests. */
@@ -75,6 +83,7 @@ class Exchange {
     this.#call = call;
     this.#caller = context.access.forStream(callerOf(call, call.metadata, context.identity));
     this.#leave = leave;
+    setMaxListeners(0, this.#aborter.signal);
     const fail = (): unknown => call.emit('error', INTERNAL_ERROR);
     this.#flushSafely = contained(context.reportFailure, METHOD, () => this.#flush(), fail);
   }
@@ -93,7 +102,7 @@ class Exchange {
       this.#isHalfClosed = true;
       this.#endWhenAnswered();
     });
-    call.on('cancelled', () => this.#finish('CANCELLED'));
+    call.on('cancelled', () => this.#cancel());
     call.on('error', () => this.#finish('CANCELLED'));
   }
 
@@ -107,8 +116,16 @@ class Exchange {
     try {
       const request = fromKvRequestMessage(ask);
       const options = ask.leaderWaitMs === 0 ? {} : { leaderWaitMs: ask.leaderWaitMs };
-      askKv(this.#context, this.#caller, request, options)
-        .then((done) => this.#answer({ ...toKvResponseMessage(request, done), id: ask.id }))
+      const isRange = request.kind === 'read' && request.query.rangeEnd.length > 0;
+      askKv(this.#context, this.#caller, request, {
+        ...options,
+        delivery: 'streamed',
+        ...(isRange && { signal: this.#aborter.signal }),
+      })
+        .then((done) => {
+          if (isLargeResult(done.result, done.lists)) this.#answerLarge(largeResponse(done, ask.id));
+          else this.#answer({ ...toKvResponseMessage(request, done), id: ask.id });
+        })
         .catch((error: unknown) => this.#refuse(ask.id, error));
     } catch (error) {
       this.#refuse(ask.id, error);
@@ -125,6 +142,20 @@ class Exchange {
     if (this.#isOver) return;
     this.#answers.push(answer);
     if (this.#answers.length === 1) queueMicrotask(this.#flushSafely);
+  }
+
+  #answerLarge(response: LargeReply): void {
+    this.#open -= 1;
+    if (this.#isOver) return response.release();
+    this.#large.add(response);
+    if (!this.#call.write(response as KvExchangeResponse, () => this.#large.delete(response))) this.#call.pause();
+    this.#endWhenAnswered();
+  }
+
+  #cancel(): void {
+    this.#finish('CANCELLED');
+    this.#aborter.abort(new CallerGoneError('the caller cancelled the request'));
+    for (const response of this.#large) response.release();
   }
 
   #flush(): void {

@@ -1,0 +1,50 @@
+/** Converts read requests to the steps that produce their responses. */
+import type { Steps } from '../../../base/steps.ts';
+import { SMALL_RESULT_BYTES } from '../../../model/item-list.ts';
+import type { KvReply, Revision, StoreOperation } from '../../../model/kv.ts';
+import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
+import { isResultLimitText } from '../../../wire/kv/store-errors.ts';
+import type { Kv, ResultLimits } from '../../kv/kv.ts';
+import type { LeaseResult } from './lease-clock.ts';
+import type { LongRead } from './long-reads.ts';
+import { invalid, type KvCaller, refused } from './pending-requests.ts';
+
+/** A result up to this size is sent to another node in one message. */
+const FORWARDED_RESULT_BYTES: number = 512 * 1024;
+
+/** Reads a range or a read-only transaction, which must be valid. */
+export function operationRead(kv: Kv, asker: KvCaller, operation: StoreOperation, limits: ResultLimits): LongRead {
+  const delivery = asker.reader?.delivery;
+  const listedFrom = asker.kind === 'peer' ? FORWARDED_RESULT_BYTES : SMALL_RESULT_BYTES;
+  const budget = limits.budgetFor(operation.kind, kv.stats.bytes, delivery === 'streamed');
+  const read = kv.beginRead();
+  function* steps(): Steps<ForwardedResponse> {
+    const copiedBytesMax = delivery === undefined ? Number.POSITIVE_INFINITY : listedFrom;
+    return toResponse(yield* read.perform(operation, budget, copiedBytesMax));
+  }
+  return { asker, read, steps: steps() };
+}
+
+export function hashRead(kv: Kv, asker: KvCaller, revision: Revision): LongRead {
+  const read = kv.beginRead();
+  function* steps(): Steps<ForwardedResponse> {
+    const hash = yield* read.hash(revision);
+    if (typeof hash === 'string') return invalid(hash);
+    return { kind: 'store', revision: read.revision, result: { kind: 'hash', hash, compacted: read.compacted } };
+  }
+  return { asker, read, steps: steps() };
+}
+
+/** Adds the attached keys to a lease's time to live. */
+export function leaseKeysRead(kv: Kv, asker: KvCaller, lease: LeaseResult): LongRead {
+  const read = kv.beginRead();
+  function* steps(): Steps<ForwardedResponse> {
+    return { kind: 'store', revision: read.revision, result: { ...lease, keys: yield* read.leaseKeys(lease.id) } };
+  }
+  return { asker, read, steps: steps() };
+}
+
+function toResponse(reply: KvReply): ForwardedResponse {
+  const isTooLarge = reply.kind === 'refused' && isResultLimitText(reply.reason);
+  return isTooLarge ? refused('TOO_LARGE', reply.reason) : { kind: 'reply', reply };
+}
