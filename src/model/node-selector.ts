@@ -34,16 +34,17 @@ export function selectorText(id: NodeId): string | undefined {
   return FORM.test(text) ? text : undefined;
 }
 
-/** Returns true if a rule for `id` applies to this node as a shard's owner or standby. */
-export function ruleAppliesTo(
-  id: NodeId,
-  { node, tags }: { readonly node: NodeId; readonly tags: ReadonlyMap<string, string> | undefined },
-  as: 'owner' | 'standby',
-): boolean {
+export interface SelectableNode {
+  readonly node: NodeId;
+  readonly tags?: ReadonlyMap<string, string> | undefined;
+}
+
+/** Returns a function that reports whether a rule for `id` applies to a node as a shard's owner or standby. */
+export function compileSelector(id: NodeId, as: 'owner' | 'standby'): (node: SelectableNode) => boolean {
   const selector = parseSelector(id);
-  if (selector === undefined) return id === node;
-  if (selector.isForStandbys && as === 'owner') return false;
-  return ((tags?.get(selector.tag) ?? '') === selector.value) === selector.isEqual;
+  if (selector === undefined) return ({ node }) => id === node;
+  if (selector.isForStandbys && as === 'owner') return () => false;
+  return ({ tags }) => ((tags?.get(selector.tag) ?? '') === selector.value) === selector.isEqual;
 }
 
 function parseSelector(id: NodeId): Selector | undefined {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Boot, NodeId } from '../../src/model/ids.ts';
-import { ruleAppliesTo, selectorId, selectorText } from '../../src/model/node-selector.ts';
+import { compileSelector, selectorId, selectorText } from '../../src/model/node-selector.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../src/model/shard-settings.ts';
 import { planShards } from '../../src/core/sharding/planner.ts';
 
@@ -15,7 +15,7 @@ it('a selector has the form of a node ID, and round-trips', () => {
   for (const none of ['n1', '', '=x', `t=${'x'.repeat(43)}`]) assert.equal(selectorId(none), undefined, none);
   assert.equal(selectorText('_tag.n1' as NodeId), undefined);
   const n1 = { node: 'n1' as NodeId, tags: new Map([['disk', 'ssd']]) };
-  const means = (text: string): boolean => ruleAppliesTo(selectorId(text) ?? (text as NodeId), n1, 'owner');
+  const means = (text: string): boolean => compileSelector(selectorId(text) ?? (text as NodeId), 'owner')(n1);
   assert.deepEqual(['disk=ssd', 'disk!=ssd', 'zone=', 'n1', 'n2', 'standby:disk=ssd'].map(means), [
     true,
     false,

@@ -103,6 +103,7 @@ export class Cluster {
     replica.tick(now, effects);
     kv.flushAnswers(effects);
     watches.tick(now, effects);
+    this.#context.requests.planReports.tick(now, effects);
     if (!this.#isSteady(now) || now >= shardingDriver.nextDeadline()) shardingDriver.tick(now, effects);
     if (this.#isSteady(now)) shardingDriver.refresh(now, effects);
     // The node may have gained or lost its lease during the refresh.
@@ -123,6 +124,7 @@ export class Cluster {
       watches.nextDeadline(),
       replica.nextDeadline(),
       shardingDriver.nextDeadline(),
+      this.#context.requests.planReports.nextDeadline(),
       livenessWatch.liveness.nextDeadline(),
       gossip.nextDeadline(),
       this.#componentsDueAt,

@@ -22,6 +22,7 @@ import { toFailedOutcome, refusal, reply } from './effects.ts';
 import { yieldedMessage } from './identity/conflict-advice.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from './messages.ts';
 import type { StateCopy } from './replica/snapshots.ts';
+import { PlanReports } from './shards/plan-reports.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
 const LOADING = 'this node is loading a snapshot: try again, or use another node';
@@ -64,6 +65,7 @@ type LeaderRequest =
 
 export class Requests {
   readonly #context: ClusterContext;
+  readonly planReports: PlanReports = new PlanReports();
   /** The leadership transfers in progress. */
   readonly #transfers: Set<RequestId> = new Set();
   /** The changes to shard settings that are in progress, each with its log index once it is committed. */
@@ -173,7 +175,7 @@ export class Requests {
       const { leader } = replica.knownLeader(self, now);
       done(refusal('NOT_LEADER', 'this node is not the leader', leader), now, effects);
     } else if (request.kind === 'planShards') {
-      done(this.#whatIf(request.question, now), now, effects);
+      this.#whatIf(requestId, request.question, now, effects);
     } else if (request.kind !== 'stepDown' && replica.isShortOfDiskSpace) {
       const reason = "the leader's disk is full: free disk space, or transfer leadership to another node";
       done(refusal('STORAGE_FULL', reason), now, effects);
@@ -199,10 +201,10 @@ export class Requests {
     replica.step({ kind: 'transferLeader', requestId, ...choice }, now, effects);
   }
 
-  #whatIf(question: ShardWhatIf, now: MonotonicMs): ClusterOutcome {
-    const report = this.#context.ownMember.shardingDriver.sharding.whatIf(question, now);
-    if (report === undefined) return refusal('REFUSED', NOT_READY);
-    return 'problem' in report ? refusal('REFUSED', report.problem) : { kind: 'shardPlan', report };
+  #whatIf(requestId: RequestId, question: ShardWhatIf, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const steps = this.#context.ownMember.shardingDriver.sharding.whatIf(question, now);
+    if (steps === undefined) reply(requestId, refusal('REFUSED', NOT_READY), effects);
+    else this.planReports.add(requestId, steps, now, effects);
   }
 
   #configure(requestId: RequestId, change: ShardSettingsChange, now: MonotonicMs, effects: ClusterEffect[]): void {

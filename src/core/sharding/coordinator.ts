@@ -9,24 +9,27 @@
  * 3. Append the commit. `#inFlight` is set until it is applied.
  *
  * A new proposal replaces the pending one if a loser's acknowledgement is overdue (O-20), or if an earlier leader's
- * proposal is no longer suitable (O-21).
+ * proposal is no longer suitable (O-21). If only slow releases hold up the pending map, the other moves are committed
+ * first, and the rest is proposed again (O-31). A large plan is computed in slices, over several steps.
  */
 import { assert } from '../../base/assert.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
 import type { ShardingStats } from '../../model/node-stats.ts';
-import { type Owner, sharedShards, slotCount } from '../../model/shard-map.ts';
+import type { Owner } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
 import type { ShardingConfig } from './config.ts';
-import { countLoads, type Plan, type PlanRequest, planShards } from './planner.ts';
+import { countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
 import { type Arrivals, arrivalsAmong, rollingUpdate } from './deployments.ts';
 import type { OwnerStatus, Grants, Candidates } from './grants.ts';
 import { ApplicationHealth } from './failing-applications.ts';
-import { type MapState, indexOfOwner } from './map-state.ts';
+import { findLosers, Losers, type ReleaseState } from './losers.ts';
+import type { MapState } from './map-state.ts';
 import type { ShardCommand, ShardingEffect, WrittenShardCommand } from './messages.ts';
 import { explainPlan } from './plan-report.ts';
 import { type Numbering, numberingAfter } from './resizing.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
+import { runSlice, SLICE_PAUSE_MS, type Sliced } from './slices.ts';
 import type { NodeTraits } from './targets.ts';
 import { changedSettings, type SettingsProblem } from './settings-change.ts';
 
@@ -44,10 +47,24 @@ export interface Leadership {
 
 type PlannedMap = Numbering & Plan;
 
+/** The result of planning. `isPartial` is true if the map leaves out moves that must wait for a slow release. */
+type NextMap = { readonly map: PlannedMap; readonly isPartial: boolean } | undefined;
+
+/** A plan that has been started, and has not been proposed or dropped yet. */
+interface Planning {
+  readonly steps: Sliced<NextMap>;
+  readonly statuses: readonly OwnerStatus[];
+  readonly startedAt: number;
+  readonly isUrgent: boolean;
+  resumeAt: number;
+  done: { readonly result: NextMap } | undefined;
+}
+
 /** The leader's own process, in its role as a shard owner. */
 export interface LocalOwner {
   readonly pair: OwnerPair;
   releasedVersion(): LogIndex;
+  isReleasing(): boolean;
 }
 
 export class Coordinator {
@@ -69,7 +86,18 @@ export class Coordinator {
   /** The start of the acknowledgement timeout for the pending map (O-20). */
   #acksFrom = NEVER;
   #isInherited = true;
-  #losers: readonly Owner[] = [];
+  #losers: Losers | undefined;
+  /** The number of slow losers when a plan was last considered because of them. */
+  #slowCount = 0;
+  /** Whether the last proposal left out moves, which must be proposed as soon as it is committed (O-31). */
+  #isRestDue = false;
+  #planning: Planning | undefined;
+  /** The time at which a deferred plan is due. */
+  #deferredUntil = NEVER;
+  /** Whether a plan is deferred until the whole log has been applied. */
+  #awaitsSettled = false;
+  /** The time before which the token bucket is empty. */
+  #tokenAt: number = Number.NEGATIVE_INFINITY;
   #loads: { readonly version: LogIndex; readonly counts: Uint32Array } | undefined;
   /**
    * Whether an acknowledgement is overdue, in which case the pending map must be replaced, even by an identical plan.
@@ -136,6 +164,7 @@ export class Coordinator {
 
   onSettled(settled: boolean): void {
     this.#isSettled = settled;
+    if (settled && this.#awaitsSettled) this.#grants.noteChange();
   }
 
   onAwaited(nodes: readonly NodeId[]): void {
@@ -155,7 +184,7 @@ export class Coordinator {
   }
 
   /** Returns the plan for a hypothetical change, or an error if no plan can be computed. It has no side effects. */
-  whatIf({ without, joined, change }: ShardWhatIf, now: number): ShardPlanReport | SettingsProblem {
+  *whatIf({ without, joined, change }: ShardWhatIf, now: number): Sliced<ShardPlanReport | SettingsProblem> {
     const candidates = this.#candidates;
     if (candidates === undefined) return { problem: 'the leader has not computed a plan yet: try again in a second' };
     const { active, settings } = this.#maps;
@@ -172,7 +201,7 @@ export class Coordinator {
     const request = this.#planRequest({ ...candidates, settings: changed, now });
     const isLeft = (owner: number): boolean => !gone.has(owners[owner]?.node ?? ('' as NodeId));
     const newcomers = joined.filter((node) => !known.has(node)).map((node) => ({ node, boot: 0 as Boot }));
-    const report = explainPlan({
+    const report = yield* explainPlan({
       active,
       request: {
         ...request,
@@ -192,6 +221,8 @@ export class Coordinator {
     const appendedAt = this.#inFlight?.kind === command.kind ? this.#inFlight.at : undefined;
     this.#inFlight = undefined;
     this.#isStable = false;
+    if (this.#planning !== undefined) this.#grants.noteChange();
+    this.#planning = undefined;
     if (command.kind === 'shardPropose') {
       this.#isInherited = command.term !== this.#leadership.term;
       this.#acksFrom = this.#isInherited ? this.#readyAt : (appendedAt ?? now);
@@ -207,9 +238,14 @@ export class Coordinator {
     this.#retryAppendIfDue(now);
     if (this.#inFlight !== undefined) return;
     if (this.#maps.pending !== undefined && this.#commitOrLeaveOut(now, effects)) return;
-    const changed = this.#grants.takeChange();
+    if (this.#planning !== undefined) this.#continuePlan(this.#planning, now, effects);
+    if (this.#planning === undefined && this.#inFlight === undefined) this.#planIfChanged(now, effects);
+  }
+
+  #planIfChanged(now: number, effects: ShardingEffect[]): void {
+    const changed = this.#grants.takeChange() || now >= this.#deferredUntil;
     if (!changed && !this.#mustReplace && now < this.#candidatesChangeAt) {
-      this.#wake(this.#candidatesChangeAt);
+      this.#wake(Math.min(this.#candidatesChangeAt, this.#deferredUntil));
       return;
     }
     const owners = this.#maps.active?.owners ?? [];
@@ -219,15 +255,18 @@ export class Coordinator {
     if (this.#applications.spared !== spared)
       effects.push({ kind: 'notify', event: { kind: 'applicationsSpared', spared: this.#applications.spared } });
     // Most of these deadlines pass without any change, because the holders have renewed in the meantime.
-    const isUnchanged = !changed && this.#isStable && isSameCandidates(candidates, this.#candidates);
+    const isUnchanged =
+      !changed && !this.#mustReplace && this.#isStable && isSameCandidates(candidates, this.#candidates);
     const updateIdleAt = this.#rollingUpdateIdleAt(candidates, now);
     this.#candidates = candidates;
     this.#candidatesChangeAt = Math.min(candidates.nextChangeAt, updateIdleAt);
     this.#wake(this.#candidatesChangeAt);
     if (isUnchanged && updateIdleAt === NEVER) return;
-    this.#isPlanDone = this.#plan(candidates, now, effects);
-    if (!this.#isPlanDone) this.#grants.noteChange();
-    this.#isStable = updateIdleAt === NEVER && this.#inFlight === undefined && this.#maps.pending === undefined;
+    this.#deferredUntil = NEVER;
+    this.#awaitsSettled = false;
+    this.#isPlanDone = false;
+    this.#isStable = updateIdleAt === NEVER && (this.#maps.pending === undefined || this.#slowCount > 0);
+    this.#plan(candidates, now, effects);
   }
 
   /**
@@ -253,10 +292,7 @@ export class Coordinator {
 
   /** Returns true if every loser in the pending map has released its shards or is gone (O-17, SO-5). */
   mayCommit(now: number): boolean {
-    const pending = this.#maps.pending;
-    return (
-      pending !== undefined && this.#losers.every((loser) => this.#hasReleasedOrIsGone(loser, pending.version, now))
-    );
+    return this.#losers?.progress(now).state === 'released';
   }
 
   /**
@@ -276,31 +312,47 @@ export class Coordinator {
   /** Returns true if there is nothing left to do but wait. */
   #commitOrLeaveOut(now: number, effects: ShardingEffect[]): boolean {
     const pending = this.#maps.pending;
-    if (pending === undefined) return false;
-    if (!this.#mustReplace && this.mayCommit(now)) {
+    const losers = this.#losers;
+    if (pending === undefined || losers === undefined || this.#mustReplace) return false;
+    const { state, slowCount, changeAt } = losers.progress(now);
+    if (state === 'released') {
       if (this.#isSettled) this.#commit(pending.version, now, effects);
       return true;
     }
+    this.#wake(changeAt);
+    if (state === 'slow') {
+      if (slowCount !== this.#slowCount) this.#grants.noteChange();
+      this.#slowCount = slowCount;
+      return false;
+    }
     const overdueAt = this.#acksFrom + this.#config.ackTimeoutMs;
-    if (!this.#mustReplace && now >= overdueAt) {
-      for (const loser of this.#losers) {
-        if (this.#hasReleasedOrIsGone(loser, pending.version, now)) continue;
+    if (now >= overdueAt) {
+      for (const loser of losers.list('waiting', now)) {
         this.#grants.leaveOut(loser, now);
         this.#stats.acknowledgementsOverdue += 1;
       }
       this.#mustReplace = true;
+      this.#planning = undefined;
+      return false;
     }
-    if (this.#mustReplace) return false;
     this.#wake(overdueAt);
-    for (const loser of this.#losers) this.#wake(this.#grants.goneAfter(loser, now));
     // Only an earlier leader's proposal may be replaced while it is waiting for acknowledgements (O-21).
     return !this.#isInherited || this.#isFirstPlanMade;
   }
 
-  #hasReleasedOrIsGone(loser: OwnerPair, version: LogIndex, now: number): boolean {
-    const isOwn = loser.node === this.#own.pair.node && loser.boot === this.#own.pair.boot;
+  #releaseState(loser: OwnerPair, version: LogIndex, now: number): ReleaseState {
+    const isOwn = this.#isOwn(loser);
     const released = isOwn ? this.#own.releasedVersion() : this.#grants.releasedBy(loser);
-    return this.#rules.isAcknowledged(released, version) || (!isOwn && this.#grants.isGone(loser, now));
+    if (this.#rules.isAcknowledged(released, version) || (!isOwn && this.#grants.isGone(loser, now))) return 'released';
+    return this.#isReleasing(loser) ? 'slow' : 'waiting';
+  }
+
+  #isReleasing(owner: OwnerPair): boolean {
+    return this.#isOwn(owner) ? this.#own.isReleasing() : this.#grants.isReleasing(owner);
+  }
+
+  #isOwn({ node, boot }: OwnerPair): boolean {
+    return node === this.#own.pair.node && boot === this.#own.pair.boot;
   }
 
   #commit(version: LogIndex, now: number, effects: ShardingEffect[]): void {
@@ -309,43 +361,114 @@ export class Coordinator {
     this.#append({ kind: 'shardCommit', term: this.#leadership.term, version }, now, effects);
   }
 
-  /** Proposes a new map if one is needed. Returns false if planning has to be deferred. */
-  #plan(candidates: Candidates, now: number, effects: ShardingEffect[]): boolean {
-    const active = this.#maps.active;
-    this.#hasNoEligibleNodes = candidates.eligible.length === 0;
-    if (this.#hasNoEligibleNodes && !this.#mustReplace) return true;
-    const notBefore = Math.max(this.#mayPlanFrom(candidates, now), this.#lastPlanAt + this.#config.planSpacingMs);
-    if (now < notBefore || !this.#isSettled) {
-      if (now < notBefore) this.#wake(notBefore);
-      return false;
+  /** Starts to plan a map, unless that has to be deferred. */
+  #plan(candidates: Candidates, now: number, effects: ShardingEffect[]): void {
+    const { statuses, eligible } = candidates;
+    this.#hasNoEligibleNodes = eligible.length === 0;
+    if (this.#hasNoEligibleNodes && !this.#mustReplace && this.#slowCount === 0) {
+      this.#isPlanDone = true;
+      return;
     }
-    this.#isFirstPlanMade = true;
-    const plan = this.#makePlan(candidates, now);
-    const base = this.#maps.pending ?? active;
-    if (plan === undefined || (base !== undefined && isSameMap(plan, base) && !this.#mustReplace)) return true;
     const isUrgent =
-      this.#mustReplace || candidates.statuses.some((status) => status === 'gone' || status === 'leaving');
-    if (!isUrgent && active !== undefined && !this.#takeToken(now)) return false;
-    this.#checkLosers(plan, candidates.statuses);
+      this.#mustReplace || this.#isRestDue || statuses.some((status) => status === 'gone' || status === 'leaving');
+    const notBefore = Math.max(
+      this.#mayPlanFrom(candidates, now),
+      this.#lastPlanAt + this.#config.planSpacingMs,
+      isUrgent ? now : this.#tokenAt,
+    );
+    if (now < notBefore) this.#defer(notBefore);
+    else if (!this.#isSettled) {
+      this.#awaitsSettled = true;
+      this.#isStable = false;
+    } else {
+      const steps = this.#chooseMap(candidates, now);
+      this.#planning = { steps, statuses, startedAt: now, isUrgent, resumeAt: now, done: undefined };
+      this.#continuePlan(this.#planning, now, effects);
+    }
+  }
+
+  #defer(until: number): void {
+    this.#deferredUntil = until;
+    this.#isStable = false;
+    this.#wake(until);
+  }
+
+  /** Runs the next slice of a plan. Once the plan is complete, it proposes the map if one is needed. */
+  #continuePlan(planning: Planning, now: number, effects: ShardingEffect[]): void {
+    if (planning.done === undefined && now >= planning.resumeAt) {
+      planning.done = runSlice(planning.steps);
+      planning.resumeAt = now + SLICE_PAUSE_MS;
+    }
+    if (planning.done === undefined) this.#wake(planning.resumeAt);
+    if (planning.done === undefined || !this.#isSettled) return;
+    this.#planning = undefined;
+    this.#isFirstPlanMade = true;
+    const { active, pending } = this.#maps;
+    const next = planning.done.result;
+    const base = pending ?? active;
+    if (next === undefined || (base !== undefined && isSameMap(next.map, base) && !this.#mustReplace)) {
+      this.#isPlanDone = true;
+      this.#isRestDue &&= pending !== undefined;
+      return;
+    }
+    const losers = findLosers(active, next.map);
+    assert(
+      losers.every((owner) => planning.statuses[owner] !== 'pinned'),
+      'SO-10: a proposed map must not take shards from an owner that is silent but not yet considered gone',
+    );
+    if (now > planning.startedAt && this.#hasSilent(losers, now, effects)) this.#defer(now + SLICE_PAUSE_MS);
+    else if (planning.isUrgent || active === undefined || this.#takeToken(now)) this.#propose(next, now, effects);
+  }
+
+  /** Returns true if one of these owners has fallen silent while the plan was being computed (O-18). */
+  #hasSilent(owners: readonly number[], now: number, effects: ShardingEffect[]): boolean {
+    const { statuses } = this.#grants.candidates(this.#maps.active?.owners ?? [], now, effects);
+    return owners.some((owner) => statuses[owner] === 'pinned');
+  }
+
+  #propose({ map, isPartial }: NonNullable<NextMap>, now: number, effects: ShardingEffect[]): void {
     this.#lastPlanAt = now;
+    this.#isPlanDone = true;
+    this.#isStable = false;
+    this.#isRestDue = isPartial;
     this.#stats.proposals += 1;
     const atMs = this.#wallMs === undefined ? {} : { atMs: Math.floor(this.#wallMs(now)) };
-    const { shardCount, nextShardCount, owners, ownerOf, standbys } = plan;
+    const { shardCount, nextShardCount, owners, ownerOf, standbys } = map;
     const columns = { owners, ownerOf, ...(standbys !== undefined && { standbys }) };
     const numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
     const { term } = this.#leadership;
     this.#append({ kind: 'shardPropose', term, ...atMs, ...numbering, ...columns }, now, effects);
-    return true;
   }
 
-  #makePlan(candidates: Candidates, now: number): PlannedMap | undefined {
+  /** Plans the moves that do not depend on a slow release if there are any, and otherwise all moves (O-31). */
+  *#chooseMap(candidates: Candidates, now: number): Sliced<NextMap> {
+    const { active, pending } = this.#maps;
+    const { statuses } = candidates;
+    const releasing = new Set<number>();
+    for (const [i, owner] of (active?.owners ?? []).entries())
+      if (statuses[i] !== 'gone' && this.#isReleasing(owner)) releasing.add(i);
+    const isRest = this.#isRestDue && pending === undefined && !statuses.includes('gone');
+    if (active !== undefined && releasing.size > 0 && !isRest) {
+      const map = yield* this.#makePlan(candidates, now, releasing);
+      if (map !== undefined && map !== pending && !isSameMap(map, active)) return { map, isPartial: true };
+    }
+    const map = yield* this.#makePlan(candidates, now, undefined);
+    return map === undefined ? undefined : { map, isPartial: false };
+  }
+
+  *#makePlan(
+    candidates: Candidates,
+    now: number,
+    releasing: ReadonlySet<number> | undefined,
+  ): Sliced<PlannedMap | undefined> {
     const { active, settings } = this.#maps;
     if (candidates.eligible.length === 0) return active;
     const mustMove = candidates.statuses.some((status) => status === 'gone' || status === 'leaving');
-    if (this.#isPaused && !mustMove && !this.#mustReplace && active !== undefined) return this.#maps.pending ?? active;
-    const request = { ...this.#planRequest({ ...candidates, settings, now }), isPaused: this.#isPaused };
+    const mayKeep = !mustMove && !this.#mustReplace && active !== undefined;
+    if (this.#isPaused && mayKeep) return this.#maps.pending ?? active;
+    const request = { ...this.#planRequest({ ...candidates, settings, now, releasing }), isPaused: this.#isPaused };
     // If all nodes are excluded, the map is unchanged.
-    const plan = planShards(request) ?? active;
+    const plan = (yield* planInSlices(request)) ?? active;
     if (plan === undefined) return undefined;
     const { shardCount, nextShardCount } = request;
     return { shardCount, ...(nextShardCount !== undefined && { nextShardCount }), ...plan };
@@ -356,7 +479,8 @@ export class Coordinator {
     eligible,
     settings,
     now,
-  }: Candidates & { settings: ShardSettings; now: number }): PlanRequest {
+    releasing,
+  }: Candidates & { settings: ShardSettings; now: number; releasing?: ReadonlySet<number> | undefined }): PlanRequest {
     const { active, pending, lastWorkerId } = this.#maps;
     if (active !== undefined && this.#loads?.version !== active.version) {
       this.#loads = { version: active.version, counts: countLoads(active.ownerOf, active.owners.length) };
@@ -369,7 +493,8 @@ export class Coordinator {
     }
     const atMs = this.#wallMs?.(now);
     return {
-      ...this.#numbering(settings, pinned.size > 0),
+      ...this.#numbering(settings, pinned.size > 0 || releasing !== undefined),
+      ...(releasing !== undefined && { releasing }),
       previous: active,
       ...(this.#loads === undefined ? {} : { loads: this.#loads.counts }),
       pinned,
@@ -387,15 +512,16 @@ export class Coordinator {
 
   /**
    * Returns the shard counts for the next map. Retiring a set of shards after a resize takes shards from all owners at
-   * once, so it is deferred while any owner is silent (O-18).
+   * once, so it is deferred while any owner is silent (O-18), and left out of a map that must not wait for a slow
+   * release (O-31).
    */
-  #numbering(settings: ShardSettings, hasSilentOwner: boolean): Numbering {
+  #numbering(settings: ShardSettings, mustWait: boolean): Numbering {
     const { active, pending } = this.#maps;
     if (active === undefined) return { shardCount: pending?.shardCount ?? this.#config.shardCount };
     const next = numberingAfter(active, settings);
     const isEnding = active.nextShardCount !== undefined && next.nextShardCount === undefined;
     const { shardCount, nextShardCount } = active;
-    return isEnding && hasSilentOwner ? { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) } : next;
+    return isEnding && mustWait ? { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) } : next;
   }
 
   /**
@@ -432,46 +558,27 @@ export class Coordinator {
     const left = Math.min(most, this.#tokens.left + (now - this.#tokens.at) * perMs);
     this.#tokens = { left, at: now };
     if (left < 1 - TOKEN_TOLERANCE) {
-      this.#wake(now + (1 - left) / perMs);
+      this.#tokenAt = now + (1 - left) / perMs;
+      this.#defer(this.#tokenAt);
       return false;
     }
     this.#tokens.left = left - 1;
     return true;
   }
 
-  /** Asserts that the plan does not take any shards from a silent owner (O-18). */
-  #checkLosers(plan: PlannedMap, statuses: readonly OwnerStatus[]): void {
-    for (const loser of this.#losersOf(plan)) {
-      const status = statuses[indexOfOwner(this.#maps.active?.owners ?? [], loser)];
-      assert(
-        status !== undefined && status !== 'pinned',
-        'SO-10: a proposed map must not take shards from an owner that is silent but not yet considered gone',
-      );
-    }
-  }
-
   #findLosers(): void {
-    this.#losers = this.#maps.pending === undefined ? [] : this.#losersOf(this.#maps.pending);
-  }
-
-  /** Returns the owners in the active map that lose a shard in `next`. */
-  #losersOf(next: PlannedMap): Owner[] {
-    const active = this.#maps.active;
-    if (active === undefined) return [];
-    const stays = active.owners.map((owner) => indexOfOwner(next.owners, owner));
-    const loses = new Set<number>();
-    const isKept = new Uint8Array(slotCount(active));
-    for (const { count, before, after } of sharedShards(active, next)) {
-      isKept.fill(1, before, before + count);
-      for (let i = 0; i < count; i++) {
-        const owner = active.ownerOf[before + i] as number;
-        if (stays[owner] !== next.ownerOf[after + i]) loses.add(owner);
-      }
-    }
-    // Retiring a set of shards takes those shards from all their owners.
-    for (let slot = isKept.indexOf(0); slot >= 0; slot = isKept.indexOf(0, slot + 1))
-      loses.add(active.ownerOf[slot] as number);
-    return active.owners.filter((_, i) => loses.has(i));
+    const { active, pending } = this.#maps;
+    this.#losers = undefined;
+    this.#slowCount = 0;
+    if (pending === undefined) return;
+    const owners = findLosers(active, pending).map((owner) => active?.owners[owner] as Owner);
+    this.#losers = new Losers(owners, pending.version, {
+      stateOf: (loser, version, now) => this.#releaseState(loser, version, now),
+      goneAfter: (loser, now) => this.#grants.goneAfter(loser, now),
+      edition: () => 2 * (this.#grants.releaseReports + this.#own.releasedVersion()) + Number(this.#own.isReleasing()),
+    });
+    // If every loser is already known to be slow, the plan has taken that into account, and need not be repeated.
+    if (!this.#isInherited && owners.every((loser) => this.#isReleasing(loser))) this.#slowCount = owners.length;
   }
 
   #append(command: WrittenShardCommand, now: number, effects: ShardingEffect[]): void {

@@ -241,6 +241,16 @@ export class Grants {
     return this.#holders.find(pair)?.releasedVersion ?? (0 as LogIndex);
   }
 
+  /** Returns true if the process has reported that its application is still releasing shards (O-30). */
+  isReleasing(pair: OwnerPair): boolean {
+    return this.#holders.find(pair)?.isReleasing === true;
+  }
+
+  /** A number that increases whenever a holder reports progress with a release, or is replaced. */
+  get releaseReports(): number {
+    return this.#holders.releaseReports;
+  }
+
   /** Returns the node's boot ID, or undefined if the node is not renewing its lease. */
   liveBoot(node: NodeId, now: number): Boot | undefined {
     const holder = this.#holders.get(node);
@@ -258,7 +268,8 @@ export class Grants {
    */
   confirm(node: NodeId, version: LogIndex): void {
     const holder = this.#holders.get(node);
-    if (holder !== undefined && version > holder.releasedVersion) holder.releasedVersion = version;
+    if (holder !== undefined && version > holder.releasedVersion)
+      this.#holders.noteRelease(holder, version, holder.isReleasing);
   }
 
   /** Returns true if the process is definitely not serving any shards (O-14, O-15). */

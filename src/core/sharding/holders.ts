@@ -24,6 +24,8 @@ export interface Holder {
   heardAt: number;
   appliedIndex: LogIndex;
   releasedVersion: LogIndex;
+  /** Whether the latest renewal reported a slow release (O-30). */
+  isReleasing: boolean;
   dirLocked: boolean;
   wantsShards: boolean;
   /** The time of the last grant (O-10), or undefined if there has not been one yet. */
@@ -55,6 +57,8 @@ export class Holders {
   readonly #claimants: Map<NodeId, Holder> = new Map();
   readonly #ended: Set<string> = new Set();
   readonly #term: Term;
+  /** The number of changes to the progress of releases, including those that come from a process ending. */
+  releaseReports = 0;
 
   constructor(term: Term) {
     this.#term = term;
@@ -107,11 +111,17 @@ export class Holders {
     holder.seq = renew.seq;
     holder.heardAt = now;
     holder.appliedIndex = renew.appliedIndex;
-    if (renew.releasedVersion > holder.releasedVersion) holder.releasedVersion = renew.releasedVersion;
+    this.noteRelease(holder, renew.releasedVersion, renew.isReleasing === true);
     holder.dirLocked = renew.dirLocked;
     holder.wantsShards = renew.wantsShards;
     this.#prove(holder, renew);
     return { kind: isAccepted ? 'holder' : 'claimant', holder, isNew };
+  }
+
+  noteRelease(holder: Holder, version: LogIndex, isReleasing: boolean): void {
+    if (version > holder.releasedVersion || isReleasing !== holder.isReleasing) this.releaseReports += 1;
+    if (version > holder.releasedVersion) holder.releasedVersion = version;
+    holder.isReleasing = isReleasing;
   }
 
   /**
@@ -127,6 +137,7 @@ export class Holders {
    */
   end(pair: OwnerPair): void {
     this.#ended.add(keyOf(pair));
+    this.releaseReports += 1;
     if (this.#ended.size > ENDED_MAX) {
       for (const oldest of this.#ended) {
         this.#ended.delete(oldest);
@@ -143,6 +154,7 @@ export class Holders {
 
   /** Accepts the claimant in place of a process that is gone. */
   accept(claimant: Holder): void {
+    this.releaseReports += 1;
     this.#claimants.delete(claimant.node);
     this.#accepted.set(claimant.node, claimant);
   }
@@ -169,6 +181,7 @@ function newHolder(renew: LeaseRenew, now: number): Holder {
     heardAt: 0,
     appliedIndex: renew.appliedIndex,
     releasedVersion: 0 as LogIndex,
+    isReleasing: false,
     dirLocked: renew.dirLocked,
     wantsShards: renew.wantsShards,
     grantedAt: undefined,

@@ -78,6 +78,10 @@ export class OwnShards {
     return this.#releasedVersion;
   }
 
+  get isReleasingSlowly(): boolean {
+    return false;
+  }
+
   get servingCount(): number {
     return this.#servingCount;
   }

@@ -3,8 +3,14 @@
  * number of moves (docs/ownership.md section 10).
  */
 import type { LogIndex, NodeId } from '../../model/ids.ts';
-import { ruleAppliesTo } from '../../model/node-selector.ts';
-import { NO_STANDBY, sharedShards, type ShardMap, slotCount } from '../../model/shard-map.ts';
+import {
+  NO_STANDBY,
+  type Owner,
+  SHARD_COUNT_MAX,
+  sharedShards,
+  type ShardMap,
+  slotCount,
+} from '../../model/shard-map.ts';
 import {
   type MoveReason,
   PLAN_EXAMPLES_MAX,
@@ -12,15 +18,22 @@ import {
   type PlannedNode,
   type ShardPlanReport,
 } from '../../model/shard-plan.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardRange, type ShardSettings } from '../../model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
+import { AvoidTable } from './avoid-table.ts';
 import { rollingUpdate } from './deployments.ts';
-import { countLoads, type Plan, type PlanRequest, planShards } from './planner.ts';
+import { countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
 import { NO_TRAITS, type NodeTraits } from './targets.ts';
 import { computeShares } from './quotas.ts';
+import { forEachIndex, type Sliced } from './slices.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** The maximum number of steps to report for a plan that is limited by the move cap. Each step is one map. */
 const STEPS_MAX = 100_000;
+/** The maximum number of groups of moves to list. With a thousand nodes, almost every shard can form its own group. */
+const GROUPS_MAX = 2_000;
+const REASONS: readonly MoveReason[] = ['death', 'drain', 'excluded', 'pin', 'avoid', 'balance', 'new'];
+/** The key of a group of moves is below this number. */
+const GROUP_KEYS = 2 ** 32;
 
 export interface ReportRequest {
   readonly request: PlanRequest;
@@ -28,32 +41,36 @@ export interface ReportRequest {
 }
 
 /** Builds the report for a plan. Returns undefined if there are no candidates. */
-export function explainPlan({ request, active }: ReportRequest): ShardPlanReport | undefined {
+export function* explainPlan({ request, active }: ReportRequest): Sliced<ShardPlanReport | undefined> {
   const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
-  const plan = planShards({ ...request, isPaused: false, settings: { ...settings, moveCap: 0 } });
+  const plan = yield* planInSlices({ ...request, isPaused: false, settings: { ...settings, moveCap: 0 } });
   if (plan === undefined) return undefined;
-  const moves = listMoves(plan, { request, active });
-  const moved = moves.reduce((sum, { count }) => sum + count, 0);
-  const served = moves.filter(({ reason }) => reason !== 'death' && reason !== 'new');
-  const capped = served.reduce((sum, { count }) => sum + count, 0);
-  const least = fewestMoves(plan, { request, active });
+  const comparison = yield* compare(plan, { request, active });
+  const tally = yield* tallyMoves(comparison);
+  const { moved, capped, groups } = tally;
+  const least = yield* fewestMoves(comparison);
+  const standbys = yield* standbyMoves(comparison);
+  const moves = yield* listLargestGroups(groups);
+  const notes = buildPlanNotes(request, settings);
+  if (groups.size > moves.length)
+    notes.push(`only the ${moves.length} largest of ${groups.size} groups of moves are listed`);
   return {
     mapVersion: active?.version ?? (0 as LogIndex),
     shardCount: request.shardCount,
     nextShardCount: request.nextShardCount ?? 0,
     settings,
-    nodes: listNodes(plan, moves, { request, active }),
+    nodes: listNodes(comparison, tally),
     moves,
     moved,
     // During a rolling update, fewer shards move than balancing requires.
     fewest: Math.min(least, moved),
     isFewestExact: settings.shardCosts.length === 0,
-    ...standbyMoves(plan, { request, active }),
+    ...standbys,
     steps:
       settings.moveCap === 0
         ? Number(moved > 0)
         : Math.min(STEPS_MAX, Math.ceil(Math.max(capped, Number(moved > 0)) / settings.moveCap)),
-    notes: buildPlanNotes(request, settings),
+    notes,
   };
 }
 
@@ -67,56 +84,128 @@ function previousSlots(active: ShardMap | undefined, request: PlanRequest): Int3
   return previousSlotOf;
 }
 
-function listMoves(plan: Plan, { request, active }: ReportRequest): PlannedMoves[] {
-  const previousSlotOf = previousSlots(active, request);
-  const present = new Set(request.candidates.map(({ node }) => node));
-  const groups = new Map<string, { -readonly [K in keyof PlannedMoves]: PlannedMoves[K] } & { examples: number[] }>();
-  for (let slot = 0; slot < previousSlotOf.length; slot++) {
-    const at = previousSlotOf[slot] as number;
-    const owner = at < 0 ? NO_STANDBY : (active?.ownerOf[at] ?? NO_STANDBY);
-    const from = active?.owners[owner]?.node ?? '';
-    const to = plan.owners[plan.ownerOf[slot] as number]?.node as NodeId;
-    if (from === to) continue;
-    const reason = classifyMove(slot, { owner, from, to, request, present });
-    const key = `${from} ${to} ${reason}`;
-    const group = groups.get(key) ?? { from, to, reason, count: 0, toStandby: 0, examples: [] };
-    groups.set(key, group);
-    group.count += 1;
-    if (active?.standbys?.some((column) => active.owners[column[at] ?? NO_STANDBY]?.node === to)) group.toStandby += 1;
-    if (group.examples.length < PLAN_EXAMPLES_MAX) group.examples.push(slot);
+/** A plan and the active map, with the tables that relate them. */
+interface Comparison extends ReportRequest {
+  readonly plan: Plan;
+  readonly settings: ShardSettings;
+  readonly previousSlotOf: Int32Array;
+  /** For each owner in the active map, the index of the same node in the plan, or -1. */
+  readonly targetOf: readonly number[];
+  /** The nodes that can take shards. */
+  readonly present: ReadonlySet<NodeId>;
+  /** For each slot, the index in the plan of the node that it is pinned to, or -1. */
+  readonly pinnedTo: Int32Array;
+  /** The rules that apply to the owners in the active map. */
+  readonly avoided: AvoidTable;
+}
+
+function* compare(plan: Plan, { request, active }: ReportRequest): Sliced<Comparison> {
+  const { settings = DEFAULT_SHARD_SETTINGS, shardCount } = request;
+  const owners = active?.owners ?? [];
+  const targets = new Map(plan.owners.map(({ node }, i) => [node, i]));
+  const slots = slotCount(request);
+  const pinnedTo = new Int32Array(slots).fill(-1);
+  for (const { from, to, node } of settings.pins)
+    pinnedTo.fill(targets.get(node) ?? -1, from, Math.min(to + 1, shardCount));
+  const nodes = owners.map(({ node }) => ({ node, tags: request.traits?.get(node)?.tags }));
+  return {
+    plan,
+    request,
+    active,
+    settings,
+    previousSlotOf: previousSlots(active, request),
+    targetOf: owners.map(({ node }) => targets.get(node) ?? -1),
+    present: new Set(request.candidates.map(({ node }) => node)),
+    pinnedTo,
+    avoided: yield* AvoidTable.build(nodes, { avoided: settings.avoided, shardCount, slots, as: 'owner' }),
+  };
+}
+
+/** Returns the index in `column` of the active map for a slot of the plan, or `NO_STANDBY` if there is none. */
+function formerCopy({ previousSlotOf }: Comparison, column: Uint16Array | undefined, slot: number): number {
+  const at = previousSlotOf[slot] as number;
+  return at < 0 || column === undefined ? NO_STANDBY : (column[at] as number);
+}
+
+/** Returns true if the node with this index in the plan is a standby for the slot in the active map. */
+function wasStandby(comparison: Comparison, slot: number, target: number): boolean {
+  for (const column of comparison.active?.standbys ?? []) {
+    const standby = formerCopy(comparison, column, slot);
+    if (standby !== NO_STANDBY && comparison.targetOf[standby] === target) return true;
   }
-  return [...groups.values()].sort((a, b) => b.count - a.count || (`${a.from} ${a.to}` < `${b.from} ${b.to}` ? -1 : 1));
+  return false;
+}
+
+type MoveGroup = { -readonly [K in keyof PlannedMoves]: PlannedMoves[K] } & { examples: number[] };
+
+interface MoveTally {
+  /** The keys order the groups by previous owner, and then by next owner. */
+  readonly groups: Map<number, MoveGroup>;
+  readonly movesIn: Map<NodeId, number>;
+  readonly movesOut: Map<NodeId | '', number>;
+  moved: number;
+  /** The number of moves that count toward the move cap. */
+  capped: number;
+}
+
+function* tallyMoves(comparison: Comparison): Sliced<MoveTally> {
+  const { plan, active, settings } = comparison;
+  const tally: MoveTally = { groups: new Map(), movesIn: new Map(), movesOut: new Map(), moved: 0, capped: 0 };
+  const excluded = new Set(settings.excluded);
+  yield* forEachIndex(plan.ownerOf.length, (slot) => {
+    const owner = formerCopy(comparison, active?.ownerOf, slot);
+    const target = plan.ownerOf[slot] as number;
+    const from = owner === NO_STANDBY ? '' : (active?.owners[owner]?.node as NodeId);
+    const to = plan.owners[target]?.node as NodeId;
+    if (from === to) return 5;
+    const reason = classifyMove(comparison, { slot, owner, from, target, excluded });
+    const pair = (owner === NO_STANDBY ? 0 : owner + 1) * plan.owners.length + target;
+    const key = pair * REASONS.length + REASONS.indexOf(reason);
+    const group = tally.groups.get(key) ?? { from, to, reason, count: 0, toStandby: 0, examples: [] };
+    if (group.count === 0) tally.groups.set(key, group);
+    group.count += 1;
+    if (wasStandby(comparison, slot, target)) group.toStandby += 1;
+    if (group.examples.length < PLAN_EXAMPLES_MAX) group.examples.push(slot);
+    tally.movesIn.set(to, (tally.movesIn.get(to) ?? 0) + 1);
+    tally.movesOut.set(from, (tally.movesOut.get(from) ?? 0) + 1);
+    tally.moved += 1;
+    if (reason !== 'death' && reason !== 'new') tally.capped += 1;
+    return 100;
+  });
+  return tally;
+}
+
+function* listLargestGroups(groups: MoveTally['groups']): Sliced<PlannedMoves[]> {
+  const ranks = new Float64Array(groups.size);
+  let next = 0;
+  for (const [key, { count }] of groups) ranks[next++] = (SHARD_COUNT_MAX - count) * GROUP_KEYS + key;
+  yield 10 * groups.size;
+  const largest = ranks.sort().subarray(0, GROUPS_MAX);
+  yield 10 * groups.size;
+  return Array.from(largest, (rank) => groups.get(rank % GROUP_KEYS) as MoveGroup);
 }
 
 interface Move {
+  readonly slot: number;
   readonly owner: number;
   readonly from: NodeId | '';
-  readonly to: NodeId;
-  readonly request: PlanRequest;
-  /** The nodes that can take shards. */
-  readonly present: ReadonlySet<NodeId>;
+  readonly target: number;
+  readonly excluded: ReadonlySet<NodeId>;
 }
 
-function classifyMove(slot: number, { owner, from, to, request, present }: Move): MoveReason {
-  const { settings = DEFAULT_SHARD_SETTINGS, leaving } = request;
+function classifyMove(comparison: Comparison, { slot, owner, from, target, excluded }: Move): MoveReason {
   if (from === '') return 'new';
-  if (leaving?.has(owner) === true) return 'drain';
-  if (!present.has(from)) return 'death';
-  if (settings.excluded.includes(from)) return 'excluded';
-  const isHere = ({ from: first, to: last }: ShardRange): boolean =>
-    slot < request.shardCount && first <= slot && slot <= last;
-  if (settings.pins.some((pin) => pin.node === to && isHere(pin))) return 'pin';
-  const former = { node: from, tags: request.traits?.get(from)?.tags };
-  if (settings.avoided.some((rule) => ruleAppliesTo(rule.node, former, 'owner') && isHere(rule))) return 'avoid';
-  return 'balance';
+  if (comparison.request.leaving?.has(owner) === true) return 'drain';
+  if (!comparison.present.has(from)) return 'death';
+  if (excluded.has(from)) return 'excluded';
+  if (comparison.pinnedTo[slot] === target) return 'pin';
+  return comparison.avoided.isForbidden(slot, owner) ? 'avoid' : 'balance';
 }
 
-function listNodes(plan: Plan, moves: readonly PlannedMoves[], { request, active }: ReportRequest): PlannedNode[] {
+function listNodes({ plan, request, active, settings }: Comparison, tally: MoveTally): PlannedNode[] {
   const before = countShardsByNode(active);
   const after = countShardsByNode(plan);
   const nodes = [...new Set([...before.keys(), ...after.keys()])].sort();
-  const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
-  const sum = (mine: readonly PlannedMoves[]): number => mine.reduce((total, { count }) => total + count, 0);
   return nodes.map((node) => {
     const traits: NodeTraits = request.traits?.get(node) ?? NO_TRAITS;
     return {
@@ -127,48 +216,46 @@ function listNodes(plan: Plan, moves: readonly PlannedMoves[], { request, active
       after: after.get(node)?.owned ?? 0,
       standbyBefore: before.get(node)?.standby ?? 0,
       standbyAfter: after.get(node)?.standby ?? 0,
-      movesIn: sum(moves.filter((move) => move.to === node)),
-      movesOut: sum(moves.filter((move) => move.from === node)),
+      movesIn: tally.movesIn.get(node) ?? 0,
+      movesOut: tally.movesOut.get(node) ?? 0,
     };
   });
 }
 
 function countShardsByNode(map: Plan | undefined): Map<NodeId, { owned: number; standby: number }> {
-  const counts = new Map<NodeId, { owned: number; standby: number }>();
-  if (map === undefined) return counts;
+  if (map === undefined) return new Map();
   const owned = countLoads(map.ownerOf, map.owners.length);
-  for (const [i, { node }] of map.owners.entries()) counts.set(node, { owned: owned[i] as number, standby: 0 });
-  for (const column of map.standbys ?? []) {
-    for (const place of column) {
-      const count = counts.get(map.owners[place]?.node ?? ('' as NodeId));
-      if (count !== undefined) count.standby += 1;
-    }
-  }
-  return counts;
+  const ranks = (map.standbys ?? []).map((column) => countLoads(column, NO_STANDBY + 1));
+  return new Map(
+    map.owners.map(({ node }, i) => [
+      node,
+      { owned: owned[i] as number, standby: sum(ranks.map((loads) => loads[i] as number)) },
+    ]),
+  );
 }
 
-function standbyMoves(
-  plan: Plan,
-  { request, active }: ReportRequest,
-): Pick<ShardPlanReport, 'standbysMoved' | 'standbysMovedForZones'> {
-  let standbysMoved = 0;
-  let standbysMovedForZones = 0;
-  const previousSlotOf = previousSlots(active, request);
-  const zoneOf = (node: NodeId | undefined): string =>
-    node === undefined ? '' : (request.traits?.get(node)?.zone ?? '');
-  for (let slot = 0; slot < previousSlotOf.length; slot++) {
-    const at = previousSlotOf[slot] as number;
-    const old = new Set((active?.standbys ?? []).map((column) => active?.owners[column[at] ?? NO_STANDBY]?.node));
-    const owner = plan.owners[plan.ownerOf[slot] as number]?.node;
-    const fresh = (plan.standbys ?? []).filter((column) => {
-      const node = plan.owners[column[slot] as number]?.node;
-      return node !== undefined && !old.has(node);
-    }).length;
-    standbysMoved += fresh;
-    const hadClash = [...old].some((node) => node !== undefined && node !== owner && zoneOf(node) === zoneOf(owner));
-    if (hadClash) standbysMovedForZones += fresh;
-  }
-  return { standbysMoved, standbysMovedForZones };
+function* standbyMoves(
+  comparison: Comparison,
+): Sliced<Pick<ShardPlanReport, 'standbysMoved' | 'standbysMovedForZones'>> {
+  const { plan, request, active, targetOf } = comparison;
+  const counts = { standbysMoved: 0, standbysMovedForZones: 0 };
+  const zoneOf = ({ node }: Owner): string => request.traits?.get(node)?.zone ?? '';
+  const [zones, formerZones] = [plan.owners.map(zoneOf), (active?.owners ?? []).map(zoneOf)];
+  const { standbys = [] } = plan;
+  yield* forEachIndex(standbys.length === 0 ? 0 : plan.ownerOf.length, (slot) => {
+    let fresh = 0;
+    for (const column of standbys)
+      if (column[slot] !== NO_STANDBY && !wasStandby(comparison, slot, column[slot] as number)) fresh += 1;
+    const owner = plan.ownerOf[slot] as number;
+    const isClash = (column: Uint16Array): boolean => {
+      const standby = formerCopy(comparison, column, slot);
+      return standby !== NO_STANDBY && targetOf[standby] !== owner && formerZones[standby] === zones[owner];
+    };
+    counts.standbysMoved += fresh;
+    if (fresh > 0 && active?.standbys?.some(isClash) === true) counts.standbysMovedForZones += fresh;
+    return 15 * standbys.length;
+  });
+  return counts;
 }
 
 /**
@@ -176,75 +263,50 @@ function standbyMoves(
  * shards that cannot stay, plus each node's excess over its quota. If shards have different costs, the result is a
  * lower bound.
  */
-function fewestMoves(plan: Plan, { request, active }: ReportRequest): number {
-  const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
+function* fewestMoves(comparison: Comparison): Sliced<number> {
+  const { plan, request, active, settings, present } = comparison;
   const numberings = [{ base: 0, count: request.shardCount }];
   if (request.nextShardCount !== undefined)
     numberings.push({ base: request.shardCount, count: request.nextShardCount });
-  const previousSlotOf = previousSlots(active, request);
-  const targets = new Map(plan.owners.map(({ node }, i) => [node, i]));
+  const keeps = plan.owners.map(({ node }) => !present.has(node));
   let fewest = 0;
   for (const { base, count } of numberings) {
     const stays = plan.owners.map((): number[] => []);
     const floors = plan.owners.map(() => 0);
-    const rules = expandRules(count, { targets, request, settings: base === 0 ? settings : DEFAULT_SHARD_SETTINGS });
+    const costs = new Uint32Array(count).fill(1);
+    for (const { from, to, cost } of base === 0 ? settings.shardCosts : []) costs.fill(cost, from, to + 1);
     let total = 0;
-    for (let shard = 0; shard < count; shard++) {
-      const at = previousSlotOf[base + shard] as number;
-      const cost = rules.costs[shard] as number;
+    yield* forEachIndex(count, (shard) => {
+      const slot = base + shard;
+      const cost = costs[shard] as number;
       total += cost;
-      const node = at < 0 ? undefined : active?.owners[active.ownerOf[at] as number]?.node;
-      const target = node === undefined ? -1 : (targets.get(node) ?? -1);
-      const pin = rules.pinnedTo[shard] as number;
-      if (pin >= 0) floors[pin] = (floors[pin] as number) + cost;
-      if (pin >= 0 ? target !== pin : target < 0 || rules.isBarred(shard, target)) fewest += 1;
-      else if (pin < 0) (stays[target] as number[]).push(cost);
-    }
-    fewest += aboveShare({ plan, request, settings, stays, floors, total });
+      const owner = formerCopy(comparison, active?.ownerOf, slot);
+      const target = owner === NO_STANDBY ? -1 : (comparison.targetOf[owner] as number);
+      const pin = comparison.pinnedTo[slot] as number;
+      const isPinned = pin >= 0 && keeps[pin] === false;
+      if (isPinned) floors[pin] = (floors[pin] as number) + cost;
+      if (isPinned ? target !== pin : target < 0 || comparison.avoided.isForbidden(slot, owner)) fewest += 1;
+      else if (!isPinned) (stays[target] as number[]).push(cost);
+      return 10;
+    });
+    fewest += aboveShare({ plan, request, settings, keeps, stays, floors, total });
+    yield 10 * count;
   }
   return fewest;
-}
-
-/** Expands the shard-specific rules into per-shard values. */
-function expandRules(
-  count: number,
-  given: {
-    readonly targets: ReadonlyMap<NodeId, number>;
-    readonly request: PlanRequest;
-    readonly settings: ShardSettings;
-  },
-): { costs: Uint32Array; pinnedTo: Int32Array; isBarred: (shard: number, target: number) => boolean } {
-  const { targets, request, settings } = given;
-  const present = new Set(request.candidates.map(({ node }) => node));
-  const costs = new Uint32Array(count).fill(1);
-  for (const { from, to, cost } of settings.shardCosts) costs.fill(cost, from, to + 1);
-  const pinnedTo = new Int32Array(count).fill(-1);
-  for (const { from, to, node } of settings.pins)
-    if (present.has(node)) pinnedTo.fill(targets.get(node) ?? -1, from, to + 1);
-  const barred = new Map<number, ShardRange[]>();
-  for (const [node, target] of targets) {
-    const selectorInput = { node, tags: request.traits?.get(node)?.tags };
-    barred.set(
-      target,
-      settings.avoided.filter((rule) => ruleAppliesTo(rule.node, selectorInput, 'owner')),
-    );
-  }
-  const isBarred = (shard: number, target: number): boolean =>
-    (barred.get(target) ?? []).some(({ from, to }) => from <= shard && shard <= to);
-  return { costs, pinnedTo, isBarred };
 }
 
 function aboveShare(given: {
   readonly plan: Plan;
   readonly request: PlanRequest;
   readonly settings: ShardSettings;
+  /** Whether each owner in the plan keeps its shards without being a candidate. */
+  readonly keeps: readonly boolean[];
   readonly stays: readonly (readonly number[])[];
   readonly floors: readonly number[];
   readonly total: number;
 }): number {
-  const { plan, request, settings, stays, floors, total } = given;
+  const { plan, request, settings, keeps, stays, floors, total } = given;
   const isWeighed = settings.shardCosts.length > 0;
-  const keeps = plan.owners.map((owner) => !request.candidates.some(({ node }) => node === owner.node));
   const bounds = floors.map((floor, i) => (keeps[i] === true ? sum(stays[i] ?? []) + floor : floor));
   const weights = plan.owners.map(({ node }, i) =>
     keeps[i] === true ? 0 : (settings.nodeWeights.get(node) ?? request.traits?.get(node)?.weight ?? 1),
@@ -255,12 +317,12 @@ function aboveShare(given: {
   for (const [i, costs] of stays.entries()) {
     if (keeps[i] === true) continue;
     const share = shares[i] as number;
-    let excess =
-      sum(costs) + (floors[i] as number) - (isWeighed ? share + Math.max(1, ...costs) : Math.floor(share + 1e-9));
+    const sorted = Uint32Array.from(costs).sort().reverse();
+    let excess = sum(costs) + (floors[i] as number) - (isWeighed ? share + (sorted[0] ?? 1) : Math.floor(share + 1e-9));
     const isOdd = !isWeighed && odd > 0 && excess >= 1 && share - Math.floor(share + 1e-9) > 1e-9;
     if (isOdd) odd -= 1;
     excess -= Number(isOdd);
-    for (const cost of costs.toSorted((a, b) => b - a)) {
+    for (const cost of sorted) {
       if (excess <= 1e-9) break;
       excess -= cost;
       above += 1;
@@ -298,8 +360,9 @@ function buildPlanNotes(
     );
   else if (zones.size > 1 && zones.size < copies)
     notes.push(`there are ${copies} copies of each shard and only ${zones.size} zones: some copies share a zone`);
+  const accepting = new Set(recipients);
   for (const node of new Set(settings.pins.map((pin) => pin.node))) {
-    if (!recipients.includes(node))
+    if (!accepting.has(node))
       notes.push(
         `shards are pinned to ${node}, which currently accepts no shards: they are placed as if they were not pinned`,
       );

@@ -13,13 +13,16 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { ruleAppliesTo } from '../../model/node-selector.ts';
+import type { SelectableNode } from '../../model/node-selector.ts';
 import { NO_STANDBY, type Owner } from '../../model/shard-map.ts';
-import { DEFAULT_SHARD_SETTINGS, type ShardRule, type ShardSettings } from '../../model/shard-settings.ts';
+import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
+import { AvoidTable } from './avoid-table.ts';
 import { type Arrivals, rollingUpdate, sharesInUpdate } from './deployments.ts';
 import { spreadEvenly } from './even-spread.ts';
+import { indexOfOwner } from './map-state.ts';
 import { computeQuotas, computeShares } from './quotas.ts';
 import type { OwnerPair } from './rules.ts';
+import { runToEnd, type Sliced } from './slices.ts';
 import { NO_TRAITS, type NodeTraits, type Target, targetOfOwners, planTargets } from './targets.ts';
 import { placeStandbys } from './standbys.ts';
 import { spreadByWeight } from './weighted-spread.ts';
@@ -40,6 +43,11 @@ export interface PlanRequest {
   readonly pinned: ReadonlySet<number>;
   /** The indexes of the previous owners that must give up all their shards but are still serving them. */
   readonly leaving?: ReadonlySet<number>;
+  /**
+   * The indexes of the previous owners that are in the middle of a slow release. The plan is made as usual, and then
+   * their moves are left out (O-31).
+   */
+  readonly releasing?: ReadonlySet<number>;
   /** If true, only shards whose owners are gone or leaving are moved. */
   readonly isPaused?: boolean;
   /**
@@ -75,34 +83,44 @@ export interface Plan {
   readonly standbys?: readonly Uint16Array[];
 }
 
+/** The work of listing one target and computing its quota (slices.ts). */
+const TARGET_WORK = 50;
 const EMPTY: PreviousMap = { owners: [], ownerOf: new Uint16Array(0) };
 const NO_OWNERS: ReadonlySet<number> = new Set();
 const NO_NODES: ReadonlyMap<NodeId, NodeTraits> = new Map();
 
 /** Returns the next map, or undefined if there are no candidates. */
 export function planShards(request: PlanRequest): Plan | undefined {
+  return runToEnd(planInSlices(request));
+}
+
+/** Works like {@link planShards}. The request must not change until the plan is complete. */
+export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
   const { previous = EMPTY, settings = DEFAULT_SHARD_SETTINGS } = request;
   const { targets, owners: named, isUpdating } = listTargets(request, previous, settings);
   if (!targets.some((target) => target.kind === 'candidate')) return undefined;
+  yield TARGET_WORK * targets.length;
   const sections = listSections(request, previous);
-  const spreads = sections.map((section) =>
-    spreadSection(section, { request, previous, settings, targets, isUpdating }),
-  );
+  const spreads: Uint16Array[] = [];
+  for (const section of sections)
+    spreads.push(yield* spreadSection(section, { request, previous, settings, targets, isUpdating }));
   const ownerOf = spreads.length === 1 ? (spreads[0] as Uint16Array) : concatColumns(spreads);
-  const { isPaused = false } = request;
-  if (isPaused || settings.moveCap > 0)
-    limitMoves(ownerOf, { sections, targets, previous, cap: settings.moveCap, isPaused });
-  const isEmptied = settings.moveCap > 0 ? dropEmptied(targets, ownerOf) : undefined;
+  const { isPaused = false, releasing = NO_OWNERS } = request;
+  const hasLeavers = settings.moveCap > 0 || releasing.size > 0;
+  if (isPaused || hasLeavers) {
+    const before = formerTargets(previous.ownerOf, { sections, targets, previous });
+    limitMoves(ownerOf, { before, targets, cap: settings.moveCap, isPaused, releasing });
+    yield 3 * ownerOf.length;
+  }
+  const isEmptied = hasLeavers ? dropEmptied(targets, ownerOf) : undefined;
   const left = isEmptied === undefined ? targets : targets.filter((_, i) => !isEmptied(i));
   const owners = isEmptied === undefined ? named : named.filter((_, i) => !isEmptied(i));
   if (settings.replicas === 0) return { owners, ownerOf };
-  const standbys = placeStandbys({
-    replicas: settings.replicas,
-    targets: left,
-    ownerOf,
-    ...formerCopies({ sections, targets: left, previous }),
-    isForbidden: createAvoidCheck(left, settings.avoided, { shardCount: request.shardCount, as: 'standby' }),
-  });
+  const former = formerCopies({ sections, targets: left, previous });
+  yield ownerOf.length * (1 + former.standbys.length);
+  const rules = { avoided: settings.avoided, shardCount: request.shardCount, slots: ownerOf.length };
+  const avoided = yield* AvoidTable.build(selectable(left), { ...rules, as: 'standby' });
+  const standbys = yield* placeStandbys({ replicas: settings.replicas, targets: left, ownerOf, ...former, avoided });
   return { owners, ownerOf, standbys };
 }
 
@@ -160,10 +178,15 @@ function listTargets(
   for (const owner of request.pinned) kept.set(owner, 'pinned');
   if (settings.moveCap > 0) {
     for (const owner of request.leaving ?? NO_OWNERS) kept.set(owner, 'leaving');
-    for (const { node, boot } of excluded.size === 0 ? [] : request.candidates) {
-      const owner = previous.owners.findIndex((other) => other.node === node && other.boot === boot);
-      if (excluded.has(node) && owner >= 0) kept.set(owner, 'leaving');
+    for (const candidate of request.candidates.filter(({ node }) => excluded.has(node))) {
+      const owner = indexOfOwner(previous.owners, candidate);
+      if (owner >= 0) kept.set(owner, 'leaving');
     }
+  }
+  if (request.releasing !== undefined) {
+    const staying = new Set(candidates.map(({ node }) => node));
+    for (const owner of request.releasing)
+      if (!kept.has(owner) && !staying.has((previous.owners[owner] as Owner).node)) kept.set(owner, 'leaving');
   }
   const traits = withWeightOverrides(request.traits ?? NO_NODES, settings);
   const { atMs, arrivals } = request;
@@ -189,12 +212,15 @@ interface SpreadContext {
   readonly isUpdating: boolean;
 }
 
-function spreadSection(section: Section, context: SpreadContext): Uint16Array {
+function* spreadSection(section: Section, context: SpreadContext): Sliced<Uint16Array> {
   const { settings, request } = context;
   // During a resize, costs and rules apply only to the old set of shards.
   const hasRules = settings.shardCosts.length + settings.pins.length + settings.avoided.length > 0;
   const usesRules = hasRules && section.base === 0 && section.count === request.shardCount;
-  return usesRules ? spreadWithRules(section, context) : spreadPlain(section, context);
+  if (usesRules) return yield* spreadWithRules(section, context);
+  const ownerOf = spreadPlain(section, context);
+  yield section.count * (2 + (context.previous.standbys?.length ?? 0));
+  return ownerOf;
 }
 
 function spreadPlain(section: Section, { request, previous, targets, isUpdating }: SpreadContext): Uint16Array {
@@ -236,84 +262,79 @@ function countStandbyClaims(
   return pull;
 }
 
-function spreadWithRules(section: Section, { previous, settings, targets, isUpdating }: SpreadContext): Uint16Array {
-  const { count, base } = section;
+function* spreadWithRules(
+  section: Section,
+  { previous, settings, targets, isUpdating }: SpreadContext,
+): Sliced<Uint16Array> {
+  const { count } = section;
   const costs = new Uint32Array(count).fill(1);
-  for (const { from, to, cost } of settings.shardCosts) costs.fill(cost, from, Math.min(to + 1, count));
-  const isForbidden = createAvoidCheck(targets, settings.avoided, { shardCount: count, as: 'owner' });
+  for (const { from, to, cost } of settings.shardCosts) costs.fill(cost, from, to + 1);
+  const open = new Map(targets.flatMap(({ pair, kind }, i) => (kind === 'candidate' ? [[pair.node, i]] : [])));
   const pinnedTo = new Int32Array(count).fill(-1);
-  for (const { from, to, node } of settings.pins) {
-    const target = targets.findIndex(({ pair, kind }) => pair.node === node && kind === 'candidate');
-    pinnedTo.fill(target, from, Math.min(to + 1, count));
-  }
-  const { before, standbysOf } = formerCopies({ sections: [{ ...section, base: 0 }], targets, previous });
-  return spreadByWeight({
-    targets,
-    before: Int32Array.from({ length: count }, (_, shard) => before(base + shard)),
-    costs,
-    pinnedTo,
-    isForbidden,
-    standbysOf,
-    isUpdating,
-  });
+  for (const { from, to, node } of settings.pins) pinnedTo.fill(open.get(node) ?? -1, from, to + 1);
+  const former = formerCopies({ sections: [section], targets, previous });
+  yield count * (1 + former.standbys.length);
+  const rules = { avoided: settings.avoided, shardCount: count, slots: count };
+  const avoided = yield* AvoidTable.build(selectable(targets), { ...rules, as: 'owner' });
+  return yield* spreadByWeight({ targets, ...former, costs, pinnedTo, avoided, isUpdating });
 }
 
-/** Returns a function that reports whether a target must not hold a copy of a shard. */
-function createAvoidCheck(
-  targets: readonly Target[],
-  avoided: readonly ShardRule[],
-  { shardCount, as }: { readonly shardCount: number; readonly as: 'owner' | 'standby' },
-): (slot: number, target: number) => boolean {
-  if (avoided.length === 0) return () => false;
-  const byTarget = targets.map(({ pair, tags }) =>
-    avoided.filter((rule) => ruleAppliesTo(rule.node, { ...pair, tags }, as)),
-  );
-  return (slot, target) =>
-    slot < shardCount && (byTarget[target] ?? []).some((rule) => rule.from <= slot && slot <= rule.to);
+function selectable(targets: readonly Target[]): SelectableNode[] {
+  return targets.map(({ pair, tags }) => ({ node: pair.node, tags }));
 }
 
-/** Returns functions that look up a shard's previous owner and previous standbys as target indexes. */
-function formerCopies({ sections, targets, previous }: Omit<MoveLimit, 'cap' | 'isPaused'>): {
-  readonly before: (slot: number) => number;
-  readonly standbysOf: (slot: number) => readonly number[];
-} {
-  const targetOf = targetOfOwners(targets, previous.owners.length);
-  const slotBefore = (slot: number): number => {
-    const section = sections.find(({ base, count }) => slot >= base && slot < base + count);
-    return section === undefined || section.baseBefore < 0 ? -1 : section.baseBefore + slot - section.base;
-  };
-  return {
-    before: (slot) => targetOf[previous.ownerOf[slotBefore(slot)] ?? NO_STANDBY] ?? -1,
-    standbysOf: (slot) => {
-      const at = slotBefore(slot);
-      const standbyTargets = (previous.standbys ?? []).map((column) => targetOf[column[at] ?? NO_STANDBY] ?? -1);
-      return standbyTargets.filter((target) => target >= 0);
-    },
-  };
-}
-
-interface MoveLimit {
+interface Succession {
   readonly sections: readonly Section[];
   readonly targets: readonly Target[];
   readonly previous: PreviousMap;
+}
+
+/** Returns the previous owner and the previous standbys of each slot, as target indexes. */
+function formerCopies(succession: Succession): { readonly before: Uint16Array; readonly standbys: Uint16Array[] } {
+  const { ownerOf, standbys = [] } = succession.previous;
+  return {
+    before: formerTargets(ownerOf, succession),
+    standbys: standbys.map((one) => formerTargets(one, succession)),
+  };
+}
+
+/** Translates a column of the previous map to the new map's slots and targets. Gaps are filled with `NO_STANDBY`. */
+function formerTargets(column: Uint16Array, { sections, targets, previous }: Succession): Uint16Array {
+  // The value -1 is stored as `NO_STANDBY`.
+  const targetOf = Uint16Array.from(targetOfOwners(targets, previous.owners.length));
+  const former = new Uint16Array(sections.reduce((sum, { count }) => sum + count, 0)).fill(NO_STANDBY);
+  for (const { count, base, baseBefore } of sections) {
+    for (let i = 0; i < count && baseBefore >= 0; i++) {
+      const owner = column[baseBefore + i] as number;
+      if (owner !== NO_STANDBY) former[base + i] = targetOf[owner] as number;
+    }
+  }
+  return former;
+}
+
+interface MoveLimit {
+  /** The target that owned each slot, or `NO_STANDBY`. */
+  readonly before: Uint16Array;
+  readonly targets: readonly Target[];
   /** The maximum number of moves, or 0 for no limit. */
   readonly cap: number;
   readonly isPaused: boolean;
+  readonly releasing: ReadonlySet<number>;
 }
 
 /**
- * Reverts the moves that exceed the cap and, during a pause, all voluntary moves. They are deferred to a later map. The
- * shards of dead owners always move.
+ * Reverts the moves that exceed the cap, those that must wait for a slow release and, during a pause, all voluntary
+ * moves. They are deferred to a later map. The shards of dead owners always move.
  */
-function limitMoves(ownerOf: Uint16Array, limit: MoveLimit): void {
-  const { before } = formerCopies(limit);
+function limitMoves(ownerOf: Uint16Array, { before, targets, cap, isPaused, releasing }: MoveLimit): void {
   let moves = 0;
   for (let slot = 0; slot < ownerOf.length; slot++) {
-    const target = before(slot);
-    if (target < 0 || target === ownerOf[slot]) continue;
-    const mayWait = limit.isPaused && limit.targets[target]?.kind !== 'leaving';
+    const target = before[slot] as number;
+    if (target === NO_STANDBY || target === ownerOf[slot]) continue;
+    const { kind, from } = targets[target] as Target;
+    const mayWait = isPaused && kind !== 'leaving';
     if (!mayWait) moves += 1;
-    if (mayWait || (limit.cap > 0 && moves > limit.cap)) ownerOf[slot] = target;
+    if (mayWait || (cap > 0 && moves > cap) || releasing.has(from)) ownerOf[slot] = target;
   }
 }
 

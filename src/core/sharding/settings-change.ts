@@ -147,11 +147,21 @@ function changedNodes(before: readonly NodeId[], { exclude = [], include = [] }:
 }
 
 function changedAvoided(before: readonly ShardRule[], { avoid = [], unavoid = [] }: ShardSettingsChange): ShardRule[] {
-  const nodes = [...new Set([...before, ...avoid].map((rule) => rule.node))].sort();
-  return nodes.flatMap((node) => {
-    const ofNode = (rules: readonly ShardRule[]): ShardRule[] => rules.filter((rule) => rule.node === node);
-    return overlaid(without(ofNode(before), ofNode(unavoid)), ofNode(avoid), isSameNode);
-  });
+  const [kept, added, removed] = [groupByNode(before), groupByNode(avoid), groupByNode(unavoid)];
+  const nodes = [...new Set([...kept.keys(), ...added.keys()])].sort();
+  return nodes.flatMap((node) =>
+    overlaid(without(kept.get(node) ?? [], removed.get(node) ?? []), added.get(node) ?? [], isSameNode),
+  );
+}
+
+function groupByNode(rules: readonly ShardRule[]): Map<NodeId, ShardRule[]> {
+  const groups = new Map<NodeId, ShardRule[]>();
+  for (const rule of rules) {
+    const group = groups.get(rule.node) ?? [];
+    groups.set(rule.node, group);
+    group.push(rule);
+  }
+  return groups;
 }
 
 function isSameNode(a: ShardRule, b: ShardRule): boolean {
@@ -164,8 +174,8 @@ function overlaid<T extends ShardRange>(
   over: readonly T[],
   isSame: (a: T, b: T) => boolean,
 ): T[] {
-  let ranges = [...before];
-  for (const range of over) ranges = [...without(ranges, [range]), range].sort((a, b) => a.from - b.from);
+  const ranges = [...before];
+  for (const range of over) ranges.splice(cutOut(ranges, range), 0, range);
   const merged: T[] = [];
   for (const range of ranges) {
     const last = merged.at(-1);
@@ -178,16 +188,27 @@ function overlaid<T extends ShardRange>(
 
 /** Returns the parts of the ranges that remain after `cuts` have been removed. */
 function without<T extends ShardRange>(before: readonly T[], cuts: readonly ShardRange[]): T[] {
-  let ranges = [...before];
-  for (const { from, to } of cuts) {
-    ranges = ranges.flatMap((range) => {
-      if (range.to < from || range.from > to) return [range];
-      const left = range.from < from ? [{ ...range, to: from - 1 }] : [];
-      const right = range.to > to ? [{ ...range, from: to + 1 }] : [];
-      return [...left, ...right];
-    });
-  }
+  const ranges = [...before];
+  for (const cut of cuts) cutOut(ranges, cut);
   return ranges;
+}
+
+/** Removes `cut` from disjoint, ascending ranges in place. Returns the index of the first range after the gap. */
+function cutOut<T extends ShardRange>(ranges: T[], { from, to }: ShardRange): number {
+  let first = 0;
+  for (let high = ranges.length; first < high; ) {
+    const middle = (first + high) >> 1;
+    if ((ranges[middle] as T).to < from) first = middle + 1;
+    else high = middle;
+  }
+  let end = first;
+  while (end < ranges.length && (ranges[end] as T).from <= to) end += 1;
+  if (end === first) return first;
+  const [head, tail] = [ranges[first] as T, ranges[end - 1] as T];
+  const left = head.from < from ? [{ ...head, to: from - 1 }] : [];
+  const right = tail.to > to ? [{ ...tail, from: to + 1 }] : [];
+  ranges.splice(first, end - first, ...left, ...right);
+  return first + left.length;
 }
 
 function isIntegerInRange(value: number, least: number, most: number): boolean {

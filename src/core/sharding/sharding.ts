@@ -43,10 +43,13 @@ import type {
 import { OwnShards } from './own-shards.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from './rules.ts';
 import { changedSettings, type SettingsProblem } from './settings-change.ts';
+import type { Sliced } from './slices.ts';
 import { emptyStats } from './stats.ts';
 import { Strain } from './strain.ts';
 
 export { countLoads, type Plan, planShards } from './planner.ts';
+export type { SettingsProblem } from './settings-change.ts';
+export { runSlice, SLICE_PAUSE_MS, type Sliced } from './slices.ts';
 
 export interface ShardingSelf {
   readonly node: NodeId;
@@ -225,7 +228,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * On the leader, returns the plan for a hypothetical change, or an error if no plan can be computed. It has no side
    * effects.
    */
-  whatIf(question: ShardWhatIf, now: MonotonicMs): ShardPlanReport | SettingsProblem | undefined {
+  whatIf(question: ShardWhatIf, now: MonotonicMs): Sliced<ShardPlanReport | SettingsProblem> | undefined {
     return this.#leading?.grants.isReady === true ? this.#leading.coordinator.whatIf(question, now) : undefined;
   }
 
@@ -415,7 +418,11 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     grants.onSuspended(this.#isSuspended, electedAt, []);
     const active = this.#maps.active;
     if (active !== undefined) grants.onActive(active.version, active.owners);
-    const own = { pair: this.#self, releasedVersion: () => this.#shards.releasedVersion };
+    const own = {
+      pair: this.#self,
+      releasedVersion: () => this.#shards.releasedVersion,
+      isReleasing: () => this.#shards.isReleasingSlowly,
+    };
     const { wallOffsetMs } = this.#self;
     const wallMs = wallOffsetMs === undefined ? undefined : (now: number) => now + wallOffsetMs + this.#jumpedMs;
     const parts = { maps: this.#maps, grants, own, isSettled: this.#isSettled, wallMs };

@@ -4,7 +4,10 @@
  * Existing standbys stay in place if possible.
  */
 import { NO_STANDBY } from '../../model/shard-map.ts';
+import type { AvoidTable } from './avoid-table.ts';
+import { forEachIndex, type Sliced } from './slices.ts';
 import type { Target } from './targets.ts';
+import { type Exclusions, NO_TARGET, Tournament } from './tournament.ts';
 
 /**
  * The maximum number of balancing passes, which move standbys from heavily loaded nodes to lightly loaded ones. A few
@@ -21,26 +24,29 @@ const STRIDE = 2_654_435_761;
  * errors.
  */
 const ROUNDING = 1e-9;
+/** The work of examining the copies of one shard (slices.ts). */
+const SLOT_WORK = 20;
+/** About how often a balancing pass over one rank changes between the segments of the avoid rules. */
+const SEGMENT_TURNS = 256;
 
 export interface StandbyRequest {
   readonly replicas: number;
   readonly targets: readonly Target[];
   /** The target that owns each shard. */
   readonly ownerOf: Uint16Array;
-  /** Returns a shard's current standbys, ordered by rank. */
-  readonly standbysOf: (shard: number) => readonly number[];
-  /** Returns a shard's previous owner, which still has the shard's state, or -1 if there is none. */
-  readonly before: (shard: number) => number;
-  readonly isForbidden: (shard: number, target: number) => boolean;
+  /** For each rank and shard, the target index of the current standby, or `NO_STANDBY`. */
+  readonly standbys: readonly Uint16Array[];
+  /** Each shard's previous owner, which still has the shard's state, or `NO_STANDBY` if there is none. */
+  readonly before: Uint16Array;
+  readonly avoided: AvoidTable;
 }
 
 /** Places the standbys, and returns one array per rank, indexed by shard. */
-export function placeStandbys(request: StandbyRequest): Uint16Array[] {
-  if (request.replicas === 0) return [];
+export function* placeStandbys(request: StandbyRequest): Sliced<Uint16Array[]> {
   const placement = new StandbyPlacement(request);
-  placement.keepExisting();
-  placement.fill();
-  for (let pass = 0; pass < BALANCING_PASSES && placement.balance(); pass++);
+  yield* placement.keepExisting();
+  yield* placement.fill();
+  for (let pass = 0; pass < BALANCING_PASSES && (yield* placement.balance()); pass++);
   return placement.columns;
 }
 
@@ -60,40 +66,62 @@ class StandbyPlacement {
   readonly columns: Uint16Array[];
   readonly #request: StandbyRequest;
   readonly #perZone: number;
+  readonly #zoneOf: Int32Array;
+  readonly #isOpen: readonly boolean[];
+  readonly #weights: Float64Array;
   readonly #loads: Float64Array;
+  /** The level that each target would have with one more standby. */
+  readonly #nextLevels: Float64Array;
   /** The number of standbys for each pair of owner and standby node, indexed by `owner * targets.length + standby`. */
   readonly #pairs: Uint32Array | undefined;
+  /** The candidates that may be standbys for the shards in `#segment`. */
+  readonly #allowed: Tournament;
+  #segment = -1;
+  /** The targets and zones that cannot take another copy of the shard at hand. */
+  readonly #excluded: Exclusions;
+  /** The number of copies in each zone, which is valid only for the zones of the shard at hand. */
+  readonly #copies: Uint8Array;
 
   constructor(request: StandbyRequest) {
     const { replicas, ownerOf, targets } = request;
+    const zones = new Map(targets.map(({ zone }, i) => [zone, i]));
     this.#request = request;
     this.columns = Array.from({ length: replicas }, () => new Uint16Array(ownerOf.length).fill(NO_STANDBY));
     this.#perZone = copiesPerZone(targets, replicas);
+    this.#zoneOf = Int32Array.from(targets, ({ zone }) => zones.get(zone) as number);
+    this.#isOpen = targets.map(({ kind }) => kind === 'candidate');
+    this.#weights = Float64Array.from(targets, ({ weight }) => weight || 1);
     this.#loads = new Float64Array(targets.length);
+    this.#nextLevels = this.#weights.map((weight) => 1 / weight);
+    this.#allowed = new Tournament(this.#nextLevels, this.#zoneOf);
+    this.#excluded = { mark: 0, targets: new Int32Array(targets.length), zones: new Int32Array(targets.length) };
+    this.#copies = new Uint8Array(targets.length);
     // A very large cluster does not need this table, because each node is a standby for only a few of another node's
     // shards anyway.
     if (targets.length <= 512) this.#pairs = new Uint32Array(targets.length * targets.length);
   }
 
-  keepExisting(): void {
-    const { ownerOf, standbysOf, replicas } = this.#request;
-    for (let shard = 0; shard < ownerOf.length; shard++) {
+  keepExisting(): Sliced<void> {
+    const { ownerOf, standbys, replicas } = this.#request;
+    return forEachIndex(standbys.length === 0 ? 0 : ownerOf.length, (shard) => {
       let rank = 0;
-      for (const target of standbysOf(shard)) {
-        if (rank < replicas && this.#isAllowed(shard, target, rank)) this.#put(shard, rank++, target);
+      for (const column of standbys) {
+        const target = column[shard] as number;
+        if (rank < replicas && target !== NO_STANDBY && this.#mayKeep(shard, target)) this.#put(shard, rank++, target);
       }
-    }
+      return standbys.length * SLOT_WORK;
+    });
   }
 
   /** Fills the empty slots, one rank at a time. */
-  fill(): void {
-    for (let rank = 0; rank < this.columns.length; rank++) {
-      const column = this.columns[rank] as Uint16Array;
-      for (let shard = 0; shard < column.length; shard++) {
-        if (column[shard] !== NO_STANDBY) continue;
-        const target = this.#bestFor(shard, rank);
-        if (target >= 0) this.#put(shard, rank, target);
-      }
+  *fill(): Sliced<void> {
+    for (const [rank, column] of this.columns.entries()) {
+      yield* forEachIndex(column.length, (shard) => {
+        if (column[shard] !== NO_STANDBY) return 1;
+        const target = this.#bestFor(shard, rank, Number.POSITIVE_INFINITY);
+        if (target !== NO_TARGET) this.#put(shard, rank, target);
+        return this.#takeWork();
+      });
     }
   }
 
@@ -101,106 +129,158 @@ class StandbyPlacement {
    * Moves standbys from heavily loaded nodes to lightly loaded ones. Returns false if no single move improves the
    * balance.
    */
-  balance(): boolean {
-    const { targets } = this.#request;
+  *balance(): Sliced<boolean> {
+    const order = scatteredOrder(this.#request.avoided.starts);
+    yield 2 * order.length;
     let hasMoved = false;
-    for (let rank = 0; rank < this.columns.length; rank++) {
-      const column = this.columns[rank] as Uint16Array;
-      for (let i = 0; i < column.length; i++) {
-        // Visit the shards out of order, because adjacent shards often share an owner whose standbys must not all move
-        // to one node.
-        const shard = (i * STRIDE) % column.length;
+    for (const [rank, column] of this.columns.entries()) {
+      yield* forEachIndex(order.length, (i) => {
+        const shard = order[i] as number;
         const target = column[shard] as number;
-        if (target === NO_STANDBY || targets[target]?.kind !== 'candidate') continue;
-        if (this.#level(target, 0) <= this.#lowest() + ROUNDING) continue;
-        this.#take(shard, rank, target);
-        const other = this.#bestFor(shard, rank);
-        const isBetter = other >= 0 && this.#level(other, 1) < this.#level(target, 1) - ROUNDING;
-        this.#put(shard, rank, isBetter ? other : target);
-        hasMoved ||= isBetter;
-      }
+        if (target === NO_STANDBY || this.#isOpen[target] !== true) return 2;
+        const level = (this.#loads[target] as number) / (this.#weights[target] as number);
+        const other = this.#bestFor(shard, rank, level - ROUNDING);
+        if (other !== NO_TARGET) {
+          this.#count(shard, target, -1);
+          this.#put(shard, rank, other);
+          hasMoved = true;
+        }
+        return this.#takeWork();
+      });
     }
     return hasMoved;
   }
 
-  /** Returns the lowest level that any candidate would have with one more standby. */
-  #lowest(): number {
-    let lowest = Number.POSITIVE_INFINITY;
-    for (let i = 0; i < this.#request.targets.length; i++) {
-      if (this.#request.targets[i]?.kind === 'candidate') lowest = Math.min(lowest, this.#level(i, 1));
-    }
-    return lowest;
+  #takeWork(): number {
+    const { work } = this.#allowed;
+    this.#allowed.work = 0;
+    return work + 5;
   }
 
   /**
-   * Returns the target with the lowest level. Ties go to the previous owner, and then to the target with the fewest
-   * standbys for the same owner.
+   * Returns the allowed target with the lowest level, if that is below `bound`. Ties go to the previous owner, and then
+   * to the target with the fewest standbys for the same owner.
    */
-  #bestFor(shard: number, rank: number): number {
-    const { targets, ownerOf, before } = this.#request;
-    const owner = ownerOf[shard] as number;
-    const former = before(shard);
-    let best = -1;
-    for (let target = 0; target < targets.length; target++) {
-      if (!this.#isAllowed(shard, target, rank)) continue;
-      if (best < 0 || this.#compare({ target, best, owner, former }) < 0) best = target;
+  #bestFor(shard: number, rank: number, bound: number): number {
+    const { before, avoided } = this.#request;
+    const segment = avoided.segmentOf(shard);
+    if (segment !== this.#segment) {
+      this.#segment = segment;
+      this.#allowed.fill((target) => this.#isOpen[target] === true && !avoided.isForbiddenIn(segment, target));
     }
-    return best;
+    const lowest = this.#allowed.winner;
+    if (lowest === NO_TARGET || (this.#nextLevels[lowest] as number) >= bound) return NO_TARGET;
+    this.#exclude(shard, rank);
+    const best = this.#allowed.search(this.#excluded, bound);
+    if (best === NO_TARGET) return best;
+    const tied = (this.#nextLevels[best] as number) + ROUNDING;
+    const former = before[shard] as number;
+    if (former !== NO_STANDBY && (this.#nextLevels[former] as number) <= tied && this.#isAllowed(former)) return former;
+    return this.#leastPaired(shard, best, tied);
   }
 
-  #compare({ target, best, owner, former }: Record<'target' | 'best' | 'owner' | 'former', number>): number {
-    const byLevel = this.#level(target, 1) - this.#level(best, 1);
-    if (Math.abs(byLevel) > ROUNDING) return byLevel;
-    if (target === former) return -1;
-    if (best === former) return 1;
-    return this.#pair(owner, target) - this.#pair(owner, best);
+  /** Among the allowed targets whose level is at most `tied`, returns the first with the fewest of the owner's shards. */
+  #leastPaired(shard: number, best: number, tied: number): number {
+    const pairs = this.#pairs;
+    if (pairs === undefined) return best;
+    const levels = this.#nextLevels;
+    const row = (this.#request.ownerOf[shard] as number) * levels.length;
+    let least = best;
+    let fewest = (pairs[row + best] as number) + 1;
+    let target = 0;
+    for (; target < levels.length && fewest > 0; target++) {
+      if ((levels[target] as number) > tied || (pairs[row + target] as number) >= fewest) continue;
+      if (!this.#isAllowed(target)) continue;
+      least = target;
+      fewest = pairs[row + target] as number;
+    }
+    this.#allowed.work += target;
+    return least;
   }
 
-  #isAllowed(shard: number, target: number, rank: number): boolean {
-    const { targets, ownerOf, isForbidden } = this.#request;
-    const owner = ownerOf[shard] as number;
-    const targetInfo = targets[target];
-    if (targetInfo === undefined || targetInfo.kind === 'leaving' || target === owner || isForbidden(shard, target))
-      return false;
+  /** Returns true if the target may take the copy for which `#bestFor` is searching. */
+  #isAllowed(target: number): boolean {
+    const { mark, targets, zones } = this.#excluded;
+    if (targets[target] === mark || zones[this.#zoneOf[target] as number] === mark) return false;
+    return this.#isOpen[target] === true && !this.#request.avoided.isForbiddenIn(this.#segment, target);
+  }
+
+  #mayKeep(shard: number, target: number): boolean {
+    const { targets, avoided } = this.#request;
+    const { kind } = targets[target] as Target;
+    if (kind === 'leaving' || avoided.isForbidden(shard, target)) return false;
+    this.#exclude(shard, -1);
+    const excluded = this.#excluded;
+    if (excluded.targets[target] === excluded.mark) return false;
     // A silent node keeps its standby assignments until it is considered gone or is heard from again.
-    if (targetInfo.kind === 'pinned')
-      return this.#request.standbysOf(shard).includes(target) && !this.#has(shard, target, rank);
-    let inZone = targets[owner]?.zone === targetInfo.zone ? 1 : 0;
-    for (let other = 0; other < this.columns.length; other++) {
-      const taken = this.columns[other]?.[shard] ?? NO_STANDBY;
-      if (other === rank || taken === NO_STANDBY) continue;
-      if (taken === target) return false;
-      if (targets[taken]?.zone === targetInfo.zone) inZone += 1;
+    return kind === 'pinned' || excluded.zones[this.#zoneOf[target] as number] !== excluded.mark;
+  }
+
+  /** Marks the targets that have a copy of the shard, apart from the standby at `rank`, and the zones that are full. */
+  #exclude(shard: number, rank: number): void {
+    const { columns } = this;
+    const excluded = this.#excluded;
+    const owner = this.#request.ownerOf[shard] as number;
+    excluded.mark += 1;
+    this.#copies[this.#zoneOf[owner] as number] = 0;
+    for (let other = 0; other < columns.length; other++) {
+      const taken = (columns[other] as Uint16Array)[shard] as number;
+      if (taken !== NO_STANDBY) this.#copies[this.#zoneOf[taken] as number] = 0;
     }
-    return inZone < this.#perZone;
+    this.#addCopy(owner);
+    for (let other = 0; other < columns.length; other++) {
+      const taken = (columns[other] as Uint16Array)[shard] as number;
+      if (taken !== NO_STANDBY && other !== rank) this.#addCopy(taken);
+    }
+    this.#allowed.work += SLOT_WORK;
   }
 
-  #has(shard: number, target: number, rank: number): boolean {
-    return this.columns.some((column, other) => other !== rank && column[shard] === target);
-  }
-
-  /** Returns a target's number of standbys plus `more`, divided by its weight. */
-  #level(target: number, more: number): number {
-    return ((this.#loads[target] as number) + more) / (this.#request.targets[target]?.weight || 1);
-  }
-
-  #pair(owner: number, target: number): number {
-    return this.#pairs?.[owner * this.#request.targets.length + target] ?? 0;
+  #addCopy(target: number): void {
+    const excluded = this.#excluded;
+    const zone = this.#zoneOf[target] as number;
+    const copies = (this.#copies[zone] as number) + 1;
+    this.#copies[zone] = copies;
+    excluded.targets[target] = excluded.mark;
+    if (copies >= this.#perZone) excluded.zones[zone] = excluded.mark;
   }
 
   #put(shard: number, rank: number, target: number): void {
-    this.#count(shard, { target, by: 1 });
+    this.#count(shard, target, 1);
     (this.columns[rank] as Uint16Array)[shard] = target;
   }
 
-  #take(shard: number, rank: number, target: number): void {
-    this.#count(shard, { target, by: -1 });
-    (this.columns[rank] as Uint16Array)[shard] = NO_STANDBY;
-  }
-
-  #count(shard: number, { target, by }: { readonly target: number; readonly by: number }): void {
-    this.#loads[target] = (this.#loads[target] as number) + by;
-    const at = (this.#request.ownerOf[shard] as number) * this.#request.targets.length + target;
+  #count(shard: number, target: number, by: number): void {
+    const load = (this.#loads[target] as number) + by;
+    this.#loads[target] = load;
+    this.#nextLevels[target] = (load + 1) / (this.#weights[target] as number);
+    if (this.#segment >= 0) this.#allowed.onKeyChanged(target);
+    const at = (this.#request.ownerOf[shard] as number) * this.#loads.length + target;
     if (this.#pairs !== undefined) this.#pairs[at] = (this.#pairs[at] as number) + by;
   }
+}
+
+/**
+ * Returns all shards out of order, because adjacent shards often share an owner whose standbys must not all move to one
+ * node. It takes turns between the segments that begin at `starts`, but not too often, because each turn rebuilds the
+ * tournament.
+ */
+function scatteredOrder(starts: readonly number[]): Uint16Array {
+  const order = new Uint16Array(starts.at(-1) as number);
+  const segments = starts.length - 1;
+  const rounds = Math.ceil(SEGMENT_TURNS / segments);
+  let next = 0;
+  for (let round = 0; round < rounds; round++) {
+    for (let segment = 0; segment < segments; segment++) {
+      const start = starts[segment] as number;
+      const length = (starts[segment + 1] as number) - start;
+      const step = STRIDE % length;
+      const first = Math.floor((round * length) / rounds);
+      let offset = (first * step) % length;
+      for (let left = Math.floor(((round + 1) * length) / rounds) - first; left > 0; left--) {
+        order[next++] = start + offset;
+        offset += offset + step < length ? step : step - length;
+      }
+    }
+  }
+  return order;
 }

@@ -4,143 +4,213 @@
  * the quota. Unowned shards, most expensive first, go to the target that is furthest below its quota.
  *
  * With equal costs, this minimizes the number of moves. With different costs, finding the minimum is a bin packing
- * problem, and the result comes close to it (see test/core/sharding/spread.test.ts).
+ * problem, and the result comes close to it (see test/core/sharding/spread.test.ts). Placing a shard takes logarithmic
+ * time, plus one pass over the targets whenever different avoid rules come into play.
  */
+import { NO_STANDBY } from '../../model/shard-map.ts';
+import type { AvoidTable } from './avoid-table.ts';
+import { CostBuckets, pushHeap, removeFromHeap } from './cost-buckets.ts';
 import { sharesInUpdate } from './deployments.ts';
 import { computeQuotas, computeShares } from './quotas.ts';
+import { CHUNK_WORK, forEachIndex, type Sliced } from './slices.ts';
 import type { Target } from './targets.ts';
+import { NO_TARGET, Tournament } from './tournament.ts';
 
 const ROUNDING = 1e-9;
-const NO_TARGET = -1;
+/** This bit is added to a shard that is still on its previous owner, so that it is given up after those that moved. */
+const IS_AT_HOME = 0x1_0000;
+const SHARD_BITS = 0xffff;
+/** The work of moving one shard between collections. */
+const MOVE_WORK = 20;
 
 export interface WeightedSpread {
   readonly targets: readonly Target[];
-  /** For each shard, the target index of its current owner, or -1. */
-  readonly before: Int32Array;
+  /** For each shard, the target index of its current owner, or `NO_STANDBY`. */
+  readonly before: Uint16Array;
   /** The cost of each shard. */
   readonly costs: Uint32Array;
   /** For each shard, the target that it is pinned to, or -1. */
   readonly pinnedTo: Int32Array;
-  readonly isForbidden: (shard: number, target: number) => boolean;
-  /** Returns the target indexes of a shard's standbys. */
-  readonly standbysOf: (shard: number) => readonly number[];
+  readonly avoided: AvoidTable;
+  /** For each rank and shard, the target index of the current standby, or `NO_STANDBY`. */
+  readonly standbys: readonly Uint16Array[];
   readonly isUpdating: boolean;
 }
 
 /** Returns the target of each shard. */
-export function spreadByWeight(spread: WeightedSpread): Uint16Array {
+export function* spreadByWeight(spread: WeightedSpread): Sliced<Uint16Array> {
   const table = new Assignment(spread);
-  table.placeOrphans();
-  table.fillUnderloaded();
-  return Uint16Array.from(table.targetOf);
+  yield* table.keepOwners();
+  yield* table.placeOrphans();
+  yield* table.fillUnderloaded();
+  return table.targetOf;
 }
 
 class Assignment {
-  readonly targetOf: Int32Array;
+  readonly targetOf: Uint16Array;
   readonly #spread: WeightedSpread;
   readonly #loads: Float64Array;
-  readonly #quotas: readonly number[];
-  /** The shards that may move, indexed by target. */
-  readonly #movable: Set<number>[];
-  /** The unowned shards, grouped by cost. */
-  readonly #orphans: Map<number, number[]> = new Map();
+  #quotas: readonly number[] = [];
+  /** Each target's load minus its quota. */
+  readonly #excess: Float64Array;
+  /** Whether each target is a candidate. */
+  readonly #isOpen: readonly boolean[];
+  /** The shards that may move, indexed by target. Each bucket is a heap. */
+  readonly #movable: readonly CostBuckets[];
+  /** The unowned shards. Each bucket is a stack. */
+  readonly #orphans: CostBuckets = new CostBuckets();
+  readonly #open: Tournament;
+  /** The open targets that may have the shards in `#allowedSegment`. */
+  readonly #allowed: Tournament;
+  #allowedSegment = -1;
   #highestCost = 1;
 
   constructor(spread: WeightedSpread) {
-    this.#spread = spread;
     const { targets, costs } = spread;
-    this.targetOf = new Int32Array(costs.length).fill(NO_TARGET);
+    this.#spread = spread;
+    this.targetOf = new Uint16Array(costs.length);
     this.#loads = new Float64Array(targets.length);
-    this.#movable = targets.map(() => new Set());
-    const fixed = this.#placeFixed();
-    for (let shard = 0; shard < costs.length; shard++) {
-      if (this.targetOf[shard] === NO_TARGET) this.#placeFree(shard);
-    }
-    this.#quotas = this.#makeQuotas(fixed);
-    for (let target = 0; target < targets.length; target++) this.#shed(target);
+    this.#excess = new Float64Array(targets.length);
+    this.#isOpen = targets.map(({ kind }) => kind === 'candidate');
+    this.#movable = targets.map(() => new CostBuckets());
+    this.#open = new Tournament(this.#excess);
+    this.#allowed = new Tournament(this.#excess);
   }
 
-  placeOrphans(): void {
-    while (this.#orphans.size > 0) {
-      const cost = Math.max(...this.#orphans.keys());
-      const shards = this.#orphans.get(cost) as number[];
-      const shard = shards.pop() as number;
-      if (shards.length === 0) this.#orphans.delete(cost);
-      const target = this.#bestFor(shard);
-      this.#put(shard, target);
-      // If even the best target was already at its quota, keep the shard there and make the target give up other
-      // shards.
-      if (this.#deficit(target) <= -cost + ROUNDING) this.#movable[target]?.delete(shard);
-      this.#shed(target);
-    }
+  /** Leaves each shard with its owner if the rules allow it, and computes the quotas. */
+  *keepOwners(): Sliced<void> {
+    const { targets, costs } = this.#spread;
+    const floors = new Float64Array(targets.length);
+    let total = 0;
+    yield* forEachIndex(costs.length, (shard) => {
+      total += costs[shard] as number;
+      this.#keep(shard, floors);
+      return MOVE_WORK;
+    });
+    const fair = computeShares({ weights: targets.map((target) => target.weight), floors, total });
+    const shares = this.#spread.isUpdating ? sharesInUpdate(targets, { fair, held: [...this.#loads] }) : fair;
+    // The quotas are integers if all shards have the same cost.
+    this.#quotas = this.#highestCost === 1 ? computeQuotas({ shares, total, held: this.#loads }) : shares;
+    for (let target = 0; target < targets.length; target++) this.#addLoad(target, 0);
+    for (let target = 0; target < targets.length; target++) while (!this.#shed(target)) yield CHUNK_WORK;
+    this.#open.fill((target) => this.#isOpen[target] === true);
+  }
+
+  *placeOrphans(): Sliced<void> {
+    const position = { shedding: NO_TARGET };
+    while (this.#orphans.length > 0 || position.shedding !== NO_TARGET) yield this.#placeSome(position);
   }
 
   /**
    * Moves shards to targets that are still below their quota by more than the cost of the most expensive shard. This
-   * can happen if no other target was far enough above its quota to give up a shard.
+   * can happen if no other target was far enough above its quota to give up a shard. A target that gives one up is
+   * below its quota afterward, so there are at most as many moves as targets.
    */
-  fillUnderloaded(): void {
+  *fillUnderloaded(): Sliced<void> {
     const { targets, costs } = this.#spread;
-    for (let turns = 0; turns < costs.length; turns++) {
-      const low = argBest(targets, (_, i) => (this.#isOpen(i) ? this.#deficit(i) : Number.NEGATIVE_INFINITY));
-      if (low < 0 || this.#deficit(low) <= this.#highestCost + ROUNDING) return;
-      const high = argBest(targets, (_, i) => (this.#isOpen(i) ? -this.#deficit(i) : Number.NEGATIVE_INFINITY));
-      const given = [...(this.#movable[high] ?? [])].filter((shard) => !this.#spread.isForbidden(shard, low));
-      const shard = argBest(given, (candidate) => costs[candidate] as number);
-      if (high < 0 || this.#deficit(high) >= -ROUNDING || shard < 0) return;
-      this.#take(given[shard] as number);
-      this.#put(given[shard] as number, low);
+    for (let turns = 0; turns < targets.length; turns++) {
+      const low = this.#open.winner;
+      if (low < 0 || -(this.#excess[low] as number) <= this.#highestCost + ROUNDING) return;
+      const high = this.#findFullest();
+      const shard = (this.#excess[high] as number) > ROUNDING ? this.#takeAllowed(high, low) : undefined;
+      if (shard === undefined) return;
+      this.#addLoad(high, -(costs[shard] as number));
+      this.#put(shard, low);
+      this.#makeMovable(shard, low);
+      this.#onLoadChanged(high);
+      this.#onLoadChanged(low);
+      yield 3 * targets.length + Math.ceil(costs.length / targets.length);
     }
   }
 
-  /** Places the shards that are pinned or belong to a silent owner. Returns their total cost per target. */
-  #placeFixed(): Float64Array {
-    const { targets, before, costs, pinnedTo } = this.#spread;
-    for (let shard = 0; shard < costs.length; shard++) {
-      const cost = costs[shard] as number;
-      if (cost > this.#highestCost) this.#highestCost = cost;
-      const now = before[shard] as number;
-      const target = targets[now]?.kind === 'pinned' ? now : (pinnedTo[shard] as number);
-      if (target < 0) continue;
-      this.targetOf[shard] = target;
-      this.#loads[target] = (this.#loads[target] as number) + cost;
+  #findFullest(): number {
+    let fullest = this.#open.winner;
+    for (let target = 0; target < this.#excess.length; target++) {
+      if (this.#isOpen[target] === true && (this.#excess[target] as number) > (this.#excess[fullest] as number))
+        fullest = target;
     }
-    return this.#loads.slice();
+    return fullest;
   }
 
-  #placeFree(shard: number): void {
-    const target = this.#spread.before[shard] as number;
-    const mayStay = target >= 0 && this.#isOpen(target) && !this.#spread.isForbidden(shard, target);
-    if (mayStay) this.#put(shard, target);
-    else this.#orphan(shard);
-  }
-
-  /** Returns the load that each target should have. The values are integers if all shards have the same cost. */
-  #makeQuotas(floors: Float64Array): number[] {
-    const { targets, costs } = this.#spread;
-    let total = 0;
-    for (const cost of costs) total += cost;
-    const fair = computeShares({ weights: targets.map((target) => target.weight), floors, total });
-    const shares = this.#spread.isUpdating ? sharesInUpdate(targets, { fair, held: [...this.#loads] }) : fair;
-    return this.#highestCost === 1 ? computeQuotas({ shares, total, held: this.#loads }) : shares;
-  }
-
-  /** Removes shards from this target as long as that does not take it below its quota. */
-  #shed(target: number): void {
-    const { costs, before } = this.#spread;
-    let excess = -this.#deficit(target);
-    if (excess < 1 - ROUNDING) return;
-    const isNew = (shard: number): number => (before[shard] === target ? 0 : 1);
-    const shards = [...(this.#movable[target] ?? [])].sort(
-      (a, b) => (costs[b] as number) - (costs[a] as number) || isNew(b) - isNew(a) || a - b,
-    );
-    for (const shard of shards) {
-      const cost = costs[shard] as number;
-      if (cost > excess + ROUNDING) continue;
-      this.#take(shard);
-      this.#orphan(shard);
-      excess -= cost;
+  /** Removes the most expensive movable shard of `from` that `to` may have. */
+  #takeAllowed(from: number, to: number): number | undefined {
+    const movable = this.#movable[from] as CostBuckets;
+    for (let index = movable.length - 1; index >= 0; index--) {
+      const heap = movable.bucketAt(index);
+      const at = heap.findIndex((entry) => !this.#spread.avoided.isForbidden(entry & SHARD_BITS, to));
+      if (at < 0) continue;
+      const shard = removeFromHeap(heap, at) & SHARD_BITS;
+      movable.closeIfEmpty(index);
+      return shard;
     }
+    return undefined;
+  }
+
+  /** Places a shard that is pinned, belongs to a silent owner, or may stay. The first two count toward `floors`. */
+  #keep(shard: number, floors: Float64Array): void {
+    const { targets, before, costs, pinnedTo, avoided } = this.#spread;
+    const cost = costs[shard] as number;
+    if (cost > this.#highestCost) this.#highestCost = cost;
+    const owner = before[shard] as number;
+    const hasOwner = owner !== NO_STANDBY;
+    const fixed = hasOwner && targets[owner]?.kind === 'pinned' ? owner : (pinnedTo[shard] as number);
+    const mayStay = hasOwner && this.#isOpen[owner] === true && !avoided.isForbidden(shard, owner);
+    if (fixed < 0 && !mayStay) {
+      this.#orphans.open(cost).push(shard);
+      return;
+    }
+    const target = fixed < 0 ? owner : fixed;
+    this.targetOf[shard] = target;
+    this.#loads[target] = (this.#loads[target] as number) + cost;
+    if (fixed < 0) this.#makeMovable(shard, target);
+    else floors[target] = (floors[target] as number) + cost;
+  }
+
+  /** Places orphans until a chunk of work is done. `shedding` is a target that has not finished giving up shards. */
+  #placeSome(position: { shedding: number }): number {
+    this.#open.work = 0;
+    this.#allowed.work = 0;
+    for (let work = 0; work + this.#open.work + this.#allowed.work < CHUNK_WORK; work += 3 * MOVE_WORK) {
+      if (position.shedding === NO_TARGET) {
+        if (this.#orphans.length === 0) break;
+        position.shedding = this.#placeNext();
+      }
+      if (!this.#shed(position.shedding)) break;
+      this.#onLoadChanged(position.shedding);
+      position.shedding = NO_TARGET;
+    }
+    return Math.max(CHUNK_WORK, this.#open.work + this.#allowed.work);
+  }
+
+  /** Places the most expensive orphan, and returns its target. */
+  #placeNext(): number {
+    const index = this.#orphans.length - 1;
+    const cost = this.#orphans.costAt(index);
+    const shard = this.#orphans.bucketAt(index).pop() as number;
+    this.#orphans.closeIfEmpty(index);
+    const target = this.#bestFor(shard);
+    this.#put(shard, target);
+    // If even the best target was already at its quota, keep the shard there and make the target give up other shards.
+    if ((this.#excess[target] as number) < cost - ROUNDING) this.#makeMovable(shard, target);
+    return target;
+  }
+
+  /**
+   * Removes shards from this target as long as that does not take it below its quota. Returns false if it stopped after
+   * a chunk of work.
+   */
+  #shed(target: number): boolean {
+    const movable = this.#movable[target] as CostBuckets;
+    for (let work = 0; work < CHUNK_WORK; work += 2 * MOVE_WORK) {
+      const index = movable.indexUpTo((this.#excess[target] as number) + ROUNDING);
+      if (index < 0) return true;
+      const cost = movable.costAt(index);
+      this.#orphans.open(cost).push(removeFromHeap(movable.bucketAt(index), 0) & SHARD_BITS);
+      movable.closeIfEmpty(index);
+      this.#addLoad(target, -cost);
+      this.#open.work += 2 * MOVE_WORK;
+    }
+    return false;
   }
 
   /**
@@ -148,54 +218,41 @@ class Assignment {
    * allowed target that is furthest below its quota.
    */
   #bestFor(shard: number): number {
-    const { targets, standbysOf, isForbidden } = this.#spread;
-    const mayBe = (target: number): boolean => this.#isOpen(target) && !isForbidden(shard, target);
-    for (const target of standbysOf(shard)) if (mayBe(target) && this.#deficit(target) > ROUNDING) return target;
-    const best = argBest(targets, (_, i) => (mayBe(i) ? this.#deficit(i) : Number.NEGATIVE_INFINITY));
+    const { standbys, avoided } = this.#spread;
+    const segment = avoided.segmentOf(shard);
+    for (const column of standbys) {
+      const target = column[shard] as number;
+      if (target === NO_STANDBY || this.#isOpen[target] !== true || avoided.isForbiddenIn(segment, target)) continue;
+      if ((this.#excess[target] as number) < -ROUNDING) return target;
+    }
+    const best = this.#open.winner;
+    if (!avoided.isForbiddenIn(segment, best)) return best;
+    if (segment !== this.#allowedSegment) {
+      this.#allowedSegment = segment;
+      this.#allowed.fill((target) => this.#isOpen[target] === true && !avoided.isForbiddenIn(segment, target));
+    }
     // If every target is forbidden, break the rule, because an unowned shard would be worse.
-    return best >= 0
-      ? best
-      : argBest(targets, (_, i) => (this.#isOpen(i) ? this.#deficit(i) : Number.NEGATIVE_INFINITY));
-  }
-
-  #deficit(target: number): number {
-    return (this.#quotas[target] as number) - (this.#loads[target] as number);
-  }
-
-  #isOpen(target: number): boolean {
-    return this.#spread.targets[target]?.kind === 'candidate';
+    return this.#allowed.winner === NO_TARGET ? best : this.#allowed.winner;
   }
 
   #put(shard: number, target: number): void {
     this.targetOf[shard] = target;
-    this.#loads[target] = (this.#loads[target] as number) + (this.#spread.costs[shard] as number);
-    this.#movable[target]?.add(shard);
+    this.#addLoad(target, this.#spread.costs[shard] as number);
   }
 
-  #take(shard: number): void {
-    const target = this.targetOf[shard] as number;
-    this.#loads[target] = (this.#loads[target] as number) - (this.#spread.costs[shard] as number);
-    this.#movable[target]?.delete(shard);
-    this.targetOf[shard] = NO_TARGET;
+  #makeMovable(shard: number, target: number): void {
+    const { before, costs } = this.#spread;
+    const heap = (this.#movable[target] as CostBuckets).open(costs[shard] as number);
+    pushHeap(heap, before[shard] === target ? shard + IS_AT_HOME : shard);
   }
 
-  #orphan(shard: number): void {
-    const cost = this.#spread.costs[shard] as number;
-    const shards = this.#orphans.get(cost);
-    if (shards === undefined) this.#orphans.set(cost, [shard]);
-    else shards.push(shard);
+  #addLoad(target: number, cost: number): void {
+    this.#loads[target] = (this.#loads[target] as number) + cost;
+    this.#excess[target] = (this.#loads[target] as number) - (this.#quotas[target] as number);
   }
-}
 
-/** Returns the index of the first item with the highest score, or -1 if no score is above -Infinity. */
-function argBest<T>(items: readonly T[], score: (item: T, index: number) => number): number {
-  let best = -1;
-  let highest = Number.NEGATIVE_INFINITY;
-  for (let i = 0; i < items.length; i++) {
-    const value = score(items[i] as T, i);
-    if (value <= highest) continue;
-    highest = value;
-    best = i;
+  #onLoadChanged(target: number): void {
+    this.#open.onKeyChanged(target);
+    if (this.#allowedSegment >= 0) this.#allowed.onKeyChanged(target);
   }
-  return best;
 }

@@ -29,6 +29,8 @@ export interface LeaseRenew {
    * The version of the latest proposal for which this holder has released its outgoing shards, or 0 if there is none.
    */
   readonly releasedVersion: LogIndex;
+  /** Set while the holder's application is releasing shards slowly (O-30). Releases before 0.3.0 ignore it. */
+  readonly isReleasing?: boolean;
   /**
    * Whether the node holds the lock on its data directory, which proves that its earlier processes have exited (O-13).
    */

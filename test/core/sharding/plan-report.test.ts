@@ -7,6 +7,7 @@ import type { ShardPlanReport } from '../../../src/model/shard-plan.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../src/model/shard-settings.ts';
 import type { PlanRequest } from '../../../src/core/sharding/planner.ts';
 import { explainPlan } from '../../../src/core/sharding/plan-report.ts';
+import { runToEnd } from '../../../src/core/sharding/slices.ts';
 import type { NodeTraits } from '../../../src/core/sharding/targets.ts';
 import { boot, index, node } from './rig.ts';
 
@@ -38,7 +39,7 @@ interface Given {
 function report(active: ShardMap | undefined, given: Given): ShardPlanReport {
   const { takers, settings = {}, leaving = '', traits = new Map<string, NodeTraits>(), request = {} } = given;
   const places = [...leaving].map((name) => active?.owners.findIndex((owner) => owner.node === name) ?? -1);
-  const made = explainPlan({
+  const steps = explainPlan({
     active,
     request: {
       shardCount: active?.shardCount ?? 6,
@@ -53,6 +54,7 @@ function report(active: ShardMap | undefined, given: Given): ShardPlanReport {
       ...request,
     },
   });
+  const made = runToEnd(steps);
   assert.ok(made !== undefined, 'there is somebody to give shards to');
   return made;
 }
@@ -71,7 +73,7 @@ describe('sharding: the plan report', () => {
     assert.deepEqual(moves(made), ['>a 3 new (0 1 2)', '>b 3 new (3 4 5)']);
     assert.deepEqual([made.mapVersion, made.shardCount, made.nextShardCount, made.moved, made.fewest], [0, 6, 0, 6, 6]);
     assert.deepEqual([made.steps, made.isFewestExact, made.notes], [1, true, []]);
-    assert.equal(explainPlan({ active: undefined, request: { ...emptyRequest } }), undefined);
+    assert.equal(runToEnd(explainPlan({ active: undefined, request: { ...emptyRequest } })), undefined);
   });
 
   it('shows no moves and no maps if nothing changes', () => {

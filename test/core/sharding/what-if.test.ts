@@ -11,6 +11,7 @@ import { shardingConfig, validateShardingConfig, warnShardingConfig } from '../.
 import { ClockRates } from '../../../src/core/sharding/clock-rates.ts';
 import { Chance } from '../../sim/chance.ts';
 import { leaderOfTwo, node, ownersOf, Rig } from './rig.ts';
+import { runToEnd } from '../../../src/core/sharding/slices.ts';
 
 function configure(rig: Rig, fields: Partial<ShardSettings>): void {
   const { settings } = rig.machine;
@@ -20,14 +21,18 @@ function configure(rig: Rig, fields: Partial<ShardSettings>): void {
 }
 
 function ask(rig: Rig, question: Partial<ShardWhatIf>): ShardPlanReport {
-  const answer = rig.machine.whatIf({ without: [], joined: [], change: {}, ...question }, rig.now);
-  assert.ok(answer !== undefined && !('problem' in answer), JSON.stringify(answer));
+  const answer = runToEnd(
+    rig.machine.whatIf({ without: [], joined: [], change: {}, ...question }, rig.now) ?? assert.fail(),
+  );
+  assert.ok(!('problem' in answer), JSON.stringify(answer));
   return answer;
 }
 
 function problem(rig: Rig, question: Partial<ShardWhatIf>): string {
-  const answer = rig.machine.whatIf({ without: [], joined: [], change: {}, ...question }, rig.now);
-  assert.ok(answer !== undefined && 'problem' in answer);
+  const answer = runToEnd(
+    rig.machine.whatIf({ without: [], joined: [], change: {}, ...question }, rig.now) ?? assert.fail(),
+  );
+  assert.ok('problem' in answer);
   return answer.problem;
 }
 

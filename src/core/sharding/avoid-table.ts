@@ -1,0 +1,74 @@
+/**
+ * Answers in constant time whether a node must avoid a shard. The rules' boundaries divide the shards into segments,
+ * and the same rules apply to all shards in a segment.
+ */
+import { compileSelector, type SelectableNode } from '../../model/node-selector.ts';
+import type { ShardRule } from '../../model/shard-settings.ts';
+import { forEachIndex, type Sliced } from './slices.ts';
+
+/** The work of decoding a selector. */
+const SELECTOR_WORK = 500;
+
+export interface AvoidRules {
+  readonly avoided: readonly ShardRule[];
+  /** The rules apply to this many slots. During a resize, the new shards follow them. */
+  readonly shardCount: number;
+  readonly slots: number;
+  readonly as: 'owner' | 'standby';
+}
+
+export class AvoidTable {
+  /** The first slot of each segment, followed by the number of slots. */
+  readonly starts: readonly number[];
+  readonly #segmentOf: Uint16Array;
+  readonly #nodeCount: number;
+  /** The number of rules that apply, indexed by `segment * nodeCount + node`. */
+  readonly #counts: Int16Array;
+
+  private constructor(starts: readonly number[], nodeCount: number) {
+    this.starts = starts;
+    this.#nodeCount = nodeCount;
+    this.#segmentOf = new Uint16Array((starts.at(-1) as number) + 1);
+    for (let segment = 1; segment < starts.length; segment++)
+      this.#segmentOf.fill(segment, starts[segment], starts[segment + 1]);
+    this.#counts = new Int16Array(starts.length * nodeCount);
+  }
+
+  static *build(nodes: readonly SelectableNode[], { avoided, shardCount, slots, as }: AvoidRules): Sliced<AvoidTable> {
+    const bounds = ({ from, to }: ShardRule): number[] => [Math.min(from, shardCount), Math.min(to + 1, shardCount)];
+    const starts = [...new Set([0, slots, ...avoided.flatMap(bounds)])].sort((a, b) => a - b);
+    const table = new AvoidTable(starts, nodes.length);
+    if (avoided.length === 0) return table;
+    const counts = table.#counts;
+    // Mark where each rule starts and ends, and then add up the marks from segment to segment.
+    yield* forEachIndex(avoided.length, (i) => {
+      const rule = avoided[i] as ShardRule;
+      const applies = compileSelector(rule.node, as);
+      const [first = 0, end = 0] = bounds(rule).map((slot) => table.segmentOf(slot) * nodes.length);
+      for (let node = 0; node < nodes.length; node++) {
+        if (!applies(nodes[node] as SelectableNode)) continue;
+        counts[first + node] = (counts[first + node] as number) + 1;
+        counts[end + node] = (counts[end + node] as number) - 1;
+      }
+      return SELECTOR_WORK + 4 * nodes.length;
+    });
+    yield* forEachIndex(starts.length - 1, (segment) => {
+      for (let at = segment * nodes.length; at < (segment + 1) * nodes.length; at++)
+        counts[at + nodes.length] = (counts[at + nodes.length] as number) + (counts[at] as number);
+      return 1 + nodes.length;
+    });
+    return table;
+  }
+
+  segmentOf(slot: number): number {
+    return this.#segmentOf[slot] as number;
+  }
+
+  isForbidden(slot: number, node: number): boolean {
+    return this.isForbiddenIn(this.#segmentOf[slot] as number, node);
+  }
+
+  isForbiddenIn(segment: number, node: number): boolean {
+    return this.#counts[segment * this.#nodeCount + node] !== 0;
+  }
+}
