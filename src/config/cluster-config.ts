@@ -105,6 +105,7 @@ export function toClusterConfig(
       leaseMs: config.leaseMs,
       clockDrift: config.clockDrift,
       ackTimeoutMs: config.ackTimeoutMs,
+      releaseTimeoutMs: config.releaseTimeoutMs,
       flapHoldMs: config.flapHoldMs,
       restartGraceMs: config.restartGraceMs,
       startsLoading,

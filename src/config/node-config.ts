@@ -43,7 +43,7 @@ import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblem
 import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
 import { exposureWarning, gossipProblems, securityProblems } from './options/security.ts';
 import { type SerfRpcConfig, toSerfRpcConfig, serfRpcProblems } from './options/serf-agent.ts';
-import { LEASE_MS, toShardingConfig } from './options/shards.ts';
+import { LEASE_MS, RELEASE_TIMEOUT_MS, toShardingConfig } from './options/shards.ts';
 import { storageProblems } from './options/storage.ts';
 import { tagProblems } from './options/tags.ts';
 
@@ -57,6 +57,7 @@ type HiddenKey =
   | 'lease'
   | 'noShards'
   | 'ackTimeout'
+  | 'releaseTimeout'
   | 'flapHold'
   | 'restartGrace'
   | 'livenessInterval'
@@ -89,6 +90,7 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   /** Whether a cluster that this node creates adapts its timing, which it does unless a timing option was given. */
   readonly isTimingAdaptive?: boolean;
   readonly ackTimeoutMs: number;
+  readonly releaseTimeoutMs: number;
   readonly flapHoldMs: number;
   readonly restartGraceMs: number;
   /** The settings for a standalone etcd, or undefined if the nodes run Raft themselves. */
@@ -150,8 +152,12 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   }
   const on: HostInterface =
     typeof chosen === 'string' ? { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' } : chosen;
+  const releaseTimeout = values.releaseTimeout ?? ((options.ackTimeout ?? undefined) === undefined ? undefined : 0);
   const isTimingAdaptive = values.lease === undefined && (options.raftProfile ?? undefined) === undefined;
-  const config = { ...complete(values, on, { host, kind: kindOf(values, options) }), isTimingAdaptive };
+  const config = {
+    ...complete({ ...values, releaseTimeout }, on, { host, kind: kindOf(values, options) }),
+    isTimingAdaptive,
+  };
   problems.push(...crossOptionProblems(config, values, placeOf, nameOf));
   if (problems.length > 0) throw new ConfigError(problems);
   return config;
@@ -209,6 +215,7 @@ function complete(
     dataRoot: host.stateHome,
     leaseMs: values.lease ?? LEASE_MS[values.raftProfile],
     ackTimeoutMs: values.ackTimeout,
+    releaseTimeoutMs: values.releaseTimeout ?? RELEASE_TIMEOUT_MS,
     flapHoldMs: values.flapHold,
     restartGraceMs: values.restartGrace,
     etcd: kind === 'non-member' ? undefined : toEtcdConfig(values),

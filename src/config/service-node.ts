@@ -24,6 +24,7 @@ const UNSUPPORTED_SEED_OPTIONS: readonly OptionKey[] = [
   'lease',
   'clockDrift',
   'ackTimeout',
+  'releaseTimeout',
   'flapHold',
   'restartGrace',
   'etcdEndpoints',

@@ -123,6 +123,12 @@ export interface Ownership {
    * shard again later, `owns` returns a new ownership with a new signal. This property is not enumerable.
    */
   readonly signal: AbortSignal;
+  /**
+   * Delays a graceful release of the shard until the returned function is called. Call it in the same event loop turn
+   * as `owns`. Shortly before `releaseTimeout` runs out, the signal is aborted and the shard moves anyway. A hold does
+   * not extend the lease. This property is not enumerable.
+   */
+  hold(): () => void;
 }
 
 /**

@@ -66,6 +66,7 @@ export class LocalNodeHandle extends NodeHandle {
     this.#io = io;
     this.#ownerships = ownerships;
     ownerships.attach({
+      node: this,
       servedEpoch: (slot) => this.#servedEpoch(slot),
       isStopping: () => this.view().state === 'Stopping',
     });
@@ -120,6 +121,11 @@ export class LocalNodeHandle extends NodeHandle {
 
   released(version: number, states: readonly ShardState[] = []): void {
     this.#loop.post({ kind: 'released', version: version as LogIndex, states });
+  }
+
+  /** Reports that the application's hook has rejected the release with this version. */
+  releaseFailed(version: LogIndex): void {
+    this.#loop.post({ kind: 'releaseFailed', version });
   }
 
   /** Reports that the application is ready to serve these shards, which were announced in a `shardsStarted` event. */

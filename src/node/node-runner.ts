@@ -17,6 +17,8 @@ import type { Ownerships } from './ownerships.ts';
 export interface NodeRunnerHooks {
   readonly logger?: Logger;
   readonly onRelease?: (call: ReleaseCall) => Promise<readonly ShardState[]>;
+  /** Whether `onRelease` only waits for holds, in which case it need not be called unless the application uses them. */
+  readonly isReleaseHookImplicit?: boolean;
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
   /** Whether shards are served as soon as they start, without waiting for `onAcquire`. */
   readonly servesBeforeAcquired?: boolean;

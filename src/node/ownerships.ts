@@ -5,6 +5,8 @@
  */
 import { setMaxListeners } from 'node:events';
 import { callGuarded } from '../api/guarded-calls.ts';
+import type { NodeHandle } from '../api/node-handle.ts';
+import { timersOf } from '../api/timers-of.ts';
 import type { LogIndex, ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import {
@@ -12,17 +14,23 @@ import {
   HookOverError,
   type LostShard,
   OwnershipEndedError,
+  type ReleaseCall,
   type ShardHooks,
   type ShardLoss,
 } from '../model/ports/shard-hooks.ts';
 import type { Ownership, ShardMap } from '../model/shard-map.ts';
 
+/** Holds are abandoned when this fraction of the time for a release is left, so that the node keeps its lease. */
+const HOLD_MARGIN = 0.1;
+const HOLD_MARGIN_MS_MAX = 500;
+
 /** The node that serves the shards. */
 export interface OwnershipHost {
+  readonly node: Pick<NodeHandle, 'now' | 'timers'>;
   /** Returns the epoch under which the node is serving the shard at this moment, if it is. */
   servedEpoch(slot: ShardId): LogIndex | undefined;
   isStopping(): boolean;
-  /** Called when the application starts to depend on notifications, by using a signal or the `onLost` hook. */
+  /** Called when the application starts to depend on notifications, by using a signal, a hold or `onLost`. */
   onWatched?(): void;
 }
 
@@ -33,6 +41,8 @@ class Tenure {
   twin: Tenure | undefined;
   #controller: AbortController | undefined;
   #ended: OwnershipEndedError | undefined;
+  #holds = 0;
+  #onFree: (() => void) | undefined;
 
   constructor(shard: ShardId, epoch: LogIndex, onWatched: () => void) {
     const get = (): AbortSignal => {
@@ -45,13 +55,37 @@ class Tenure {
       }
       return this.#controller.signal;
     };
-    // The signal is not enumerable, so an ownership can still be compared, logged and cloned as plain data.
-    this.ownership = Object.defineProperty({ shard, epoch }, 'signal', { get }) as Ownership;
+    const hold = (): (() => void) => {
+      onWatched();
+      let isHeld = true;
+      this.#holds += 1;
+      return () => {
+        if (isHeld && --this.#holds === 0) this.#onFree?.();
+        isHeld = false;
+      };
+    };
+    // These are not enumerable, so an ownership can still be compared, logged and cloned as plain data.
+    this.ownership = Object.defineProperties({ shard, epoch }, { signal: { get }, hold: { value: hold } }) as Ownership;
+  }
+
+  get isHeld(): boolean {
+    return this.#ended === undefined && (this.#holds > 0 || this.twin?.isHeld === true);
+  }
+
+  /** Resolves when the last hold or the ownership has ended. Only the latest caller is notified. */
+  async whenFree(): Promise<void> {
+    if (this.#holds > 0 && this.#ended === undefined) {
+      await new Promise<void>((resolve) => {
+        this.#onFree = resolve;
+      });
+    }
+    await this.twin?.whenFree();
   }
 
   end(error: OwnershipEndedError): void {
     this.#ended ??= error;
     this.#controller?.abort(error);
+    this.#onFree?.();
     this.twin?.end(error);
   }
 }
@@ -109,15 +143,45 @@ export class Ownerships {
     this.#hasLease = true;
   }
 
+  get #isIdle(): boolean {
+    return this.#tenures.size + this.#nextTenures.size + this.#assigned.size === 0;
+  }
+
   onLeaseEnded(): void {
-    const isIdle = this.#tenures.size + this.#nextTenures.size + this.#assigned.size === 0;
-    if (isIdle) this.#hasLease = false;
+    if (this.#isIdle) this.#hasLease = false;
     else this.#endAll(this.#host?.isStopping() === true ? 'stopped' : 'leaseLost');
+  }
+
+  /** Resolves when the holds on a release's shards have ended, or the release is canceled or almost overdue. */
+  async whenFree({ shards, deadlineMs, signal }: ReleaseCall): Promise<void> {
+    const node = this.#host?.node;
+    if (this.#isIdle) return;
+    const held = shards.flatMap(({ shard }) => this.#listHeld(shard));
+    if (node === undefined || held.length === 0 || signal.aborted) return;
+    const leftMs = deadlineMs - node.now();
+    await new Promise<void>((resolve) => {
+      const finish = (): void => {
+        timer.cancel();
+        signal.removeEventListener('abort', finish);
+        resolve();
+      };
+      const timer = timersOf(node).after(
+        Math.max(0, leftMs - Math.min(HOLD_MARGIN * leftMs, HOLD_MARGIN_MS_MAX)),
+        finish,
+      );
+      signal.addEventListener('abort', finish);
+      void Promise.all(held.map((tenure) => tenure.whenFree())).then(finish);
+    });
+  }
+
+  #listHeld(slot: ShardId): Tenure[] {
+    const next = this.#nextTenures.get((slot - this.#numbering.shardCount) as ShardId);
+    return [this.#tenures.get(slot), next].filter((tenure): tenure is Tenure => tenure?.isHeld === true);
   }
 
   /** Ends the ownership of shards that the application has finished releasing. */
   onReleased(shards: readonly LostShard[]): void {
-    this.#end(shards, new OwnershipEndedError('released'));
+    if (!this.#isIdle) this.#end(shards, new OwnershipEndedError('released'));
   }
 
   /** Returns a signal for `onAcquire` that, unlike the call's own signal, remains in effect after the hook resolves. */
@@ -151,8 +215,9 @@ export class Ownerships {
       acquisition.left -= 1;
       if (acquisition.left === 0) acquisition.controller.abort(new HookOverError('lost'));
     }
-    if (this.#hooks.onRelease === undefined)
-      this.onReleased(slots.map((shard, i) => ({ shard, epoch: epochs[i] as LogIndex })));
+    if (this.#hooks.onRelease !== undefined || this.#isIdle) return;
+    const shards = slots.map((shard, i) => ({ shard, epoch: epochs[i] as LogIndex }));
+    this.onReleased(shards.filter(({ shard }) => this.#listHeld(shard).length === 0));
   }
 
   #end(shards: readonly LostShard[], error: OwnershipEndedError): void {

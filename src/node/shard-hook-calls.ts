@@ -21,6 +21,7 @@ export interface HookFunctions {
 export interface HookResults {
   readonly timers?: Timers | undefined;
   released(version: number, states: readonly ShardState[]): void;
+  releaseFailed(version: LogIndex): void;
   acquired(shards: readonly ShardId[], epoch: LogIndex): void;
   takeState(shard: ShardId, epoch: LogIndex): Uint8Array | undefined;
 }
@@ -86,7 +87,10 @@ export class ShardHookCalls {
     const answer = (async () => await onRelease(call))();
     const settled = answer.then(
       (states) => this.#node.released(version, states),
-      (error: unknown) => this.#logger.log('error', 'release', { text: String(error), version }),
+      (error: unknown) => {
+        this.#logger.log('error', 'release', { text: String(error), version });
+        this.#node.releaseFailed(version);
+      },
     );
     const release: Release = { version, shards: new Set(event.shards), controller, settled };
     this.#releases.add(release);

@@ -25,6 +25,7 @@ export const SIZE_MAX = 100;
  */
 const SUPPORTED = [
   'ackTimeout',
+  'releaseTimeout',
   'autoCompactionMode',
   'autoCompactionRetention',
   'clusterName',

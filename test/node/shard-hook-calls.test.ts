@@ -52,6 +52,7 @@ function rig(hooks: ShardHooks) {
   const calls = new ShardHookCalls(
     hookCalls(hooks, new Ownerships()),
     {
+      releaseFailed: () => undefined,
       released: (version, given) => {
         told.push(`released ${version}`);
         states.push(...given);
@@ -188,7 +189,7 @@ describe('the acquire hook', () => {
     );
     open();
     await settled();
-    assert.deepEqual(told, ['acquired 2 in 9']);
+    assert.deepEqual(told, ['released 11', 'acquired 2 in 9']);
   });
 
   it('is retried after 1 s, 2 s and so on when it fails, for the shards that are still assigned', async (t) => {
@@ -211,7 +212,7 @@ describe('the acquire hook', () => {
     t.mock.timers.tick(2_000);
     await settled();
     assert.deepEqual(asked, ['1,2', '2', '2']);
-    assert.deepEqual(told, ['error in acquire', 'error in acquire', 'acquired 2 in 9']);
+    assert.deepEqual(told, ['error in acquire', 'released 11', 'error in acquire', 'acquired 2 in 9']);
   });
 
   it('is not retried after the node has stopped', async (t) => {

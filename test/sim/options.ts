@@ -91,6 +91,8 @@ export interface SimulationOptions {
   /** Whether the cluster is created with an adaptive timing. */
   readonly isTimingAdaptive: boolean;
   readonly restartGraceMs: number;
+  /** The longest time that an application takes to release shards while faults occur, or 0 if it has no hook. */
+  readonly releaseMsMax: number;
   /** Whether a standalone etcd stores the log instead of Raft. */
   readonly hasEtcd: boolean;
   /**
@@ -147,6 +149,7 @@ export function quietOptions(seed: number, overrides: Partial<SimulationOptions>
     leaseMs: 900,
     isTimingAdaptive: false,
     restartGraceMs: 0,
+    releaseMsMax: 0,
     hasEtcd: false,
     hasFiles: false,
     clients: 0,
@@ -222,6 +225,7 @@ export function drawOptions(seed: number): SimulationOptions {
     priorities,
     isTimingAdaptive: timing.isHit(0.25),
     restartGraceMs,
+    releaseMsMax: new Chance(seed, 'slow applications').isHit(0.1) ? 2_500 : 0,
     hasEtcd,
     hasFiles,
     faults: faults.length > 0 ? faults : ['kill'],

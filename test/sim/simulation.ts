@@ -9,7 +9,7 @@ import type { ClusterEffect } from '../../src/core/cluster/messages.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../../src/core/liveness/config.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
 import { LAST_FEATURE } from '../../src/model/features.ts';
-import type { NodeId } from '../../src/model/ids.ts';
+import type { LogIndex, NodeId } from '../../src/model/ids.ts';
 import type { RecoveredLog } from '../../src/model/log.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { NodeKind } from '../../src/model/node-state.ts';
@@ -334,6 +334,17 @@ export class Simulation implements ProcessHost {
     if (text !== undefined) this.note(`${process.name} ${text}`);
     for (const checker of this.checkers) checker.onEvent?.(this, process, event);
     for (const watcher of this.watchers) watcher(process, event);
+    if (event.kind === 'shardsReleasing' && this.options.releaseMsMax > 0) this.#release(process, event.version);
+  }
+
+  /** Plays an application that takes its time, sometimes more than it has, for half of its releases. */
+  #release(process: SimulatedProcess, version: LogIndex): void {
+    const { seed, releaseMsMax, faultsForMs } = this.options;
+    const chance = new Chance(seed, `release ${version} on ${process.machine}`);
+    const isSlow = this.now < faultsForMs && chance.isHit(0.5);
+    this.at(this.now + chance.between(0, isSlow ? releaseMsMax : 5), () =>
+      process.receive({ kind: 'released', version, states: [] }),
+    );
   }
 
   onEffect(process: SimulatedProcess, effect: ClusterEffect): void {
@@ -400,7 +411,7 @@ export class Simulation implements ProcessHost {
       leaderPriority: this.options.priorities[machine.number] ?? 0,
       ownsShards: machine.kind !== 'non-member',
       isDirectoryLocked: machine.kind === 'voter',
-      hasReleaseHook: false,
+      hasReleaseHook: this.options.releaseMsMax > 0,
       hasAcquireHook: false,
       startedWallMs: clock.wall(),
       startedAt: clock.monotonic(),
@@ -413,6 +424,7 @@ export class Simulation implements ProcessHost {
         leaseMs: machine.ownLeaseMs,
         flapHoldMs: 500,
         restartGraceMs: this.options.restartGraceMs,
+        releaseTimeoutMs: 0.8 * this.options.releaseMsMax,
       }),
       liveness: DEFAULT_LIVENESS_CONFIG,
       etcd: this.options.hasEtcd ? { prefix: '/simulated', ttlSeconds: 2, where: 'nowhere' } : undefined,

@@ -27,10 +27,17 @@ export interface ShardOptions {
   /** Prevents this node from owning any shards. Default: false. */
   readonly noShards?: boolean | undefined;
   /**
-   * How long a node may take to release shards. If it takes longer, it loses its lease and all its shards. Accepts
+   * How long the leader waits for a node to respond to a shard move. A node that takes longer loses its lease and all
+   * its shards. If you set it without `releaseTimeout`, the application has 80% of this time to release shards. Accepts
    * milliseconds or a duration string, from 50 ms to 1 min. Default: 500 ms.
    */
   readonly ackTimeout?: DurationOption | undefined;
+  /**
+   * How long the application may take to release shards that are moving. The node keeps its lease and its other shards
+   * in the meantime, and loses them if the application takes longer. It is never less than 80% of `ackTimeout`. Accepts
+   * milliseconds or a duration string, from 0 to 10 min. Default: 30 s, or 80% of `ackTimeout` if that is set.
+   */
+  readonly releaseTimeout?: DurationOption | undefined;
   /**
    * How long to withhold shards from a node that has failed twice within five minutes. Each further failure doubles the
    * time, and 0 disables this feature. Accepts milliseconds or a duration string, from 0 to 10 min. Default: 5 s.
@@ -52,6 +59,8 @@ export interface ShardValues {
   readonly clockDrift: number;
   readonly noShards: boolean;
   readonly ackTimeout: number;
+  /** If undefined, the default depends on whether `ackTimeout` was set. */
+  readonly releaseTimeout: number | undefined;
   readonly flapHold: number;
   readonly restartGrace: number;
 }
@@ -64,6 +73,9 @@ export const LEASE_MS: Readonly<Record<RaftProfile, number>> = {
   fast: TIMING_PROFILES.fast.leaseMs,
   steady: TIMING_PROFILES.steady.leaseMs,
 };
+
+/** The default for `--release-timeout`, unless `--ack-timeout` is set. */
+export const RELEASE_TIMEOUT_MS = 30_000;
 
 export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   shards: countOption([1, 65_535], 10_000, {
@@ -94,7 +106,14 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
   ackTimeout: durationOption([50, 60_000], 500, {
     group: 'Shards',
-    text: 'how long a node may take to release shards that are being moved to another node; a node that takes longer loses its lease and all its shards. While the lease is longer than when the cluster was created, the timeout is at least half the lease',
+    text: 'how long the leader waits for a node to respond to a shard move; a node that takes longer loses its lease and all its shards. If it is set without --release-timeout, it also limits the release. While the lease is longer than when the cluster was created, the timeout is at least half the lease',
+  }),
+  releaseTimeout: option(duration(0, 600_000).optional(), {
+    group: 'Shards',
+    text: "how long a node's application may take to release shards that are moving, while the node keeps its lease and its other shards; it is never less than 80% of --ack-timeout",
+    expected: 'a duration from 0ms to 10m',
+    valueName: 'duration',
+    fallback: '30s, or 80% of --ack-timeout if that is set',
   }),
   flapHold: durationOption([0, 600_000], 5_000, {
     group: 'Shards',

@@ -286,6 +286,7 @@ export class Cluster {
       case 'peerUnreachable':
         replica.step({ kind: 'peerUnreachable', peer: input.peer }, now, effects);
         kv.onPeerUnreachable(input.peer, now);
+        shardingDriver.onPeerUnreachable(input.peer, now, effects);
         return;
       case 'persisted':
       case 'persistFailed':
@@ -313,6 +314,7 @@ export class Cluster {
         clusterIdentity.hasten(now);
         return;
       case 'released':
+      case 'releaseFailed':
       case 'acquired':
         shardingDriver.onApplication(input, now, effects);
         return;

@@ -75,6 +75,8 @@ export type ClusterInput =
       /** The shard states, which are sent to the next owners on a best-effort basis. */
       readonly states: readonly ShardState[];
     }
+  /** The application's hook has rejected the release with this version. */
+  | { readonly kind: 'releaseFailed'; readonly version: LogIndex }
   /** The application is ready to serve these shards from a `shardsStarted` event. */
   | { readonly kind: 'acquired'; readonly shards: readonly ShardId[]; readonly epoch: LogIndex }
   /** An owner has acknowledged a shard map through clusterfunk's `ConfirmShardMap`. */

@@ -37,6 +37,11 @@ export interface ShardingConfig {
    */
   readonly ackTimeoutMs: number;
   /**
+   * How long the application may take to release shards (`--release-timeout`, O-30). It always has 80% of
+   * `ackTimeoutMs`. Defaults to 0 here, and to 30 s in a node's options.
+   */
+  readonly releaseTimeoutMs: number;
+  /**
    * A holder that has not renewed its lease for this long is considered silent (O-19). Defaults to a third of the
    * lease.
    */
@@ -88,6 +93,7 @@ export function shardingConfig(settings: Partial<ShardingConfig> = {}): Sharding
     startsLoading: false,
     clockDrift: 0.02,
     ackTimeoutMs: 500,
+    releaseTimeoutMs: 0,
     planSpacingMs: 20,
     mapsPerSecond: 5,
     appendRetryMs: 50,
@@ -151,6 +157,13 @@ export function withClusterTiming(
 export const RENEWAL_LATEST = 1.05;
 /** The fraction of the acknowledgement timeout that the application has for releasing shards (O-5). */
 export const RELEASE_SHARE = 0.8;
+/** The fraction of the acknowledgement timeout after which a release is reported as slow (O-30). */
+export const SLOW_AFTER_SHARE = 0.4;
+
+/** Returns the time that the application has for releasing shards (O-5). */
+export function releaseTimeMs({ ackTimeoutMs, releaseTimeoutMs }: ShardingConfig): number {
+  return Math.max(releaseTimeoutMs, RELEASE_SHARE * ackTimeoutMs);
+}
 
 /**
  * Returns `W`, the time that the leader must wait for a lease to expire. After this time on the leader's clock, the
@@ -167,6 +180,7 @@ const BOUNDS: Readonly<Record<string, readonly [low: number, high: number]>> = {
   renewIntervalMs: [10, 60_000],
   clockDrift: [0, 0.2],
   ackTimeoutMs: [10, 600_000],
+  releaseTimeoutMs: [0, 600_000],
   silentAfterMs: [20, 600_000],
   predecessorGraceMs: [0, 600_000],
   planSpacingMs: [0, 60_000],

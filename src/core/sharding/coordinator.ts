@@ -39,6 +39,8 @@ const NEVER = Number.POSITIVE_INFINITY;
  * the missing fraction could be so short that the deadline equals `now`.
  */
 const TOKEN_TOLERANCE = 1e-6;
+/** Every owner receives and acknowledges every map, so a large cluster gets fewer maps per second (O-22). */
+const DELIVERIES_PER_SECOND = 400;
 
 export interface Leadership {
   readonly term: Term;
@@ -553,7 +555,8 @@ export class Coordinator {
    * available, schedules a wake-up and returns false.
    */
   #takeToken(now: number): boolean {
-    const perMs = this.#config.mapsPerSecond / 1_000;
+    const owners = this.#candidates?.eligible.length ?? 0;
+    const perMs = Math.min(this.#config.mapsPerSecond, DELIVERIES_PER_SECOND / Math.max(1, owners)) / 1_000;
     const most = Math.max(1, this.#config.mapsPerSecond);
     const left = Math.min(most, this.#tokens.left + (now - this.#tokens.at) * perMs);
     this.#tokens = { left, at: now };

@@ -67,6 +67,8 @@ export class Grants {
    */
   readonly #awaitedUntil: Map<string, number> = new Map();
   readonly #reportedDeadAt: ReadonlyMap<NodeId, number>;
+  /** The time at which the previous leader's grace period ends early, because it refuses connections (O-19). */
+  #predecessorLostAt: number = Number.POSITIVE_INFINITY;
   #isReady = false;
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
   #isSuspended = false;
@@ -167,6 +169,11 @@ export class Grants {
   setWantsShards(wantsShards: boolean): void {
     if (wantsShards !== this.#wantsShards) this.#hasChanged = true;
     this.#wantsShards = wantsShards;
+  }
+
+  onPredecessorUnreachable(now: number): void {
+    this.#predecessorLostAt = Math.min(this.#predecessorLostAt, now);
+    this.#hasChanged = true;
   }
 
   onVoters(voters: ReadonlySet<NodeId>): void {
@@ -497,10 +504,11 @@ export class Grants {
     if (this.#isSelf(pair)) return Number.POSITIVE_INFINITY;
     const heardAt = this.#holders.find(pair)?.heardAt;
     const { electedAt, predecessor } = this.#election;
-    const grace =
-      heardAt === undefined && pair.node === predecessor ? this.#config.predecessorGraceMs : this.#config.silentAfterMs;
     const deadAt = this.#reportedDeadAt.get(pair.node);
-    const byTime = (heardAt ?? electedAt) + grace;
+    const byTime =
+      heardAt === undefined && pair.node === predecessor
+        ? Math.min(electedAt + this.#config.predecessorGraceMs, this.#predecessorLostAt)
+        : (heardAt ?? electedAt) + this.#config.silentAfterMs;
     return deadAt !== undefined && deadAt >= (heardAt ?? Number.NEGATIVE_INFINITY) ? Math.min(byTime, deadAt) : byTime;
   }
 

@@ -33,6 +33,7 @@ const NEVER = Number.NEGATIVE_INFINITY;
 export interface HolderReport {
   readonly appliedIndex: LogIndex;
   readonly releasedVersion: LogIndex;
+  readonly isReleasing?: boolean;
   readonly wantsShards: boolean;
   readonly incidents?: number;
 }

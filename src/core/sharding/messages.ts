@@ -79,7 +79,16 @@ export type ShardingInput =
    */
   | { readonly kind: 'traits'; readonly nodes: ReadonlyMap<NodeId, NodeTraits> }
   /** The application has released the shards requested by the `release` effect with this version. */
-  | { readonly kind: 'released'; readonly version: LogIndex }
+  | {
+      readonly kind: 'released';
+      readonly version: LogIndex;
+      /** Whether the application has handed over state. */
+      readonly hasState?: boolean;
+    }
+  /** The application's hook has rejected the `release` with this version. */
+  | { readonly kind: 'releaseFailed'; readonly version: LogIndex }
+  /** The previous leader's process refuses connections, so this leader need not wait to hear from it (O-19). */
+  | { readonly kind: 'predecessorUnreachable' }
   /**
    * The application is ready to serve these shards, which `start` announced under this epoch. It is used only with
    * `startsLoading`.
@@ -99,6 +108,16 @@ export type ShardingInput =
    */
   | { readonly kind: 'stopping' };
 
+export interface ShardsToRelease {
+  readonly shards: readonly ShardId[];
+  /** For each shard, the epoch under which this process served it. */
+  readonly epochs: readonly LogIndex[];
+  /** For each shard, its next owner, or undefined if this node does not know of one. */
+  readonly to: readonly (OwnerPair | undefined)[];
+  readonly version: LogIndex;
+  readonly deadline: number;
+}
+
 export type ShardingEffect =
   /**
    * Sends a message to the leader. `cluster/` routes it either directly or through the voter that this node follows.
@@ -112,16 +131,12 @@ export type ShardingEffect =
    * These shards no longer accept new work. The application must finish its work on them, and then report that with the
    * `released` input for this version.
    */
-  | {
-      readonly kind: 'release';
-      readonly shards: readonly ShardId[];
-      /** For each shard, the epoch under which this process served it. */
-      readonly epochs: readonly LogIndex[];
-      /** For each shard, its next owner, or undefined if this node does not know of one. */
-      readonly to: readonly (OwnerPair | undefined)[];
-      readonly version: LogIndex;
-      readonly deadline: number;
-    }
+  | ({ readonly kind: 'release' } & ShardsToRelease)
+  /**
+   * The state that the application handed over for these shards must be sent again, because a newer proposal moves
+   * them. The `released` input for this version reports that it has been sent.
+   */
+  | ({ readonly kind: 'resendState' } & ShardsToRelease)
   /** The `release` with this version is no longer in effect, or was completed too late. */
   | { readonly kind: 'releaseOver'; readonly version: LogIndex; readonly reason: ReleaseEnd }
   | {

@@ -11,6 +11,9 @@
  * draining -> left                           a commit took it before the application had finished
  * drained, left -> not mine
  * ```
+ *
+ * During a slow release, the leader commits other moves in between. Such a map does not resume the shards, and does not
+ * interrupt the application (O-32).
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
@@ -22,8 +25,9 @@ import {
   sharedShards,
   slotCount,
 } from '../../model/shard-map.ts';
+import { RELEASE_SHARE, releaseTimeMs, SLOW_AFTER_SHARE, type ShardingConfig } from './config.ts';
 import type { PendingMap } from './map-state.ts';
-import type { ShardingEffect } from './messages.ts';
+import type { ShardingEffect, ShardsToRelease } from './messages.ts';
 import type { Numbering } from './resizing.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
 
@@ -52,10 +56,26 @@ interface Starting {
   readonly from: (FormerOwner | undefined)[];
 }
 
+/** The work that must finish before this process acknowledges a proposal. */
+interface Release {
+  /** The proposal that started the release. A slow release keeps this version through later proposals. */
+  readonly version: LogIndex;
+  deadline: number;
+  /** The time from which the leader is told that the release is slow, or Infinity if it is never told (O-30). */
+  readonly slowAt: number;
+  /** True if the application has finished, and its state is being sent again for a newer proposal. */
+  readonly isResend: boolean;
+}
+
+const NEVER = Number.POSITIVE_INFINITY;
+/** After a map that does not take the shards of a slow release, the next one is awaited for this many ack timeouts. */
+const HOLD_ACK_TIMEOUTS = 2;
+
 export class OwnShards {
   readonly #self: OwnerPair;
   readonly #rules: OwnershipRules;
-  readonly #startsLoading: boolean;
+  readonly #config: ShardingConfig;
+  #maps: MapView = { active: undefined, pending: undefined };
   #status: Uint8Array = new Uint8Array(0);
   #epochs: Float64Array = new Float64Array(0);
   #numbering: Numbering = { shardCount: 0 };
@@ -64,13 +84,20 @@ export class OwnShards {
   #servingCount = 0;
   #loadingCount = 0;
   #edition: ServingEdition = { shardCount: 0 };
-  #releasing: { readonly version: LogIndex; readonly deadline: number } | undefined;
+  #releasing: Release | undefined;
+  /**
+   * Set from when a release becomes slow until its shards have moved or resumed. They resume at `holdUntil` unless a
+   * proposal takes them first, and `holdUntil` is never extended beyond `latest`.
+   */
+  #slow: { holdUntil: number; latest: number } | undefined;
+  /** Whether the application has handed over state for shards that have not moved yet. */
+  #hasState = false;
   #releasedVersion: LogIndex = 0 as LogIndex;
 
-  constructor(self: OwnerPair, rules: OwnershipRules, startsLoading: boolean) {
+  constructor(self: OwnerPair, rules: OwnershipRules, config: ShardingConfig) {
     this.#self = self;
     this.#rules = rules;
-    this.#startsLoading = startsLoading;
+    this.#config = config;
   }
 
   /** The latest proposal for which this process has released the shards that it loses. It never decreases (SO-8). */
@@ -78,8 +105,40 @@ export class OwnShards {
     return this.#releasedVersion;
   }
 
+  /** Whether the leader should wait for this process's acknowledgement beyond the usual timeout (O-30). */
   get isReleasingSlowly(): boolean {
-    return false;
+    return this.#slow !== undefined && this.#releasing !== undefined && this.#releasing.slowAt !== NEVER;
+  }
+
+  /** Whether the shards of a slow release have neither moved nor resumed yet. */
+  get hasSlowRelease(): boolean {
+    return this.#slow !== undefined;
+  }
+
+  /** Whether the application is releasing shards. */
+  get isReleasing(): boolean {
+    return this.#releasing !== undefined;
+  }
+
+  nextDeadline(): number {
+    const release = this.#releasing;
+    if (this.#slow !== undefined) return Math.min(this.#slow.holdUntil, release?.deadline ?? NEVER);
+    return release !== undefined && release.slowAt < release.deadline ? release.slowAt : NEVER;
+  }
+
+  /** Starts or ends a slow release if that is due. Returns true if the leader must be notified. */
+  tick(now: number, effects: ShardingEffect[]): boolean {
+    if (now < this.nextDeadline()) return false;
+    const release = this.#releasing;
+    if (this.#slow === undefined && release !== undefined && now < release.deadline) {
+      this.#slow = { holdUntil: NEVER, latest: release.deadline };
+      return true;
+    }
+    const isHolding = this.#slow !== undefined && this.#slow.holdUntil !== NEVER;
+    this.#slow = undefined;
+    if (release !== undefined && now >= release.deadline) release.deadline = Number.NEGATIVE_INFINITY;
+    if (isHolding) this.follow({ ...this.#maps, before: undefined }, now, effects);
+    return true;
   }
 
   get servingCount(): number {
@@ -103,16 +162,17 @@ export class OwnShards {
 
   /**
    * Applies a change to the maps. It stops serving lost shards immediately, starts new ones, and asks the application
-   * to release the lost ones by `deadline`. Returns true if the pending map takes only shards that were already
+   * to release the lost ones. Returns true if the pending map takes only shards that were already
    * released for an older map, in which case a renewal should acknowledge it immediately.
    */
-  follow(maps: MapView, deadline: number, effects: ShardingEffect[]): boolean {
+  follow(maps: MapView, now: number, effects: ShardingEffect[]): boolean {
     const { active, pending } = maps;
+    this.#maps = { active, pending };
     this.#renumber(active ?? pending ?? { shardCount: 0 });
     const slots = this.#status.length;
     const slotInPending = slotsIn(pending, this.#numbering);
     this.#edition = { shardCount: slots };
-    const started: Starting[] = [];
+    const started: Map<number, Starting> = new Map();
     const formerOwner = formerOwners(maps.before, slotsIn(maps.before, this.#numbering));
     const toRelease: ShardId[] = [];
     const mine = active === undefined ? -1 : this.#ownIndexIn(active.owners);
@@ -120,6 +180,9 @@ export class OwnShards {
     const wasReleasing = this.#releasing;
     let drainedCount = 0;
     let isLost = false;
+    // The shards that the pending map takes, and those of a slow release that it does not.
+    let [takenCount, heldCount] = [0, 0];
+    let [isWider, hasMoved] = [false, false];
     this.#servingCount = 0;
     this.#loadingCount = 0;
     const [status, ownerOf] = [this.#status, active?.ownerOf];
@@ -135,7 +198,12 @@ export class OwnShards {
       const byPending = pending === undefined ? undefined : pending.ownerOf[slotInPending(shard)] === mineNext;
       if (this.#rules.mayServe(byActive, byPending)) {
         const epoch = (byActive ? (active?.epochs[shard] as number) : 0) as LogIndex;
-        this.#keep(shard as ShardId, epoch, formerOwner, started);
+        const isReleased = (before === DRAINING || before === DRAINED) && this.#epochs[shard] === epoch;
+        if (this.#slow === undefined || !isReleased) this.#keep(shard as ShardId, epoch, formerOwner, started);
+        else {
+          heldCount += 1;
+          if (before === DRAINING) toRelease.push(shard as ShardId);
+        }
         continue;
       }
       const after = afterLoss(before, byActive);
@@ -143,18 +211,46 @@ export class OwnShards {
       if (after === DRAINED) drainedCount += 1;
       if (after === DRAINING || after === LEFT) toRelease.push(shard as ShardId);
       if (before === DRAINING && after === LEFT) isLost = true;
+      if (byActive) takenCount += 1;
+      if (before === SERVING || before === LOADING) isWider = true;
+      if (before === DRAINED && !byActive) hasMoved = true;
     }
-    const version = pending?.version ?? active?.version ?? (0 as LogIndex);
-    if (wasReleasing !== undefined && (isLost || wasReleasing.version !== version)) {
+    const version = this.#version;
+    const continues =
+      this.#slow !== undefined && toRelease.length > 0 && !isWider && !isLost && wasReleasing !== undefined;
+    if (takenCount + heldCount === 0) this.#hasState = false;
+    this.#updateHold({ takenCount, heldCount, hasMoved: hasMoved || isLost }, now);
+    const isOver = isLost || toRelease.length === 0 || wasReleasing?.version !== version;
+    if (wasReleasing?.isResend === false && isOver && !continues) {
       const reason = isLost ? 'lost' : toRelease.length === 0 ? 'resumed' : 'superseded';
       effects.push({ kind: 'releaseOver', version: wasReleasing.version, reason });
     }
-    for (const group of started) effects.push({ kind: 'start', ...group });
-    const request = { version, deadline };
-    const next = pending ?? active;
-    const ownerNext = (shard: ShardId): OwnerPair | undefined =>
-      ownerIn(next, pending === undefined ? shard : slotInPending(shard));
-    return this.#requestRelease(request, toRelease, ownerNext, effects) && drainedCount > 0;
+    for (const group of started.values()) effects.push({ kind: 'start', ...group });
+    if (continues) return false;
+    if (toRelease.length > 0) {
+      this.#requestRelease(toRelease, now, effects);
+      return false;
+    }
+    this.#releasing = undefined;
+    return this.#resendOrAcknowledge(NEVER, now, effects) && drainedCount > 0;
+  }
+
+  /** Decides how long the shards of a slow release stay paused if no proposal takes them (O-32). */
+  #updateHold(
+    map: { readonly takenCount: number; readonly heldCount: number; readonly hasMoved: boolean },
+    now: number,
+  ): void {
+    const slow = this.#slow;
+    if (slow === undefined) return;
+    if (map.takenCount > 0) slow.holdUntil = NEVER;
+    else if (map.heldCount === 0) this.#slow = undefined;
+    else if (map.hasMoved) slow.holdUntil = now;
+    else slow.holdUntil = Math.min(now, slow.latest) + HOLD_ACK_TIMEOUTS * this.#config.ackTimeoutMs;
+  }
+
+  /** The version of the newest map. */
+  get #version(): LogIndex {
+    return this.#maps.pending?.version ?? this.#maps.active?.version ?? (0 as LogIndex);
   }
 
   /** Marks these shards as ready to serve. Shards that have since been lost or have a different epoch are skipped. */
@@ -172,7 +268,11 @@ export class OwnShards {
    * Called when the application has released the shards requested by `release`. Returns true if the leader must be
    * notified.
    */
-  onReleased(version: LogIndex, now: number): boolean {
+  onReleased(
+    { version, hasState = false }: { readonly version: LogIndex; readonly hasState?: boolean },
+    now: number,
+    effects: ShardingEffect[],
+  ): boolean {
     const releasing = this.#releasing;
     if (releasing === undefined || releasing.version !== version) return false;
     this.#releasing = undefined;
@@ -183,12 +283,24 @@ export class OwnShards {
     // It is too late to acknowledge the release (O-5). The leader will leave this node out of the next map, or has
     // already made a new proposal.
     if (now > releasing.deadline) return false;
-    return this.#acknowledge(version);
+    // The state has just been sent, but only that of this release, and only for the proposal that started it.
+    const isStateSent = version === this.#version && (releasing.isResend || !this.#hasState);
+    this.#hasState ||= hasState;
+    const slowAt = this.#slow === undefined ? NEVER : now;
+    const isAcknowledged = isStateSent ? this.#acknowledge(version) : this.#resendOrAcknowledge(slowAt, now, effects);
+    return isAcknowledged || this.#slow !== undefined;
+  }
+
+  /** Called when the application has failed to release the shards, so that nobody waits for it any longer. */
+  onReleaseFailed(version: LogIndex): void {
+    if (this.#releasing?.version === version) this.#releasing.deadline = Number.NEGATIVE_INFINITY;
   }
 
   /** Stops serving all shards for a graceful stop, regardless of later maps. */
   stop(): void {
     this.#renumber({ shardCount: 0 });
+    this.#releasing = undefined;
+    this.#slow = undefined;
   }
 
   /** Throws if the served shards are inconsistent with the maps. */
@@ -211,29 +323,53 @@ export class OwnShards {
       );
       assert(this.#epochs[shard] === active?.epochs[shard], 'the epoch of a served shard must match the active map');
     }
+    assert(
+      this.#releasing !== undefined || !this.#status.includes(DRAINING),
+      'O-32: a draining shard must be part of a release',
+    );
     assert(count === this.#servingCount, 'the count of served shards must be accurate');
   }
 
+  /** Asks the application to release `shards`. */
+  #requestRelease(shards: readonly ShardId[], now: number, effects: ShardingEffect[]): void {
+    const version = this.#version;
+    if (this.#releasing?.version === version && !this.#releasing.isResend) return;
+    const { ackTimeoutMs, releaseTimeoutMs } = this.#config;
+    const deadline = now + releaseTimeMs(this.#config);
+    const slowAt = releaseTimeoutMs > RELEASE_SHARE * ackTimeoutMs ? now + SLOW_AFTER_SHARE * ackTimeoutMs : NEVER;
+    this.#releasing = { version, deadline, slowAt, isResend: false };
+    if (this.#slow !== undefined) this.#slow.latest = deadline;
+    effects.push({ kind: 'release', ...this.#describe(shards), version, deadline });
+  }
+
   /**
-   * Asks the application to release `shards`. Returns true if there is nothing to release and the leader must be
-   * notified of that.
+   * Acknowledges the newest map, whose shards the application has released. State that it handed over is valid for only
+   * one proposal, so it is sent again first. Returns true if the leader must be notified.
    */
-  #requestRelease(
-    request: { readonly version: LogIndex; readonly deadline: number },
-    shards: readonly ShardId[],
-    ownerNext: (shard: ShardId) => OwnerPair | undefined,
-    effects: ShardingEffect[],
-  ): boolean {
-    if (shards.length === 0) {
-      this.#releasing = undefined;
-      return this.#acknowledge(request.version);
-    }
-    if (this.#releasing?.version === request.version) return false;
-    this.#releasing = request;
-    const epochs = shards.map((shard) => this.#epochs[shard] as LogIndex);
-    const to = shards.map(ownerNext);
-    effects.push({ kind: 'release', shards, epochs, to, ...request });
+  #resendOrAcknowledge(slowAt: number, now: number, effects: ShardingEffect[]): boolean {
+    const version = this.#version;
+    if (!this.#hasState || version <= this.#releasedVersion) return this.#acknowledge(version);
+    const drained: ShardId[] = [];
+    for (let shard = 0; shard < this.#status.length; shard++)
+      if (this.#status[shard] === DRAINED) drained.push(shard as ShardId);
+    const moves = this.#describe(drained);
+    if (moves.to.every((owner) => owner === undefined)) return this.#acknowledge(version);
+    const deadline = now + RELEASE_SHARE * this.#config.ackTimeoutMs;
+    this.#releasing = { version, deadline, slowAt, isResend: true };
+    effects.push({ kind: 'resendState', ...moves, version, deadline });
     return false;
+  }
+
+  /** Returns the epoch of each shard, and its owner in the newest map unless that is this process. */
+  #describe(shards: readonly ShardId[]): Pick<ShardsToRelease, 'shards' | 'epochs' | 'to'> {
+    const next = this.#maps.pending ?? this.#maps.active;
+    const slotInNext = slotsIn(next, this.#numbering);
+    const mine = next?.owners[this.#ownIndexIn(next.owners)];
+    const to = shards.map((shard) => {
+      const owner = ownerIn(next, slotInNext(shard));
+      return owner === mine ? undefined : owner;
+    });
+    return { shards, epochs: shards.map((shard) => this.#epochs[shard] as LogIndex), to };
   }
 
   /** Records that the maps allow this process to serve `shard` under `epoch`. */
@@ -241,19 +377,18 @@ export class OwnShards {
     shard: ShardId,
     epoch: LogIndex,
     formerOwner: (shard: ShardId) => FormerOwner | undefined,
-    started: Starting[],
+    started: Map<number, Starting>,
   ): void {
     const was = this.#status[shard] as number;
     const isSame = this.#epochs[shard] === epoch;
     const isRunning = isSame && (was === SERVING || was === LOADING);
     if (!isRunning) {
       const isResumed = isSame && (was === DRAINING || was === DRAINED);
-      const last = started[started.length - 1];
-      const group = last?.epoch === epoch && last.isResumed === isResumed ? last : findGroup(started, epoch, isResumed);
+      const group = findGroup(started, epoch, isResumed);
       group.shards.push(shard);
       group.from.push(isResumed ? { node: this.#self.node, boot: this.#self.boot, epoch } : formerOwner(shard));
     }
-    const isLoading = isRunning ? was === LOADING : this.#startsLoading;
+    const isLoading = isRunning ? was === LOADING : this.#config.startsLoading;
     this.#status[shard] = isLoading ? LOADING : SERVING;
     this.#epochs[shard] = epoch;
     if (isLoading) this.#loadingCount += 1;
@@ -303,11 +438,12 @@ function findSpan(ownerOf: Uint16Array | undefined, owner: number): readonly [nu
 }
 
 /** Returns the matching group, and adds it if it does not exist. */
-function findGroup(started: Starting[], epoch: LogIndex, isResumed: boolean): Starting {
-  const found = started.find((one) => one.epoch === epoch && one.isResumed === isResumed);
+function findGroup(started: Map<number, Starting>, epoch: LogIndex, isResumed: boolean): Starting {
+  const key = 2 * epoch + Number(isResumed);
+  const found = started.get(key);
   if (found !== undefined) return found;
   const group: Starting = { epoch, isResumed, shards: [], from: [] };
-  started.push(group);
+  started.set(key, group);
   return group;
 }
 

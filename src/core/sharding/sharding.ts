@@ -27,7 +27,7 @@ import type { ShardingStats } from '../../model/node-stats.ts';
 import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
-import { leaderWaitMs, RELEASE_SHARE, type ShardingConfig, type ShardingTiming, withClusterTiming } from './config.ts';
+import { leaderWaitMs, type ShardingConfig, type ShardingTiming, withClusterTiming } from './config.ts';
 import { Coordinator } from './coordinator.ts';
 import { Grants } from './grants.ts';
 import { HolderLease } from './lease.ts';
@@ -104,6 +104,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #renewOnApply = false;
   #drain: { readonly sinceSeq: number; isReported: boolean } | undefined;
   #isStopped = false;
+  /** The time at which the newest map was applied. */
+  #proposedAt: MonotonicMs = 0;
   #now: MonotonicMs;
 
   constructor(
@@ -121,7 +123,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#rules = rules;
     this.#now = now;
     this.#lease = new HolderLease(this.#config, self, random, rules);
-    this.#shards = new OwnShards(self, rules, config.startsLoading);
+    this.#shards = new OwnShards(self, rules, this.#config);
     this.#stats = emptyStats();
   }
 
@@ -155,6 +157,16 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** Whether this node has been asked to give up its shards. */
   get isDraining(): boolean {
     return this.#drain !== undefined;
+  }
+
+  /** Whether the application is releasing shards. */
+  get isReleasing(): boolean {
+    return this.#shards.isReleasing;
+  }
+
+  /** Whether the shards of a slow release have neither moved nor resumed yet (O-30). */
+  get hasSlowRelease(): boolean {
+    return this.#shards.hasSlowRelease;
   }
 
   /** Whether no node is eligible for shards and no map is pending. It can be true only on the leader. */
@@ -213,6 +225,15 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   get pendingVersion(): LogIndex | undefined {
     return this.#maps.pending?.version;
+  }
+
+  /**
+   * Returns true if a map is pending. A node that has shards stops saying so when the map has outlasted every ordinary
+   * move, so that one slow release does not make the whole cluster fail its readiness checks (O-31).
+   */
+  isResharding(now: MonotonicMs): boolean {
+    if (this.#maps.pending === undefined) return false;
+    return this.ownedCount === 0 || now < this.#proposedAt + 2 * this.#config.ackTimeoutMs;
   }
 
   get stats(): Readonly<ShardingStats> {
@@ -281,7 +302,12 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   nextDeadline(): MonotonicMs {
     const leaseEnd = this.#hasLease ? this.#leaseUntil : Number.POSITIVE_INFINITY;
-    return Math.min(this.#lease.renewAt, leaseEnd, this.#leading?.coordinator.wakeAt ?? Number.POSITIVE_INFINITY);
+    return Math.min(
+      this.#lease.renewAt,
+      leaseEnd,
+      this.#shards.nextDeadline(),
+      this.#leading?.coordinator.wakeAt ?? Number.POSITIVE_INFINITY,
+    );
   }
 
   check(): void {
@@ -344,8 +370,12 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         this.#traits = input.nodes;
         return this.#leading?.coordinator.onTraits(input.nodes);
       case 'released':
-        if (this.#shards.onReleased(input.version, now)) this.#lease.renewNow(now);
+        if (this.#shards.onReleased(input, now, effects)) this.#lease.renewNow(now);
         return;
+      case 'releaseFailed':
+        return this.#shards.onReleaseFailed(input.version);
+      case 'predecessorUnreachable':
+        return this.#leading?.grants.onPredecessorUnreachable(now);
       case 'acquired':
         return this.#shards.onAcquired(input.shards, input.epoch);
       case 'confirmed':
@@ -478,10 +508,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     effects: ShardingEffect[],
   ): void {
     if (change === 'ignored' || change === 'configured') return;
+    this.#proposedAt = now;
     if (!this.#isStopped) {
-      const deadline = now + RELEASE_SHARE * this.#config.ackTimeoutMs;
       const maps = { active: this.#maps.active, pending: this.#maps.pending, before };
-      if (this.#shards.follow(maps, deadline, effects)) this.#lease.renewNow(now);
+      if (this.#shards.follow(maps, now, effects)) this.#lease.renewNow(now);
     }
     const active = this.#maps.active;
     if (change !== 'committed' || active === undefined) return;
@@ -533,6 +563,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   /** Runs at the end of every step to handle due deadlines and update the lease and the statistics. */
   #finish(now: number, effects: ShardingEffect[]): void {
+    if (this.#shards.tick(now, effects)) this.#lease.renewNow(now);
     this.#leading?.coordinator.evaluate(now, effects);
     if (now >= this.#lease.renewAt) this.#renew(now, effects);
     this.#noteLease(now, effects);
@@ -549,6 +580,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     const report = {
       appliedIndex: this.#appliedIndex,
       releasedVersion: this.#shards.releasedVersion,
+      ...(this.#shards.isReleasingSlowly && { isReleasing: true }),
       wantsShards: this.#wantsShards(),
       ...(incidents > 0 && { incidents }),
     };

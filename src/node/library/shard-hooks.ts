@@ -26,27 +26,36 @@ export function hookCalls(
   { onRelease, onAcquire, servesBeforeAcquired }: ShardHooks,
   ownerships: Ownerships,
 ): {
-  readonly onRelease?: (call: ReleaseCall) => Promise<readonly ShardState[]>;
+  readonly onRelease: (call: ReleaseCall) => Promise<readonly ShardState[]>;
+  readonly isReleaseHookImplicit: boolean;
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
   readonly servesBeforeAcquired?: boolean;
 } {
   return {
-    ...(onRelease !== undefined && {
-      onRelease: async (call: ReleaseCall) => {
-        const states = new HandOverBuffer(call.shards);
-        const handOver = (shard: ShardId, state: Uint8Array): void => states.put(shard, state);
-        const shards = call.shards.map(({ shard }) => shard);
-        await onRelease(shards, call.deadlineMs, { ...call, handOver });
-        // If the release was canceled, the shards have resumed or another release covers them.
-        if (!call.signal.aborted || hookEndOf(call.signal) === 'lost') ownerships.onReleased(call.shards);
-        return states.states();
-      },
-    }),
+    isReleaseHookImplicit: onRelease === undefined,
+    onRelease: async (call: ReleaseCall) => {
+      const states = onRelease === undefined ? [] : await callReleaseHook(onRelease, call);
+      await ownerships.whenFree(call);
+      // If the release was canceled, the shards have resumed or another release covers them.
+      if (!call.signal.aborted || hookEndOf(call.signal) === 'lost') ownerships.onReleased(call.shards);
+      return states;
+    },
     ...(onAcquire !== undefined && {
       onAcquire: async (call: AcquireCall) => await onAcquire({ ...call, signal: ownerships.acquisitionSignal(call) }),
     }),
     ...(servesBeforeAcquired !== undefined && { servesBeforeAcquired }),
   };
+}
+
+async function callReleaseHook(
+  onRelease: NonNullable<ShardHooks['onRelease']>,
+  call: ReleaseCall,
+): Promise<readonly ShardState[]> {
+  const states = new HandOverBuffer(call.shards);
+  const handOver = (shard: ShardId, state: Uint8Array): void => states.put(shard, state);
+  const shards = call.shards.map(({ shard }) => shard);
+  await onRelease(shards, call.deadlineMs, { ...call, handOver });
+  return states.states();
 }
 
 /** Collects the shard states that one release hands over, and enforces their size limits. */

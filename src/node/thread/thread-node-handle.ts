@@ -88,6 +88,7 @@ export class ThreadNodeHandle extends NodeHandle {
     this.#stats = stats;
     this.#ownerships = ownerships;
     ownerships.attach({
+      node: this,
       servedEpoch: (slot) => this.#ownership.owns(slot)?.epoch,
       isStopping: () => this.#isStopping,
       onWatched: () => {

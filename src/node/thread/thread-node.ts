@@ -39,8 +39,8 @@ const KNOWN_ERRORS: readonly ErrorClass[] = [
 ];
 
 /**
- * A thread that has not exited within this time is terminated. Leaving takes at most 13 s, and closing takes at most 8
- * s per component.
+ * A thread that has not exited within this time, plus the time for a slow release, is terminated. Leaving takes at most
+ * 13 s, and closing takes at most 8 s per component.
  */
 const STOP_MS = 60_000;
 
@@ -127,7 +127,7 @@ export class ThreadNode implements NodeRunner {
     const data: NodeThreadData = {
       config: this.#config,
       hasLogger: this.#hooks.logger !== undefined,
-      hasReleaseHook: this.#hooks.onRelease !== undefined,
+      hasReleaseHook: this.#hooks.onRelease !== undefined && this.#hooks.isReleaseHookImplicit !== true,
       hasAcquireHook: this.#hooks.onAcquire !== undefined,
       servesBeforeAcquired: this.#hooks.servesBeforeAcquired === true,
       memory,
@@ -159,7 +159,7 @@ export class ThreadNode implements NodeRunner {
     // A failed start cleans up after itself.
     if (this.#worker === undefined) return;
     this.#post({ kind: 'stop' });
-    const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS);
+    const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS + this.#config.releaseTimeoutMs);
     await this.#exited;
     clearTimeout(limit);
   }

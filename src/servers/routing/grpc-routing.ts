@@ -165,9 +165,9 @@ export function servedOwnership(metadata: Metadata): Ownership | undefined {
   if (shard === undefined || epoch === undefined) return undefined;
   const get = (): never => {
     throw new InvalidArgumentError(
-      "metadata: the signal is available only from the call's own metadata, not from a copy",
+      "metadata: signal and hold are available only from the call's own metadata, not from a copy",
     );
   };
   const ownership = { shard: Number(shard) as ShardId, epoch: Number(epoch) as LogIndex };
-  return Object.defineProperty(ownership, 'signal', { get }) as Ownership;
+  return Object.defineProperties(ownership, { signal: { get }, hold: { value: get } }) as Ownership;
 }

@@ -63,7 +63,10 @@ export async function serveRequest(
     });
     if (routed.kind === 'answered') return relay(routed.answer.message, exchange, fail);
     const ownership = routed.kind === 'here' ? routed.ownership : undefined;
-    if (routed.kind === 'here') whenEnded(routed.end);
+    if (routed.kind === 'here') {
+      whenEnded(routed.end);
+      onResponseStart(response, routed.endHold);
+    }
     for (const [name, value] of Object.entries(servedHeaders(router.self, ownership))) response.setHeader(name, value);
     if (wasFlowing) request.resume();
     isHandled = true;
@@ -106,6 +109,15 @@ function watch({ request, response }: Exchange): { signal: AbortSignal; whenEnde
     else onOver = listener;
   };
   return { signal: gone.signal, whenEnded };
+}
+
+/** Calls `listener` when the handler starts to respond, because the rest may be an endless stream. */
+function onResponseStart(response: ServerResponse, listener: () => void): void {
+  const { writeHead } = response;
+  response.writeHead = ((...args: Parameters<typeof writeHead>) => {
+    listener();
+    return writeHead.apply(response, args);
+  }) as typeof writeHead;
 }
 
 function onClose(socket: Socket, listener: () => void): () => void {

@@ -292,6 +292,7 @@ export class RoutedCall extends ServerInterceptingCall {
   #serve(served: Here): void {
     this.#phase = { kind: 'here', served };
     this.#isServed = true;
+    if (this.#route.requestStream || this.#route.responseStream) served.endHold();
     const metadata = this.#metadata.clone();
     for (const name of [HEADER_HOPS, HEADER_MAP, HEADER_REDIRECT]) metadata.remove(name);
     // Overwrite the caller's values, so that the handler can trust these headers.

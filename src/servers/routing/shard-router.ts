@@ -59,6 +59,8 @@ export interface Here {
   readonly ownership: Ownership;
   /** Call this when the request is done. A handover of the shard waits until then. */
   readonly end: () => void;
+  /** Call this if the request turns into a stream. A handover then waits for it only through `whenIdle`. */
+  readonly endHold: () => void;
 }
 
 /** A request to route. */
@@ -200,10 +202,15 @@ export class ShardRouter implements Disposable {
       const decision = decideRoute(this.#facts, ask);
       switch (decision.kind) {
         case 'here': {
-          const end = this.#served.begin(decision.ownership.shard);
+          const endRequest = this.#served.begin(decision.ownership.shard);
+          const endHold = decision.ownership.hold();
+          const end = (): void => {
+            endHold();
+            endRequest();
+          };
           this.counts.onRouted(this.#facts.self, ask.method);
           ask.trace?.isHere({ ...decision.ownership, owner: this.self });
-          return { kind: 'here', ownership: decision.ownership, end };
+          return { kind: 'here', ownership: decision.ownership, end, endHold };
         }
         case 'away':
           return decision;

@@ -61,6 +61,7 @@ export async function serveUpgrade(
       return;
     }
     if (routed.kind === 'here') {
+      routed.endHold();
       socket.once('close', routed.end);
       if (socket.destroyed) routed.end();
     }

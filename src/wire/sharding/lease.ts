@@ -102,6 +102,7 @@ const WANTS_SHARDS = 2;
 /** The number of incidents is stored in the next two bits of the flags. */
 const INCIDENTS_SHIFT = 2;
 export const INCIDENTS_MAX = 3;
+const IS_RELEASING = 16;
 
 export function encodeLeaseMessage(message: LeaseMessage): Uint8Array {
   const writer = new ByteWriter(64);
@@ -145,8 +146,11 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
     case 'renew': {
       writer.u8(RENEW).text(message.node).varint(message.boot).varint(message.seq);
       writer.varint(message.appliedIndex).varint(message.releasedVersion);
+      const releasing = message.isReleasing === true ? IS_RELEASING : 0;
       const incidents = (message.incidents ?? 0) << INCIDENTS_SHIFT;
-      writer.u8((message.dirLocked ? DIR_LOCKED : 0) | (message.wantsShards ? WANTS_SHARDS : 0) | incidents);
+      writer.u8(
+        (message.dirLocked ? DIR_LOCKED : 0) | (message.wantsShards ? WANTS_SHARDS : 0) | incidents | releasing,
+      );
       writer.varint(message.answeredTerm).varint(message.answeredSeq);
       return;
     }
@@ -213,6 +217,7 @@ function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
     seq,
     appliedIndex,
     releasedVersion,
+    ...((flags & IS_RELEASING) !== 0 && { isReleasing: true }),
     dirLocked: (flags & DIR_LOCKED) !== 0,
     wantsShards: (flags & WANTS_SHARDS) !== 0,
     answeredTerm,

@@ -54,6 +54,11 @@ describe('sharding: the model', () => {
       assert.doesNotThrow(() => runSeed({ seed, changesTiming: true }), `seed ${seed}`);
   });
 
+  it('maintains them, and SO-11, if half of the releases are slow', () => {
+    for (let seed = 1; seed <= SEEDS / 4; seed++)
+      assert.doesNotThrow(() => runSeed({ seed, config: { releaseTimeoutMs: 2_000 }, calmMs: 6_500 }), `seed ${seed}`);
+  });
+
   it('replays a seed exactly', () => {
     assert.deepEqual(runSeed({ seed: 77 }), runSeed({ seed: 77 }));
   });

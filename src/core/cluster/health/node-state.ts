@@ -115,7 +115,7 @@ export function buildNodeStateInput(
     isInGroup: replica.isInGroup(self),
     configuration: replica.configuration,
     hasMap: sharding.activeMap() !== undefined,
-    isMapPending: sharding.pendingVersion !== undefined,
+    isMapPending: sharding.isResharding(now),
     isInMap: sharding.ownedCount > 0,
     // A node that joins during a pause is assigned shards only after the pause ends, so it does not wait for them.
     ownsShards:

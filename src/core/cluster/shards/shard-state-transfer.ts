@@ -29,6 +29,8 @@ const PIECE_HEAD_BYTES = 16;
 const RESEND_MS = 50;
 /** The safety margin before the release deadline, which leaves time to acknowledge the release to the leader. */
 const DEADLINE_MARGIN_MS = 25;
+/** How long a transfer may take, unless `--ack-timeout` is longer or the release's deadline comes first. */
+const TRANSFER_MS = 2_000;
 /** The maximum total size of the state buffered for shards that this node does not own yet. */
 const INCOMING_BYTES_MAX = 2 * HANDED_OVER_BYTES_MAX;
 /** The largest possible number of shards. */
@@ -90,6 +92,8 @@ export class ShardStateTransfer {
    * is nothing to report.
    */
   #until: MonotonicMs = Number.POSITIVE_INFINITY;
+  /** Whether a newer proposal has replaced the one that started the release, which makes sending pointless. */
+  #isOutdated = false;
   #seq = 0;
   #incomingBytes = 0;
 
@@ -110,6 +114,22 @@ export class ShardStateTransfer {
   onRelease(releasing: Releasing): void {
     this.#cancel();
     this.#releasing = releasing;
+    this.#isOutdated = false;
+  }
+
+  /** Whether the application has handed over state for shards that have not moved yet. */
+  get hasOwnStates(): boolean {
+    return this.#own.size > 0;
+  }
+
+  /** Sends the states of released shards again for a newer proposal. The result has the same meaning as `begin`'s. */
+  resend(releasing: Releasing, now: MonotonicMs, effects: ClusterEffect[]): boolean {
+    this.onRelease(releasing);
+    const states = releasing.shards.flatMap((shard, i) => {
+      const own = this.#own.get(shard);
+      return own !== undefined && own.epoch === releasing.epochs[i] ? [{ shard, bytes: own.bytes }] : [];
+    });
+    return this.begin({ version: releasing.version, states }, now, effects);
   }
 
   /** Called when the release request is no longer in effect. */
@@ -129,9 +149,11 @@ export class ShardStateTransfer {
     const releasing = this.#releasing;
     if (releasing === undefined || releasing.version !== version || this.#until !== Number.POSITIVE_INFINITY)
       return false;
-    const until = releasing.deadline - DEADLINE_MARGIN_MS;
+    const limitMs = Math.max(TRANSFER_MS, this.#context.config.sharding.ackTimeoutMs);
+    const until = Math.min(releasing.deadline - DEADLINE_MARGIN_MS, now + limitMs);
     if (states.length === 0 || now >= until) return false;
     this.#pack(releasing, states);
+    if (this.#isOutdated) this.#outgoing.clear();
     for (const outgoing of this.#outgoing.values()) this.#send(outgoing, now, effects);
     if (this.#outgoing.size === 0) return false;
     this.#until = until;
@@ -197,7 +219,12 @@ export class ShardStateTransfer {
    * Drops the states from older proposals after the shard maps have changed. `newest` is the pending version, or the
    * active version if none is pending.
    */
-  onMaps(newest: LogIndex, isOwn: (shard: ShardId) => boolean): void {
+  onMaps(newest: LogIndex, now: MonotonicMs, isOwn: (shard: ShardId) => boolean): void {
+    if (this.#releasing !== undefined && this.#releasing.version !== newest) {
+      this.#isOutdated = true;
+      this.#outgoing.clear();
+      if (this.#until !== Number.POSITIVE_INFINITY) this.#until = now;
+    }
     for (const [shard, incoming] of this.#incoming) if (incoming.version < newest) this.#drop(shard, incoming);
     for (const shard of this.#own.keys()) if (!isOwn(shard)) this.#own.delete(shard);
   }

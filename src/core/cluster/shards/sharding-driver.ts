@@ -35,6 +35,11 @@ import { formatExactDuration } from '../../../model/text/durations.ts';
  * is outside the Raft group.
  */
 const ROUTES_MAX = 8_192;
+/**
+ * The number of failed connections after which the previous leader is presumed dead (O-19). The first may be a reset of
+ * the connection to a live process, but a second means that reconnecting has failed too.
+ */
+const PREDECESSOR_FAILURES = 2;
 
 /** The latest inputs to the sharding core, which are kept so that only changes are passed on. */
 interface LastInputs {
@@ -58,6 +63,8 @@ export class ShardingDriver {
   #last: LastInputs = { leader: undefined, term: undefined, lease: undefined, isSettled: undefined, isReady: false };
   #election: Extract<RaftEvent, { kind: 'becameLeader' }> | undefined;
   #predecessor: NodeId | undefined;
+  /** The number of connections to the previous leader that have failed since its last Raft message. */
+  #predecessorFailures = 0;
   /** The space-separated IDs of the nodes that the first map is waiting for. */
   #awaited = '';
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
@@ -84,7 +91,7 @@ export class ShardingDriver {
     const out: ShardingEffect[] = [];
     this.sharding.step(input, now, out);
     this.#perform(out, now, effects);
-    if (input.kind === 'applied' || input.kind === 'imageInstalled') this.#onMapsChanged();
+    if (input.kind === 'applied' || input.kind === 'imageInstalled') this.#onMapsChanged(now);
   }
 
   /**
@@ -106,13 +113,16 @@ export class ShardingDriver {
    * released shards is sent before the leader is notified.
    */
   onApplication(
-    input: Extract<ClusterInput, { kind: 'released' | 'acquired' }>,
+    input: Extract<ClusterInput, { kind: 'released' | 'releaseFailed' | 'acquired' }>,
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    if (input.kind === 'acquired') this.step(input, now, effects);
-    else if (!this.stateTransfer.begin(input, now, effects))
-      this.step({ kind: 'released', version: input.version }, now, effects);
+    if (input.kind !== 'released') this.step(input, now, effects);
+    else if (!this.stateTransfer.begin(input, now, effects)) this.#reportReleased(input.version, now, effects);
+  }
+
+  #reportReleased(version: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.step({ kind: 'released', version, hasState: this.stateTransfer.hasOwnStates }, now, effects);
   }
 
   onStateMessage(from: MemberId, message: StateMessage, effects: ClusterEffect[]): void {
@@ -146,13 +156,13 @@ export class ShardingDriver {
 
   #settleStateTransfer(now: MonotonicMs, effects: ClusterEffect[]): void {
     const version = this.stateTransfer.tick(now, effects);
-    if (version !== undefined) this.step({ kind: 'released', version }, now, effects);
+    if (version !== undefined) this.#reportReleased(version, now, effects);
   }
 
-  #onMapsChanged(): void {
+  #onMapsChanged(now: MonotonicMs): void {
     const active = this.sharding.activeMap();
     const { nodeId } = this.#context.config;
-    this.stateTransfer.onMaps(this.sharding.pendingVersion ?? active?.version ?? NO_INDEX, (shard: ShardId) => {
+    this.stateTransfer.onMaps(this.sharding.pendingVersion ?? active?.version ?? NO_INDEX, now, (shard: ShardId) => {
       const owner = active?.owners[active.ownerOf[shard] as number];
       return owner?.node === nodeId && owner.boot === this.boot;
     });
@@ -166,6 +176,7 @@ export class ShardingDriver {
       // loaded from a snapshot on disk.
       this.#reportVoters(this.#context.ownMember.replica.configuration, now, effects);
       this.#reportLeadership(false, now, effects);
+      this.#reportPredecessor(now, effects);
     } else if (event.kind === 'steppedDown') {
       this.#election = undefined;
       if (event.isDeposed === true) this.step({ kind: 'deposed' }, now, effects);
@@ -176,6 +187,7 @@ export class ShardingDriver {
       event.leader !== this.#context.ownMember.self
     ) {
       this.#predecessor = nodeIdOf(event.leader);
+      this.#predecessorFailures = 0;
     } else if (event.kind === 'configurationChanged') {
       this.#reportVoters(event.configuration, now, effects);
     }
@@ -266,8 +278,21 @@ export class ShardingDriver {
     }
   }
 
+  /** Called when a connection to `peer` has ended or could not be opened. */
+  onPeerUnreachable(peer: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (nodeIdOf(peer) !== this.#predecessor) return;
+    this.#predecessorFailures += 1;
+    if (this.#predecessorFailures === PREDECESSOR_FAILURES) this.#reportPredecessor(now, effects);
+  }
+
+  #reportPredecessor(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#election !== undefined && this.#predecessorFailures >= PREDECESSOR_FAILURES)
+      this.step({ kind: 'predecessorUnreachable' }, now, effects);
+  }
+
   /** Called when a Raft message from `from` has been processed in this step. */
   onRaftFrame(from: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#predecessorFailures > 0 && nodeIdOf(from) === this.#predecessor) this.#predecessorFailures = 0;
     if (this.#election !== undefined || this.#context.ownMember.replica.raft?.leader !== from) return;
     this.step({ kind: 'leaderHeard' }, now, effects);
     this.relay.flush(effects);
@@ -365,6 +390,9 @@ export class ShardingDriver {
         this.stateTransfer.onRelease(effect);
         notify({ ...effect, kind: 'shardsReleasing' }, effects);
         if (!config.hasReleaseHook) this.step({ kind: 'released', version: effect.version }, now, effects);
+        return;
+      case 'resendState':
+        if (!this.stateTransfer.resend(effect, now, effects)) this.#reportReleased(effect.version, now, effects);
         return;
       case 'releaseOver':
         this.stateTransfer.onReleaseOver(effect.version);

@@ -68,7 +68,8 @@ export class GracefulLeave {
   leave(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
     // Moving shards can take as long as the application's timeout for releasing them (O-20).
     const { ackTimeoutMs } = this.#context.ownMember.shardingDriver.sharding;
-    if (this.#steps === undefined) this.#steps = new LeaveSteps(requestId, now, ackTimeoutMs);
+    const { releaseTimeoutMs } = this.#context.config.sharding;
+    if (this.#steps === undefined) this.#steps = new LeaveSteps(requestId, now, ackTimeoutMs, releaseTimeoutMs);
     else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
   }
 
@@ -144,7 +145,8 @@ export class GracefulLeave {
     const keepsShards = this.#context.config.sharding.restartGraceMs > 0;
     const input = {
       hasOthers: this.#hasOthers() && !this.#isDrainFutile,
-      mustDrain: shardingDriver.sharding.ownedCount > 0 && !keepsShards,
+      mustDrain: (shardingDriver.sharding.ownedCount > 0 || shardingDriver.sharding.isReleasing) && !keepsShards,
+      hasSlowRelease: shardingDriver.sharding.hasSlowRelease,
       mustReleaseFirst: keepsShards && !replica.isLeader && replica.raft?.leader !== undefined,
       isDrained: shardingDriver.isDrained,
       mustRetire: this.#mustRetire(now),

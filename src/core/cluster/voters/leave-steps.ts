@@ -34,6 +34,8 @@ export interface LeaveInput {
    * still has a leader.
    */
   readonly mustReleaseFirst: boolean;
+  /** Whether the application is releasing shards slowly, in which case the drain's timeouts start afterward (O-30). */
+  readonly hasSlowRelease?: boolean;
   /** Whether this node no longer appears in any shard map. */
   readonly isDrained: boolean;
   /** Whether this node is still the leader, or is waiting for the leader to decide about its vote. */
@@ -59,7 +61,10 @@ export class LeaveSteps {
   #until: MonotonicMs;
   /** An earlier deadline for the current step, derived from the latest input. */
   #earlyDeadline: MonotonicMs = Number.POSITIVE_INFINITY;
-  readonly #ackedBy: MonotonicMs;
+  #ackedBy: MonotonicMs;
+  readonly #ackTimeoutMs: number;
+  /** The time after which a slow release no longer extends the drain. */
+  readonly #releasedBy: MonotonicMs;
   #askAt: MonotonicMs = 0;
   #askedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /**
@@ -69,8 +74,10 @@ export class LeaveSteps {
   #mustDrain: boolean | undefined;
   #hasStoppedServing = false;
 
-  constructor(requestId: RequestId, now: MonotonicMs, ackTimeoutMs: MonotonicMs) {
+  constructor(requestId: RequestId, now: MonotonicMs, ackTimeoutMs: MonotonicMs, releaseTimeoutMs = 0) {
     this.requestId = requestId;
+    this.#ackTimeoutMs = ackTimeoutMs;
+    this.#releasedBy = now + releaseTimeoutMs;
     this.#ackedBy = now + ackTimeoutMs;
     this.#until = now + DRAIN_MS + DRAIN_ACK_TIMEOUTS * ackTimeoutMs;
   }
@@ -91,6 +98,11 @@ export class LeaveSteps {
       if (this.#mustDrain === undefined) {
         this.#mustDrain = input.hasOthers && input.mustDrain;
         if (this.#mustDrain) steps.push('drain');
+      }
+      if (input.hasSlowRelease === true) {
+        const from = Math.min(now, this.#releasedBy);
+        this.#ackedBy = from + this.#ackTimeoutMs;
+        this.#until = from + DRAIN_MS + DRAIN_ACK_TIMEOUTS * this.#ackTimeoutMs;
       }
       if (this.#mustDrain && input.hasOthers && !input.isDrained && this.#hasTime(input, HURRIED_DRAIN_MS, now))
         return steps;

@@ -25,7 +25,7 @@ class TransferPeer {
 
   constructor({ node, boot }: OwnerPair, takesStates = true) {
     const router = { sendToNode: (to: NodeId, message: PeerMessage) => this.sent.push({ to, message }) };
-    const config = { nodeId: node, hasAcquireHook: takesStates };
+    const config = { nodeId: node, hasAcquireHook: takesStates, sharding: { ackTimeoutMs: 500 } };
     this.core = new ShardStateTransfer(fakeContext({ config, router }), boot);
   }
 
@@ -153,7 +153,7 @@ describe("the sender of a shard's state", () => {
   it('does not restore the state if another node owned the shard in between', () => {
     const a = new TransferPeer(A).release(7, [1]);
     a.begin(7, { 1: 'one' });
-    a.core.onMaps(at(7), () => false);
+    a.core.onMaps(at(7), 0, () => false);
     a.core.onStart({ shards: shards(1), epoch: at(5), from: [undefined], isResumed: true }, at(3));
     assert.equal(a.fetched(1, 5), undefined);
   });
@@ -188,7 +188,7 @@ describe("the receiver of a shard's state", () => {
 
   it('drops state whose proposal has been superseded', () => {
     const b = arrived();
-    b.core.onMaps(at(8), () => true);
+    b.core.onMaps(at(8), 0, () => true);
     assert.equal(b.core.stats.statesDropped, 1);
     assert.equal(b.start(7, [1]).fetched(1), undefined);
   });

@@ -99,6 +99,7 @@ export class Cluster implements ModelEnvironment {
   }
 
   slowRelease(): number {
+    if (this.#isStormy && this.config.releaseTimeoutMs > 0) return 0.5;
     return this.#isStormy ? 0.3 * (this.#mix.get('drain') ?? 0) : 0;
   }
 
@@ -253,6 +254,11 @@ export class Cluster implements ModelEnvironment {
       const serving = this.#members.find(({ name, boot }) => name === loser.node && boot === loser.boot);
       const serves = serving?.owns(shard as ShardId) !== undefined;
       assert.ok(!serves, `SO-2: ${loser.node} still serves shard ${shard} that ${label(member)} commits away`);
+      const isWorking = serving?.holdsLease() === true && serving.working.has(shard as ShardId);
+      assert.ok(
+        !isWorking,
+        `SO-11: ${loser.node} is still releasing shard ${shard} that ${label(member)} commits away`,
+      );
     }
   }
 

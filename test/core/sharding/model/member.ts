@@ -42,6 +42,8 @@ export class Member {
   readonly machine: Sharding;
   readonly consensus: Consensus;
   isDraining = false;
+  /** The shards that the application is still working on, with the version of the release that it will report. */
+  readonly working: Map<ShardId, LogIndex> = new Map();
   #via: string;
   #viaSince = 0;
   readonly #routes: Map<NodeId, string> = new Map();
@@ -186,22 +188,39 @@ export class Member {
           this.consensus.append(effect.command);
           break;
         case 'release':
-          this.#release(effect.version);
+          this.#release(effect.version, effect.shards);
+          break;
+        case 'resendState':
+          this.#finishIn(randomBetween(this.#world.timeline.random, 0, 10), effect.version);
+          break;
+        case 'start':
+          for (const shard of effect.shards) this.working.delete(shard);
           break;
         case 'releaseOver':
-        case 'start':
         case 'notify':
           break;
       }
     }
   }
 
-  #release(version: LogIndex): void {
+  #release(version: LogIndex, shards: readonly ShardId[]): void {
+    for (const shard of shards) this.working.set(shard, version);
     const { timeline } = this.#world;
     const isSlow = timeline.random.next() < this.#world.slowRelease();
     if (isSlow && timeline.random.next() < 0.3) return;
-    const delay = isSlow ? randomBetween(timeline.random, 200, 900) : randomBetween(timeline.random, 0, 10);
-    timeline.after(delay, () => this.run(() => this.feed({ kind: 'released', version })));
+    const slowestMs = Math.max(900, 1.2 * this.#world.config.releaseTimeoutMs);
+    const delay = isSlow ? randomBetween(timeline.random, 200, slowestMs) : randomBetween(timeline.random, 0, 10);
+    this.#finishIn(delay, version);
+  }
+
+  #finishIn(ms: number, version: LogIndex): void {
+    const hasState = this.#world.config.releaseTimeoutMs > 0 && version % 2 === 0;
+    this.#world.timeline.after(ms, () =>
+      this.run(() => {
+        for (const [shard, its] of this.working) if (its === version) this.working.delete(shard);
+        this.feed({ kind: 'released', version, hasState });
+      }),
+    );
   }
 
   #sendToLeader(message: LeaseMessage): void {
