@@ -1,9 +1,9 @@
 /**
  * Measures how long the worst shard plans stall a node's thread at 65,535 shards, in CPU time.
  *
- * `--on core` runs each case in a new process, with a leader's sharding core and up to 1,000 simulated holders: the first
- * map, a `shards plan` report, the change of settings, and a node's failure. `--on nodes` runs `funkctl` commands against
- * four real processes, and also counts elections and lost leases.
+ * `--on core` runs each case in a new process, with a leader's sharding core and up to 1,000 simulated holders: the
+ * first map, a `shards plan` report, the change of settings, and a node's failure. `--on nodes` runs `funkctl` commands
+ * against four real processes, and also counts elections and lost leases.
  *
  *   node dist/bench/plans.js [--on core|nodes] [--beside DIRECTORY-OF-ANOTHER-BUILD]
  */
@@ -32,11 +32,11 @@ const CASES = 'plain,standbys,avoid-half,costs,everything,resize';
 const BESIDE_LIMIT_MS = 4_000;
 const OWN_LIMIT_MS = 60_000;
 const OBSERVE_MS = 4_000;
-const AVOID = ['--avoid', '0-32767=disk!=ssd'];
+const AVOID = '0-32767=disk!=ssd';
 const COMMANDS: readonly (readonly string[])[] = [
   ['shards', 'set', '--replicas', '2'],
-  ['shards', 'plan', ...AVOID],
-  ['shards', 'set', ...AVOID],
+  ['shards', 'plan', '--with-avoid', AVOID],
+  ['shards', 'set', '--avoid', AVOID],
   ['shards', 'set', '--replicas', '4', '--pin', '0-65534=n4'],
 ];
 

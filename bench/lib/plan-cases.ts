@@ -1,12 +1,12 @@
 /**
  * Runs one worst case of bench/plans.ts on the sharding core of a build, and prints the result as JSON. The core is a
- * leader whose entries are encoded, decoded and applied in the step that appends them, and whose holders all respond.
+ * leader whose holders all respond. An entry is encoded in the step that appends it, and applied in the next.
  *
  *   node plan-cases.js DIRECTORY-OF-A-BUILD CASE NODES
  */
 import { openSync, readSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
-import type { ShardingEffect, ShardingInput, WrittenShardCommand } from '../../src/core/sharding/messages.ts';
+import type { ShardingEffect, ShardingInput } from '../../src/core/sharding/messages.ts';
 import type { Sharding } from '../../src/core/sharding/sharding.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../src/model/ids.ts';
 import { selectorId } from '../../src/model/node-selector.ts';
@@ -122,27 +122,22 @@ class Leader {
   }
 
   #step(act: (effects: ShardingEffect[]) => void): void {
-    this.#time(() => {
+    const entries = this.#time(() => {
       const effects: ShardingEffect[] = [];
       act(effects);
-      for (const effect of effects) {
+      for (const effect of effects)
         if (effect.kind === 'release') this.#inputs.push({ kind: 'released', version: effect.version });
-        else if (effect.kind === 'append') this.#apply(effect.command, effects);
-      }
+      const base = this.#machine.activeMap();
+      return effects.flatMap((one) => (one.kind === 'append' ? [wire.encodeShardCommand(one.command, base)] : []));
     });
+    for (const entry of entries) this.#step((effects) => this.#apply(entry, effects));
   }
 
-  #apply(written: WrittenShardCommand, effects: ShardingEffect[]): void {
-    const base = this.#machine.activeMap();
-    const command = wire.decodeShardCommand(wire.encodeShardCommand(written, base), base);
+  #apply(entry: Uint8Array, effects: ShardingEffect[]): void {
+    const command = wire.decodeShardCommand(entry, this.#machine.activeMap());
     if (command instanceof Error) throw command;
     this.#index += 1;
-    // The log is reported as settled later, because the next entry belongs to another turn of the loop.
-    const applied: ShardingEffect[] = [];
-    this.#machine.step({ kind: 'logSettled', settled: false }, this.#now, applied);
-    this.#machine.step({ kind: 'applied', index: this.#index as LogIndex, term: TERM, command }, this.#now, applied);
-    effects.push(...applied);
-    this.#inputs.push({ kind: 'logSettled', settled: true });
+    this.#machine.step({ kind: 'applied', index: this.#index as LogIndex, term: TERM, command }, this.#now, effects);
     if (command.kind === 'shardPropose') this.#renewAll();
     if (command.kind === 'shardCommit') this.#maps += 1;
   }

@@ -121,6 +121,8 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
   const rules = { avoided: settings.avoided, shardCount: request.shardCount, slots: ownerOf.length };
   const avoided = yield* AvoidTable.build(selectable(left), { ...rules, as: 'standby' });
   const standbys = yield* placeStandbys({ replicas: settings.replicas, targets: left, ownerOf, ...former, avoided });
+  // The caller compares and encodes the columns next.
+  yield 10 * ownerOf.length * standbys.length;
   return { owners, ownerOf, standbys };
 }
 

@@ -9,7 +9,7 @@ export type Sliced<Result> = Generator<number, Result, void>;
 /** The work after which a computation yields. */
 export const CHUNK_WORK = 10_000;
 /** The work in one slice, which takes a few milliseconds. */
-export const SLICE_WORK = 300_000;
+export const SLICE_WORK = 200_000;
 /** The pause between two slices, in which the node reads its sockets. */
 export const SLICE_PAUSE_MS = 1;
 

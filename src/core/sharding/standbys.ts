@@ -179,7 +179,7 @@ class StandbyPlacement {
     return this.#leastPaired(shard, best, tied);
   }
 
-  /** Among the allowed targets whose level is at most `tied`, returns the first with the fewest of the owner's shards. */
+  /** Among the allowed targets with a level up to `tied`, returns the first with the fewest of the owner's shards. */
   #leastPaired(shard: number, best: number, tied: number): number {
     const pairs = this.#pairs;
     if (pairs === undefined) return best;

@@ -66,13 +66,13 @@ interface OwnerChange {
   /** The indexes of the removed owners in the old table, in ascending order. */
   readonly removed: readonly number[];
   readonly added: readonly Owner[];
-  /** The index of each old owner in the new table, or `NO_STANDBY` if it was removed. */
+  /** The index of each old owner in the new table, or `NO_STANDBY` if it was removed. It also maps `NO_STANDBY`. */
   readonly numbers: Uint16Array;
 }
 
 function compareOwners(before: readonly Owner[], after: readonly Owner[]): OwnerChange {
   const removed: number[] = [];
-  const numbers = new Uint16Array(before.length).fill(NO_STANDBY);
+  const numbers = new Uint16Array(NO_STANDBY + 1).fill(NO_STANDBY);
   const isOld = new Uint8Array(after.length);
   let at = 0;
   for (let i = 0; i < before.length; i++) {
@@ -122,20 +122,23 @@ interface ColumnBefore {
  * value plus one (0 for none).
  */
 function writeColumnChange(writer: ByteWriter, column: Uint16Array, { before, numbers }: ColumnBefore): void {
-  const runs: number[] = [];
+  const runs = new Uint16Array(3 * column.length);
+  let size = 0;
   let next = 0;
   for (let i = 0; i < column.length; i++) {
     const value = column[i] as number;
-    if ((numbers[before[i] as number] ?? NO_STANDBY) === value) continue;
+    if (numbers[before[i] as number] === value) continue;
     let end = i + 1;
-    while (end < column.length && column[end] === value && (numbers[before[end] as number] ?? NO_STANDBY) !== value)
+    while (end < column.length && column[end] === value && numbers[before[end] as number] !== value)
       end += 1;
-    runs.push(i - next, end - i, value === NO_STANDBY ? 0 : value + 1);
+    runs[size++] = i - next;
+    runs[size++] = end - i;
+    runs[size++] = value === NO_STANDBY ? 0 : value + 1;
     next = end;
     i = end - 1;
   }
-  writer.varint(runs.length / 3);
-  for (const number of runs) writer.varint(number);
+  writer.varint(size / 3);
+  for (let i = 0; i < size; i++) writer.varint(runs[i] as number);
 }
 
 function readColumnChange(
@@ -144,7 +147,7 @@ function readColumnChange(
 ): Uint16Array {
   const { before, numbers, bound } = given;
   const column = new Uint16Array(before.length);
-  for (let i = 0; i < before.length; i++) column[i] = numbers[before[i] as number] ?? NO_STANDBY;
+  for (let i = 0; i < before.length; i++) column[i] = numbers[before[i] as number] as number;
   const runs = reader.varint();
   if (runs > before.length) throw new DecodeError('a shard map change has more run-length entries than shards');
   let at = 0;

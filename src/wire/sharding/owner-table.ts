@@ -89,11 +89,18 @@ export function readMap(reader: ByteReader): MapColumns {
 
 /** Adds 1 to each owner index, so that 0 can represent no standby. */
 function toWireStandbys(column: Uint16Array): Uint16Array {
-  return column.map((ownerIndex) => (ownerIndex === NO_STANDBY ? 0 : ownerIndex + 1));
+  return shifted(column, 1);
 }
 
 function fromWireStandbys(column: Uint16Array): Uint16Array {
-  return column.map((value) => (value === 0 ? NO_STANDBY : value - 1));
+  return shifted(column, -1);
+}
+
+/** Adds `by` to each value. The 16-bit values wrap around between `NO_STANDBY` and 0. */
+function shifted(column: Uint16Array, by: number): Uint16Array {
+  const result = new Uint16Array(column.length);
+  for (let i = 0; i < column.length; i++) result[i] = ((column[i] as number) + by) & NO_STANDBY;
+  return result;
 }
 
 /**
@@ -113,7 +120,7 @@ export function writeColumn(writer: ByteWriter, column: Uint16Array, bound: numb
     return;
   }
   if (bound <= 256) {
-    writer.u8(BYTE_EACH).raw(Uint8Array.from(column));
+    writer.u8(BYTE_EACH).raw(new Uint8Array(column));
     return;
   }
   const bytes = new Uint8Array(column.length * 2);

@@ -1,4 +1,4 @@
-/** Computes the reports for `funkctl shards plan`, one slice of one report at a time, so that the node stays responsive. */
+/** Computes the reports for `funkctl shards plan`, one slice at a time, so that the node stays responsive. */
 import { InvariantError } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { RequestId } from '../../../model/ids.ts';
