@@ -1,13 +1,13 @@
 /**
  * Measures the CPU time, memory and network traffic of each node in an idle, stable cluster, grouped by role.
  * `--nodes 10` starts 5 voters and 5 non-voters. With `--peers yes`, idle clusters of other programs are measured at
- * the same time.
+ * the same time. So is another build, if `BESIDE=/path/to/cmd/funknode/main.js` is set.
  *
  * Usage: `node dist/bench/idle.js --nodes 3 --after 180 --seconds 60`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatLastStates, startCluster, whenSettled } from './lib/cluster.ts';
-import type { Funknode } from './lib/funknode.ts';
+import { Funknode } from './lib/funknode.ts';
 import { startIdlePeers } from './lib/idle-peers.ts';
 import { inOwnNetwork, isOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
 import { killAll, type Program, type ResourceUsage } from './lib/program.ts';
@@ -50,7 +50,7 @@ async function main(): Promise<void> {
   const kinds = { voters, nonVoters: flags.nodes - voters, nonMembers: flags['gossip-only'] };
   const told = `${voters} voters, ${kinds.nonVoters} non-voters, ${kinds.nonMembers} gossip only`;
   printHead(`idle: ${told}, ${flags.seconds} s, ${flags.after} s after the cluster has formed`);
-  const peers = flags.peers === 'yes' ? await startIdlePeers() : [];
+  const peers = [...(flags.peers === 'yes' ? await startIdlePeers() : []), ...startOtherBuild(voters)];
   const nodes = startCluster(`idle-${process.pid}`, kinds);
   const owners = nodes.slice(0, flags.nodes);
   const leader = await whenSettled(owners, { owners, voters, ms: FORM_MS });
@@ -85,6 +85,13 @@ async function main(): Promise<void> {
   }
   print(`# load average at the end ${load()}`);
   await killAll();
+}
+
+function startOtherBuild(voters: number): [string, Program[]][] {
+  const main = process.env['BESIDE'];
+  if (main === undefined) return [];
+  const options = { cluster: `beside-${process.pid}`, args: ['--zeroconf'], main };
+  return [[main, Array.from({ length: voters }, (_, index) => new Funknode({ id: `b${index + 1}`, ...options }))]];
 }
 
 /** Lists the busiest process first, which is the leader if the program has one. */

@@ -78,6 +78,7 @@ async function measure(nodes: readonly Funknode[], voters: readonly Funknode[]):
   const { mapOwners, leader } = (voters[0] as Funknode).standing;
   const operational = nodes.filter((node) => node.standing.state === 'Operational').length;
   print(`${mapOwners} of ${nodes.length} nodes own shards, and ${operational} are Operational`);
+  print(`the lease is ${(await (voters[0] as Funknode).ask().catch(() => undefined))?.status.timing?.leaseMs} ms`);
   const [losses, elections] = [
     countEvents(nodes, 'leaseLost', before.at),
     countEvents(voters, 'leaderChanged', before.at),

@@ -87,6 +87,7 @@ async function form(
   const hasFormed = await until(isFormed, startedAt + FORM_MS - performance.now());
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
   print(`${count()} of ${owners.length + 3} nodes own shards after ${seconds} s and ${log.proposals.size} proposals`);
+  print(`the lease is ${(log.state.timing?.timing ?? log.state.creation?.timing)?.leaseMs} ms`);
   return hasFormed;
 }
 

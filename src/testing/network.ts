@@ -30,6 +30,8 @@ export interface Socket {
   readonly streams: Map<StreamId, StreamEnd>;
 }
 
+type NetworkClock = Pick<ClusterClock, 'after' | 'urgently'>;
+
 interface StreamEnd {
   readonly socket: Socket;
   readonly stream: StreamId;
@@ -37,7 +39,7 @@ interface StreamEnd {
 
 export class Network {
   readonly entityListeners: EntityListeners = new Map();
-  readonly #clock: ClusterClock;
+  readonly #clock: NetworkClock;
   readonly #sockets: Map<string, Socket> = new Map();
   /**
    * The side of the partition that each host is on. Hosts can reach each other only if they are on the same side. A
@@ -49,7 +51,7 @@ export class Network {
   /** Accepted streams have odd IDs, and streams that a node opens have even IDs. */
   #lastAccepted = -1;
 
-  constructor(clock: ClusterClock) {
+  constructor(clock: NetworkClock) {
     this.#clock = clock;
   }
 

@@ -68,6 +68,12 @@ type LeaderState = { readonly term: Term; readonly grants: Grants; readonly coor
 /** The maximum number of dead nodes to remember, which equals the maximum number of lease holders. */
 const REPORTED_DEAD_MAX = 5_000;
 
+/**
+ * A leader of at least this many nodes does not reconsider its plan after each renewal, because that takes a pass over
+ * all of them. It waits one millisecond for every this many nodes, and covers all renewals in one pass.
+ */
+const NODES_PER_BATCH_MS = 50;
+
 /** The replicated shard state is also exported separately, for tools that read a log. */
 export { MapState };
 
@@ -106,6 +112,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #isStopped = false;
   /** The time at which the newest map was applied. */
   #proposedAt: MonotonicMs = 0;
+  /** The time by which the coordinator must see the renewals that have arrived since it last ran. */
+  #batchEndsAt: number = Number.POSITIVE_INFINITY;
   #now: MonotonicMs;
 
   constructor(
@@ -292,7 +300,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#now = now;
     if (input.kind === 'leaderHeard' && !this.#lease.onLeaderHeard(now)) return;
     this.#handleInput(input, now, effects);
-    this.#finish(now, effects);
+    const isBatched = this.#leading !== undefined && input.kind === 'received' && input.message.kind === 'renew';
+    const batchMs = isBatched ? Math.floor(this.#traits.size / NODES_PER_BATCH_MS) : 0;
+    if (batchMs > 0) this.#batchEndsAt = Math.min(this.#batchEndsAt, now + batchMs);
+    else this.#finish(now, effects);
   }
 
   tick(now: MonotonicMs, effects: ShardingEffect[]): void {
@@ -306,6 +317,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       this.#lease.renewAt,
       leaseEnd,
       this.#shards.nextDeadline(),
+      this.#batchEndsAt,
       this.#leading?.coordinator.wakeAt ?? Number.POSITIVE_INFINITY,
     );
   }
@@ -564,6 +576,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** Runs at the end of every step to handle due deadlines and update the lease and the statistics. */
   #finish(now: number, effects: ShardingEffect[]): void {
     if (this.#shards.tick(now, effects)) this.#lease.renewNow(now);
+    this.#batchEndsAt = Number.POSITIVE_INFINITY;
     this.#leading?.coordinator.evaluate(now, effects);
     if (now >= this.#lease.renewAt) this.#renew(now, effects);
     this.#noteLease(now, effects);

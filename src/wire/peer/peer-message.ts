@@ -50,8 +50,8 @@ export type PeerMessage =
    */
   | { readonly kind: 'lease'; readonly bytes: Uint8Array; readonly relayFor: NodeId | undefined }
   /**
-   * Requests the committed entries after `appliedIndex`, and acknowledges the entries up to it. It is sent every 100
-   * ms. `reads` is the highest log feature that the sender supports.
+   * Requests the committed entries after `appliedIndex`, and acknowledges the entries up to it. It is sent with each
+   * lease renewal. `reads` is the highest log feature that the sender supports.
    */
   | { readonly kind: 'follow'; readonly appliedIndex: LogIndex; readonly reads: number }
   | {

@@ -214,10 +214,11 @@ export class ClusterIdentity {
     if (now < this.#nextAt) return undefined;
     this.#nextAt = now + EVALUATE_MS;
     const { peers, ownMember, config } = this.#context;
-    const others = peers.alive().filter((peer) => peer.member !== ownMember.self);
-    if (this.#clusterId === undefined) return this.#decide(others, now);
-    const foreignPeers = this.#findForeignPeers(now);
-    const yieldStep = this.#isBound ? this.#checkYielded(this.#clusterId, others) : undefined;
+    // This runs after every member change, so a non-voter must not pass over all members unless it has to.
+    const others = (): Peer[] => peers.alive().filter((peer) => peer.member !== ownMember.self);
+    if (this.#clusterId === undefined) return this.#decide(others(), now);
+    const foreignPeers = peers.hasOtherCluster(this.#clusterId) ? this.#findForeignPeers(now) : [];
+    const yieldStep = this.#isBound ? this.#checkYielded(this.#clusterId, others()) : undefined;
     if (yieldStep !== undefined) return yieldStep;
     const { voters } = ownMember.replica.configuration;
     const haveVotersMoved = !this.#isBound && haveAllMoved(voters, peers, this.#clusterId);
@@ -229,7 +230,7 @@ export class ClusterIdentity {
       return this.#isBound ? this.#queryUnreachable(now) : undefined;
     }
     if (haveVotersMoved) this.#left = this.#clusterId;
-    if (!this.#isBound) return this.#reconsider(others, haveVotersMoved);
+    if (!this.#isBound) return this.#reconsider(others(), haveVotersMoved);
     return this.#onConflict(foreignPeers, now);
   }
 

@@ -5,20 +5,22 @@ import type { NodeEvent } from '../../../model/node-event.ts';
 
 type EndpointChanged = Extract<NodeEvent, { kind: 'endpointChanged' }>;
 
+type Tags = Member['tags'];
+
 export class EndpointChanges {
-  readonly #published: Map<string, ReadonlyMap<string, Endpoint>> = new Map();
+  /** The tags of each present member. They are shared with gossip, unlike parsed endpoints. */
+  readonly #published: Map<string, Tags> = new Map();
 
   /**
    * Returns the changes to the endpoints of `member` since the last call. A member that has left or failed is treated
    * as having no endpoints.
    */
   onMember(member: Member): EndpointChanged[] {
-    const before = this.#published.get(member.name) ?? new Map<string, Endpoint>();
-    const after =
-      member.status === 'alive' || member.status === 'leaving' ? endpointsOf(member) : new Map<string, Endpoint>();
-    if (after.size === 0) this.#published.delete(member.name);
+    const before = this.#published.get(member.name);
+    const after = member.status === 'alive' || member.status === 'leaving' ? member.tags : undefined;
+    if (after === undefined) this.#published.delete(member.name);
     else this.#published.set(member.name, after);
-    return differences(member.name, before, after);
+    return differences(member.name, endpointsOf(before), endpointsOf(after));
   }
 }
 
@@ -39,9 +41,9 @@ function differences(
   return changes;
 }
 
-function endpointsOf(member: Member): ReadonlyMap<string, Endpoint> {
+function endpointsOf(tags: Tags | undefined): ReadonlyMap<string, Endpoint> {
   const found = new Map<string, Endpoint>();
-  for (const [name, value] of member.tags) {
+  for (const [name, value] of tags ?? []) {
     const endpoint = name.startsWith('ep.') ? parseEndpoint(value) : undefined;
     if (endpoint !== undefined) found.set(name, endpoint);
   }

@@ -63,7 +63,11 @@ class Harness {
       readonly yielded?: Yielded;
     } = {},
   ) {
-    const peers: Pick<Peers, 'alive' | 'all' | 'peer' | 'hasLeft' | 'isSearchAnswered' | 'gossipOf'> = {
+    const peers: Pick<
+      Peers,
+      'alive' | 'all' | 'hasOtherCluster' | 'peer' | 'hasLeft' | 'isSearchAnswered' | 'gossipOf'
+    > = {
+      hasOtherCluster: (ours) => this.peers.some(({ clusterId = ours }) => clusterId !== ours),
       all: () => this.peers,
       hasLeft: () => false,
       gossipOf: () => undefined,
