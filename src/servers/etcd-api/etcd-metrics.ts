@@ -75,7 +75,6 @@ function storeMetrics({ stats: { kv, storage } }: EtcdReading): string[] {
     gauge('etcd_server_quota_backend_bytes', 'The storage quota.', kv.bytesMax),
     gauge('etcd_mvcc_db_total_size_in_bytes', 'The size that counts toward the quota.', size),
     gauge('etcd_mvcc_db_total_size_in_use_in_bytes', 'The same size, because there are no free pages.', size),
-    gauge('etcd_debugging_mvcc_keys_total', 'Number of keys.', kv.keys),
     gauge('etcd_debugging_mvcc_current_revision', "The store's revision.", kv.revision),
     histogram(
       'etcd_disk_wal_fsync_duration_seconds',

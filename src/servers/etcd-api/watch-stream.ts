@@ -199,8 +199,7 @@ export class WatchStream {
     this.#reply({ watchId, created: true }, request.startRevision === 0 ? startRevision - 1 : this.#revision);
   }
 
-  #findProblem(key: Uint8Array, { rangeEnd, watchId, startRevision }: WatchCreateRequest): string | undefined {
-    if (startRevision < 0) return STORE_ERRORS.compacted;
+  #findProblem(key: Uint8Array, { rangeEnd, watchId }: WatchCreateRequest): string | undefined {
     const hasEnd = rangeEnd.length > 1 || (rangeEnd.length === 1 && rangeEnd[0] !== 0);
     if (hasEnd && compareBytes(key, rangeEnd) >= 0) return REASONS.emptyRange;
     if (this.#watches.size >= WATCHES_MAX) return REASONS.tooMany;

@@ -88,6 +88,13 @@ describe('a watch stream', () => {
     assert.deepEqual(await client.heard(), ['0@2 created', '1@2 created', '0@2 canceled', '7@2 created']);
   });
 
+  it('cancels a watch with a negative start revision even if nothing has been compacted', async () => {
+    const client = new Client();
+    client.store.put('a');
+    const [, reply] = await client.watch('a', { startRevision: -1 }).replies();
+    assert.deepEqual([reply?.canceled, reply?.cancelReason, reply?.events], [true, COMPACTED, []]);
+  });
+
   it('keeps all 64 bits of a watch ID that the client chooses', async () => {
     const [first, second] = ['1766745000000000001', '1766745000000000002'];
     const client = new Client().watch('a', { watchId: first }).watch('a', { watchId: second });
@@ -128,9 +135,10 @@ describe('a watch stream', () => {
       '1@5 created',
       '2@5 created',
       '3@5 created',
-      `-1@5 created canceled ${COMPACTED}`,
+      '4@5 created',
       '0@5 +a4',
       `3@5 canceled from 3 ${COMPACTED}`,
+      `4@5 canceled from 3 ${COMPACTED}`,
     ]);
     for (const key of ['a', 'a']) client.store.put(key);
     assert.deepEqual(await client.heard(), ['0@6 +a6', '1@6 +a6', '0@7 +a7', '1@7 +a7', '2@7 +a7']);
