@@ -25,8 +25,9 @@ export class Histogram implements CumulativeBuckets {
   observe(value: number): void {
     this.sum += value;
     this.count += 1;
-    const at = this.#bounds.findIndex((bound) => value <= bound);
-    if (at !== -1) this.#counts[at] = (this.#counts[at] ?? 0) + 1;
+    let at = 0;
+    while (at < this.#bounds.length && !(value <= (this.#bounds[at] as number))) at += 1;
+    if (at < this.#bounds.length) this.#counts[at] = (this.#counts[at] ?? 0) + 1;
   }
 
   get buckets(): CumulativeBuckets['buckets'] {
