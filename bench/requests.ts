@@ -209,7 +209,7 @@ async function compareCosts(reader: ClusterReader, services: Map<string, Service
   };
   const cpuMs = (): [client: number, nodes: number] => {
     const { user, system } = process.cpuUsage();
-    return [(user + system) / 1_000, [...services.values()].reduce((sum, service) => sum + service.usage().cpuMs, 0)];
+    return [(user + system) / 1_000, [...services.values()].reduce((sum, service) => sum + service.use().cpuMs, 0)];
   };
   const measure = async (say: Say, seconds: number): Promise<[client: number, nodes: number, median: number]> => {
     const [before, samples] = [cpuMs(), [] as Sample[]];
@@ -226,12 +226,15 @@ async function compareCosts(reader: ClusterReader, services: Map<string, Service
   };
   const report = (name: string, rounds: readonly (readonly number[])[]): void => {
     const [client, nodes, median] = [0, 1, 2].map((at) => computeSpread(rounds.map((one) => one[at] ?? 0)).median);
-    print(`${name.padEnd(40)} client ${client?.toFixed(0)} us, nodes ${nodes?.toFixed(0)} us, median ${median?.toFixed(1)} ms`);
+    print(
+      `${name.padEnd(40)} client ${client?.toFixed(0)} us, nodes ${nodes?.toFixed(0)} us, median ${median?.toFixed(1)} ms`,
+    );
   };
   const results = Object.entries(ways).map(([name, say]) => ({ name, say, rounds: [] as number[][] }));
   report('grpc-js without the router, cold', [await measure(toAny(plain), flags.seconds)]);
   for (const { say } of flags.warm > 0 ? results : []) await measure(say, flags.warm);
-  for (let round = 0; round < 3; round++) for (const { say, rounds } of results) rounds.push(await measure(say, flags.seconds));
+  for (let round = 0; round < 3; round++)
+    for (const { say, rounds } of results) rounds.push(await measure(say, flags.seconds));
   for (const { name, rounds } of results) report(name, rounds);
   for (const client of [...plain, ...routers, sender]) client.close();
 }

@@ -89,7 +89,7 @@ export class Activation {
     if (this.tenure !== tenure) this.unload();
     if (tenure?.ownership.epoch !== job.request.epoch)
       return { kind: 'retry', payload: 'the shard is moving, or its owner has no lease' };
-    const endHold = (tenure.ownership as { hold?: () => () => void }).hold?.() ?? (() => undefined);
+    const endHold = tenure.ownership.hold();
     let isLoaded = false;
     try {
       const stored = this.#stored ?? (await this.#load(tenure));
