@@ -28,12 +28,13 @@ const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url));
 const NODES = ['n1', 'n2', 'n3'];
 const SHARDS = 1_000;
 const FORM_MS = 60_000;
-/** The time allowed for the promotion of the voters after the first complete shard map. */
-const QUIET_MS = 4_000;
+/** The load starts when no shard has moved for this long, which exceeds the delay before a failed move is retried. */
+const QUIET_MS = 6_000;
 const DISTURBANCES: Readonly<Record<string, string>> = {
   leaseLost: 'lost leases',
   leaderChanged: 'elections',
   shardMapChanged: 'shard maps',
+  held: 'nodes held as flapping',
 };
 
 interface Reported {
@@ -67,12 +68,13 @@ async function measure(name: string, build: string): Promise<void> {
   const owners = (node: string): number | undefined =>
     events.findLast((event) => event.node === node && event.kind === 'shardMapChanged')?.owners;
   const deadline = performance.now() + FORM_MS;
-  while (NODES.some((node) => owners(node) !== NODES.length)) {
+  const isQuiet = (): boolean =>
+    performance.now() - (events.findLast(({ kind }) => kind.startsWith('shardMap'))?.at ?? 0) > QUIET_MS;
+  while (NODES.some((node) => owners(node) !== NODES.length) || !isQuiet()) {
     if (performance.now() > deadline || programs.some(({ hasEnded }) => hasEnded))
       throw new Error(`${name}: the cluster did not form`);
     await sleep(100);
   }
-  await sleep(QUIET_MS);
   const from = performance.now();
   for (const program of programs) program.signal('SIGUSR2');
   await sleep(flags.seconds * 1_000);
@@ -82,9 +84,9 @@ async function measure(name: string, build: string): Promise<void> {
   print(`  owners at the end: ${NODES.map(owners).join(', ')}`);
 }
 
-/** `at` is in seconds since the load started. Leases are counted on all nodes, and the other events on the first. */
+/** `at` is in seconds since the load started. Events that all nodes report are counted on the first node. */
 function report(events: readonly Reported[]): void {
-  const counted = events.filter(({ node, kind }) => kind === 'leaseLost' || node === NODES[0]);
+  const counted = events.filter(({ node, kind }) => kind === 'leaseLost' || kind === 'held' || node === NODES[0]);
   for (const [kind, label] of Object.entries(DISTURBANCES)) {
     const times = counted.filter((event) => event.kind === kind && event.at >= 0).map(({ at }) => at);
     const last =

@@ -58,7 +58,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.node }} of {{ $labels.cluster }} is repeatedly losing its lease
-          description: Its machine or network is too slow for the lease. Check its CPU time and `funknode_loop_delay_p99_seconds`.
+          description: Its machine or network is too slow for the lease. Check its CPU time and `funknode_loop_delay_p99_seconds`, or slow the cluster down with `funkctl timing`.
 
       - alert: FunknodeElections
         expr: sum by (cluster) (increase(funknode_raft_elections_won_total[10m])) > 3

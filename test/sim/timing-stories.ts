@@ -1,6 +1,7 @@
 /** Changes of the timing in clusters of complete nodes, by operators and automatically (docs/ownership.md 12). */
 import assert from 'node:assert/strict';
 import type { ClusterOutcome } from '../../src/core/cluster/messages.ts';
+import { shardingConfig } from '../../src/core/sharding/config.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { TimingChange, TimingView } from '../../src/model/timing.ts';
 import { missing } from './health.ts';
@@ -186,6 +187,24 @@ export const TIMING_STORIES: readonly Scenario[] = [
       const took = mustUseLease(simulation, 900, 520_000);
       assert.equal(timingOf(simulation)?.cause, 'recovery');
       return took;
+    },
+  },
+  {
+    name: 'stalled workers that were held as flapping get shards again once the cluster has slowed down',
+    options: { voters: 4, isTimingAdaptive: true },
+    play: (simulation) => {
+      const sharding = shardingConfig({ shardCount: simulation.options.shards, flapHoldMs: 60_000 });
+      for (const machine of simulation.machines) machine.settings = { sharding };
+      form(simulation);
+      const warnings = collect(simulation, 'warning');
+      const worker = followerOf(simulation);
+      for (let stalls = 0; stalls < 3; stalls++) {
+        const isHeld = warnings.some((event) => /will not be assigned shards/.test(JSON.stringify(event)));
+        assert.equal(isHeld, stalls === 2);
+        worker.process?.pause(1_500, 'stopped');
+        simulation.run(4_000);
+      }
+      return whole(simulation, 'the end of the hold', 1_000);
     },
   },
   {

@@ -121,6 +121,9 @@ function leaseTiming(
   };
 }
 
+/** The limit for extending the acknowledgement timeout, which also determines how long a graceful stop can take. */
+const EXTENDED_ACK_MS_MAX = 3_000;
+
 /** The cluster's timing, as the sharding core needs it. */
 export interface ShardingTiming {
   /** The timing that the cluster was created with. */
@@ -145,7 +148,10 @@ export function withClusterTiming(
     hasTimingChanged: record !== undefined,
     delaysMassFailover: isAdaptive,
     // The delays that call for a longer lease also delay acknowledgements, and a missed one costs the lease (O-20).
-    ackTimeoutMs: leaseMs > initial.leaseMs ? Math.max(own.ackTimeoutMs, leaseMs / 2) : own.ackTimeoutMs,
+    ackTimeoutMs:
+      leaseMs > initial.leaseMs
+        ? Math.max(own.ackTimeoutMs, Math.min(leaseMs / 2, EXTENDED_ACK_MS_MAX))
+        : own.ackTimeoutMs,
   };
 }
 

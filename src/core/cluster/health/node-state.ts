@@ -73,6 +73,8 @@ export interface NodeStateInput {
   /** The data directory, for use in messages, or undefined if the node keeps its data in memory. */
   readonly dataDir: string | undefined;
   readonly leaderLostAt: MonotonicMs;
+  /** The cluster's election timeout. */
+  readonly electionMs?: number;
   readonly startedAt: MonotonicMs;
   readonly stateSince: MonotonicMs;
   /** The value of `--bootstrap-expect`, or 0 if it is not set. */
@@ -137,6 +139,7 @@ export function buildNodeStateInput(
     conflict: clusterIdentity.conflict,
     dataDir: config.dataDir,
     leaderLostAt: nodeState.leaderChangedAt,
+    electionMs: ownMember.timing.current.electionMs,
     stateSince: nodeState.stateSince,
     startedAt: config.startedAt,
     expect: clusterCreation.expect,

@@ -36,7 +36,9 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   if (input.conflict?.goesOn === 'theirs') return waitingOnConflict(input);
   if (input.leader !== undefined)
     return waitingOnConflict(input) ?? waitingWhileIsolated(input) ?? waitingForShards(input);
-  if (input.now - input.leaderLostAt < QUORUM_TIMEOUT_MS) return waitingOnConflict(input);
+  // An election with a split vote can take two election timeouts.
+  if (input.now - input.leaderLostAt < Math.max(QUORUM_TIMEOUT_MS, 2 * (input.electionMs ?? 0)))
+    return waitingOnConflict(input);
   const alive = new Set(input.aliveOthers().map((other) => other.member));
   const { voters } = input.configuration;
   const missing = voters.filter(

@@ -3,7 +3,8 @@
  * instance. These decisions affect only availability, because every change is safe.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { Durations, TimingCause } from '../../../model/timing.ts';
+import { followPace } from '../../../model/follow-pace.ts';
+import type { Timing, TimingCause } from '../../../model/timing.ts';
 import { fasterStep, slowerStep, stepForSize, TIMING_STEPS, type TimingStep } from '../../../model/timing-steps.ts';
 
 /** The number of incidents in a series that slows the cluster down. */
@@ -20,7 +21,7 @@ const SHRUNK_FRACTION = 0.75;
 const HEADROOM = 0.8;
 
 export interface Observation {
-  readonly timing: Durations;
+  readonly timing: Timing;
   /** The cause of the last change, or undefined if there has been none. */
   readonly cause: TimingCause | undefined;
   readonly nodes: number;
@@ -72,11 +73,11 @@ export class Adaptation {
 /** Returns true if the cluster would have been stable with the faster step since the last observation. */
 function wouldTolerate(step: TimingStep, { timing, nodes, incidents, renewalMs, roundMs }: Observation): boolean {
   // Holders renew less often under a longer lease. Only the part of a gap beyond the usual interval is a delay.
-  const usualRenewalMs = timing.leaseMs / 5;
+  const renewalDelayMs = renewalMs - followPace(timing).intervalMs;
   return (
     incidents === 0 &&
     stepForSize(nodes / SHRUNK_FRACTION).leaseMs <= step.leaseMs &&
-    renewalMs - usualRenewalMs < HEADROOM * (step.leaseMs - step.leaseMs / 5) &&
+    renewalDelayMs < HEADROOM * (step.leaseMs - followPace({ ...timing, ...step }).intervalMs) &&
     roundMs - timing.heartbeatMs < HEADROOM * (step.electionMs - step.heartbeatMs)
   );
 }

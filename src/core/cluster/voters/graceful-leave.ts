@@ -1,5 +1,6 @@
 /** Drains or stops the node. It executes {@link LeaveSteps} and responds to drain requests. */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { followPace } from '../../../model/follow-pace.ts';
 import { type MemberId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
 import type { ClusterContext } from '../context.ts';
 import { refusal, reply, warn } from '../effects.ts';
@@ -13,8 +14,8 @@ import { type LeavePhase, type LeaveStep, LeaveSteps } from './leave-steps.ts';
 const REMOVAL_REPLICATION_MS = 1_500;
 /** A stopping node waits this many election timeouts for a leader. */
 const LEADERLESS_ELECTIONS = 3;
-/** The time that a new leader needs to learn which nodes can accept shards, which is two lease renewal intervals. */
-const RENEWALS_MS = 250;
+/** The time that a new leader needs to learn which nodes can accept shards, in lease renewal intervals. */
+const RENEWAL_INTERVALS = 2.5;
 const NO_DECISION =
   'the leader did not respond in time, so this node is stopping but remains a voter: ' +
   'until it returns, the cluster can tolerate one less failure';
@@ -174,7 +175,8 @@ export class GracefulLeave {
   #endFutileDrains({ requestId }: LeaveSteps, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { ownMember, peers, router } = this.#context;
     const { sharding } = ownMember.shardingDriver;
-    if (this.#isDrainFutile || !sharding.hasNoCandidates || now < (this.#leaderSince ?? now) + RENEWALS_MS) return;
+    const renewalsMs = RENEWAL_INTERVALS * followPace(this.#context.timing).intervalMs;
+    if (this.#isDrainFutile || !sharding.hasNoCandidates || now < (this.#leaderSince ?? now) + renewalsMs) return;
     this.#isDrainFutile = true;
     for (const { node } of sharding.activeMap()?.owners ?? []) {
       const peer = peers.peer(node);

@@ -13,7 +13,7 @@ class AdaptiveCluster {
   #state: Pick<Observation, 'timing' | 'cause'>;
 
   constructor(timing: Durations = TIMING_PROFILES.fast) {
-    this.#state = { timing, cause: undefined };
+    this.#state = { timing: { ...timing, clockDrift: 0.02 }, cause: undefined };
   }
 
   /** Makes the same observation once a second, and returns the changes as `second: lease cause`. */
@@ -24,7 +24,7 @@ class AdaptiveCluster {
       const quiet = { nodes: 3, incidents: 0, renewalMs: 100, roundMs: this.#state.timing.heartbeatMs };
       const decision = this.#adaptation.decide({ ...quiet, ...this.#state, ...observed }, this.#now);
       if (decision === undefined) continue;
-      this.#state = { timing: decision.step, cause: decision.cause };
+      this.#state = { timing: { ...decision.step, clockDrift: 0.02 }, cause: decision.cause };
       this.#adaptation.onChanged(decision.cause, this.#now);
       changes.push(`${second}: ${decision.step.leaseMs} ${decision.cause}`);
     }
