@@ -178,7 +178,8 @@ export const TIMING_STORIES: readonly Scenario[] = [
     options: { isTimingAdaptive: true },
     play: (simulation) => {
       form(simulation);
-      overload(simulation, simulation.machines, 1_200, 200_000);
+      // The second slow step tolerates even two of these stalls in a row, but the first one does not tolerate one.
+      overload(simulation, simulation.machines, 600, 200_000);
       simulation.run(60_000);
       const disturbances = [collect(simulation, 'leaseLost'), collect(simulation, 'shardMapChanged')];
       assert.equal(timingOf(simulation)?.cause, 'instability');

@@ -423,7 +423,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     if (config.initialLeaseMs < before.initialLeaseMs) this.#lease.discardGrant(now);
     if (config.leaseMs !== before.leaseMs) {
       this.#timingSince = now;
-      this.#strain.onTimingChanged();
+      this.#strain.onTimingChanged(this.#appliedIndex);
     }
     if (config.leaseMs > before.leaseMs) this.#leading?.grants.onLongerLease();
     this.#leading?.grants.noteChange();

@@ -3,7 +3,7 @@
  * 12). An *incident* is a lease or a leadership that was lost by a process that was running all along. A process that
  * crashed never renews again under the same boot ID, so crashes and restarts are not incidents.
  */
-import type { NodeId, Term } from '../../model/ids.ts';
+import type { LogIndex, NodeId, Term } from '../../model/ids.ts';
 import { INCIDENTS_MAX, type LeaseRenew } from '../../wire/sharding/lease.ts';
 import type { ShardingConfig } from './config.ts';
 import type { Holder } from './holders.ts';
@@ -20,6 +20,7 @@ export class Strain {
   readonly #self: NodeId;
   #count = 0;
   #lastAt = NEVER;
+  #changedAfter = NEVER;
   /** Set after this node has lost the leadership, until the next leader has been notified. */
   #deposed: { readonly incidents: number; readonly at: number } | undefined;
   /** On a new leader, the series that its predecessor reported, and the voters that ran before the election. */
@@ -59,8 +60,9 @@ export class Strain {
     return gaps;
   }
 
-  /** Discards the evidence, because it concerns the previous timing. */
-  onTimingChanged(): void {
+  /** Discards the evidence, because it concerns the previous timing. `after` is the applied index before the change. */
+  onTimingChanged(after: LogIndex): void {
+    this.#changedAfter = after;
     this.#count = 0;
     this.#deposed = undefined;
     if (this.#election !== undefined) this.#election.incidents = 0;
@@ -118,7 +120,9 @@ export class Strain {
       this.#onIncident(now);
     } else if (voters.has(renew.node) && (renew.answeredTerm > 0 || renew.incidents !== undefined)) {
       election.survivors.add(renew.node);
-      election.incidents = Math.max(election.incidents, renew.incidents ?? 0);
+      // A node that has not applied the last change reports incidents that have already led to that change.
+      if (renew.appliedIndex > this.#changedAfter)
+        election.incidents = Math.max(election.incidents, renew.incidents ?? 0);
       // If a majority of the voters has restarted, the previous leader lost its quorum because of those restarts.
       if (election.incidents === 0 || 2 * election.survivors.size <= voters.size) return;
       this.#count = Math.max(this.incidents(now), election.incidents);

@@ -5,7 +5,7 @@ import type { ShardingInput } from '../../../src/core/sharding/messages.ts';
 import type { Term } from '../../../src/model/ids.ts';
 import { changedRecord, completedRecord, TIMING_PROFILES, type TimingRecord } from '../../../src/model/timing.ts';
 import { decodeLeaseMessage, encodeLeaseMessage, type LeaseRenew } from '../../../src/wire/sharding/lease.ts';
-import { AB, boot, leaderOfTwo, node, Rig } from './rig.ts';
+import { AB, boot, index, leaderOfTwo, node, Rig } from './rig.ts';
 
 const INITIAL = { ...TIMING_PROFILES.fast, clockDrift: 0.02 };
 const VOTERS: ShardingInput = { kind: 'votersChanged', nodes: ['a', 'b', 'c'].map(node) };
@@ -135,6 +135,15 @@ describe('incidents', () => {
     assert.equal(incidents(extend()), 0);
     rig.pass(250);
     assert.equal(incidents(extend()), 1);
+  });
+
+  it('do not include a report that concerns the timing before the last change', () => {
+    const rig = leaderOfTwo()
+      .step(VOTERS)
+      .lead({ predecessor: node('c') })
+      .step(timing(recordOf(3_000)));
+    assert.equal(incidents(rig.hear('c', { incidents: 3 })), 0);
+    assert.equal(incidents(rig.hear('b', { incidents: 1, appliedIndex: index(rig.lastIndex + 1) })), 1);
   });
 
   it('are reported by a deposed leader, and count only if a majority of the voters survived', () => {
