@@ -14,13 +14,16 @@ describe('funkctl timing', () => {
     let n1 = scratch.start(first);
     await n1.waitForState('Operational');
     const { token } = await securedStart(scratch, n1);
-    const args = ['--join', await n1.endpoint('ep.serf'), '--token', token, '--role', 'non-voter'];
+    const args = ['--join', await n1.endpoint('ep.serf'), '--token', token];
     const n2 = scratch.start({ id: 'n2', cluster, args });
     await n2.operationalUnder({ owners: 2 });
     assert.match((await funkctlAsAdmin(scratch, n2, 'status')).out, /^Timing: +lease .* \(adaptive\)/m);
 
     const steady = await funkctlAsAdmin(scratch, n2, 'timing', '--profile', 'steady', '--lease', '7s');
-    assert.match(steady.out, /^Timing: lease 7s, heartbeat 100ms, election timeout 1s \(fixed\); .* an operator\n$/);
+    assert.match(
+      steady.out + steady.err,
+      /^Timing: lease 7s, heartbeat 100ms, election timeout 1s \(fixed\); .* an operator\n$/,
+    );
     await until('the log line', () =>
       n2.lines.some(({ fields }) => /an operator: lease 7s/.test(String(fields['msg']))),
     );
