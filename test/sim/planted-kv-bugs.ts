@@ -96,4 +96,13 @@ export const KV_BUGS: readonly PlantedBug[] = [
     foundBy: /LEASE/,
     seeds: 40,
   },
+  {
+    name: 'a read does not wait for a write that is applied in slices',
+    by: 'node',
+    file: 'src/core/cluster/kv/kv-reads.js',
+    rule: 'if (!backlog.isBusy || this.#leases.canAnswerEarly(open.request))',
+    broken: 'if (true)',
+    foundBy: /WITNESS|LOG/,
+    seeds: 30,
+  },
 ];
