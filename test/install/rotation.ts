@@ -8,7 +8,7 @@ import { budget } from '../budget.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 /** Each group takes no more than about three minutes. */
-const GROUPS = [['wine'], ['pm2', 'bun', 'deno'], ['jest', 'vitest', 'nestjs', 'webpack']] as const;
+const GROUPS = [['wine'], ['pm2', 'bun', 'deno', 'go'], ['jest', 'vitest', 'nestjs', 'webpack', 'patroni']] as const;
 
 export type Environment = (typeof GROUPS)[number][number];
 

@@ -75,7 +75,7 @@ export class StoreCluster implements AsyncDisposable {
 
   /** The last lines that each member has logged. */
   get log(): string {
-    return this.#members.map(({ name, process }) => `${name}:\n${process?.lines.slice(-30).join('\n')}`).join('\n');
+    return this.#members.map(({ name, process }) => `${name}:\n${process?.lines.slice(-10).join('\n')}`).join('\n');
   }
 
   etcdctl(...words: readonly string[]): Promise<string> {
