@@ -33,6 +33,8 @@ interface EndpointStatus {
 }
 
 const START_TIMEOUT_MS = 120_000;
+/** Unlike funknode, etcd does not slow down its timing on a busy machine, and an election would fail a scenario. */
+const ETCD_TIMING = ['--pre-vote', '--election-timeout', '2000'];
 
 export class StoreCluster implements AsyncDisposable {
   readonly kind: StoreKind;
@@ -162,6 +164,7 @@ export class StoreCluster implements AsyncDisposable {
     if (this.kind === 'etcd') {
       member.process = new PeerProcess('etcd', [
         ...this.#etcdFlags(member),
+        ...ETCD_TIMING,
         '--listen-peer-urls',
         `http://${peer}`,
         ...common,
