@@ -172,7 +172,7 @@ export const SESSIONS: readonly Session[] = [
         block: 'funknode restore etcd.db',
         replace: { ' -o funknode': '' },
         prints: /^keys +1,/mu,
-        after: `test $EXAMPLE_SECURITY = plain || funknode recover admin ${DATA}; ${KEY_IS_THERE}; funkctl kv put added too`,
+        after: `test $EXAMPLE_SECURITY = plain || funknode recover admin ${DATA}; ${KEY_IS_THERE}; funkctl timing | grep -i adaptive; funkctl kv put added too`,
       },
       { page: MIGRATING, block: 'backup to-etcd', after: 'background stop n1 KILL' },
       {

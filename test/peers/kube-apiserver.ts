@@ -148,7 +148,9 @@ export class KubeApiserver implements AsyncDisposable {
     const headers = { authorization: `Bearer ${this.#token}`, 'content-type': 'application/json' };
     return new Promise((resolve, reject) => {
       request({ host: '127.0.0.1', port: this.#port, method, path, headers, agent: this.#agent }, resolve)
-        .on('error', reject)
+        .on('error', (cause) =>
+          reject(new Error(`${method} ${path} failed:\n${this.log.slice(-20).join('\n')}`, { cause })),
+        )
         .end(body === undefined ? undefined : JSON.stringify(body));
     });
   }

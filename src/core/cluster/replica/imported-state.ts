@@ -10,6 +10,7 @@ import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import { buildStore, listContents, Retention, summarizeStore } from '../../kv/kv.ts';
 import { MapState } from '../../sharding/sharding.ts';
 import { HISTORY, HISTORY_BYTES, UNLIMITED_HISTORY } from '../kv/history.ts';
+import { recordMembers } from './number-records.ts';
 import { type CreationRecord, readImage, ReplicatedState } from './replicated-state.ts';
 
 const TERM = 1 as Term;
@@ -26,8 +27,8 @@ const EMPTY_STORE: StoreContents = {
 };
 
 /**
- * Returns the state of a cluster that has the given store, and no members or shard map yet. Throws {@link DecodeError}
- * if the contents are invalid or do not fit.
+ * Returns the state of a cluster that has the given store and adaptive timing, but no members or shard map yet. Throws
+ * {@link DecodeError} if the contents are invalid or do not fit.
  */
 export function importStore(
   contents: StoreContents,
@@ -39,6 +40,7 @@ export function importStore(
   const commands: Command[] = [
     { kind: 'create', ...creation },
     ...features.map((name) => ({ kind: 'feature', number: featureNumber(name) }) as const),
+    ...recordMembers('adaptive-timing').map((member) => ({ kind: 'exclude', member }) as const),
   ];
   const state = new ReplicatedState();
   for (const [at, command] of commands.entries())
