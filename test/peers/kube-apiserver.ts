@@ -56,7 +56,7 @@ export class KubeApiserver implements AsyncDisposable {
     const [key, tokens] = [join(this.#folder, 'accounts.key'), join(this.#folder, 'tokens.csv')];
     writeFileSync(
       key,
-      generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'sec1', format: 'pem' }),
+      generateKeyPairSync('ec', { namedCurve: 'prime256v1' }).privateKey.export({ type: 'sec1', format: 'pem' }),
     );
     writeFileSync(tokens, `${this.#token},admin,1,system:masters\n`);
     this.#port = port;
