@@ -33,8 +33,11 @@ interface EndpointStatus {
 }
 
 const START_TIMEOUT_MS = 120_000;
-/** Unlike funknode, etcd does not slow down its timing on a busy machine, and an election would fail a scenario. */
-const ETCD_TIMING = ['--pre-vote', '--election-timeout', '2000'];
+/** On a busy machine, the default timing can cause an election, which would fail a request in a scenario. */
+const SLOW_TIMING: Readonly<Record<StoreKind, readonly string[]>> = {
+  etcd: ['--pre-vote', '--election-timeout', '2000'],
+  funknode: ['--raft-profile', 'steady'],
+};
 
 export class StoreCluster implements AsyncDisposable {
   readonly kind: StoreKind;
@@ -164,7 +167,6 @@ export class StoreCluster implements AsyncDisposable {
     if (this.kind === 'etcd') {
       member.process = new PeerProcess('etcd', [
         ...this.#etcdFlags(member),
-        ...ETCD_TIMING,
         '--listen-peer-urls',
         `http://${peer}`,
         ...common,
@@ -203,11 +205,11 @@ export class StoreCluster implements AsyncDisposable {
 
 /** Runs a scenario against a new etcd cluster and a new funknode cluster, and returns their equal results. */
 export async function sameOnBothStores<T>(
-  options: StoreOptions,
+  { members }: Pick<StoreOptions, 'members'>,
   scenario: (store: StoreCluster) => Promise<T>,
 ): Promise<T> {
   const runOn = async (kind: StoreKind): Promise<T> => {
-    await using store = await StoreCluster.start(kind, options);
+    await using store = await StoreCluster.start(kind, { members, flags: SLOW_TIMING[kind] });
     try {
       return await scenario(store);
     } catch (cause) {
