@@ -1,5 +1,5 @@
 /** The long lists in the key-value store's results, which are read and encoded a few items at a time. */
-import type { KeyValue, KvEvent, KvResult } from './kv.ts';
+import type { KeyValue, KvEvent, KvResult, LeaseId } from './kv.ts';
 import type { StoreResult } from './store-request.ts';
 
 export interface ItemList<Item> {
@@ -16,6 +16,9 @@ export interface SizedList<Item> extends ItemList<Item> {
   /** The total size of the keys and values. */
   readonly bytes: number;
 }
+
+export type LeaseResult = Extract<StoreResult, { kind: 'lease' }>;
+type LeasesResult = Extract<StoreResult, { kind: 'leases' }>;
 
 const LIST: unique symbol = Symbol('list');
 
@@ -40,6 +43,8 @@ export function withLazyArray<Base extends object, Name extends string, Item>(
 /** Returns the list that was given to {@link withLazyArray}, or undefined if the object has an ordinary array. */
 export function listBehind(holder: { readonly events: readonly KvEvent[] }): SizedList<KvEvent> | undefined;
 export function listBehind(holder: KvResult): SizedList<KeyValue> | undefined;
+export function listBehind(holder: LeaseResult): SizedList<Uint8Array> | undefined;
+export function listBehind(holder: LeasesResult): SizedList<LeaseId> | undefined;
 export function listBehind(holder: object): SizedList<unknown> | undefined {
   return (holder as { readonly [LIST]?: SizedList<unknown> })[LIST];
 }
@@ -96,6 +101,15 @@ export function pairsOf(result: KvResult, lists: PinnedLists | undefined): ItemL
   return lists?.listOf(result) ?? listBehind(result) ?? arrayList(pairsIn(result), sizeOfPair);
 }
 
+/** Returns the keys that are attached to a lease. */
+export function keysOf(result: LeaseResult): ItemList<Uint8Array> {
+  return listBehind(result) ?? arrayList(result.keys, (key) => key.length);
+}
+
+export function idsOf(result: LeasesResult): ItemList<LeaseId> {
+  return listBehind(result) ?? arrayList(result.ids, () => 0);
+}
+
 /**
  * Returns the approximate size of a result, not counting pinned lists. Counting stops once the size exceeds `bytesMax`.
  */
@@ -117,14 +131,17 @@ export function sizeOfResult(result: StoreResult, bytesMax: number = Number.POSI
     case 'txn':
       for (const part of result.results) size += sizeOfResult(part, bytesMax - size);
       return size;
-    case 'lease':
+    case 'lease': {
+      const list = listBehind(result);
+      if (list !== undefined) return size + list.bytes + list.length * ITEM_OVERHEAD_BYTES;
       for (const key of result.keys) {
         size += key.length + ITEM_OVERHEAD_BYTES;
         if (size > bytesMax) break;
       }
       return size;
+    }
     case 'leases':
-      return size + result.ids.length * ITEM_OVERHEAD_BYTES;
+      return size + idsOf(result).length * ITEM_OVERHEAD_BYTES;
     default:
       return size;
   }

@@ -188,7 +188,7 @@ export class KvClient implements AsyncDisposable {
     const query = { ...toKeyRange(keys), limit, keysOnly, countOnly: false };
     const { revision, result } = await this.#read({ kind: 'read', query, consistency }, options);
     assert(result.kind === 'range', 'a range request must return a range result');
-    return { revision, kvs: await toKvEntries(result.kvs), more: result.more, count: result.count };
+    return { revision, kvs: await toKvEntries(result), more: result.more, count: result.count };
   }
 
   /** Deletes a key or a range of keys. Resolves with the revision and the number of deleted keys. */
@@ -357,7 +357,7 @@ export class KvClient implements AsyncDisposable {
   #try(request: KvRequest, deadline: Deadline): Promise<KvDone> {
     deadline.signal?.throwIfAborted();
     return this.#ask(request, {
-      ...attemptTimeouts(deadline.tryMs),
+      ...attemptTimeouts(isRangeRead(request) ? deadline.rangeTryMs : deadline.tryMs),
       ...(deadline.signal && { signal: deadline.signal }),
     });
   }
@@ -429,6 +429,11 @@ class Deadline {
     return Math.min(ATTEMPT_TIMEOUT_MS, Math.max(1, Math.ceil(this.leftMs / TIMER_STEP_MS)) * TIMER_STEP_MS);
   }
 
+  /** Like `tryMs`, but for reading a range, which can take long enough that every short attempt would time out. */
+  get rangeTryMs(): number {
+    return Math.max(this.tryMs, Math.min(TIMER_MS_MAX, Math.floor(this.leftMs / 2 / TIMER_STEP_MS) * TIMER_STEP_MS));
+  }
+
   /**
    * Waits for `work`. Rejects with `createTimeoutError()` if the deadline passes first, or with the signal's reason if
    * it is aborted. The work is not canceled.
@@ -442,6 +447,10 @@ class Deadline {
       this.#timers,
     );
   }
+}
+
+function isRangeRead(request: KvRequest): boolean {
+  return request.kind === 'read' && request.query.rangeEnd.length > 0;
 }
 
 function codeOf(error: unknown): string {

@@ -4,11 +4,11 @@
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/bytes.ts';
+import { pairsOf } from '../../model/item-list.ts';
 import type { KeyValue, KvResult } from '../../model/kv.ts';
 
-/** Creating an entry takes about as long as copying this many bytes. */
-const ENTRY_COST_BYTES = 2_048;
-/** A batch takes a few milliseconds. */
+/** The limits for a batch of entries, which takes a few milliseconds to create. */
+const BATCH_ENTRIES = 2_048;
 const BATCH_BYTES: number = 4 * 1024 * 1024;
 
 /** Invalid UTF-8 becomes U+FFFD. */
@@ -39,20 +39,13 @@ export function toKvEntry(kv: KeyValue): KeyValue & KvText {
     KvText;
 }
 
-/**
- * Converts the pairs of a read, and lets the event loop run between batches. The array is converted in place, so that
- * the original bytes can be freed along the way.
- */
-export async function toKvEntries(kvs: readonly KeyValue[]): Promise<(KeyValue & KvText)[]> {
-  const entries = kvs as (KeyValue & KvText)[];
-  let size = 0;
-  for (const [at, kv] of entries.entries()) {
-    if (size >= BATCH_BYTES) {
-      await nextIteration();
-      size = 0;
-    }
-    entries[at] = toKvEntry(kv);
-    size += ENTRY_COST_BYTES + kv.key.length + kv.value.length;
+/** Converts the pairs of a range, and lets the event loop run between batches. */
+export async function toKvEntries(result: KvResult): Promise<(KeyValue & KvText)[]> {
+  const pairs = pairsOf(result, undefined);
+  const entries: (KeyValue & KvText)[] = [];
+  while (entries.length < pairs.length) {
+    if (entries.length > 0) await nextIteration();
+    for (const kv of pairs.read(entries.length, BATCH_ENTRIES, BATCH_BYTES)) entries.push(toKvEntry(kv));
   }
   return entries;
 }

@@ -16,7 +16,7 @@
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { inOneTurn, type Steps, type Work } from '../../base/steps.ts';
 import type { KeyRange, KeyValue, LeaseId, Revision, StoreOperation, StoreQuery } from '../../model/kv.ts';
-import { withLazyArray } from '../../model/item-list.ts';
+import { type SizedList, withLazyArray } from '../../model/item-list.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 import { AddressList } from './address-list.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
@@ -199,7 +199,7 @@ export class Keyspace {
   }
 
   /** Returns the sorted keys that are attached to a lease at the first step, when no write may be in progress. */
-  *leaseKeys(id: LeaseId, work: Work): Steps<Uint8Array[]> {
+  *leaseKeys(id: LeaseId, work: Work): Steps<Uint8Array[] | SizedList<Uint8Array>> {
     const listed = this.leases.keysOf(id);
     if (Array.isArray(listed)) return listed;
     const revision = this.#revision;
@@ -215,7 +215,10 @@ export class Keyspace {
         cursor.advance(work, visit);
         if (work.left <= 0) yield;
       }
-      return yield* this.reader.copyKeys(found, work);
+      const pairs = yield* this.#pack(found, true, work);
+      const read = (from: number, countMax: number, bytesMax: number): Uint8Array[] =>
+        pairs.read(from, countMax, bytesMax).map(({ key }) => key);
+      return { length: pairs.length, bytes: pairs.bytes, read };
     } finally {
       release();
     }

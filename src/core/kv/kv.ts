@@ -332,7 +332,9 @@ export class Kv {
 
   /** Returns the keys attached to a lease in sorted order, or undefined if the lease does not exist. */
   keysOfLease(id: LeaseId): Uint8Array[] | undefined {
-    return this.#keys.leases.has(id) ? inOneTurn(this.#keys.leaseKeys(id, unlimitedWork())) : undefined;
+    if (!this.#keys.leases.has(id)) return undefined;
+    const keys = inOneTurn(this.#keys.leaseKeys(id, unlimitedWork()));
+    return Array.isArray(keys) ? keys : [...keys.read(0, keys.length, Number.POSITIVE_INFINITY)];
   }
 
   /**

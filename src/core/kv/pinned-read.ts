@@ -5,7 +5,13 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { Steps, Work } from '../../base/steps.ts';
-import { type ItemList, ListExpiredError, type PinnedLists } from '../../model/item-list.ts';
+import {
+  type ItemList,
+  ListExpiredError,
+  type PinnedLists,
+  type SizedList,
+  ITEM_OVERHEAD_BYTES,
+} from '../../model/item-list.ts';
 import type {
   KeyValue,
   KvReply,
@@ -105,8 +111,8 @@ export class PinnedRead implements PinnedLists {
   }
 
   /** Returns the sorted keys that are attached to a lease. */
-  leaseKeys(id: LeaseId): Steps<Uint8Array[]> {
-    this.#copiedBytes = this.#keys.leases.keyCountOf(id) * PAIR_HEAP_BYTES;
+  leaseKeys(id: LeaseId): Steps<Uint8Array[] | SizedList<Uint8Array>> {
+    this.#copiedBytes = this.#keys.leases.keyCountOf(id) * ITEM_OVERHEAD_BYTES;
     return this.#keys.leaseKeys(id, this.work);
   }
 

@@ -102,12 +102,17 @@ export class RangeReader implements CursorSource {
   }
 
   /** Returns copies of the records. */
-  copy(found: AddressList, isKeyOnly: boolean, work: Work): Steps<KeyValue[]> {
-    return this.#copyAs(found, isKeyOnly, work, (kv) => kv);
-  }
-
-  copyKeys(found: AddressList, work: Work): Steps<Uint8Array[]> {
-    return this.#copyAs(found, true, work, ({ key }) => key);
+  *copy(found: AddressList, isKeyOnly: boolean, work: Work): Steps<KeyValue[]> {
+    const kvs: KeyValue[] = [];
+    while (kvs.length < found.length) {
+      const batch = this.batchAt(found, kvs.length, { countMax: BATCH_RECORDS, bytesMax: BATCH_BYTES, isKeyOnly });
+      for (const kv of this.records.readAll(batch, isKeyOnly)) {
+        kvs.push(kv);
+        work.left -= PAIR_COST + (kv.key.length + kv.value.length) / BYTES_PER_UNIT;
+      }
+      if (work.left <= 0 && kvs.length < found.length) yield;
+    }
+    return kvs;
   }
 
   /** Returns the addresses from position `from`, up to and including the one that reaches either limit. */
@@ -227,19 +232,6 @@ export class RangeReader implements CursorSource {
     }
     if (order !== undefined) yield* found.sort(order, work);
     return cursor.isDone ? examined : undefined;
-  }
-
-  *#copyAs<Item>(found: AddressList, isKeyOnly: boolean, work: Work, convert: (kv: KeyValue) => Item): Steps<Item[]> {
-    const items: Item[] = [];
-    while (items.length < found.length) {
-      const batch = this.batchAt(found, items.length, { countMax: BATCH_RECORDS, bytesMax: BATCH_BYTES, isKeyOnly });
-      for (const kv of this.records.readAll(batch, isKeyOnly)) {
-        items.push(convert(kv));
-        work.left -= PAIR_COST + (kv.key.length + kv.value.length) / BYTES_PER_UNIT;
-      }
-      if (work.left <= 0 && items.length < found.length) yield;
-    }
-    return items;
   }
 
   #nearestCount({ key, rangeEnd }: KeyRange, revision: Revision): KnownCount | undefined {

@@ -11,7 +11,7 @@ import { leasesOf, permissionsForOperation } from '../../api/access/key-permissi
 import type { StoreAccess, StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
 import type { Caller, AccessRequirement, Refusal } from '../../model/access.ts';
 import type { AuthView } from '../../model/auth.ts';
-import type { Reader } from '../../model/item-list.ts';
+import { type ItemList, keysOf, type Reader } from '../../model/item-list.ts';
 import type { LeaseId, Revision } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-request.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
@@ -129,7 +129,7 @@ export class GuardedStore implements StoreAccess {
       if (user !== undefined) this.#grants.add(answer.result.id, user);
     }
     if (request.kind === 'readLease' && request.withKeys && answer.kind === 'done' && answer.result.kind === 'lease')
-      return (await this.#checkKeyAccess(answer.result.keys, 'readKeys')) ?? answer;
+      return (await this.#checkKeyAccess(keysOf(answer.result), 'readKeys')) ?? answer;
     // Check again, because a permission may have been revoked before the read started, and this node may have learned
     // about it only now.
     const currentRefusal = isRead(request) ? firstRefusal(this.#access, this.#caller, needs) : undefined;
@@ -156,7 +156,8 @@ export class GuardedStore implements StoreAccess {
     if (answer.kind !== 'done') return answer;
     const { result } = answer;
     if (result.kind !== 'lease' || result.remainingSeconds < 0) return undefined;
-    if (result.keys.length > 0) return await this.#checkKeyAccess(result.keys, 'writeKeys');
+    const keys = keysOf(result);
+    if (keys.length > 0) return await this.#checkKeyAccess(keys, 'writeKeys');
     const user = this.#userWithoutWrites();
     if (user === undefined || this.#grants.use(id, user)) return undefined;
     // The user may have just been granted a permission through another node.
@@ -176,10 +177,10 @@ export class GuardedStore implements StoreAccess {
     return rights.includes('admin') || permissions.some(({ allows }) => allows !== 'read') ? undefined : user;
   }
 
-  async #checkKeyAccess(keys: readonly Uint8Array[], kind: 'readKeys' | 'writeKeys'): Promise<Refused | undefined> {
+  async #checkKeyAccess(keys: ItemList<Uint8Array>, kind: 'readKeys' | 'writeKeys'): Promise<Refused | undefined> {
     for (let from = 0; from < keys.length; from += KEYS_PER_CHECK) {
       if (from > 0) await nextIteration();
-      const some = keys.slice(from, from + KEYS_PER_CHECK);
+      const some = keys.read(from, KEYS_PER_CHECK, Number.POSITIVE_INFINITY);
       const refusal = await this.#decide(some.map((key) => ({ kind, range: { key, rangeEnd: EMPTY_BYTES } })));
       if (refusal !== undefined) return { refusal };
     }

@@ -7,8 +7,9 @@
  */
 import { ByteReader, ByteWriter, concatBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { arrayList, type ItemList, type PinnedLists, pairsOf } from '../../model/item-list.ts';
+import { type ItemList, idsOf, keysOf, pairsOf, type SizedList, withLazyArray } from '../../model/item-list.ts';
 import type { KeyValue, KvResult, LeaseId } from '../../model/kv.ts';
+import type { StoreResult } from '../../model/store-request.ts';
 import { readList } from './auth-view.ts';
 import { readLease, writeLease } from './lease.ts';
 import { type ForwardedResponse, leasesFlag, readAnswer, readKvs, writeAnswer, writeKvs } from './reply.ts';
@@ -17,10 +18,42 @@ import { type ForwardedResponse, leasesFlag, readAnswer, readKvs, writeAnswer, w
 const CHUNK_BYTES = 256 * 1024;
 const CHUNK_ITEMS = 2_048;
 
-/** Writes the items from position `from` onward, within the limits, and returns their number. */
-interface ListWriter {
-  readonly length: number;
-  write(out: ByteWriter, from: number, countMax: number, bytesMax: number): number;
+interface SegmentCodec<Item> {
+  write(out: ByteWriter, items: readonly Item[]): void;
+  read(reader: ByteReader): Item[];
+  sizeOf(item: Item): number;
+}
+
+const PAIRS: SegmentCodec<KeyValue> = {
+  write: (out, kvs) => writeKvs(out.bool(leasesFlag(kvs) > 0), kvs),
+  read: (reader) => readKvs(reader, reader.bool()),
+  sizeOf: ({ key, value }) => key.length + value.length,
+};
+
+const KEYS: SegmentCodec<Uint8Array> = {
+  write: (out, keys) => {
+    out.varint(keys.length);
+    for (const key of keys) out.blob(key);
+  },
+  read: (reader) => readList(reader, () => reader.blob()),
+  sizeOf: (key) => key.length,
+};
+
+const LEASES: SegmentCodec<LeaseId> = {
+  write: (out, ids) => {
+    out.varint(ids.length);
+    for (const id of ids) writeLease(out, id);
+  },
+  read: (reader) => readList(reader, () => readLease(reader)),
+  sizeOf: () => 8,
+};
+
+/** One list of a response. */
+interface Slot<Item = unknown> {
+  readonly list: ItemList<Item>;
+  readonly codec: SegmentCodec<Item>;
+  /** Puts a list into a response that was just decoded, and so is not shared yet. */
+  fill(list: SizedList<Item>): void;
 }
 
 /** Yields all chunks except the last, which it returns. Throws `ListExpiredError`. */
@@ -40,12 +73,13 @@ export function* answerChunks(answer: ForwardedResponse): Generator<Uint8Array, 
     yield* endFullChunk();
     out.varint(0).blob(bytes.subarray(from, from + CHUNK_BYTES));
   }
-  for (const [at, list] of listWriters(answer).entries()) {
+  for (const [at, { list, codec }] of slotsOf(answer).entries()) {
     for (let from = 0; from < list.length; ) {
       yield* endFullChunk();
-      const written = list.write(out.varint(at + 1), from, CHUNK_ITEMS - count, CHUNK_BYTES - out.size + 16);
-      from += written;
-      count += written;
+      const items = list.read(from, CHUNK_ITEMS - count, CHUNK_BYTES - out.size);
+      codec.write(out.varint(at + 1), items);
+      from += items.length;
+      count += items.length;
     }
   }
   return out.finish();
@@ -54,8 +88,8 @@ export function* answerChunks(answer: ForwardedResponse): Generator<Uint8Array, 
 /** Rebuilds a response from its chunks. Its methods throw {@link DecodeError} if the data is malformed. */
 export class AnswerAssembler {
   readonly #outline: Uint8Array[] = [];
-  #answer: ForwardedResponse | undefined;
-  #lists: readonly ((reader: ByteReader) => void)[] = [];
+  #decoded: { readonly answer: ForwardedResponse; readonly slots: readonly Slot[] } | undefined;
+  readonly #lists: Map<Slot, SegmentList<unknown>> = new Map();
 
   /** Adds the next chunk. The response's keys and values are views into it. */
   add(chunk: Uint8Array): void {
@@ -65,20 +99,69 @@ export class AnswerAssembler {
         this.#outline.push(reader.blob());
         continue;
       }
-      this.finish();
-      const readItems = this.#lists[number - 1];
-      if (readItems === undefined) throw new DecodeError(`the response has no list ${number}`);
-      readItems(reader);
+      const slot = this.#decodeOutline().slots[number - 1];
+      if (slot === undefined) throw new DecodeError(`the response has no list ${number}`);
+      const list = this.#lists.get(slot) ?? new SegmentList(slot.codec);
+      this.#lists.set(slot, list);
+      list.add(chunk, reader);
     }
   }
 
-  /** Returns the response, which is complete once the last chunk has been added. */
+  /** Returns the response. It must be called once, after the last chunk. */
   finish(): ForwardedResponse {
-    if (this.#answer === undefined) {
-      this.#answer = readAnswer(new ByteReader(concatBytes(this.#outline)));
-      this.#lists = listReaders(this.#answer);
+    for (const [slot, list] of this.#lists) slot.fill(list);
+    return this.#decodeOutline().answer;
+  }
+
+  #decodeOutline(): { readonly answer: ForwardedResponse; readonly slots: readonly Slot[] } {
+    if (this.#decoded === undefined) {
+      const answer = readAnswer(new ByteReader(concatBytes(this.#outline)));
+      this.#decoded = { answer, slots: slotsOf(answer) };
     }
-    return this.#answer;
+    return this.#decoded;
+  }
+}
+
+/** A list that stays encoded, because a million objects would cause long garbage collection pauses. */
+class SegmentList<Item> implements SizedList<Item> {
+  length = 0;
+  bytes = 0;
+  readonly #codec: SegmentCodec<Item>;
+  readonly #segments: { readonly from: number; readonly bytes: Uint8Array }[] = [];
+  /** The segment that was read last. */
+  #current: { readonly from: number; readonly items: readonly Item[] } = { from: 0, items: [] };
+
+  constructor(codec: SegmentCodec<Item>) {
+    this.#codec = codec;
+  }
+
+  /** Validates and adds the segment at the position of `reader`, which reads `chunk`. */
+  add(chunk: Uint8Array, reader: ByteReader): void {
+    const start = reader.at;
+    const items = this.#codec.read(reader);
+    this.#segments.push({ from: this.length, bytes: chunk.subarray(start, reader.at) });
+    this.length += items.length;
+    for (const item of items) this.bytes += this.#codec.sizeOf(item);
+  }
+
+  read(from: number, countMax: number, bytesMax: number): Item[] {
+    const items: Item[] = [];
+    const end = Math.min(this.length, from + countMax);
+    for (let [at, bytes] = [from, 0]; at < end && bytes < bytesMax; at++) {
+      const item = this.#at(at);
+      items.push(item);
+      bytes += this.#codec.sizeOf(item);
+    }
+    return items;
+  }
+
+  #at(position: number): Item {
+    if (position < this.#current.from || position >= this.#current.from + this.#current.items.length) {
+      const segment = this.#segments.findLast(({ from }) => from <= position);
+      if (segment !== undefined)
+        this.#current = { from: segment.from, items: this.#codec.read(new ByteReader(segment.bytes)) };
+    }
+    return this.#current.items[position - this.#current.from] as Item;
   }
 }
 
@@ -87,20 +170,23 @@ function withoutLists(answer: ForwardedResponse): ForwardedResponse {
     return { kind: 'reply', reply: { ...answer.reply, result: withoutPairs(answer.reply.result) } };
   if (answer.kind !== 'store') return answer;
   const { result } = answer;
-  if (result.kind === 'lease') return { ...answer, result: { ...result, keys: [] } };
-  return result.kind === 'leases' ? { ...answer, result: { ...result, ids: [] } } : answer;
+  if (result.kind === 'leases') return { ...answer, result: { kind: 'leases', ids: [] } };
+  if (result.kind !== 'lease') return answer;
+  const { id, ttlSeconds, remainingSeconds } = result;
+  return { ...answer, result: { kind: 'lease', id, ttlSeconds, remainingSeconds, keys: [] } };
 }
 
+/** Does not spread the result, which would build a lazy array. */
 function withoutPairs(result: KvResult): KvResult {
   switch (result.kind) {
     case 'put':
-      return { ...result, prev: undefined };
+      return { kind: 'put', prev: undefined };
     case 'range':
-      return { ...result, kvs: [] };
+      return { kind: 'range', kvs: [], more: result.more, count: result.count };
     case 'delete':
-      return { ...result, prevs: [] };
+      return { kind: 'delete', deleted: result.deleted, prevs: [] };
     case 'txn':
-      return { ...result, results: result.results.map(withoutPairs) };
+      return { kind: 'txn', succeeded: result.succeeded, results: result.results.map(withoutPairs) };
     default:
       return result;
   }
@@ -111,79 +197,29 @@ function flatten(result: KvResult): KvResult[] {
   return result.kind === 'txn' ? result.results.flatMap(flatten) : [result];
 }
 
-function listWriters(answer: ForwardedResponse): ListWriter[] {
+function slotsOf(answer: ForwardedResponse): Slot[] {
   if (answer.kind === 'reply' && answer.reply.kind === 'done') {
     const { result, lists } = answer.reply;
-    return flatten(result).map((part) => pairWriter(part, lists));
+    return flatten(result).map((part) => slotIn(part, pairsOf(part, lists), PAIRS));
   }
   const result = answer.kind === 'store' ? answer.result : undefined;
-  if (result?.kind === 'lease') {
-    const keys = arrayList(result.keys, (key) => key.length);
-    return [itemWriter(keys, (out, key) => out.blob(key))];
-  }
-  return result?.kind === 'leases'
-    ? [
-        itemWriter(
-          arrayList(result.ids, () => 8),
-          writeLease,
-        ),
-      ]
-    : [];
+  if (result?.kind === 'lease') return [slotIn(result, keysOf(result), KEYS)];
+  return result?.kind === 'leases' ? [slotIn(result, idsOf(result), LEASES)] : [];
 }
 
-function pairWriter(result: KvResult, lists: PinnedLists | undefined): ListWriter {
-  const list = pairsOf(result, lists);
-  return {
-    length: list.length,
-    write: (out, from, countMax, bytesMax) => {
-      const kvs = list.read(from, countMax, bytesMax);
-      writeKvs(out.bool(leasesFlag(kvs) > 0), kvs);
-      return kvs.length;
-    },
+/** The names of the fields that hold lists. */
+const LIST_NAMES: Readonly<Partial<Record<StoreResult['kind'], string>>> = {
+  range: 'kvs',
+  delete: 'prevs',
+  lease: 'keys',
+  leases: 'ids',
+};
+
+function slotIn<Item>(result: StoreResult, list: ItemList<Item>, codec: SegmentCodec<Item>): Slot<Item> {
+  const fill = (received: SizedList<Item>): void => {
+    const name = LIST_NAMES[result.kind];
+    if (name !== undefined) withLazyArray(result, name, received);
+    else if (result.kind === 'put') Object.assign(result, { prev: received.read(0, 1, 1)[0] });
   };
-}
-
-function itemWriter<Item>(list: ItemList<Item>, writeItem: (out: ByteWriter, item: Item) => void): ListWriter {
-  return {
-    length: list.length,
-    write: (out, from, countMax, bytesMax) => {
-      const items = list.read(from, countMax, bytesMax);
-      out.varint(items.length);
-      for (const item of items) writeItem(out, item);
-      return items.length;
-    },
-  };
-}
-
-/** Returns the functions that add items to the lists of a response that was just decoded, and so is not shared yet. */
-function listReaders(answer: ForwardedResponse): ((reader: ByteReader) => void)[] {
-  if (answer.kind === 'reply' && answer.reply.kind === 'done')
-    return flatten(answer.reply.result).map((part) => (reader) => addPairs(part, readKvs(reader, reader.bool())));
-  const result = answer.kind === 'store' ? answer.result : undefined;
-  if (result?.kind === 'lease')
-    return [
-      (reader) =>
-        append(
-          result.keys as Uint8Array[],
-          readList(reader, () => reader.blob()),
-        ),
-    ];
-  if (result?.kind !== 'leases') return [];
-  return [
-    (reader) =>
-      append(
-        result.ids as LeaseId[],
-        readList(reader, () => readLease(reader)),
-      ),
-  ];
-}
-
-function addPairs(result: KvResult, kvs: readonly KeyValue[]): void {
-  if (result.kind === 'put') Object.assign(result, { prev: kvs[0] });
-  else if (result.kind === 'range') append(result.kvs as KeyValue[], kvs);
-  else if (result.kind === 'delete') append(result.prevs as KeyValue[], kvs);
-}
-
-function append<Item>(list: Item[], items: readonly Item[]): void {
-  for (const item of items) list.push(item);
+  return { list, codec, fill };
 }

@@ -13,6 +13,7 @@
  */
 import { DeadlineHeap } from '../../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
+import type { LeaseResult } from '../../../model/item-list.ts';
 import type { Term } from '../../../model/ids.ts';
 import type { Lease, LeaseId } from '../../../model/kv.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, type LeaseCheckpoint } from '../../../wire/kv/batch.ts';
@@ -52,8 +53,6 @@ const REVOKE_RETRY_MS = 2_000;
  */
 const TTL_ELECTION_TIMEOUTS_MIN = 1.5;
 const TTL_SECONDS_MIN = 2;
-
-export type LeaseResult = Extract<StoreOnlyResult, { kind: 'lease' }>;
 
 interface HeldLease {
   readonly ttlMs: number;

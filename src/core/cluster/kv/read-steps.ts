@@ -1,11 +1,10 @@
 /** Converts read requests to the steps that produce their responses. */
 import type { Steps } from '../../../base/steps.ts';
-import { SMALL_RESULT_BYTES } from '../../../model/item-list.ts';
+import { type LeaseResult, SMALL_RESULT_BYTES, withLazyArray } from '../../../model/item-list.ts';
 import type { KvReply, Revision, StoreOperation } from '../../../model/kv.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import { isResultLimitText } from '../../../wire/kv/store-errors.ts';
 import type { Kv, ResultLimits } from '../../kv/kv.ts';
-import type { LeaseResult } from './lease-clock.ts';
 import type { LongRead } from './long-reads.ts';
 import { invalid, type KvCaller, refused } from './pending-requests.ts';
 
@@ -39,7 +38,9 @@ export function hashRead(kv: Kv, asker: KvCaller, revision: Revision): LongRead 
 export function leaseKeysRead(kv: Kv, asker: KvCaller, lease: LeaseResult): LongRead {
   const read = kv.beginRead();
   function* steps(): Steps<ForwardedResponse> {
-    return { kind: 'store', revision: read.revision, result: { ...lease, keys: yield* read.leaseKeys(lease.id) } };
+    const keys = yield* read.leaseKeys(lease.id);
+    const result = Array.isArray(keys) ? { ...lease, keys } : withLazyArray({ ...lease }, 'keys', keys);
+    return { kind: 'store', revision: read.revision, result };
   }
   return { asker, read, steps: steps() };
 }

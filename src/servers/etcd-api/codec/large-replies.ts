@@ -2,7 +2,7 @@
 import type { Steps } from '../../../base/steps.ts';
 import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
 import type { LargeReply } from '../../../io/grpc/large-reply.ts';
-import { arrayList, type PinnedLists, pairsOf, type Reader, sizeOfResult } from '../../../model/item-list.ts';
+import { idsOf, keysOf, type PinnedLists, pairsOf, type Reader, sizeOfResult } from '../../../model/item-list.ts';
 import { type KeyValue, type KvResult, type LeaseId, NO_LEASE, type Revision } from '../../../model/kv.ts';
 import type { StoreResult } from '../../../model/store-request.ts';
 import {
@@ -76,15 +76,8 @@ export function largeLeaseReply(
   result: Extract<StoreResult, { kind: 'lease' | 'leases' }>,
 ): LargeReply {
   function* parts(): Steps<MessagePart[]> {
-    if (result.kind === 'lease') return [head, yield* listPart(5, arrayList(result.keys, KEYS.sizeOf), KEYS)];
-    return [
-      head,
-      yield* listPart(
-        2,
-        arrayList(result.ids, () => 0),
-        LEASES,
-      ),
-    ];
+    if (result.kind === 'lease') return [head, yield* listPart(5, keysOf(result), KEYS)];
+    return [head, yield* listPart(2, idsOf(result), LEASES)];
   }
   return { parts: parts(), heldBytes: sizeOfResult(result), release: () => undefined };
 }

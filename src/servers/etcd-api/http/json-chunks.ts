@@ -35,7 +35,8 @@ export function* jsonChunks(name: MessageName, parts: readonly MessagePart[]): G
       continue;
     }
     for (const chunk of part.chunks()) {
-      const text = jsonText(toJson(chunk)[field.protoName]);
+      // Lists contain only base64 text and numbers, so nothing needs to be escaped.
+      const text = JSON.stringify(toJson(chunk)[field.protoName]);
       yield lead(field) + (field.isList ? text.slice(1, -1) : text);
     }
   }
