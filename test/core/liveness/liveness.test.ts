@@ -46,6 +46,14 @@ class Harness {
     }
   }
 
+  /** Reports `count` messages from the peer, 600 ms apart, as a non-voter's renewals do. */
+  runWhileRenewing(count: number): void {
+    for (let i = 0; i < count; i++) {
+      this.#perform((effects) => this.core.step({ kind: 'heard', id: 'n2', expectedMs: 900 }, this.now, effects));
+      this.run(600);
+    }
+  }
+
   receive(from: Endpoint, bytes: Uint8Array): void {
     this.#perform((effects) => this.core.step({ kind: 'datagram', from, bytes }, this.now, effects));
   }
@@ -466,5 +474,25 @@ describe('liveness: settings', () => {
       }),
       { numRuns: 60 },
     );
+  });
+});
+
+describe('a peer that sends periodic messages', () => {
+  it('is probed only rarely while they arrive, and is reported as dead after they stop', () => {
+    const harness = new Harness((_, bytes) => ({ bytes: echoOf(bytes) as Uint8Array, afterMs: 1 }));
+    harness.watch();
+    harness.runWhileRenewing(100);
+    assert.equal(harness.sent.length, 2, 'one probe per 27 s');
+    harness.answer = () => undefined;
+    harness.run(5_000);
+    assert.equal(harness.core.isAlive('n2'), false);
+    assert.ok(harness.sent.length <= 2 + 8, `${harness.sent.length} probes`);
+  });
+
+  it('is reported as dead if only its UDP port fails', () => {
+    const harness = new Harness();
+    harness.watch();
+    harness.runWhileRenewing(55);
+    assert.equal(harness.core.isAlive('n2'), false);
   });
 });
