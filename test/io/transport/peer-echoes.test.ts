@@ -40,7 +40,10 @@ async function withLink(
       for (const mode of modes) links.gather(N1, at, FRAME, mode);
       links.flush();
       const [bytes] = (await once(received, 'message')) as [Uint8Array];
-      assert.deepEqual(splitPeerBatch(bytes), modes.map(() => FRAME));
+      assert.deepEqual(
+        splitPeerBatch(bytes),
+        modes.map(() => FRAME),
+      );
       return isUnconfirmedBatch(bytes);
     }, clock);
   } finally {

@@ -32,6 +32,12 @@ const EVICTION_BATCH = 100;
 /** The higher limits that apply to entries that a follower still needs. */
 const NEEDED_ENTRIES_MAX = 16_000;
 const NEEDED_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * A voter with more followers than this pauses between pushes of key-value entries, in proportion to their number.
+ * Otherwise, a single busy writer would make it spend all its time sending, and leases would expire.
+ */
+const UNPACED_FOLLOWERS_MAX = 16;
+const PUSH_PAUSE_MS_PER_FOLLOWER = 0.5;
 const PUSH_ENTRIES_MAX = 512;
 const PUSH_BYTES_MAX = 512 * 1024;
 
@@ -48,10 +54,31 @@ export class FollowServer {
   readonly #followers: Map<MemberId, Follower> = new Map();
   readonly #recent: Entry[] = [];
   #recentBytes = 0;
+  #pushAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  #pausedUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
   pace: FollowPace = FAST_PACE;
 
-  get size(): number {
-    return this.#followers.size;
+  /** The time at which the next push is due, or Infinity if there is nothing to push. */
+  get pushAt(): MonotonicMs {
+    return this.#pushAt;
+  }
+
+  /** Called when entries have been applied. */
+  schedulePush(now: MonotonicMs): void {
+    if (this.#followers.size > 0) this.#pushAt = Math.max(now, this.#pausedUntil);
+  }
+
+  /** Called for an entry that followers must receive without delay, such as a shard map. */
+  endPushPause(): void {
+    this.#pausedUntil = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Returns the followers to push to, and starts the pause until the next push. */
+  startPush(now: MonotonicMs): MemberId[] {
+    const followers = this.present(now);
+    this.#pushAt = Number.POSITIVE_INFINITY;
+    this.#pausedUntil = now + Math.max(0, followers.length - UNPACED_FOLLOWERS_MAX) * PUSH_PAUSE_MS_PER_FOLLOWER;
+    return followers;
   }
 
   remember(entry: Entry): void {

@@ -273,6 +273,7 @@ export class Replica {
       this.#consensus.tick(now, out);
       this.#perform(out, now, effects);
     }
+    this.#pushIfDue(now, effects);
     this.backlog.tick(now, effects);
     this.snapshots.tick(now, effects);
   }
@@ -281,6 +282,7 @@ export class Replica {
     const raft = this.#isRaftShutDown ? undefined : this.#consensus;
     return Math.min(
       raft?.nextDeadline() ?? Number.POSITIVE_INFINITY,
+      this.#followers.pushAt,
       this.backlog.nextDeadline(),
       this.snapshots.nextDeadline(),
     );
@@ -482,9 +484,14 @@ export class Replica {
     }
     this.#context.ownMember.onApplied(this.state.appliedIndex, now, effects);
     this.step({ kind: 'applied', index: last }, now, effects);
-    if (this.#consensus !== undefined && this.#followers.size > 0)
-      for (const member of this.#followers.present(now)) this.#sendEntries(member, undefined, now, effects);
+    this.#followers.schedulePush(now);
+    this.#pushIfDue(now, effects);
     this.snapshots.onApplied(last, now, effects);
+  }
+
+  #pushIfDue(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (now < this.#followers.pushAt) return;
+    for (const member of this.#followers.startPush(now)) this.#sendEntries(member, undefined, now, effects);
   }
 
   /** Returns false if the entry cannot be read, in which case this node stops and applies no more entries. */
@@ -495,6 +502,7 @@ export class Replica {
       return false;
     }
     this.#followers.remember(entry);
+    if (applied.kind !== 'kv') this.#followers.endPushPause();
     if (applied.kind === 'feature') this.#followers.forgetFollowers();
     this.snapshots.onEntry(entry.index, entry.data.length);
     if (applied.kind === 'kvDeferred') this.backlog.add(entry, this.#applyToStore(entry, applied), now, effects);

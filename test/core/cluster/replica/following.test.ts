@@ -83,6 +83,21 @@ describe('a learner that previously followed a voter', () => {
 });
 
 describe('a voter with followers', () => {
+  it('pauses between pushes in proportion to their number, unless an entry is urgent', () => {
+    const pauseWith = (followers: number, isUrgent = false): number => {
+      const server = new FollowServer();
+      for (let i = 0; i < followers; i++) server.onFollow(`n${i}@0123456789abcdef` as MemberId, 0 as LogIndex, 0);
+      server.schedulePush(10);
+      assert.equal(server.pushAt, 10);
+      assert.equal(server.startPush(10).length, followers);
+      assert.equal(server.pushAt, Number.POSITIVE_INFINITY);
+      if (isUrgent) server.endPushPause();
+      server.schedulePush(10);
+      return server.pushAt - 10;
+    };
+    assert.deepEqual([pauseWith(16), pauseWith(316), pauseWith(316, true)], [0, 150, 0]);
+  });
+
   it('accepts a new follower if its table is full of silent ones', () => {
     const server = new FollowServer();
     for (let i = 0; i < 2_048; i++) server.onFollow(`n${i}@0123456789abcdef` as MemberId, 0 as LogIndex, 0);
