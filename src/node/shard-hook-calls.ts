@@ -2,7 +2,7 @@
 import { backoffMs } from '../base/backoff.ts';
 import type { LogIndex, ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
-import type { ShardState } from '../model/shard-map.ts';
+import { SHARD_COUNT_MAX, type ShardState } from '../model/shard-map.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import type { Logger } from '../model/ports/logger.ts';
@@ -28,7 +28,7 @@ export interface HookResults {
 
 interface Release {
   readonly version: LogIndex;
-  readonly shards: ReadonlySet<ShardId>;
+  readonly shards: readonly ShardId[];
   readonly controller: AbortController;
   readonly settled: Promise<void>;
 }
@@ -37,7 +37,7 @@ interface Acquisition {
   readonly epoch: LogIndex;
   readonly isResumed: boolean;
   /** The shards being acquired, excluding any that the node has lost in the meantime. */
-  readonly shards: Map<ShardId, AcquiredShard>;
+  shards: readonly AcquiredShard[];
   readonly controller: AbortController;
 }
 
@@ -92,7 +92,7 @@ export class ShardHookCalls {
         this.#node.releaseFailed(version);
       },
     );
-    const release: Release = { version, shards: new Set(event.shards), controller, settled };
+    const release: Release = { version, shards: event.shards, controller, settled };
     this.#releases.add(release);
     void settled.then(() => this.#releases.delete(release));
   }
@@ -104,16 +104,15 @@ export class ShardHookCalls {
   #acquire(event: Extract<NodeEvent, { kind: 'shardsStarted' }>): void {
     if (this.#hooks.onAcquire === undefined) return;
     const { epoch, isResumed } = event;
-    const shards = new Map(
-      event.shards.map((shard, i): [ShardId, AcquiredShard] => {
-        const state = this.#node.takeState(shard, epoch);
-        return [shard, { shard, from: event.from[i], state }];
-      }),
-    );
+    const shards = event.shards.map((shard, i) => ({
+      shard,
+      from: event.from[i],
+      state: this.#node.takeState(shard, epoch),
+    }));
     const acquisition: Acquisition = { epoch, isResumed, shards, controller: new AbortController() };
     this.#acquisitions.add(acquisition);
     // Hook calls for a shard are ordered, so first wait for any release hooks that are still running for these shards.
-    const before = [...this.#releases].filter((release) => event.shards.some((shard) => release.shards.has(shard)));
+    const before = [...this.#releases].filter((release) => event.shards.some(isAmong(release.shards)));
     if (before.length === 0) this.#callAcquire(acquisition, 0);
     else void Promise.all(before.map(({ settled }) => settled)).then(() => this.#callAcquire(acquisition, 0));
   }
@@ -122,15 +121,18 @@ export class ShardHookCalls {
     const { onAcquire } = this.#hooks;
     if (onAcquire === undefined || !this.#acquisitions.has(acquisition)) return;
     const { epoch, isResumed, controller } = acquisition;
-    const call = { epoch, isResumed, shards: [...acquisition.shards.values()], signal: controller.signal };
+    const call = { epoch, isResumed, shards: [...acquisition.shards], signal: controller.signal };
     (async () => await onAcquire(call))().then(
       () => {
         if (!this.#acquisitions.delete(acquisition)) return;
-        this.#node.acquired([...acquisition.shards.keys()], epoch);
+        this.#node.acquired(
+          acquisition.shards.map(({ shard }) => shard),
+          epoch,
+        );
       },
       (error: unknown) => {
         if (!this.#acquisitions.has(acquisition)) return;
-        this.#logger.log('error', 'acquire', { text: String(error), epoch, shards: acquisition.shards.size });
+        this.#logger.log('error', 'acquire', { text: String(error), epoch, shards: acquisition.shards.length });
         const retry = timersOf(this.#node).after(backoffMs(retries, RETRY_MS, RETRY_MS_MAX), () => {
           this.#retries.delete(retry);
           this.#callAcquire(acquisition, retries + 1);
@@ -142,11 +144,20 @@ export class ShardHookCalls {
 
   /** Cancels the acquisition of shards that must be released. */
   #forget(shards: readonly ShardId[]): void {
+    if (this.#acquisitions.size === 0) return;
+    const isReleased = isAmong(shards);
     for (const acquisition of this.#acquisitions) {
-      for (const shard of shards) acquisition.shards.delete(shard);
-      if (acquisition.shards.size > 0) continue;
+      acquisition.shards = acquisition.shards.filter(({ shard }) => !isReleased(shard));
+      if (acquisition.shards.length > 0) continue;
       this.#acquisitions.delete(acquisition);
       acquisition.controller.abort(new HookOverError('lost'));
     }
   }
+}
+
+/** Returns a test for membership in `shards`, which is much cheaper to build than a `Set`. */
+function isAmong(shards: readonly ShardId[]): (shard: ShardId) => boolean {
+  const marks = new Uint8Array(SHARD_COUNT_MAX);
+  for (const shard of shards) marks[shard] = 1;
+  return (shard) => marks[shard] === 1;
 }

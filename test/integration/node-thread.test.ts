@@ -30,6 +30,7 @@ import {
 } from '../../src/index.ts';
 import { Peers } from '../../src/core/cluster/peers/peers.ts';
 import { ThreadNode } from '../../src/node/thread/thread-node.ts';
+import { ShardRouter } from '../../src/routing.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 
@@ -235,6 +236,28 @@ for (const thread of ['own', 'caller'] as const) {
       );
       assert.ok(losses.some((loss) => loss.startsWith('b leaseLost')));
       await b.stop();
+    });
+
+    it('lets a routed request outlast the ack timeout without a hook, and keeps its lease', async () => {
+      const a = await operational({ thread, shards: 2 });
+      using router = new ShardRouter(a, { service: 'slow' });
+      const ask = { method: 'GET', bytes: 0, until: router.waitUntil(), signal: new AbortController().signal };
+      const served = await router.place({ ...ask, shardOf: () => 0, hops: 0, map: undefined, wantsRedirect: false });
+      assert.ok(served.kind === 'here');
+      const join = formatEndpoint(a.view().endpoints.get('ep.serf') ?? assert.fail());
+      const { clusterName } = a;
+      const b = new FunkNode(options({ thread, clusterName, nodeId: 'b', bootstrap: false, role: 'non-voter', join }));
+      await b.start();
+      await until(() => a.owns(0) === undefined && a.state === 'Operational');
+      assert.deepEqual([served.ownership.signal.aborted, a.owns(1)?.shard, b.owns(0)], [false, 1, undefined]);
+      served.end();
+      await until(() => b.owns(0) !== undefined);
+      assert.deepEqual(
+        [served.ownership.signal.reason.reason, a.handle.stats().sharding.acknowledgementsOverdue],
+        ['released', 0],
+      );
+      await b.stop();
+      await a.stop();
     });
 
     it('passes hand-over data to the next application, and serves the shards that it has acquired', async () => {

@@ -15,6 +15,7 @@ import type { NodeRunner } from '../node-runner.ts';
 import { hookEndOf } from '../library/shard-hooks.ts';
 import { isLargeResult } from '../../model/item-list.ts';
 import { sendInChunks } from './thread-kv.ts';
+import { toAcquireColumns, toReleaseColumns } from './hook-call-columns.ts';
 import { toThreadFailure } from './thread-failures.ts';
 import type { SyncResponse, FromThread, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
 import { ThreadEventQueue } from './thread-event-queue.ts';
@@ -73,13 +74,13 @@ export class ThreadHost {
   }
 
   /** Calls the application's release hook, and settles with its outcome. */
-  async release({ signal, ...call }: ReleaseCall): Promise<readonly ShardState[]> {
-    return (await this.#callHook((id) => ({ kind: 'release', id, call }), signal)).states;
+  async release(call: ReleaseCall): Promise<readonly ShardState[]> {
+    return (await this.#callHook((id) => ({ kind: 'release', id, call: toReleaseColumns(call) }), call.signal)).states;
   }
 
   /** Calls the application's acquire hook, and settles with its outcome. */
-  async acquire({ signal, ...call }: AcquireCall): Promise<void> {
-    await this.#callHook((id) => ({ kind: 'acquire', id, call }), signal);
+  async acquire(call: AcquireCall): Promise<void> {
+    await this.#callHook((id) => ({ kind: 'acquire', id, call: toAcquireColumns(call) }), call.signal);
   }
 
   /** Requests that the application reread its settings and apply them to this node. */

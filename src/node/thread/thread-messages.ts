@@ -10,7 +10,8 @@ import type { ShardState } from '../../model/shard-map.ts';
 import type { LogLevel } from '../../model/ports/logger.ts';
 import type { Discovered } from '../../api/node-handle.ts';
 import type { RequestName } from '../../api/node-requests.ts';
-import type { AcquireCall, HookEnd, ReleaseCall } from '../../model/ports/shard-hooks.ts';
+import type { HookEnd } from '../../model/ports/shard-hooks.ts';
+import type { AcquireColumns, ReleaseColumns } from './hook-call-columns.ts';
 import type { ThreadFailure } from './thread-failures.ts';
 import type { ViewDelta } from './thread-view.ts';
 
@@ -73,8 +74,8 @@ export type FromThread =
   /** `seq` is the event's sequence number. */
   | { readonly kind: 'event'; readonly seq: number; readonly event: NodeEvent }
   /** Requests a hook call. A later `hookOver` message aborts the call's signal. */
-  | { readonly kind: 'release'; readonly id: number; readonly call: Omit<ReleaseCall, 'signal'> }
-  | { readonly kind: 'acquire'; readonly id: number; readonly call: Omit<AcquireCall, 'signal'> }
+  | { readonly kind: 'release'; readonly id: number; readonly call: ReleaseColumns }
+  | { readonly kind: 'acquire'; readonly id: number; readonly call: AcquireColumns }
   /** An operator has requested a reload. The response is `hookEnded`. */
   | { readonly kind: 'reloadAsked'; readonly id: number }
   | { readonly kind: 'hookOver'; readonly id: number; readonly reason: HookEnd }

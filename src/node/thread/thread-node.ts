@@ -13,6 +13,7 @@ import type { ShardState } from '../../model/shard-map.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import * as handleErrors from '../../api/handle-errors.ts';
 import * as kvErrors from '../../api/kv/kv-errors.ts';
+import { toAcquireCall, toReleaseCall } from './hook-call-columns.ts';
 import { ownershipMemory } from './shared-ownership.ts';
 import { HookOverError } from '../../model/ports/shard-hooks.ts';
 import { type ErrorClass, errorFrom } from './thread-failures.ts';
@@ -184,11 +185,11 @@ export class ThreadNode implements NodeRunner {
         this.#handle?.deliver(notice.seq, notice.event);
         return;
       case 'release':
-        this.#callHook(notice.id, async (signal) => await this.#hooks.onRelease?.({ ...notice.call, signal }));
+        this.#callHook(notice.id, async (signal) => await this.#hooks.onRelease?.(toReleaseCall(notice.call, signal)));
         return;
       case 'acquire':
         this.#callHook(notice.id, async (signal) => {
-          await this.#hooks.onAcquire?.({ ...notice.call, signal });
+          await this.#hooks.onAcquire?.(toAcquireCall(notice.call, signal));
           return [];
         });
         return;

@@ -120,7 +120,7 @@ describe('the event queue of a node in its own thread', () => {
     const release = (id: number): FromThread => ({
       kind: 'release',
       id,
-      call: { version: 1 as LogIndex, shards: [], deadlineMs: 0 },
+      call: { version: 1 as LogIndex, shards: [], epochs: [], to: [], deadlineMs: 0 },
     });
     queue.send(release(1));
     assert.deepEqual(
