@@ -67,7 +67,7 @@ export class Grants {
    */
   readonly #awaitedUntil: Map<string, number> = new Map();
   readonly #reportedDeadAt: ReadonlyMap<NodeId, number>;
-  /** The time at which the previous leader's grace period ends early, because it refuses connections (O-19). */
+  /** The time at which the connection to the previous leader broke, if it did (O-19). */
   #predecessorLostAt: number = Number.POSITIVE_INFINITY;
   #isReady = false;
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
@@ -171,8 +171,8 @@ export class Grants {
     this.#wantsShards = wantsShards;
   }
 
-  onPredecessorUnreachable(now: number): void {
-    this.#predecessorLostAt = Math.min(this.#predecessorLostAt, now);
+  onPredecessorUnreachable(since: number): void {
+    this.#predecessorLostAt = Math.min(this.#predecessorLostAt, since);
     this.#hasChanged = true;
   }
 
@@ -507,7 +507,7 @@ export class Grants {
     const deadAt = this.#reportedDeadAt.get(pair.node);
     const byTime =
       heardAt === undefined && pair.node === predecessor
-        ? Math.min(electedAt + this.#config.predecessorGraceMs, this.#predecessorLostAt)
+        ? Math.min(electedAt, this.#predecessorLostAt) + this.#config.predecessorGraceMs
         : (heardAt ?? electedAt) + this.#config.silentAfterMs;
     return deadAt !== undefined && deadAt >= (heardAt ?? Number.NEGATIVE_INFINITY) ? Math.min(byTime, deadAt) : byTime;
   }

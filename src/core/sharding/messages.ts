@@ -87,8 +87,8 @@ export type ShardingInput =
     }
   /** The application's hook has rejected the `release` with this version. */
   | { readonly kind: 'releaseFailed'; readonly version: LogIndex }
-  /** The previous leader's process refuses connections, so this leader need not wait to hear from it (O-19). */
-  | { readonly kind: 'predecessorUnreachable' }
+  /** The connection to the previous leader broke at `since`, which starts its grace period early (O-19). */
+  | { readonly kind: 'predecessorUnreachable'; readonly since: number }
   /**
    * The application is ready to serve these shards, which `start` announced under this epoch. It is used only with
    * `startsLoading`.

@@ -387,7 +387,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'releaseFailed':
         return this.#shards.onReleaseFailed(input.version);
       case 'predecessorUnreachable':
-        return this.#leading?.grants.onPredecessorUnreachable(now);
+        return this.#leading?.grants.onPredecessorUnreachable(input.since);
       case 'acquired':
         return this.#shards.onAcquired(input.shards, input.epoch);
       case 'confirmed':

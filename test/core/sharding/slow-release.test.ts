@@ -172,13 +172,13 @@ describe('a plan that takes several steps', () => {
 });
 
 describe('a new leader', () => {
-  it('O-19: does not wait for a predecessor that refuses connections', () => {
-    for (const isUnreachable of [false, true]) {
+  it('O-19: counts the predecessor’s grace period from when its connection broke', () => {
+    for (const agoMs of [149, 150]) {
       const rig = new Rig().propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
       const predecessor = rig.renewal('b').node;
       rig.lead({ predecessor, priorLeaseHolder: predecessor }).hear('c');
-      if (isUnreachable) rig.step({ kind: 'predecessorUnreachable' });
-      assert.equal(ownersOf(rig.unapplied), isUnreachable ? 'aaaccc' : '');
+      rig.step({ kind: 'predecessorUnreachable', since: rig.now - agoMs });
+      assert.equal(ownersOf(rig.unapplied), agoMs === 150 ? 'aaaccc' : '');
     }
   });
 });

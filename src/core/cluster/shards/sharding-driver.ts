@@ -35,11 +35,6 @@ import { formatExactDuration } from '../../../model/text/durations.ts';
  * is outside the Raft group.
  */
 const ROUTES_MAX = 8_192;
-/**
- * The number of failed connections after which the previous leader is presumed dead (O-19). The first may be a reset of
- * the connection to a live process, but a second means that reconnecting has failed too.
- */
-const PREDECESSOR_FAILURES = 2;
 
 /** The latest inputs to the sharding core, which are kept so that only changes are passed on. */
 interface LastInputs {
@@ -63,8 +58,8 @@ export class ShardingDriver {
   #last: LastInputs = { leader: undefined, term: undefined, lease: undefined, isSettled: undefined, isReady: false };
   #election: Extract<RaftEvent, { kind: 'becameLeader' }> | undefined;
   #predecessor: NodeId | undefined;
-  /** The number of connections to the previous leader that have failed since its last Raft message. */
-  #predecessorFailures = 0;
+  /** When the connection to the previous leader broke, if no Raft message has come from it since (O-19). */
+  #predecessorLostAt: MonotonicMs | undefined;
   /** The space-separated IDs of the nodes that the first map is waiting for. */
   #awaited = '';
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
@@ -187,7 +182,7 @@ export class ShardingDriver {
       event.leader !== this.#context.ownMember.self
     ) {
       this.#predecessor = nodeIdOf(event.leader);
-      this.#predecessorFailures = 0;
+      this.#predecessorLostAt = undefined;
     } else if (event.kind === 'configurationChanged') {
       this.#reportVoters(event.configuration, now, effects);
     }
@@ -280,19 +275,21 @@ export class ShardingDriver {
 
   /** Called when a connection to `peer` has ended or could not be opened. */
   onPeerUnreachable(peer: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (nodeIdOf(peer) !== this.#predecessor) return;
-    this.#predecessorFailures += 1;
-    if (this.#predecessorFailures === PREDECESSOR_FAILURES) this.#reportPredecessor(now, effects);
+    if (nodeIdOf(peer) !== this.#predecessor || this.#predecessorLostAt !== undefined) return;
+    this.#predecessorLostAt = now;
+    this.#reportPredecessor(now, effects);
   }
 
   #reportPredecessor(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#election !== undefined && this.#predecessorFailures >= PREDECESSOR_FAILURES)
-      this.step({ kind: 'predecessorUnreachable' }, now, effects);
+    const since = this.#predecessorLostAt;
+    if (this.#election !== undefined && since !== undefined)
+      this.step({ kind: 'predecessorUnreachable', since }, now, effects);
   }
 
   /** Called when a Raft message from `from` has been processed in this step. */
   onRaftFrame(from: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#predecessorFailures > 0 && nodeIdOf(from) === this.#predecessor) this.#predecessorFailures = 0;
+    if (this.#predecessorLostAt !== undefined && nodeIdOf(from) === this.#predecessor)
+      this.#predecessorLostAt = undefined;
     if (this.#election !== undefined || this.#context.ownMember.replica.raft?.leader !== from) return;
     this.step({ kind: 'leaderHeard' }, now, effects);
     this.relay.flush(effects);
