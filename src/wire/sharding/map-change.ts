@@ -129,8 +129,7 @@ function writeColumnChange(writer: ByteWriter, column: Uint16Array, { before, nu
     const value = column[i] as number;
     if (numbers[before[i] as number] === value) continue;
     let end = i + 1;
-    while (end < column.length && column[end] === value && numbers[before[end] as number] !== value)
-      end += 1;
+    while (end < column.length && column[end] === value && numbers[before[end] as number] !== value) end += 1;
     runs[size++] = i - next;
     runs[size++] = end - i;
     runs[size++] = value === NO_STANDBY ? 0 : value + 1;
