@@ -164,8 +164,8 @@ const BREAKS: readonly Break[] = [
     mistake: 'a non-voter does not notice that nobody answers',
     change: {
       file: 'src/core/cluster/replica/following.js',
-      rule: 'const SILENT_MS = 180;',
-      broken: 'const SILENT_MS = 18_000;',
+      rule: 'const OVERDUE_RETRIES = 0.8;',
+      broken: 'const OVERDUE_RETRIES = 180;',
     },
     tests: ['core/cluster/replica/replicated-state'],
   },
