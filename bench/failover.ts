@@ -42,6 +42,8 @@ interface Recovery {
 }
 
 const cluster = `failover-${process.pid}`;
+// Repeated pauses would make an adaptive cluster slow down, and so change what later trials measure.
+if (flags.signal === 'SIGSTOP') process.env['FUNKNODE_RAFT_PROFILE'] = 'fast';
 
 async function main(): Promise<void> {
   const isNonVoter = flags.victim === 'non-voter';

@@ -18,7 +18,7 @@ const ROUNDS = {
 } as const;
 const PAUSE_MS = 5_000;
 /** These tests kill nodes often. Without `--flap-hold=0ms`, the leader would withhold shards from them for a while. */
-const ARGS: readonly string[] = ['--zeroconf', '--flap-hold=0ms'];
+const ARGS: readonly string[] = ['--zeroconf', '--flap-hold=0ms', '--raft-profile', 'fast'];
 /** A sample of shards from across the map. Each query costs CPU time in both the node and this process. */
 const SAMPLE: readonly number[] = budget({
   full: [0, 2_500, 5_000, 9_999],

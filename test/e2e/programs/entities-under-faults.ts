@@ -58,6 +58,8 @@ function start(at: number): void {
     interface: addressOf(at),
     dataDir: join(folder, `n${at}`),
     flapHold: '0ms',
+    // An adaptive cluster would slow down until the pauses no longer cost a node its lease.
+    raftProfile: 'fast',
     minVoters: 3,
     ...(at === 1 ? { bootstrap: true } : { join: `${addressOf(1)}:7946` }),
     ...(trial.isSecured === true && security),

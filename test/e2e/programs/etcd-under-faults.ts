@@ -87,7 +87,13 @@ process.stdout.write(
 function start(at: number): NodeProcess {
   const args = ['--bootstrap-expect', '3', '--join', ALL.map((each) => `${addressOf(each)}:7946`).join()];
   const wrap = [...(at === 1 ? disk.wrap : []), 'ip', 'netns', 'exec', namespaceOf(prefix, at)];
-  return scratch.start({ id: `n${at}`, cluster, interface: addressOf(at), wrap, args: [...args, '--shards', '30'] });
+  return scratch.start({
+    id: `n${at}`,
+    cluster,
+    interface: addressOf(at),
+    wrap,
+    args: [...args, '--shards', '30', '--raft-profile', 'fast'],
+  });
 }
 
 async function injectFault(harm: (typeof FAULT_KINDS)[number], at: number): Promise<void> {

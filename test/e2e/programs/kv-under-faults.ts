@@ -48,7 +48,8 @@ async function runUnderFault(harm: string, lastsMs: number): Promise<object> {
 }
 
 function start(at: number): NodeProcess {
-  const args = ['--bootstrap-expect', '3', '--join', addresses];
+  // With an adaptive timing, the faults would soon stop causing elections.
+  const args = ['--raft-profile', 'fast', '--bootstrap-expect', '3', '--join', addresses];
   return scratch.start({ id: `n${at}`, cluster, interface: addressOf(at), netns: namespaceOf(prefix, at), args });
 }
 

@@ -42,6 +42,8 @@ const node = new FunkNode({
   thread: 'caller',
   // This test kills nodes often. With a flap hold, the leader would withhold shards from them for a while.
   flapHold: '0ms',
+  // An adaptive cluster would slow down until the pauses no longer cost a node its lease.
+  raftProfile: 'fast',
   ...kind,
 });
 const at = parseEndpoint(register);
