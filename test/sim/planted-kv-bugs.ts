@@ -62,9 +62,8 @@ export const KV_BUGS: readonly PlantedBug[] = [
     name: 'a range read reports the wrong revision',
     by: 'node',
     file: 'src/core/kv/kv.js',
-    rule: 'return this.#answerRead(this.#keys.range(query, budget), budget, limits);',
-    broken:
-      "return { kind: 'done', revision: this.#keys.revision + (this.#keys.revision % 7 === 3 ? 1 : 0), result: this.#keys.range(query, budget) };",
+    rule: 'limits.charge(budget);\n        return this.#done(result);',
+    broken: "return { kind: 'done', revision: this.#keys.revision + (this.#keys.revision % 7 === 3 ? 1 : 0), result };",
     foundBy: /WITNESS/,
     seeds: 20,
   },

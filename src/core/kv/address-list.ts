@@ -23,7 +23,7 @@ export class AddressList {
 
   /** The allocated memory. */
   get bytes(): number {
-    return this.#addresses.byteLength;
+    return this.#addresses.length * Uint32Array.BYTES_PER_ELEMENT;
   }
 
   at(position: number): CellAddress {

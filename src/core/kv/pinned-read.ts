@@ -9,6 +9,7 @@ import {
   type ItemList,
   ListExpiredError,
   type PinnedLists,
+  SMALL_RESULT_BYTES,
   type SizedList,
   ITEM_OVERHEAD_BYTES,
 } from '../../model/item-list.ts';
@@ -31,6 +32,8 @@ import { holdsFor, invalid, validateRevision } from './transaction.ts';
 const PAIR_HEAP_BYTES = 256;
 /** The cost of one operation or comparison, relative to examining one key. */
 const OPERATION_COST = 16;
+/** Copying this much of a result, as measured by its budget, takes at most as long as examining one key. */
+const COPIED_BYTES_PER_UNIT = 32;
 
 type Range = { readonly kind: 'range' } & StoreQuery;
 
@@ -86,13 +89,21 @@ export class PinnedRead implements PinnedLists {
   *perform(operation: StoreOperation, budget: ResultBudget, copiedBytesMax: number): Steps<KvReply> {
     this.#budget = budget;
     this.#pin(this.#oldestIn(operation));
-    const resolved = yield* this.#resolve(operation, budget);
+    const resolved = operation.kind === 'range' ? operation : yield* this.#resolve(operation, budget);
     const problem = this.#validate(resolved);
     if (problem !== undefined) return invalid(problem);
     const result = yield* this.#select(resolved, budget);
     if (budget.isExceeded) return invalid(budget.problem);
     const { revision } = this;
     if (budget.bytes > copiedBytesMax) return { kind: 'done', revision, result, lists: this };
+    const only = this.#lists.get(result);
+    // The most common range is small enough to copy without further steps.
+    if (only !== undefined && result.kind === 'range' && budget.bytes <= SMALL_RESULT_BYTES) {
+      const { found, isKeyOnly } = only;
+      const kvs = this.#keys.reader.records.readAll(found.slice(0, found.length), isKeyOnly);
+      this.work.left -= budget.bytes / COPIED_BYTES_PER_UNIT;
+      return { kind: 'done', revision, result: { kind: 'range', kvs, more: result.more, count: result.count } };
+    }
     this.#copiedBytes = budget.bytes + budget.keys * PAIR_HEAP_BYTES;
     return { kind: 'done', revision, result: yield* this.#copy(result) };
   }

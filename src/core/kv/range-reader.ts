@@ -219,7 +219,8 @@ export class RangeReader implements CursorSource {
     };
     const cursor = new RangeCursor(this, query, revision, order === undefined && query.order === 'descend');
     while (!cursor.isDone && found.length < full) {
-      const [examinedBefore, bytesBefore] = [examined, found.bytes];
+      const examinedBefore = examined;
+      const bytesBefore = found.bytes;
       cursor.advance(work, visit);
       budget.listedBytes += found.bytes - bytesBefore;
       if (!budget.scan(examined - examinedBefore)) return undefined;
