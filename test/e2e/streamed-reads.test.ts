@@ -1,11 +1,15 @@
 /** Tests reads of many keys through each API of real nodes. */
 import assert from 'node:assert/strict';
 import { connect } from 'node:http2';
+import { join as joinPath } from 'node:path';
 import { it } from 'node:test';
+import type { ConnectionOptions } from 'node:tls';
 import { connectKv } from '../../src/client.ts';
 import { FunkNode } from '../../src/index.ts';
 import { serviceDefinition } from '../../src/api/management/service-definition.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/etcd/message-codec.ts';
+import { rootTls, secureData } from '../io/tls/secured-data.ts';
+import { TestAuthority } from '../io/tls/test-authority.ts';
 import { E2E_TIMEOUT_MS, freshClusterName, Scratch } from './node-process.ts';
 
 const KEYS = 5_000;
@@ -24,8 +28,14 @@ function assertComplete(kvs: readonly { readonly key: Uint8Array; readonly value
 }
 
 /** Makes concurrent unary calls on one connection, and returns their response messages. */
-async function callAll(endpoint: string, path: string, request: Uint8Array, count: number): Promise<Buffer[]> {
-  const session = connect(`http://${endpoint}`, { maxSessionMemory: 1_000 });
+async function callAll(
+  endpoint: string,
+  path: string,
+  request: Uint8Array,
+  count: number,
+  tls?: ConnectionOptions,
+): Promise<Buffer[]> {
+  const session = connect(`${tls === undefined ? 'http' : 'https'}://${endpoint}`, { ...tls, maxSessionMemory: 1_000 });
   const prefix = Buffer.alloc(5);
   prefix.writeUInt32BE(request.length, 1);
   const call = async (): Promise<Buffer> => {
@@ -43,13 +53,7 @@ async function callAll(endpoint: string, path: string, request: Uint8Array, coun
   }
 }
 
-it('every API returns all keys of a large range', async () => {
-  await using scratch = new Scratch();
-  const cluster = freshClusterName();
-  const voter = scratch.start({ id: 'n1', cluster, args: ['--bootstrap', '--client-endpoint', '127.0.0.1:0'] });
-  await voter.waitForState('Operational');
-  const [etcd, management] = [await voter.endpoint('ep.client'), await voter.endpoint('ep.clusterfunk.management')];
-  await using kv = connectKv(management);
+async function fill(kv: ReturnType<typeof connectKv>): Promise<void> {
   for (let from = 0; from < KEYS; from += 125) {
     const puts = Array.from(
       { length: 125 },
@@ -57,6 +61,16 @@ it('every API returns all keys of a large range', async () => {
     );
     await kv.txn([], puts, [], { timeoutMs });
   }
+}
+
+it('every API returns all keys of a large range', async () => {
+  await using scratch = new Scratch();
+  const cluster = freshClusterName();
+  const voter = scratch.start({ id: 'n1', cluster, args: ['--bootstrap', '--client-endpoint', '127.0.0.1:0'] });
+  await voter.waitForState('Operational');
+  const [etcd, management] = [await voter.endpoint('ep.client'), await voter.endpoint('ep.clusterfunk.management')];
+  await using kv = connectKv(management);
+  await fill(kv);
 
   // Together, these responses are larger than the amount of unread data at which a connection is congested.
   const [first, ...others] = await callAll(
@@ -89,4 +103,25 @@ it('every API returns all keys of a large range', async () => {
   const { result } = await embedded.kv.mutate({ kind: 'delete', ...RANGE, prevKv: true }, { timeoutMs });
   assert(result.kind === 'delete');
   assertComplete(result.prevs);
+});
+
+it('a secured node streams large ranges to an authorized user', async () => {
+  await using scratch = new Scratch();
+  const authority = new TestAuthority();
+  secureData(joinPath(scratch.folder, 'n1'), 'n1', authority);
+  const voter = scratch.start({
+    id: 'n1',
+    cluster: freshClusterName(),
+    args: ['--bootstrap', '--client-endpoint', '127.0.0.1:0'],
+  });
+  await voter.waitForState('Operational');
+  await using kv = connectKv(await voter.endpoint('ep.clusterfunk.management'), {
+    credentials: authority.user('root').material,
+  });
+  await fill(kv);
+  assertComplete((await kv.range({ prefix: 'k/' }, { timeoutMs })).kvs);
+  const request = encodeMessage('etcdserverpb.RangeRequest', RANGE);
+  const tls = { ...rootTls(authority), ALPNProtocols: ['h2'] };
+  for (const response of await callAll(await voter.endpoint('ep.client'), '/etcdserverpb.KV/Range', request, 2, tls))
+    assertComplete(decodeMessage('etcdserverpb.RangeResponse', response).kvs);
 });
