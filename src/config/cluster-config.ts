@@ -105,7 +105,7 @@ export function toClusterConfig(
       leaseMs: config.leaseMs,
       clockDrift: config.clockDrift,
       ackTimeoutMs: config.ackTimeoutMs,
-      releaseTimeoutMs: config.releaseTimeoutMs,
+      releaseTimeoutMs: config.releaseTimeoutMs ?? 0,
       flapHoldMs: config.flapHoldMs,
       restartGraceMs: config.restartGraceMs,
       startsLoading,

@@ -90,7 +90,8 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   /** Whether a cluster that this node creates adapts its timing, which it does unless a timing option was given. */
   readonly isTimingAdaptive?: boolean;
   readonly ackTimeoutMs: number;
-  readonly releaseTimeoutMs: number;
+  /** If it is absent or 0, a release has 80% of `ackTimeoutMs`. */
+  readonly releaseTimeoutMs?: number;
   readonly flapHoldMs: number;
   readonly restartGraceMs: number;
   /** The settings for a standalone etcd, or undefined if the nodes run Raft themselves. */

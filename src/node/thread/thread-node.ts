@@ -160,7 +160,7 @@ export class ThreadNode implements NodeRunner {
     // A failed start cleans up after itself.
     if (this.#worker === undefined) return;
     this.#post({ kind: 'stop' });
-    const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS + this.#config.releaseTimeoutMs);
+    const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS + (this.#config.releaseTimeoutMs ?? 0));
     await this.#exited;
     clearTimeout(limit);
   }

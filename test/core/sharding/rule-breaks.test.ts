@@ -72,8 +72,8 @@ const BREAKS: readonly Break[] = [
     mistake: 'what was released for the older proposal is not acknowledged at once',
     change: {
       file: 'src/core/sharding/sharding.js',
-      rule: 'if (this.#shards.follow(maps, deadline, effects))',
-      broken: 'if (this.#shards.follow(maps, deadline, effects) && false)',
+      rule: 'if (this.#shards.follow(maps, now, effects))',
+      broken: 'if (this.#shards.follow(maps, now, effects) && false)',
     },
   },
   {
@@ -192,8 +192,8 @@ const BREAKS: readonly Break[] = [
     mistake: 'a predecessor is given no less time than anybody',
     change: {
       file: 'src/core/sharding/grants.js',
-      rule: '? this.#config.predecessorGraceMs : this.#config.silentAfterMs',
-      broken: '? this.#config.silentAfterMs : this.#config.silentAfterMs',
+      rule: '+ this.#config.predecessorGraceMs',
+      broken: '+ this.#config.silentAfterMs',
     },
   },
   {
@@ -201,7 +201,7 @@ const BREAKS: readonly Break[] = [
     mistake: 'an overdue loser holds up everybody',
     change: {
       file: 'src/core/sharding/coordinator.js',
-      rule: 'if (!this.#mustReplace && now >= overdueAt)',
+      rule: 'if (now >= overdueAt)',
       broken: 'if (false)',
     },
   },
@@ -223,6 +223,28 @@ const BREAKS: readonly Break[] = [
     id: 'O-23',
     mistake: 'an orderly stop goes without a word',
     change: { file: 'src/core/sharding/sharding.js', rule: 'if (hasLeader)', broken: 'if (false)' },
+  },
+  {
+    id: 'O-30',
+    mistake: 'a slow release is not reported',
+    change: {
+      file: 'src/core/sharding/sharding.js',
+      rule: 'this.#shards.isReleasingSlowly && {',
+      broken: 'false && {',
+    },
+    tests: ['core/sharding/slow-release'],
+  },
+  {
+    id: 'O-31',
+    mistake: 'all moves wait for a slow release',
+    change: { file: 'src/core/sharding/coordinator.js', rule: 'releasing.size > 0 && !isRest', broken: 'false' },
+    tests: ['core/sharding/slow-release'],
+  },
+  {
+    id: 'O-32',
+    mistake: 'a release is acknowledged for shards that it does not cover',
+    change: { file: 'src/core/sharding/own-shards.js', rule: '&& !isWider', broken: '' },
+    tests: ['core/sharding/slow-release'],
   },
 ];
 
