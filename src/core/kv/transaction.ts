@@ -12,7 +12,7 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import { binaryText, compareBytes, EMPTY_BYTES } from '../../base/bytes.ts';
-import { type Steps, type Work } from '../../base/steps.ts';
+import type { Steps, Work } from '../../base/steps.ts';
 import {
   type KeyValue,
   type KvMutation,
