@@ -2,7 +2,7 @@
  * Measures the memory that a full store needs. It takes three voters through the phases below, and reports each node's
  * peak resident memory (VmHWM) in each phase, and the longest stall of any node's thread in CPU time.
  *
- *   node dist/bench/memory.js [--mib 512] [--value 4096] [--phases 8] [--beside DIRECTORY-OF-ANOTHER-BUILD]
+ *   node dist/bench/memory.js [--mib 512] [--value 4096] [--phases 9] [--beside DIRECTORY-OF-ANOTHER-BUILD]
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { ClientHttp2Session } from 'node:http2';
@@ -18,7 +18,7 @@ import { callEtcd, connectEtcd, PROBE, type Received } from './lib/stall-cluster
 const flags = parseOptions({
   mib: { fallback: 512, least: 16, most: 2_048 },
   value: { fallback: 4_096, least: 8, most: 1_400_000 },
-  phases: { fallback: 8, least: 1, most: 8 },
+  phases: { fallback: 9, least: 1, most: 9 },
   beside: { text: 'the directory of another build' },
 });
 
@@ -33,6 +33,9 @@ const WRITERS = 8;
 const TARGET_MIB = flags.mib * 1.5 + 150;
 const WAIT_MS = 180_000;
 const POLL_MS = 250;
+const RELEASE_MS = 5_000;
+/** Starting the program takes about this much CPU time, whatever the store contains. Those stalls are not counted. */
+const START_CPU_MS = 100;
 
 const everyKey = (): Buffer =>
   new ProtobufWriter().bytes(1, Buffer.from('key/')).bytes(2, Buffer.from('key0')).finish();
@@ -50,6 +53,16 @@ async function eventually<T>(attempt: () => Promise<T>): Promise<T> {
 
 function readMiB({ pid }: Funknode, field: 'VmHWM' | 'VmRSS'): number {
   return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1]) / 1024;
+}
+
+function longestStallMs({ lines }: Funknode, from: number): number {
+  let [cpuMs, longestMs] = [0, 0];
+  for (const { event, at, fields } of lines) {
+    if (event !== 'stallProbe') continue;
+    if (at >= from && cpuMs >= START_CPU_MS) longestMs = Math.max(longestMs, Number(fields['longestMs']));
+    cpuMs += Number(fields['cpuMs']);
+  }
+  return longestMs;
 }
 
 class Voters {
@@ -105,6 +118,10 @@ class Voters {
     await Promise.all(Array.from({ length: WRITERS }, work));
   }
 
+  async revision(): Promise<number> {
+    return (await this.#nodes[0]?.metrics())?.get('funknode_kv_revision') ?? 0;
+  }
+
   /** Waits until all running nodes have this many keys, at the same revision. */
   hold(keys: number): Promise<void> {
     return eventually(async () => {
@@ -130,14 +147,7 @@ class Voters {
     const ended = this.#running.find((node) => node.hasEnded);
     if (ended !== undefined)
       throw new Error(`${ended.id} has exited: ${JSON.stringify([ended.errors, ended.lines.at(-1)])}`);
-    const stalls = this.#running.map(({ lines }) =>
-      Math.max(
-        0,
-        ...lines
-          .filter(({ event, at }) => event === 'stallProbe' && at >= from)
-          .map(({ fields }) => Number(fields['longestMs'])),
-      ),
-    );
+    const stalls = this.#running.map((node) => longestStallMs(node, from));
     const columns = (figures: readonly number[]): string =>
       figures
         .map((one) => one.toFixed(0).padStart(5))
@@ -187,9 +197,10 @@ const PHASES: Readonly<Record<string, (voters: Voters) => Promise<unknown>>> = {
   'delete all': async (voters) => {
     await eventually(() => voters.call('KV/DeleteRange', everyKey()));
     await voters.hold(0);
-    // The history of the last revision is compacted after the next write.
-    await voters.write(1, 3);
-    await sleep(5_000);
+  },
+  compact: async (voters) => {
+    await voters.call('KV/Compact', new ProtobufWriter().varint(1, await voters.revision()).finish());
+    await sleep(RELEASE_MS);
   },
 };
 

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ImageDecoder } from '../core/cluster/cluster.ts';
 import type { LogStore } from '../model/ports/log-store.ts';
 
@@ -15,6 +16,8 @@ export async function loadLargeSnapshot(log: LogStore): Promise<ImageDecoder | u
     const offset = decoder.offset + part.length;
     if (offset < size) next = log.snapshotPart({ kind: 'read', meta, offset });
     decoder.push(part);
+    // Node.js delivers up to a thousand messages from a thread before it runs any timer.
+    await nextTurn();
   }
   return decoder;
 }

@@ -26,6 +26,8 @@ export interface LogHost {
   reply(reply: LogReply): void;
   /** Returns the monotonic time in milliseconds. */
   now(): number;
+  /** Frees the memory of bytes that are no longer needed. */
+  readonly release?: (bytes: Uint8Array) => void;
 }
 
 type SnapshotRequest = Extract<LogRequest, { kind: 'saveSnapshot' | 'installSnapshot' }>;
@@ -71,6 +73,7 @@ export class LogActor {
       segmentBytes: opening.segmentBytes,
       firstSegmentBytes: opening.firstSegmentBytes,
       readsInParts: true,
+      release: host.release,
     });
     host.reply({ kind: 'opened', recovered: this.#wal.recovered });
   }
@@ -204,6 +207,7 @@ export class LogActor {
 
   #performPart({ id, request }: Extract<LogRequest, { kind: 'part' }>): void {
     this.#host.reply({ kind: 'part', id, bytes: this.#wal.snapshotPart(request) });
+    if (request.kind === 'write') this.#host.release?.(request.bytes);
   }
 
   /** Handles requests that must wait until the pending snapshots have been written. */
@@ -248,6 +252,7 @@ export class LogActor {
     const start = this.#host.now();
     const bytes = this.#wal.write(merged.map(({ batch }) => batch));
     this.#host.reply({ kind: 'done', ids, bytes, syncMs: this.#host.now() - start });
+    for (const { batch } of merged) this.#host.release?.(batch.payload);
     return true;
   }
 

@@ -59,10 +59,7 @@ export type LogReply =
    * space becomes available for a previously rejected snapshot.
    */
   | { readonly kind: 'room'; readonly room: DiskSpace }
-  /**
-   * A `part` request has completed. `bytes` are the bytes that were read or written. Written bytes are returned so that
-   * they are freed in the node's thread, which collects garbage far more often.
-   */
+  /** A `part` request has completed. `bytes` is empty unless it was a read. */
   | { readonly kind: 'part'; readonly id: number; readonly bytes: Uint8Array }
   /** The request was rejected without changing anything, and the store keeps running. */
   | { readonly kind: 'refused'; readonly id: number; readonly failure: LogFailure }

@@ -31,6 +31,8 @@ import { listSnapshots, readSnapshotParts, SnapshotDraft, writeSnapshot } from '
 const SNAPSHOT_FILE_RATIO: number = 17 / 16;
 
 export interface WalSettings extends WalLocation {
+  /** Frees the memory of the segments that were read during recovery. */
+  readonly release?: ((bytes: Uint8Array) => void) | undefined;
   /** The size of every segment except the first. */
   readonly segmentBytes: number;
   /**
@@ -125,6 +127,7 @@ export class Wal {
       this.#publishSpare();
     }
     this.#clean(found);
+    for (const { bytes } of found.segments) settings.release?.(bytes);
   }
 
   get isSealed(): boolean {
@@ -202,7 +205,7 @@ export class Wal {
     return this.#writeRecord({ kind: 'seal' });
   }
 
-  /** Performs a request, and returns the bytes that it has read or written. */
+  /** Performs a request, and returns the bytes that it has read. */
   snapshotPart(request: PartRequest): Uint8Array {
     const { snapFolder } = this.#settings;
     if (request.kind === 'read') {
@@ -223,7 +226,7 @@ export class Wal {
       this.#drafts.set(draft, new SnapshotDraft(this.#disk, snapFolder, `${draft}.tmp`, meta, size));
     }
     present(this.#drafts.get(draft), 'a draft must start at offset 0').write(bytes);
-    return bytes;
+    return EMPTY_BYTES;
   }
 
   /** Returns what to pass to `saveSnapshot` or `installSnapshot`, which take over a draft. */

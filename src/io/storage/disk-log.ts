@@ -8,7 +8,7 @@ import { workerSource } from '../worker-source.ts';
 import { assert, present } from '../../base/assert.ts';
 import { InFlightMap } from '../../base/in-flight-map.ts';
 import type { ClusterId } from '../../model/ids.ts';
-import { compactBytes, EMPTY_BYTES } from '../../base/bytes.ts';
+import { compactBytes } from '../../base/bytes.ts';
 import { outlineOf, type PersistBatch, type RecoveredLog, type SnapshotMeta } from '../../model/log.ts';
 import type { DraftName, PartRequest } from '../../model/snapshot-parts.ts';
 import type { StorageStats } from '../../model/node-stats.ts';
@@ -166,8 +166,7 @@ export class DiskLog implements LogStore {
     // A received part is a view of a network buffer, which must not be transferred.
     const bytes =
       request.draft === 'own' && request.bytes.length > 0 ? compactBytes(request.bytes) : new Uint8Array(request.bytes);
-    await this.#ask((id) => ({ kind: 'part', id, request: { ...request, bytes } }), [bytes]);
-    return EMPTY_BYTES;
+    return this.#ask((id) => ({ kind: 'part', id, request: { ...request, bytes } }), [bytes]);
   }
 
   /** Completes all pending requests, seals the log, and stops the thread. */

@@ -9,6 +9,11 @@ import { type OpenImage, type ReadImage, readImage } from './replicated-state.ts
 /** The number of keys, or KiB of values, per step, and the number of steps that one read may take. */
 const STEP_MAX = 256;
 const STEPS_PER_READ = 16;
+/** An image is outdated once this much data, and more than its own size, has been overwritten or deleted. */
+const OUTDATED_BYTES: number = 256 * 1024 * 1024;
+/** A reader should advance this many times faster than the store is overwritten, after an initial allowance. */
+const PACE_FACTOR = 8;
+const PACE_ALLOWANCE_BYTES: number = 8 * 1024 * 1024;
 
 /** Serializes an image from the live store, only as far as it is read. It must be closed. */
 export class ImageStream {
@@ -33,7 +38,12 @@ export class ImageStream {
 
   /** Whether the store has changed so much that the old versions that this image needs take too much memory. */
   get isOutdated(): boolean {
-    return this.#image.isOutdated();
+    return this.#image.supersededSince() > Math.max(OUTDATED_BYTES, this.length);
+  }
+
+  /** Returns true if a reader at `offset` should hurry, because old versions pile up until it has finished. */
+  isBehind(offset: number): boolean {
+    return (this.#image.supersededSince() - PACE_ALLOWANCE_BYTES) * PACE_FACTOR > offset;
   }
 
   /**

@@ -47,8 +47,6 @@ const SECTION_TIMING = 13;
 /** The number of keys, or KiB of values, per step when serializing a whole image, and when only measuring one. */
 const WRITE_STEP_MAX = 500;
 const MEASURE_STEP_MAX = 16_384;
-/** An open image is outdated once this much data, and more than its own size, has been overwritten or deleted. */
-const OUTDATED_BYTES: number = 256 * 1024 * 1024;
 const SMALL_IMAGE_BYTES = 1_024 * 1_024;
 /**
  * The maximum number of removed members to remember, which is enough for one per machine. Beyond this limit, the oldest
@@ -86,7 +84,8 @@ export type Applied =
 export interface OpenImage {
   readonly size: number;
   write(out: ByteWriter, stepMax: number): Steps<void>;
-  isOutdated(): boolean;
+  /** Returns the size of the versions that have been overwritten or deleted since. They cannot be freed yet. */
+  supersededSince(): number;
   /** Returns the function that releases the hold. The first hold must be taken in the turn that opened the image. */
   hold(): () => void;
 }
@@ -415,7 +414,7 @@ function toOpenImage(head: Uint8Array, kv: CapturedKv, kvSize: number): OpenImag
   return {
     size: head.length + kvSize,
     write: (out, stepMax) => kv.write(out.raw(head), stepMax),
-    isOutdated: () => kv.supersededSince() > Math.max(OUTDATED_BYTES, kvSize),
+    supersededSince: () => kv.supersededSince(),
     hold: () => {
       holds += 1;
       return () => {

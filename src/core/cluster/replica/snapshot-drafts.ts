@@ -12,6 +12,11 @@ import { type SnapshotChunk, transferKey } from './snapshot-transfer.ts';
 
 /** The number of received parts that may wait for the disk before the sender has to wait. */
 const UNWRITTEN_MAX = 4;
+/**
+ * The number of parts that a node writes at once while its own snapshot is behind. They delay its log writes, which
+ * slows the clients down until the snapshot keeps pace.
+ */
+const HURRIED_PARTS_MAX = 12;
 /** A received snapshot is discarded if it has been neither continued nor installed for this long. */
 const INCOMING_EXPIRY_MS = 30_000;
 
@@ -69,10 +74,15 @@ export class SnapshotDrafts {
   /** Writes the `own` draft, and closes the stream. `done` is not called if {@link discardOwn} intervenes. */
   writeOwn(meta: SnapshotMeta, stream: ImageStream, effects: ClusterEffect[], done: Then<void>): void {
     this.#own = stream;
-    const writeFrom = (offset: number, out: ClusterEffect[]): void => {
+    const writeFrom = (offset: number, out: ClusterEffect[], count = 1): void => {
       const bytes = stream.read(offset);
       const end = offset + bytes.length;
-      this.#ask({ kind: 'write', draft: 'own', meta, size: stream.length, offset, bytes }, out, (_none, at, next) => {
+      const request = { kind: 'write', draft: 'own', meta, size: stream.length, offset, bytes } as const;
+      if (end < stream.length && count < HURRIED_PARTS_MAX && stream.isBehind(end)) {
+        this.#ask(request, out);
+        return writeFrom(end, out, count + 1);
+      }
+      this.#ask(request, out, (_none, at, next) => {
         if (this.#own !== stream) return;
         if (end < stream.length) return writeFrom(end, next);
         stream.close();
