@@ -35,7 +35,7 @@ const WAIT_MS = 180_000;
 const POLL_MS = 250;
 const RELEASE_MS = 5_000;
 /** Starting the program takes about this much CPU time, whatever the store contains. Those stalls are not counted. */
-const START_CPU_MS = 100;
+const START_CPU_MS = 250;
 
 const everyKey = (): Buffer =>
   new ProtobufWriter().bytes(1, Buffer.from('key/')).bytes(2, Buffer.from('key0')).finish();

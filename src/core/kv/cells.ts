@@ -4,6 +4,7 @@
  * size. A page is released when none of its cells is in use.
  */
 import { assert } from '../../base/assert.ts';
+import { ARENA_BYTES, Arenas } from './arenas.ts';
 
 /** A cell's page number and its offset within the page, in units of 8 bytes. {@link NO_CELL} is the null address. */
 export type CellAddress = number;
@@ -17,6 +18,9 @@ const PAGE_BYTES_MIN = 4 * 1024;
 const PAGE_BYTES_MAX: number = 8 * 2 ** OFFSET_BITS;
 /** Larger cells get a dedicated page. */
 const SHARED_BYTES_MAX: number = PAGE_BYTES_MAX / 4;
+
+/** A store that is larger than this takes its further pages from arenas. */
+const ARENAS_FROM_BYTES: number = 8 * 1024 * 1024;
 
 /** Three views of the same memory. */
 export interface Page {
@@ -47,6 +51,7 @@ export class Cells {
   readonly #pages: (CellPage | undefined)[] = [undefined];
   readonly #unusedNumbers: number[] = [];
   readonly #classes: Map<number, SizeClass> = new Map();
+  readonly #arenas: Arenas = new Arenas();
   #bytes = 0;
 
   /** The total size of all pages. */
@@ -99,13 +104,14 @@ export class Cells {
   #addPage(sizeClass: SizeClass, cellBytes: number): CellPage {
     const wanted = Math.min(PAGE_BYTES_MAX, Math.max(PAGE_BYTES_MIN, sizeClass.bytes));
     const capacity = cellBytes > SHARED_BYTES_MAX ? 1 : Math.floor(wanted / cellBytes) || 1;
-    const buffer = new ArrayBuffer(capacity * cellBytes);
+    const size = capacity * cellBytes;
+    const bytes = this.#bytes >= ARENAS_FROM_BYTES && size <= ARENA_BYTES ? this.#arenas.allocate(size) : new Uint8Array(size);
     const number = this.#unusedNumbers.pop() ?? this.#pages.length;
     assert(number < PAGES_MAX, "the page count must not exceed the maximum for the store's size limit");
     const page: CellPage = {
-      bytes: new Uint8Array(buffer),
-      words: new Uint32Array(buffer),
-      numbers: new Float64Array(buffer),
+      bytes,
+      words: new Uint32Array(bytes.buffer, bytes.byteOffset, size / 4),
+      numbers: new Float64Array(bytes.buffer, bytes.byteOffset, size / 8),
       number,
       cellBytes,
       capacity,
@@ -114,8 +120,8 @@ export class Cells {
       freed: NO_CELL,
     };
     this.#pages[number] = page;
-    sizeClass.bytes += buffer.byteLength;
-    this.#bytes += buffer.byteLength;
+    sizeClass.bytes += size;
+    this.#bytes += size;
     sizeClass.pagesWithSpace.push(page);
     return page;
   }
@@ -126,6 +132,7 @@ export class Cells {
     this.#bytes -= page.bytes.length;
     this.#pages[page.number] = undefined;
     this.#unusedNumbers.push(page.number);
+    this.#arenas.free(page.bytes);
   }
 }
 

@@ -1,0 +1,94 @@
+/** Tests snapshots that are handled in parts, in complete nodes on a simulated network. See raft.md 10.5. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { concatBytes } from '../../../../src/base/bytes.ts';
+import { DecodeError } from '../../../../src/base/errors.ts';
+import { inOneTurn } from '../../../../src/base/steps.ts';
+import type { ClusterOutcome } from '../../../../src/core/cluster/messages.ts';
+import { ImageDecoder, ImageStream } from '../../../../src/core/cluster/replica/image-stream.ts';
+import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
+import type { Machine, Simulation } from '../../../sim/simulation.ts';
+import { mustBecome } from '../../../sim/swarm.ts';
+import { askStore, cluster, getOperation, leaderOf, one, putOperation, store, valueIn } from '../kv/kv-calls.ts';
+
+const NO_SHARDS = new Uint8Array();
+const SETTINGS = { snapshots: { entries: 1_000, bytes: 8_000, trailing: 2, digests: 4, partBytes: 256 } };
+
+function write(simulation: Simulation, count: number, fill: string): void {
+  for (let i = 0; i < count; i++)
+    assert.equal(askStore(simulation, leaderOf(simulation), store(putOperation(`k${i}`, fill.repeat(700)))).kind, 'done');
+}
+
+function copyOf(simulation: Simulation, inParts: boolean): Extract<ClusterOutcome, { kind: 'copy' }> {
+  const outcomes: ClusterOutcome[] = [];
+  leaderOf(simulation).process?.request({ kind: 'copy', inParts }, (outcome) => outcomes.push(outcome));
+  mustBecome(simulation, 'a copy', () => (outcomes.length > 0 ? undefined : 'no answer'), 1_000);
+  assert(outcomes[0]?.kind === 'copy');
+  return outcomes[0];
+}
+
+describe('a large snapshot', () => {
+  it('replaces the state of a stale voter, which holds one state at a time and serves no read in between', () => {
+    const simulation = cluster(51, { settings: [SETTINGS, SETTINGS, SETTINGS] });
+    write(simulation, 30, 'a');
+    const stale = simulation.machines.find((machine) => machine !== leaderOf(simulation)) as Machine;
+    simulation.crash(stale, 'killed');
+    write(simulation, 30, 'b');
+    simulation.start(stale);
+    const { process } = stale;
+    assert(process !== undefined);
+    const values: (string | undefined)[] = [];
+    let keysWhileReading: number | undefined;
+    const post = process.post.bind(process);
+    process.post = (input) => {
+      post(input);
+      if (input.kind === 'snapshotPartDone' && input.bytes.length > 0) keysWhileReading = process.cluster.stats().kv.keys;
+      if (input.kind !== 'snapshotInstalled') return;
+      process.askStore(store(getOperation('k29'), 'stale'), (answer) => values.push(valueIn(answer)));
+    };
+    mustBecome(simulation, 'a read', () => (values.length > 0 ? undefined : 'no answer'), 10_000);
+    assert.deepEqual([keysWhileReading, values], [0, ['b'.repeat(700)]]);
+    write(simulation, 10, 'c');
+    assert.equal(valueIn(askStore(simulation, stale, store(getOperation('k9')))), 'c'.repeat(700));
+  });
+
+  it('has the same bytes in parts as in one piece, even if the store changes while it is read', () => {
+    const simulation = cluster(52, { voters: 1, settings: [SETTINGS] });
+    const ask = (request: Parameters<typeof askStore>[2]) => askStore(simulation, leaderOf(simulation), request);
+    ask({ kind: 'grantLease', id: '7', ttlSeconds: 100 });
+    write(simulation, 20, 'a');
+    ask(store(putOperation('k1', 'leased', '7')));
+    ask(store({ kind: 'delete', ...one('k2'), prevKv: false }));
+    const { copy } = copyOf(simulation, false);
+    const { parts } = copyOf(simulation, true);
+    assert(parts !== undefined);
+    write(simulation, 20, 'b');
+    assert.equal(ask({ kind: 'compact', revision: 40 }).kind, 'done');
+    assert.deepEqual(concatBytes([...parts.parts]), copy.image);
+    parts.close();
+
+    const state = new ReplicatedState();
+    state.restore(copy.meta, copy.image);
+    const whole = state.image(NO_SHARDS);
+    const stream = new ImageStream(inOneTurn(state.openImage(NO_SHARDS)), 100);
+    for (const offset of [5_000, 5_000, 17, whole.length - 1, 0])
+      assert.deepEqual(stream.read(offset), whole.slice(offset, offset + 100));
+
+    for (const size of [7, 1_000, whole.length]) {
+      const decode = (bytes: Uint8Array): ImageDecoder['result'] => {
+        const decoder = new ImageDecoder(bytes.length);
+        for (let at = 0; at < bytes.length; at += size) {
+          assert.equal(decoder.result, undefined);
+          decoder.push(bytes.subarray(at, at + size));
+        }
+        return decoder.result;
+      };
+      const image = decode(whole);
+      assert(image !== undefined && !(image instanceof DecodeError));
+      const restored = new ReplicatedState();
+      restored.replaceBy(copy.meta, image);
+      assert.deepEqual(restored.image(NO_SHARDS), whole);
+      assert(decode(whole.subarray(0, 3_000)) instanceof DecodeError);
+    }
+  });
+});
