@@ -2,7 +2,7 @@
  * Measures the memory that a full store needs. It takes three voters through the phases below, and reports each node's
  * peak resident memory (VmHWM) in each phase, and the longest stall of any node's thread in CPU time.
  *
- *   node dist/bench/memory.js [--mib 512] [--value 4096] [--phases 9] [--beside DIRECTORY-OF-ANOTHER-BUILD]
+ *   node dist/bench/memory.js [--mib 512] [--value 4096] [--skip backup,read] [--beside DIRECTORY-OF-ANOTHER-BUILD]
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { ClientHttp2Session } from 'node:http2';
@@ -18,7 +18,7 @@ import { callEtcd, connectEtcd, PROBE, type Received } from './lib/stall-cluster
 const flags = parseOptions({
   mib: { fallback: 512, least: 16, most: 2_048 },
   value: { fallback: 4_096, least: 8, most: 1_400_000 },
-  phases: { fallback: 9, least: 1, most: 9 },
+  skip: { text: 'a comma-separated list of phases to leave out' },
   beside: { text: 'the directory of another build' },
 });
 
@@ -178,23 +178,23 @@ const PHASES: Readonly<Record<string, (voters: Voters) => Promise<unknown>>> = {
     voters.start(0);
     await voters.hold(KEYS);
   },
-  'feed two': (voters) => {
+  feed: (voters) => {
     voters.start(1);
     voters.start(2);
     return voters.hold(KEYS);
   },
   backup: (voters) => voters.call('Maintenance/Snapshot', new Uint8Array()),
-  'full read': (voters) => voters.call('KV/Range', everyKey()),
+  read: (voters) => voters.call('KV/Range', everyKey()),
   overwrite: async (voters) => {
     await voters.kill(2);
     const count = Math.min(KEYS, Math.ceil(OVERWRITTEN_BYTES / (flags.value + 16)));
     await voters.write(count, 2);
   },
-  'stale voter': (voters) => {
+  stale: (voters) => {
     voters.start(2);
     return voters.hold(KEYS);
   },
-  'delete all': async (voters) => {
+  delete: async (voters) => {
     await eventually(() => voters.call('KV/DeleteRange', everyKey()));
     await voters.hold(0);
   },
@@ -208,7 +208,7 @@ async function measure(build: string, main: string | undefined): Promise<void> {
   print(`## ${build}`);
   const voters = new Voters(`memory-${process.pid}${main === undefined ? '' : '-beside'}`, main);
   let peak = 0;
-  for (const [name, run] of Object.entries(PHASES).slice(0, flags.phases))
+  for (const [name, run] of Object.entries(PHASES).filter(([name]) => !flags.skip.split(',').includes(name)))
     peak = Math.max(peak, await voters.report(name, () => run(voters)));
   print(`highest peak: ${peak.toFixed(0)} MiB; 1.5 × data + 150 MiB is ${TARGET_MIB.toFixed(0)} MiB`);
   await voters.stop();

@@ -105,7 +105,8 @@ export class Cells {
     const wanted = Math.min(PAGE_BYTES_MAX, Math.max(PAGE_BYTES_MIN, sizeClass.bytes));
     const capacity = cellBytes > SHARED_BYTES_MAX ? 1 : Math.floor(wanted / cellBytes) || 1;
     const size = capacity * cellBytes;
-    const bytes = this.#bytes >= ARENAS_FROM_BYTES && size <= ARENA_BYTES ? this.#arenas.allocate(size) : new Uint8Array(size);
+    const bytes =
+      this.#bytes >= ARENAS_FROM_BYTES && size <= ARENA_BYTES ? this.#arenas.allocate(size) : new Uint8Array(size);
     const number = this.#unusedNumbers.pop() ?? this.#pages.length;
     assert(number < PAGES_MAX, "the page count must not exceed the maximum for the store's size limit");
     const page: CellPage = {

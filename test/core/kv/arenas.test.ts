@@ -12,7 +12,9 @@ it('pages from arenas never overlap, reuse freed space, and release every arena 
   for (let i = 0; i < 2_000; i++) {
     const page = arenas.allocate(8 * (1 + randomBelow(random, 250_000)));
     for (const { buffer, byteOffset, length } of pages)
-      assert(buffer !== page.buffer || byteOffset + length <= page.byteOffset || byteOffset >= page.byteOffset + page.length);
+      assert(
+        buffer !== page.buffer || byteOffset + length <= page.byteOffset || byteOffset >= page.byteOffset + page.length,
+      );
     pages.push(page);
     buffers.add(page.buffer);
     if (pages.length > 100) freeOne();

@@ -16,7 +16,10 @@ const SETTINGS = { snapshots: { entries: 1_000, bytes: 8_000, trailing: 2, diges
 
 function write(simulation: Simulation, count: number, fill: string): void {
   for (let i = 0; i < count; i++)
-    assert.equal(askStore(simulation, leaderOf(simulation), store(putOperation(`k${i}`, fill.repeat(700)))).kind, 'done');
+    assert.equal(
+      askStore(simulation, leaderOf(simulation), store(putOperation(`k${i}`, fill.repeat(700)))).kind,
+      'done',
+    );
 }
 
 function copyOf(simulation: Simulation, inParts: boolean): Extract<ClusterOutcome, { kind: 'copy' }> {
@@ -42,7 +45,8 @@ describe('a large snapshot', () => {
     const post = process.post.bind(process);
     process.post = (input) => {
       post(input);
-      if (input.kind === 'snapshotPartDone' && input.bytes.length > 0) keysWhileReading = process.cluster.stats().kv.keys;
+      if (input.kind === 'snapshotPartDone' && input.bytes.length > 0)
+        keysWhileReading = process.cluster.stats().kv.keys;
       if (input.kind !== 'snapshotInstalled') return;
       process.askStore(store(getOperation('k29'), 'stale'), (answer) => values.push(valueIn(answer)));
     };
