@@ -65,14 +65,14 @@ export const STORAGE_BUGS: readonly (readonly [name: string, tests: string, chan
     'I-25, I-26: .*: a snapshot that keeps',
     {
       file: SNAPSHOTS,
-      rule: 'disk.syncFolder(folder);',
+      rule: 'this.#disk.syncFolder(this.#folder);',
       broken: '',
     },
   ],
   [
     'a snapshot has its name before its bytes are durable',
     'I-25, I-26: .*: a snapshot that keeps',
-    { file: SNAPSHOTS, rule: 'file.sync();\n    }\n    catch', broken: '}\n    catch' },
+    { file: SNAPSHOTS, rule: 'this.#encoder.finish());\n            this.#file?.sync();', broken: 'this.#encoder.finish());' },
   ],
   [
     'a snapshot is taken for another of its name',

@@ -1,4 +1,5 @@
 /** Tests automatic compaction and the quota, in the schedule alone and in complete nodes on a simulated network. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';

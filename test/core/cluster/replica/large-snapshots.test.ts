@@ -1,4 +1,5 @@
 /** Tests snapshots that are handled in parts, in complete nodes on a simulated network. See raft.md 10.5. */
+// Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { concatBytes } from '../../../../src/base/bytes.ts';
