@@ -199,7 +199,11 @@ const PHASES: Readonly<Record<string, (voters: Voters) => Promise<unknown>>> = {
     await voters.hold(0);
   },
   compact: async (voters) => {
-    await voters.call('KV/Compact', new ProtobufWriter().varint(1, await voters.revision()).finish());
+    const request = new ProtobufWriter().varint(1, await voters.revision()).finish();
+    await voters.call('KV/Compact', request).catch((error: Error) => {
+      // The leader has already compacted a history that exceeds the quota.
+      if (!error.message.includes('has been compacted')) throw error;
+    });
     await sleep(RELEASE_MS);
   },
 };

@@ -2,9 +2,9 @@
  * Stores the versions of keys. Each write produces a record, which links to the key's previous record. A deletion is a
  * record without a value.
  *
- * A record consists of a 48-byte header, the key and the value. The header starts with the mod revision, the create
- * revision (0 for a deletion) and the version. They are followed, in 4-byte words, by the address of the previous
- * record, the key length (whose highest bit is set if a newer record exists), the value length, the hash and the lease.
+ * A record consists of a 48-byte header, the key and the value. The header holds the mod revision, the address of the
+ * previous record, the key length with two flags, the create revision, the version, the value length, the hash and the
+ * lease. A deletion's header ends after the key length, because deleting all keys of a full store adds one per key.
  */
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -13,14 +13,19 @@ import { leaseOfWords, leaseWords } from '../../wire/kv/lease.ts';
 import { type CellAddress, Cells, type Page, offsetInPage } from './cells.ts';
 
 const HEADER_BYTES = 48;
-const PREVIOUS = 6;
-const KEY_LENGTH = 7;
+const DELETION_HEADER_BYTES = 16;
+/** The positions of the header's fields, in units of 8 bytes for these two, and of 4 bytes for the others. */
+const CREATE_REVISION = 2;
+const VERSION = 3;
+const PREVIOUS = 2;
+const KEY_LENGTH = 3;
 const VALUE_LENGTH = 8;
 const HASH = 9;
 const LEASE = 10;
 const NO_LEASE_WORDS = [0, 0] as const;
 const SUPERSEDED = 0x8000_0000;
-const LENGTH_MASK = 0x7fff_ffff;
+const DELETION = 0x4000_0000;
+const LENGTH_MASK = 0x3fff_ffff;
 const SHARED_COPIES_BYTES = 8 * 1024;
 /** The maximum number of records that are copied into one shared buffer. */
 const RECORDS_PER_COPY_BUFFER = 1_024;
@@ -70,25 +75,28 @@ export class Records {
   /** Adds a record with a copy of the key and value. `previous` is the key's preceding record. */
   add(record: NewRecord, previous: CellAddress): CellAddress {
     const { key, value, lease } = record;
-    const address = this.#cells.allocate(HEADER_BYTES + key.length + value.length);
+    const isDeletion = record.createRevision === 0;
+    const start = isDeletion ? DELETION_HEADER_BYTES : HEADER_BYTES;
+    const length = isDeletion ? key.length : key.length + value.length;
+    const address = this.#cells.allocate(start + length);
     const { bytes, words, numbers } = this.#cells.pageOf(address);
     const cellOffset = offsetInPage(address);
     numbers[cellOffset] = record.modRevision;
-    numbers[cellOffset + 1] = record.createRevision;
-    numbers[cellOffset + 2] = record.version;
     const word = cellOffset * 2;
     words[word + PREVIOUS] = previous;
-    words[word + KEY_LENGTH] = key.length;
+    words[word + KEY_LENGTH] = isDeletion ? key.length + DELETION : key.length;
+    bytes.set(key, cellOffset * 8 + start);
+    this.#count += 1;
+    this.#contentBytes += length;
+    if (isDeletion) return address;
+    numbers[cellOffset + CREATE_REVISION] = record.createRevision;
+    numbers[cellOffset + VERSION] = record.version;
     words[word + VALUE_LENGTH] = value.length;
     words[word + HASH] = hashRecord(record);
     const [high, low] = lease === NO_LEASE ? NO_LEASE_WORDS : leaseWords(lease);
     words[word + LEASE] = high;
     words[word + LEASE + 1] = low;
-    const start = cellOffset * 8 + HEADER_BYTES;
-    bytes.set(key, start);
-    bytes.set(value, start + key.length);
-    this.#count += 1;
-    this.#contentBytes += key.length + value.length;
+    bytes.set(value, cellOffset * 8 + start + key.length);
     return address;
   }
 
@@ -104,15 +112,15 @@ export class Records {
 
   /** Returns the create revision, which is 0 for a deletion. */
   createRevision(address: CellAddress): Revision {
-    return this.#cells.pageOf(address).numbers[offsetInPage(address) + 1] as number;
+    return numberField(this.#cells.pageOf(address), offsetInPage(address), CREATE_REVISION);
   }
 
   version(address: CellAddress): number {
-    return this.#cells.pageOf(address).numbers[offsetInPage(address) + 2] as number;
+    return numberField(this.#cells.pageOf(address), offsetInPage(address), VERSION);
   }
 
   isDeletion(address: CellAddress): boolean {
-    return this.createRevision(address) === 0;
+    return (this.#word(address, KEY_LENGTH) & DELETION) !== 0;
   }
 
   previous(address: CellAddress): CellAddress {
@@ -131,15 +139,16 @@ export class Records {
   setSuperseded(address: CellAddress, isSuperseded: boolean): void {
     const { words } = this.#cells.pageOf(address);
     const at = offsetInPage(address) * 2 + KEY_LENGTH;
-    words[at] = ((words[at] as number) & LENGTH_MASK) + (isSuperseded ? SUPERSEDED : 0);
+    words[at] = ((words[at] as number) & ~SUPERSEDED) + (isSuperseded ? SUPERSEDED : 0);
   }
 
   hash(address: CellAddress): number {
-    return this.#word(address, HASH);
+    return this.#valueWord(address, HASH);
   }
 
   lease(address: CellAddress): LeaseId {
     const { words } = this.#cells.pageOf(address);
+    if (isDeletionAt(words, offsetInPage(address))) return NO_LEASE;
     const at = offsetInPage(address) * 2 + LEASE;
     const high = words[at] as number;
     const low = words[at + 1] as number;
@@ -152,16 +161,16 @@ export class Records {
   /** Returns a function that reports whether a record is attached to the lease. */
   attachedTo(lease: LeaseId): (address: CellAddress) => boolean {
     const [high, low] = leaseWords(lease);
-    return (address) => this.#word(address, LEASE + 1) === low && this.#word(address, LEASE) === high;
+    return (address) => this.#valueWord(address, LEASE + 1) === low && this.#valueWord(address, LEASE) === high;
   }
 
   /** Returns the combined length of the key and the value. */
   length(address: CellAddress): number {
-    return this.#keyLength(address) + this.#word(address, VALUE_LENGTH);
+    return this.#keyLength(address) + this.#valueWord(address, VALUE_LENGTH);
   }
 
   valueLength(address: CellAddress): number {
-    return this.#word(address, VALUE_LENGTH);
+    return this.#valueWord(address, VALUE_LENGTH);
   }
 
   /**
@@ -173,7 +182,7 @@ export class Records {
     const { bytes, words } = this.#cells.pageOf(address);
     const cellOffset = offsetInPage(address);
     const length = (words[cellOffset * 2 + KEY_LENGTH] as number) & LENGTH_MASK;
-    const start = cellOffset * 8 + HEADER_BYTES;
+    const start = keyStart(words, cellOffset);
     const shorter = Math.min(length, key.length);
     let i = equal;
     while (i < shorter && bytes[start + i] === key[i]) i += 1;
@@ -200,21 +209,23 @@ export class Records {
     const { bytes, words } = this.#cells.pageOf(address);
     const cellOffset = offsetInPage(address);
     if (((words[cellOffset * 2 + KEY_LENGTH] as number) & LENGTH_MASK) !== key.length) return false;
-    const start = cellOffset * 8 + HEADER_BYTES;
+    const start = keyStart(words, cellOffset);
     for (let i = key.length - 1; i >= 0; i--) if (bytes[start + i] !== key[i]) return false;
     return true;
   }
 
   /** Returns a view of the key, which is valid until the record is freed. */
   keyView(address: CellAddress): Uint8Array {
-    const start = offsetInPage(address) * 8 + HEADER_BYTES;
-    return this.#cells.pageOf(address).bytes.subarray(start, start + this.#keyLength(address));
+    const { bytes, words } = this.#cells.pageOf(address);
+    const start = keyStart(words, offsetInPage(address));
+    return bytes.subarray(start, start + this.#keyLength(address));
   }
 
   /** Returns a view of the value, which is valid until the record is freed. */
   valueView(address: CellAddress): Uint8Array {
-    const start = offsetInPage(address) * 8 + HEADER_BYTES + this.#keyLength(address);
-    return this.#cells.pageOf(address).bytes.subarray(start, start + this.#word(address, VALUE_LENGTH));
+    const { bytes, words } = this.#cells.pageOf(address);
+    const start = keyStart(words, offsetInPage(address)) + this.#keyLength(address);
+    return bytes.subarray(start, start + this.#valueWord(address, VALUE_LENGTH));
   }
 
   /** Returns a copy of the record. */
@@ -245,10 +256,13 @@ export class Records {
       const page = this.#cells.pageOf(address);
       const word = offsetInPage(address) * 2;
       const keyLength = (page.words[word + KEY_LENGTH] as number) & LENGTH_MASK;
-      const length = isKeyOnly ? keyLength : keyLength + (page.words[word + VALUE_LENGTH] as number);
+      const length =
+        isKeyOnly || isDeletionAt(page.words, word / 2)
+          ? keyLength
+          : keyLength + (page.words[word + VALUE_LENGTH] as number);
       const at = copies.used;
       copies.used += inWords(length) * 4;
-      copyWords(page, word * 4 + HEADER_BYTES, copies, at, length);
+      copyWords(page, keyStart(page.words, word / 2), copies, at, length);
       const key = copies.bytes.subarray(at, at + keyLength);
       const value = length === keyLength ? EMPTY_BYTES : copies.bytes.subarray(at + keyLength, at + length);
       kvs.push(toKeyValue(page, word / 2, key, value, this.lease(address)));
@@ -276,9 +290,29 @@ export class Records {
     return this.#word(address, KEY_LENGTH) & LENGTH_MASK;
   }
 
+  /** Returns a field that a deletion does not have, or 0 for a deletion. */
+  #valueWord(address: CellAddress, at: number): number {
+    const { words } = this.#cells.pageOf(address);
+    const cellOffset = offsetInPage(address);
+    return isDeletionAt(words, cellOffset) ? 0 : (words[cellOffset * 2 + at] as number);
+  }
+
   #word(address: CellAddress, at: number): number {
     return this.#cells.pageOf(address).words[offsetInPage(address) * 2 + at] as number;
   }
+}
+
+function isDeletionAt(words: Uint32Array, cellOffset: number): boolean {
+  return ((words[cellOffset * 2 + KEY_LENGTH] as number) & DELETION) !== 0;
+}
+
+/** Returns the key's offset in the page, in bytes. */
+function keyStart(words: Uint32Array, cellOffset: number): number {
+  return cellOffset * 8 + (isDeletionAt(words, cellOffset) ? DELETION_HEADER_BYTES : HEADER_BYTES);
+}
+
+function numberField({ words, numbers }: Page, cellOffset: number, at: number): number {
+  return isDeletionAt(words, cellOffset) ? 0 : (numbers[cellOffset + at] as number);
 }
 
 /** This hash is part of the replicated state, so all versions must compute it identically. */
@@ -288,16 +322,10 @@ function hashRecord({ key, value, createRevision, modRevision, version, lease }:
   return lease === NO_LEASE ? hash : crc32c(utf8(lease), hash);
 }
 
-function toKeyValue(
-  { numbers }: Page,
-  cellOffset: number,
-  key: Uint8Array,
-  value: Uint8Array,
-  lease: LeaseId,
-): KeyValue {
-  const modRevision = compactNumber(numbers[cellOffset] as number);
-  const createRevision = compactNumber(numbers[cellOffset + 1] as number);
-  const version = compactNumber(numbers[cellOffset + 2] as number);
+function toKeyValue(page: Page, cellOffset: number, key: Uint8Array, value: Uint8Array, lease: LeaseId): KeyValue {
+  const modRevision = compactNumber(page.numbers[cellOffset] as number);
+  const createRevision = compactNumber(numberField(page, cellOffset, CREATE_REVISION));
+  const version = compactNumber(numberField(page, cellOffset, VERSION));
   return lease === NO_LEASE
     ? { key, value, createRevision, modRevision, version }
     : { key, value, createRevision, modRevision, version, lease };

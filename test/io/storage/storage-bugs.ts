@@ -72,7 +72,11 @@ export const STORAGE_BUGS: readonly (readonly [name: string, tests: string, chan
   [
     'a snapshot has its name before its bytes are durable',
     'I-25, I-26: .*: a snapshot that keeps',
-    { file: SNAPSHOTS, rule: 'this.#encoder.finish());\n            this.#file?.sync();', broken: 'this.#encoder.finish());' },
+    {
+      file: SNAPSHOTS,
+      rule: 'this.#encoder.finish());\n            this.#file?.sync();',
+      broken: 'this.#encoder.finish());',
+    },
   ],
   [
     'a snapshot is taken for another of its name',
