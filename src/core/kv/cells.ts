@@ -83,7 +83,11 @@ export class Cells {
     page.used -= 1;
     page.words[offsetInPage(address) * 2] = page.freed;
     page.freed = address;
-    if (page.used === 0 && !isWorthKeeping(page, sizeClass)) this.#dropPage(sizeClass, page);
+    if (page.used > 0 || isWorthKeeping(page, sizeClass)) return;
+    this.#dropPage(sizeClass, page);
+    // An empty page that was kept earlier is no longer needed if it is now the only one.
+    const [last] = sizeClass.pagesWithSpace;
+    if (last?.used === 0 && !isWorthKeeping(last, sizeClass)) this.#dropPage(sizeClass, last);
   }
 
   pageOf(address: CellAddress): Page {

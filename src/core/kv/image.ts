@@ -56,6 +56,8 @@ export interface CapturedKv {
   measure(stepMax: number): Steps<number>;
   /** Returns the size of the versions that have been overwritten or deleted since the state was captured. */
   supersededSince(): number;
+  /** Returns the size of the versions that have been written since then. */
+  writtenSince(): number;
   release(): void;
 }
 
@@ -74,7 +76,7 @@ export function captureKv(
   sessions: Sessions,
   { timeMs, retention }: ImageOptions,
 ): CapturedKv {
-  const { revision, compacted, eventsFrom, supersededBytes } = keys;
+  const { revision, compacted, eventsFrom, supersededBytes, written } = keys;
   // Copy the sessions and leases now, because they have no history.
   const sessionBytes = encodeSessions(sessions);
   const leases = keys.leases.all();
@@ -117,7 +119,7 @@ export function captureKv(
   }
 
   const supersededSince = (): number => keys.supersededBytes - supersededBytes;
-  return { write, measure, supersededSince, release: keys.keepFrom(from) };
+  return { write, measure, supersededSince, writtenSince: () => keys.written - written, release: keys.keepFrom(from) };
 }
 
 /** A writer that only counts, and does not copy keys and values. */

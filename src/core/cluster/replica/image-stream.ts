@@ -11,7 +11,7 @@ const STEP_MAX = 256;
 const STEPS_PER_READ = 16;
 /** An image is outdated once this much data, and more than its own size, has been overwritten or deleted. */
 const OUTDATED_BYTES: number = 256 * 1024 * 1024;
-/** A reader should advance this many times faster than the store is overwritten, after an initial allowance. */
+/** A reader should advance this many times faster than the store is written to, after an initial allowance. */
 const PACE_FACTOR = 8;
 const PACE_ALLOWANCE_BYTES: number = 8 * 1024 * 1024;
 
@@ -41,9 +41,9 @@ export class ImageStream {
     return this.#image.supersededSince() > Math.max(OUTDATED_BYTES, this.length);
   }
 
-  /** Returns true if a reader at `offset` should hurry, because old versions pile up until it has finished. */
+  /** Returns true if a reader at `offset` should hurry, because old versions and the log pile up until then. */
   isBehind(offset: number): boolean {
-    return (this.#image.supersededSince() - PACE_ALLOWANCE_BYTES) * PACE_FACTOR > offset;
+    return (this.#image.writtenSince() - PACE_ALLOWANCE_BYTES) * PACE_FACTOR > offset;
   }
 
   /**

@@ -86,6 +86,7 @@ export interface OpenImage {
   write(out: ByteWriter, stepMax: number): Steps<void>;
   /** Returns the size of the versions that have been overwritten or deleted since. They cannot be freed yet. */
   supersededSince(): number;
+  writtenSince(): number;
   /** Returns the function that releases the hold. The first hold must be taken in the turn that opened the image. */
   hold(): () => void;
 }
@@ -415,6 +416,7 @@ function toOpenImage(head: Uint8Array, kv: CapturedKv, kvSize: number): OpenImag
     size: head.length + kvSize,
     write: (out, stepMax) => kv.write(out.raw(head), stepMax),
     supersededSince: () => kv.supersededSince(),
+    writtenSince: () => kv.writtenSince(),
     hold: () => {
       holds += 1;
       return () => {
