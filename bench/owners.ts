@@ -20,13 +20,14 @@ import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
 import { print, printHead, printSpread } from './lib/report.ts';
 
-const FORM_MS = 45_000;
+const FORM_MS = 70_000;
 const FAILOVER_MS = 15_000;
-/** The owners start in groups of this size, one group every 100 ms. */
+/** The owners start in groups of this size. */
 const STARTS_PER_STEP = 20;
 
 const flags = parseOptions({
   owners: { fallback: 1_000, least: 10, most: 3_000 },
+  'starts-per-second': { fallback: 50, least: 15, most: 1_000 },
   seconds: { fallback: 20, least: 2, most: 3_600 },
   after: { fallback: 5, least: 0, most: 3_600 },
   kills: { fallback: 3, least: 0, most: 9 },
@@ -75,7 +76,7 @@ async function form(
     const group = owners.slice(first, first + STARTS_PER_STEP);
     const members = group.map((owner) => owner.gossip);
     await Promise.all([
-      sleep(100),
+      sleep((1_000 * STARTS_PER_STEP) / flags['starts-per-second']),
       ...voters.map((voter) => LightGossip.introduce(members, endpointOf(voter, 'ep.serf'))),
     ]);
     for (const owner of group) owner.start();
