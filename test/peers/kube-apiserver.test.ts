@@ -23,16 +23,17 @@ function toVersions(items: readonly KubeObject[]): Map<string, string> {
   return new Map(items.map(({ metadata }) => [metadata.name, metadata.resourceVersion]));
 }
 
-/** Retries while the store is failing over, as a controller would. Returns the object's resource version. */
+/** Retries after any error, as a controller would. Returns the object's resource version. */
 async function create(kube: KubeApiserver, name: string, bytes: number): Promise<string> {
   let version = '';
-  await until(`${name} is created`, async () => {
+  const attempt = async (): Promise<true | string> => {
     let response = await kube.call('POST', CONFIG_MAPS, configMap(name, bytes));
     if (response.status === 409) response = await kube.call('GET', `${CONFIG_MAPS}/${name}`);
     if (response.status >= 300) return response.body.toString();
     version = (JSON.parse(response.body.toString()) as KubeObject).metadata.resourceVersion;
     return true;
-  });
+  };
+  await until(`${name} is created`, () => attempt().catch(String));
   return version;
 }
 

@@ -21,8 +21,8 @@ it("Python's clients get the same results as on etcd", { skip: skipUnlessAvailab
       outputs.push(await runProgram('/usr/bin/python3', [PROGRAM, name, follower], 180_000));
     return outputs;
   });
-  assert.match(etcd3 ?? '', /^lock: True True False True\n[^]*^compacted watch: RevisionCompactedError\n$/m);
+  assert.match(etcd3 ?? '', /^lock: True True False True\n(?:.*\n)*compacted watch: RevisionCompactedError\n$/m);
   assert.equal(etcd3gw?.match(/^lease: True True 60 1\n(?:.*\n){2}lock: True False 60 True True$/gm)?.length, 2);
   for (const output of tooz)
-    assert.match(output, /^lock: True False True True\n[^]*^after a member expired: \[b'first'\]\n$/m);
+    assert.match(output, /^lock: True False True True\n(?:.*\n)*after a member expired: \[b'first'\]\n$/m);
 });
