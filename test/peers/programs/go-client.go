@@ -9,6 +9,7 @@ import (
 	"log"
 	"net"
 	"os"
+	"runtime/debug"
 	"sort"
 	"strconv"
 	"strings"
@@ -26,7 +27,8 @@ var ctx = context.Background()
 
 func main() {
 	log.SetFlags(log.Lshortfile)
-	time.AfterFunc(4*time.Minute, func() { log.Fatal("the scenario timed out") })
+	debug.SetTraceback("all")
+	time.AfterFunc(4*time.Minute, func() { log.Panic("the scenario timed out") })
 	endpoints := os.Args[2:]
 	if os.Args[1] == "failover" {
 		failover(connect(endpoints))
