@@ -38,7 +38,12 @@ it('requests up to the configured limits are forwarded and replicated', async ()
   using caller = new EtcdCaller(follower);
   using other = new EtcdCaller(leader);
   const [key, value] = [utf8('large'), randomBytes(10 * MIB - 100)];
-  await caller.callUntilDone(PUT, { key, value });
+  const isWritten = async (): Promise<boolean> => {
+    // On a busy machine, the call can time out even though the write takes effect.
+    await caller.call(PUT, { key, value }).catch((error: unknown) => assert.match(String(error), /UNAVAILABLE/));
+    return (await caller.callUntilDone(RANGE, { key, countOnly: true })).count === 1;
+  };
+  await until('the large value', isWritten, E2E_TIMEOUT_MS);
   for (const reader of [caller, other])
     assert.ok(value.equals((await reader.callUntilDone(RANGE, { key })).kvs[0]?.value ?? key));
   await assert.rejects(caller.call(PUT, { key, value: new Uint8Array(10 * MIB) }), {
