@@ -85,7 +85,7 @@ export class CompactionSchedule {
 
   observe({ revision, compacted, supersededBytes }: StorePosition, now: MonotonicMs): void {
     const last = this.#marks.at(-1);
-    if (revision <= (last?.revision ?? compacted)) return;
+    if (revision <= Math.max(last?.revision ?? 0, compacted)) return;
     const isDue =
       last === undefined || now - last.at >= this.#markMs || supersededBytes - last.supersededBytes >= MARK_BYTES;
     if (!isDue) return;

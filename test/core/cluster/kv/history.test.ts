@@ -39,6 +39,16 @@ function assertKept(found: ReturnType<typeof compactions>, low: number, high: nu
 describe('the compaction schedule', () => {
   it('keeps a small history for an hour', () => assertKept(compactions(undefined, 100, 70), 3_600, 3_610));
 
+  it('continues after a client has compacted to the current revision', () => {
+    const schedule = new CompactionSchedule(undefined);
+    const sizes = { bytes: 0, historyBytes: 0, supersededBytes: 0 };
+    const at = (revision: number, compacted: number) => ({ revision, compacted, eventsFrom: compacted, ...sizes });
+    schedule.observe(at(2, 1), 0);
+    schedule.observe(at(5, 5), MINUTE);
+    schedule.observe(at(6, 5), 2 * MINUTE);
+    assert.deepEqual(schedule.next(at(6, 5), 512 * MIB, 62 * MINUTE), { revision: 6, isEarly: false });
+  });
+
   it('keeps a large history for ten minutes', () => assertKept(compactions(undefined, MIB / 2, 30), 600, 610));
 
   it('keeps 32 MiB beyond the minimum age', () => assertKept(compactions(undefined, MIB / 32, 30), 1_023, 1_025));
