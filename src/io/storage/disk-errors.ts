@@ -103,18 +103,6 @@ export class StorageFullError extends StorageError {
   }
 }
 
-/**
- * Runs `work`, converting a disk-full error into `StorageFullError`. `work` must not leave any side effects when it
- * fails this way.
- */
-export function withStorageFullError<T>(work: () => T): T {
-  try {
-    return work();
-  } catch (error) {
-    throw isDiskFull(error) ? new StorageFullError(error.path, { cause: error }) : error;
-  }
-}
-
 /** The request was rejected without changing anything, and the store keeps running. */
 export class StoreRefusedError extends StorageError {
   readonly code = 'FUNK_STORE_REFUSED';
