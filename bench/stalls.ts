@@ -215,7 +215,9 @@ async function expireLeases({ cluster }: Store): Promise<string> {
     return `${((performance.now() - end) / 1_000).toFixed(2)} s late`;
   };
   const [many, unrelated] = await Promise.all([lateness(everyKey(), lastEnd), lateness(otherPut(), unrelatedEnd)]);
-  return `last of ${flags.leases} leases ${many}, unrelated lease ${unrelated}`;
+  // On a busy machine, granting the leases can take so long that they no longer expire together.
+  const spread = ((lastEnd - endsAt) / 1_000).toFixed(1);
+  return `${flags.leases} leases due within ${spread} s: last one ${many}, unrelated lease ${unrelated}`;
 }
 
 async function report(name: string, { cluster }: Store, run: () => Promise<Received | string>): Promise<void> {
