@@ -112,7 +112,10 @@ async function callForever(): Promise<void> {
 }
 
 async function obey(command: Command): Promise<void> {
-  if ('keys' in command) return void ({ keys } = command);
+  if ('keys' in command) {
+    keys = command.keys;
+    return;
+  }
   const patient = { timeoutMs: 60_000 };
   const ledgers = command.ledgers.map(async (key) => [key, await app.get(Ledger, key, patient).entries()]);
   const rings = command.alarms.map(async (key) => [key, await app.get(Bell, key, patient).rings()]);
