@@ -27,4 +27,4 @@ server.on('connection', async (socket, { url = '/' }) => {
     seen = messages.at(-1)?.id ?? seen;
   }
 });
-process.once('SIGINT', () => void node.stop().then(() => process.exit()));
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => process.exit()));

@@ -28,7 +28,7 @@ app.post<{ Params: { id: string } }>('/users/:id/visits', (request) => ({
   servedBy: node.id,
 }));
 
-process.once('SIGINT', () => void node.stop().then(() => app.close()));
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => app.close()));
 const host = node.config.interface.address;
 await app.listen({ host, port });
 await node.setEndpoint('users', { host, port });

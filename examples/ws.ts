@@ -42,6 +42,6 @@ server.on(
       sockets.handleUpgrade(request, socket, head, (client) => join(roomOf(request), client, ownership?.signal)),
   ),
 );
-process.once('SIGINT', () => void node.stop().then(() => process.exit()));
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => process.exit()));
 await node.setEndpoint('rooms', { host: node.config.interface.address, port });
 console.log(`listening on port ${port}`);

@@ -30,11 +30,13 @@ export interface ActivationContext extends Storage {
   readonly report: (error: unknown, operation: string) => void;
 }
 
-type Change = Contents & { readonly stateDigest: string };
+type Step = 'activate' | 'call' | 'alarm';
+type Change = Omit<Contents, 'receipts'> & { readonly stateDigest: string; receipts: Receipts };
 
 /** A method that is still running this long after its deadline is abandoned, so that other calls can run. */
 const OVERRUN_MS = 10_000;
 const NO_RESULT: Reply = { kind: 'result', payload: 'null' };
+const DESTROYED: Reply = { kind: 'retry', payload: 'onActivate has destroyed the entity' };
 
 export class Activation {
   readonly entity: string;
@@ -98,6 +100,7 @@ export class Activation {
     } catch (error) {
       // Errors of the method itself do not get here. After a failed write, the row's version is unknown.
       this.unload();
+      if (isLoaded) this.mailbox?.resumePostponed();
       if (error instanceof FencedError) {
         this.#context.counts.fenced += 1;
         return { kind: 'retry', payload: error.message };
@@ -122,58 +125,86 @@ export class Activation {
 
   async #execute(job: Job, stored: StoredEntity, tenure: ShardTenure): Promise<Reply | undefined> {
     const { request } = job;
-    const { timers, wall, nextRunId, counts, entities } = this.#context;
     if (request.kind === 'alarm' && !(await this.#isAlarmDue(stored))) return NO_RESULT;
-    const alarmAt = request.kind === 'alarm' ? undefined : stored.alarm?.[0];
-    const { until, waitUntil } = job;
-    const { token, ownership } = tenure;
+    const receipts = unexpired(stored.receipts, this.#context.wall());
+    const known = request.kind === 'call' ? findReply(receipts, request) : undefined;
+    if (known !== undefined) {
+      this.#context.counts.duplicates += 1;
+      return known;
+    }
+    if (this.#instance !== undefined || !('onActivate' in this.#Class.prototype))
+      return await this.#step(request.kind === 'call' ? 'call' : 'alarm', job, stored, tenure, receipts);
+    // The hook's changes are saved separately, so that they do not depend on the outcome of the first call.
+    const reply = await this.#step('activate', job, stored, tenure, receipts);
+    if (reply?.kind === 'result') return this.#stored === stored ? await this.#execute(job, stored, tenure) : DESTROYED;
+    this.unload();
+    return reply;
+  }
+
+  /** Runs one method or hook, and saves its changes. */
+  async #step(
+    step: Step,
+    { request, until, waitUntil }: Job,
+    stored: StoredEntity,
+    { token, ownership }: ShardTenure,
+    receipts: Receipts,
+  ): Promise<Reply | undefined> {
+    const { timers, wall, nextRunId, counts, entities } = this.#context;
+    const alarmAt = step === 'alarm' ? undefined : stored.alarm?.[0];
+    const callId = step === 'activate' ? undefined : step === 'call' ? request : alarmId(this.entity, stored.alarm);
     const id = nextRunId();
-    const run = new MethodRun({ id, entities, request, until, waitUntil, token, alarmAt, ownership, timers, wall });
-    let outcome: Reply | undefined;
+    const run = new MethodRun({
+      id,
+      callId,
+      entities,
+      request,
+      until,
+      waitUntil,
+      token,
+      alarmAt,
+      ownership,
+      timers,
+      wall,
+    });
+    let payload = 'null';
     let change: Change | undefined;
     try {
-      const { receipts } = stored;
-      const known = request.kind === 'call' ? findResult(receipts, request) : undefined;
-      if (known !== undefined) {
-        counts.duplicates += 1;
-        return { kind: 'result', payload: known };
-      }
-      const value = await this.#run(run, request.kind === 'call' ? request : alarmId(this.entity, stored.alarm));
+      const value = await this.#run(run, step === 'activate' ? 'onActivate' : request.method);
       if (run.isPostponed) return this.#rollBack();
-      const payload = request.kind === 'call' ? encodeValue(value, 'the result', PAYLOAD_BYTES_MAX) : 'null';
-      outcome = { kind: 'result', payload };
-      change = this.#changeOf(run, stored, receipts, payload);
+      if (step === 'call') payload = encodeValue(value, 'the result', PAYLOAD_BYTES_MAX);
+      change = this.#changeOf(run, stored, step);
+      if (change !== undefined)
+        change.receipts = step === 'call' ? withReceipt(receipts, request, payload, wall()) : receipts;
     } catch (error) {
       this.#rollBack();
       return run.isPostponed ? undefined : { kind: 'error', payload: encodeError(error) };
     }
     if (change !== undefined) await this.#save(stored, change);
-    if (request.kind === 'alarm') counts.alarms += 1;
-    return outcome;
+    if (step === 'alarm') counts.alarms += 1;
+    return { kind: 'result', payload };
   }
 
   /** Also removes the row of a destroyed entity once its receipts have expired. */
   async #isAlarmDue(stored: StoredEntity): Promise<boolean> {
-    if (stored.dueAt === undefined || stored.dueAt > this.#context.wall()) {
-      this.#reportDue(stored);
-      return false;
-    }
-    if (stored.alarm !== undefined) return true;
-    await stored.remove();
-    this.unload();
+    const isDue = stored.dueAt !== undefined && stored.dueAt <= this.#context.wall();
+    if (isDue && stored.alarm !== undefined) return true;
+    if (isDue) await stored.remove();
+    else this.#reportDue(stored);
+    // A previous owner can leave an empty row behind after this one has found none. The next load finds it.
+    if (stored.version === 0 || isDue) this.unload();
     return false;
   }
 
   /** Runs the method, and waits for the calls that it has started. */
-  async #run(run: MethodRun, callId: CallId): Promise<unknown> {
+  async #run(run: MethodRun, method: string): Promise<unknown> {
     const { request, until, timers } = run.setup;
     const mailbox = this.mailbox as Mailbox;
     mailbox.current = run;
     let cancelTimer = (): void => undefined;
     try {
       return await new Promise((resolve, reject) => {
-        const timer = timers.after(until + OVERRUN_MS - timers.now(), () => {
-          const what = `${request.method} of ${this.entity}`;
+        const timer = timers.after(Math.max(0, until - timers.now()) + OVERRUN_MS, () => {
+          const what = `${method} of ${this.entity}`;
           const error = new EntityError('FUNK_TIMED_OUT', `${what} was abandoned because it overran its deadline`);
           run.isAbandoned = true;
           this.unload();
@@ -181,7 +212,7 @@ export class Activation {
           reject(error);
         });
         cancelTimer = () => timer.cancel();
-        RequestTrace.resumed(request.trace, () => RUNS.run(run, () => this.#invoke(run, callId))).then(resolve, reject);
+        RequestTrace.resumed(request.trace, () => RUNS.run(run, () => this.#invoke(run, method))).then(resolve, reject);
       });
     } finally {
       cancelTimer();
@@ -190,49 +221,38 @@ export class Activation {
     }
   }
 
-  async #invoke(run: MethodRun, callId: CallId): Promise<unknown> {
-    const { method, payload } = run.setup.request;
+  async #invoke(run: MethodRun, method: string): Promise<unknown> {
     try {
-      const instance = this.#instance ?? (await this.#instantiate(run));
-      run.instance = instance;
-      run.callId = callId;
-      return await invoke(instance, method, decodeValue(payload) as unknown[]);
+      run.instance = this.#instance ?? this.#instantiate();
+      const args = method === 'onActivate' ? [] : (decodeValue(run.setup.request.payload) as unknown[]);
+      return await invoke(run.instance, method, args);
     } finally {
       while (run.nested.size > 0) await Promise.allSettled([...run.nested].map(({ settled }) => settled));
     }
   }
 
-  async #instantiate(run: MethodRun): Promise<Entity> {
+  #instantiate(): Entity {
     const instance = new this.#Class();
     if (this.#loadedState !== '') Reflect.set(instance, 'state', decodeValue(this.#loadedState));
     this.#savedDigest = digest(encodeState(instance));
-    run.instance = instance;
-    await invoke(instance, 'onActivate');
-    if (run.isAbandoned) throw new Error('the run has been abandoned');
     this.#instance = instance;
     this.#loadedState = '';
     return instance;
   }
 
   /** Returns what must be saved after a successful run, or undefined if it has changed nothing. */
-  #changeOf(run: MethodRun, stored: StoredEntity, receipts: Receipts, result: string): Change | undefined {
-    const { request } = run.setup;
+  #changeOf(run: MethodRun, stored: StoredEntity, step: Step): Change | undefined {
     const state = run.isDestroyed ? '' : encodeState(run.instance as Entity);
     const stateDigest = digest(state);
     const alarmAt = run.isDestroyed ? undefined : run.alarmAt;
-    const isSameAlarm = request.kind === 'call' && alarmAt === stored.alarm?.[0];
+    const isSameAlarm = step !== 'alarm' && alarmAt === stored.alarm?.[0];
     if (stateDigest === this.#savedDigest && isSameAlarm) return undefined;
     const { stateBytesMax, wall } = this.#context;
     if (Buffer.byteLength(state) > stateBytesMax)
       throw new EntityError('FUNK_TOO_LARGE', `the state is larger than stateBytesMax (${stateBytesMax} bytes)`);
     const number = Math.max((stored.alarm?.[1] ?? 0) + 1, Math.floor(wall()));
     const alarm: Alarm | undefined = alarmAt === undefined ? undefined : [alarmAt, number];
-    return {
-      state,
-      stateDigest,
-      alarm: isSameAlarm ? stored.alarm : alarm,
-      receipts: request.kind === 'call' ? withReceipt(receipts, request, result, wall()) : unexpired(receipts, wall()),
-    };
+    return { state, stateDigest, alarm: isSameAlarm ? stored.alarm : alarm, receipts: [] };
   }
 
   async #save(stored: StoredEntity, change: Change): Promise<void> {
@@ -257,6 +277,15 @@ export class Activation {
 
   #reportDue({ dueAt }: StoredEntity): void {
     if (dueAt !== undefined) this.#context.onDue(this.entity, dueAt);
+  }
+}
+
+function findReply(receipts: Receipts, call: CallId): Reply | undefined {
+  try {
+    const payload = findResult(receipts, call);
+    return payload === undefined ? undefined : { kind: 'result', payload };
+  } catch (error) {
+    return { kind: 'error', payload: encodeError(error) };
   }
 }
 

@@ -1,6 +1,7 @@
 /** Starts calls: it gives each an ID and a deadline, and links it to the method that makes it, if there is one. */
 import { randomBytes } from 'node:crypto';
 import { RequestTrace } from '../api/routing/request-trace.ts';
+import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import { CHAIN_LENGTH_MAX } from './mailbox.ts';
@@ -81,13 +82,15 @@ export class Caller {
   }
 
   #start(target: Target, options: CallOptions, chain: readonly string[], run: MethodRun | undefined): Promise<string> {
-    const { signal, timeoutMs = TIMEOUT_MS } = options;
+    const { signal } = options;
+    // The owner adds to the timeout, and the sum must still fit in a timer.
+    const timeoutMs = Math.min(options.timeoutMs ?? TIMEOUT_MS, TIMER_MS_MAX / 2);
     signal?.throwIfAborted();
     if (this.#closed !== undefined) throw this.#closed;
     if (this.#pending.size >= PENDING_MAX) throw new EntityError('FUNK_BUSY', `${PENDING_MAX} calls are unfinished`);
     const { kind, entity, method, payload } = target;
     const number = this.#nextSeq++;
-    const inherited = run?.nestedId(entity, method);
+    const inherited = run?.nestedId(entity, method, payload);
     const { caller, slot, seq, floor } = inherited ?? this.#takeId(number);
     const until = Math.min(this.#context.timers.now() + timeoutMs, run?.setup.until ?? Number.POSITIVE_INFINITY);
     // A nested call's receipt must last as long as the outer call can be retried.

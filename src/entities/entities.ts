@@ -9,10 +9,10 @@ import {
   signal,
   text,
 } from '../base/arguments.ts';
-import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
+import type { Endpoint } from '../model/endpoint.ts';
 import type { EntityCounts } from '../model/entity-counts.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
@@ -35,6 +35,7 @@ import { decodeValue, encodeValue } from './values.ts';
 
 const KEY_BYTES_MAX = 512;
 const ALARM_TIMEOUT_MS = 30_000;
+const LISTEN_RETRY_MS = 1_000;
 const REFERENCE = {
   key: text,
   options: fields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) }),
@@ -50,7 +51,7 @@ export interface Entities extends AsyncDisposable {
   get<Instance extends Entity>(Class: EntityClass<Instance>, key: string, options?: CallOptions): EntityRef<Instance>;
   /** Returns this process's counters, which the node also exports as `funknode_entities_*` metrics. */
   stats(): EntityCounts;
-  /** Stops hosting and calling entities. This happens automatically when the node stops. */
+  /** Stops hosting and calling entities. This happens automatically when the node stops. It does not move shards. */
   close(): Promise<void>;
 }
 
@@ -83,6 +84,7 @@ export class EntityRuntime implements Entities {
   readonly #alarms: Alarms;
   readonly #unsubscribe: () => void;
   #state: 'new' | 'started' | 'closed' = 'new';
+  #endpoint: Endpoint | undefined;
   #isRefreshDue = false;
   #closing: Promise<void> | undefined;
 
@@ -125,7 +127,7 @@ export class EntityRuntime implements Entities {
       classes,
       settings,
     );
-    this.#links = new Links(environment.network, this.#host, placement, name);
+    this.#links = new Links(environment.network, this.#host, placement, name, timers);
     this.#caller = new Caller({ timers, placement, links: this.#links, counts }, wall, name);
     this.#alarms = new Alarms({
       ...{ store, timers, wall, report },
@@ -177,11 +179,7 @@ export class EntityRuntime implements Entities {
 
   async #call(entity: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
     const payload = encodeValue(args, 'arguments', PAYLOAD_BYTES_MAX);
-    const timeoutMs =
-      options.timeoutMs === undefined ? {} : { timeoutMs: Math.min(options.timeoutMs, TIMER_MS_MAX / 2) };
-    return decodeValue(
-      await this.#caller.call({ kind: 'call', entity, method, payload }, { ...options, ...timeoutMs }),
-    );
+    return decodeValue(await this.#caller.call({ kind: 'call', entity, method, payload }, options));
   }
 
   /** The alarm's timer may have inherited the context of the method that set it. */
@@ -201,7 +199,11 @@ export class EntityRuntime implements Entities {
   #refresh(): void {
     this.#isRefreshDue = false;
     if (this.#state === 'closed' || this.#node.state === 'Invalid') return;
-    if (this.#state === 'new') void this.#listen();
+    if (this.#state === 'new') {
+      this.#state = 'started';
+      this.#reports.start();
+      void this.#listen();
+    }
     const version = this.#placement.map?.version;
     this.#placement.refresh();
     this.#host.dropLost();
@@ -211,15 +213,14 @@ export class EntityRuntime implements Entities {
   }
 
   async #listen(): Promise<void> {
-    this.#state = 'started';
-    this.#reports.start();
+    if (this.#closing !== undefined) return;
     try {
-      const endpoint = await this.#environment.network.listen((channel) => this.#links.accept(channel));
-      if (this.#closing === undefined) await this.#node.setEndpoint(this.#name, endpoint);
+      this.#endpoint ??= await this.#environment.network.listen((channel) => this.#links.accept(channel));
+      if (this.#closing === undefined) await this.#node.setEndpoint(this.#name, this.#endpoint);
     } catch (error) {
-      if (this.#closing !== undefined) return;
-      if (this.#node.state !== 'Stopping') this.#report(error, 'starting to host entities');
-      await this.#close(error as Error);
+      if (this.#closing !== undefined || this.#node.state === 'Stopping') return;
+      this.#report(error, 'starting to host entities');
+      this.#environment.timers.after(LISTEN_RETRY_MS, () => void this.#listen()).keepAlive(false);
     }
   }
 

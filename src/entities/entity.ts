@@ -33,7 +33,7 @@ export class Entity {
 
   /** Increases whenever the entity moves to another process. Send it with writes to other systems. */
   protected get fencingToken(): number {
-    return runOf(this, 'fencingToken').token;
+    return runOf(this, 'fencingToken').setup.token;
   }
 
   /** Aborted when the current call's deadline passes, or when this process loses the entity. */
@@ -53,7 +53,7 @@ export class Entity {
    */
   protected setAlarm(when: number | Date | undefined): void {
     const run = runOf(this, 'setAlarm');
-    const at = typeof when === 'number' && when <= DELAY_MS_MAX ? run.wall() + when : (when as Date)?.getTime?.();
+    const at = typeof when === 'number' && when <= DELAY_MS_MAX ? run.setup.wall() + when : (when as Date)?.getTime?.();
     if (when !== undefined && !Number.isFinite(at))
       throw new InvalidArgumentError('setAlarm takes a delay in milliseconds (at most 20 years), or a valid Date');
     if (when !== undefined && typeof Reflect.get(this, 'onAlarm') !== 'function')

@@ -1,5 +1,6 @@
 /** Sends requests to other nodes over one connection each, and passes the requests that arrive to the host. */
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
+import type { Timers } from '../model/ports/timers.ts';
 import type { Channel, ChannelListener, EntityNetwork } from './environment.ts';
 import type { Host } from './host.ts';
 import { decodeReply, decodeRequest, encodeReply, encodeRequest, type Reply, type Request } from './messages.ts';
@@ -9,7 +10,15 @@ interface Link {
   readonly address: string;
   readonly channel: Channel;
   readonly waiting: Map<number, (reply: Reply) => void>;
+  /** When the last reply arrived, on the monotonic clock. */
+  heardAt: number;
 }
+
+/**
+ * A connection is replaced if a call is given up after this long without any reply. After a partition, TCP can take much
+ * longer to retransmit than a new connection takes to open.
+ */
+const SILENCE_MS = 5_000;
 
 export class Links {
   readonly #network: EntityNetwork;
@@ -17,9 +26,11 @@ export class Links {
   readonly #placement: Placement;
   readonly #name: string;
   readonly #links: Map<string, Link> = new Map();
+  readonly #timers: Timers;
   #lastId = 0;
 
-  constructor(network: EntityNetwork, host: Host, placement: Placement, name: string) {
+  constructor(network: EntityNetwork, host: Host, placement: Placement, name: string, timers: Timers) {
+    this.#timers = timers;
     this.#network = network;
     this.#host = host;
     this.#placement = placement;
@@ -48,7 +59,11 @@ export class Links {
     const id = ++this.#lastId;
     link.waiting.set(id, onReply);
     link.channel.send(encodeRequest(id, request));
-    return () => void link.waiting.delete(id);
+    const sentAt = this.#timers.now();
+    return () => {
+      const isSilent = this.#timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS;
+      if (link.waiting.delete(id) && isSilent) link.channel.close();
+    };
   }
 
   /** Closes the connections to processes that no longer own shards, because a dead machine does not close them. */
@@ -94,6 +109,7 @@ export class Links {
     const channel = this.#network.connect(endpoint, {
       onLine: (line) => {
         const [id, reply] = decodeReply(line);
+        link.heardAt = this.#timers.now();
         const onReply = waiting.get(id);
         waiting.delete(id);
         onReply?.(reply);
@@ -105,7 +121,7 @@ export class Links {
       },
     });
     channel.send(this.#greeting(owner));
-    const link = { address, channel, waiting };
+    const link: Link = { address, channel, waiting, heardAt: 0 };
     this.#links.set(owner, link);
     return link;
   }

@@ -52,9 +52,12 @@ export class Mailbox {
     else if (chain.length > 0) this.#probeTimer ??= this.#timers.after(PROBE_INTERVAL_MS, () => void this.#findCycle());
   }
 
-  /** Queues the postponed calls again. */
+  /** Lets the postponed calls run next, so that they see the change. It must be called while a job is handled. */
   resumePostponed(): void {
-    for (const job of [...(this.#postponed?.keys() ?? [])]) this.#resume(job);
+    if (this.#postponed === undefined) return;
+    for (const timer of this.#postponed.values()) timer.cancel();
+    this.#queue = [...this.#postponed.keys(), ...this.#queue];
+    this.#postponed = undefined;
   }
 
   /** Answers all calls that have not started with `reply`. */
@@ -103,12 +106,11 @@ export class Mailbox {
     this.#postponed ??= new Map();
     this.#postponed.set(
       job,
-      this.#timers.after(job.waitUntil - this.#timers.now(), () => this.#resume(job)),
+      this.#timers.after(Math.max(0, job.waitUntil - this.#timers.now()), () => this.#resume(job)),
     );
   }
 
   #resume(job: Job): void {
-    this.#postponed?.get(job)?.cancel();
     this.#postponed?.delete(job);
     this.add(job);
   }

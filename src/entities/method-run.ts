@@ -15,6 +15,8 @@ export interface NestedCall {
 
 export interface RunSetup {
   readonly id: string;
+  /** The ID from which nested calls derive theirs. Without one, they are not recognized when the method runs again. */
+  readonly callId: CallId | undefined;
   readonly entities: Entities;
   readonly request: Request;
   /** The deadline on the monotonic clock. */
@@ -32,8 +34,6 @@ export class MethodRun {
   readonly setup: RunSetup;
   readonly nested: Set<NestedCall> = new Set();
   instance: Entity | undefined;
-  /** The ID from which nested calls derive theirs. Without one, they are not recognized when the method runs again. */
-  callId: CallId | undefined;
   alarmAt: number | undefined;
   isDestroyed = false;
   isPostponed = false;
@@ -53,27 +53,19 @@ export class MethodRun {
     return keyOf(this.setup.request.entity);
   }
 
-  get token(): number {
-    return this.setup.token;
-  }
-
   /** The signal is created on first use, because most methods do not need one. */
   get signal(): AbortSignal {
     if (this.#controller !== undefined) return this.#controller.signal;
     const controller = new AbortController();
     const { timers, until, ownership } = this.setup;
     this.#controller = controller;
-    this.#deadline = timers.after(until - timers.now(), () =>
-      controller.abort(new EntityError('FUNK_TIMED_OUT', 'the deadline of the call has passed')),
-    );
+    const timeOut = (): void => controller.abort(new EntityError('FUNK_TIMED_OUT', 'the deadline has passed'));
+    if (until <= timers.now()) timeOut();
+    else this.#deadline = timers.after(until - timers.now(), timeOut);
     this.#onLost = () => controller.abort(ownership.signal.reason);
     if (ownership.signal.aborted) this.#onLost();
     else ownership.signal.addEventListener('abort', this.#onLost);
     return controller.signal;
-  }
-
-  wall(): number {
-    return this.setup.wall();
   }
 
   postpone(): void {
@@ -83,19 +75,19 @@ export class MethodRun {
   }
 
   /**
-   * Returns the ID for a call to another entity. If the method runs again after a failover, its nth call to that
-   * entity's method gets the same ID, and therefore takes effect once.
+   * Returns the ID for a call to another entity. If the method runs again after a failover, its nth call with
+   * these arguments gets the same ID, and therefore takes effect once.
    */
-  nestedId(entity: string, method: string): CallId | undefined {
-    if (this.callId === undefined) return undefined;
-    const target = `${method} ${entity}`;
+  nestedId(entity: string, method: string, payload: string): CallId | undefined {
+    if (this.setup.callId === undefined) return undefined;
+    const target = digest(`${method} ${entity} ${payload}`);
     this.#ordinals ??= new Map();
     const ordinal = this.#ordinals.get(target) ?? 0;
     this.#ordinals.set(target, ordinal + 1);
-    const { caller, slot, seq, floor } = this.callId;
+    const { caller, slot, seq, floor } = this.setup.callId;
     // The path through the call tree must be unique, because two branches can lead to the same entity.
     const via = this.setup.request.chain.length > 0 ? this.setup.request.entity : '';
-    return { caller, seq, floor, slot: digest(`${slot} ${via} ${method} ${ordinal}`) };
+    return { caller, seq, floor, slot: digest(`${slot} ${via} ${target} ${ordinal}`) };
   }
 
   end(): void {

@@ -42,7 +42,7 @@ export class OutgoingCall {
   constructor(context: CallContext, spec: CallSpec) {
     this.#context = context;
     this.#spec = spec;
-    const timeoutMs = Math.ceil(spec.until - context.timers.now());
+    const timeoutMs = Math.max(0, Math.ceil(spec.until - context.timers.now()));
     this.#deadline = context.timers.after(timeoutMs, () => this.giveUp('FUNK_TIMED_OUT', 'timed out'));
   }
 

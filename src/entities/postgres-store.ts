@@ -1,6 +1,7 @@
 /** Keeps entities in the PostgreSQL table `funknode_entities`, which it creates if necessary. */
 import { randomInt } from 'node:crypto';
 import { createRequire } from 'node:module';
+import { withTimeLimit } from '../api/abortable.ts';
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import { EntityError } from './errors.ts';
@@ -53,6 +54,8 @@ const DUE = `SELECT entity, due_at FROM funknode_entities
 /** SQLSTATE codes for bad data, a failed login, a missing database or privilege, an exceeded limit and a full disk. */
 const PERMANENT_ERROR = /^(?:22|28|3D|3F|42|54)[0-9A-Z]{3}$|^53100$/;
 
+const QUERY_MS = 10_000;
+
 type Columns = Readonly<Record<'entity' | 'version' | 'token' | 'meta' | 'state', string> & { due_at: string | null }>;
 
 export class PostgresStore implements Store {
@@ -97,13 +100,16 @@ export class PostgresStore implements Store {
   }
 
   async #query(text: string, values: readonly unknown[]): Promise<readonly Columns[]> {
+    // The application's own pool may have no timeouts.
+    const query = (sql: string, parameters?: unknown[]): ReturnType<PostgresPool['query']> =>
+      withTimeLimit(this.#pool.query(sql, parameters), QUERY_MS, () => new Error('the query timed out'));
     try {
-      this.#created ??= this.#pool.query(CREATE).catch((error: unknown) => {
+      this.#created ??= query(CREATE).catch((error: unknown) => {
         this.#created = undefined;
         throw error;
       });
       await this.#created;
-      return (await this.#pool.query(text, [this.#name, ...values])).rows as readonly Columns[];
+      return (await query(text, [this.#name, ...values])).rows as readonly Columns[];
     } catch (error) {
       const code = String((error as { readonly code?: unknown }).code);
       const message = `PostgreSQL: ${errorMessage(error) || code}`;
@@ -120,7 +126,7 @@ function openPool(connectionString: string): OwnPool {
   } catch (cause) {
     throw new InvalidArgumentError('options.postgres requires the package pg: run `npm install pg`', { cause });
   }
-  const pool = new pg.Pool({ connectionString, connectionTimeoutMillis: 5_000, query_timeout: 10_000 });
+  const pool = new pg.Pool({ connectionString, connectionTimeoutMillis: 5_000, query_timeout: QUERY_MS });
   // The pool discards an idle connection that has failed, and opens another for the next query.
   pool.on('error', () => undefined);
   return pool;

@@ -44,7 +44,6 @@ export class StoredEntity {
   version = 0;
   dueAt: number | undefined;
   alarm: Alarm | undefined;
-  hasState = false;
   readonly #storage: Storage;
   readonly #entity: string;
   readonly #tenure: Tenure;
@@ -97,7 +96,6 @@ export class StoredEntity {
     const dueAt = alarm?.[0] ?? (removeAt === undefined ? undefined : Math.ceil(removeAt));
     await this.#change({ token, dueAt, state, meta: `["${cluster}",${JSON.stringify(alarm ?? null)},${text}]` });
     this.alarm = alarm;
-    this.hasState = state !== '';
     this.#receipts = text;
   }
 

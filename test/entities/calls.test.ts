@@ -75,6 +75,27 @@ describe('entity calls', () => {
     assert.equal(await never, 2);
   });
 
+  it('let a waiting call see a change before the queued calls overwrite it', async (t) => {
+    const { cluster, on } = await startEntities(t, { Counter }, { size: 1 });
+    const counter = on(cluster.leader).get(Counter, 'a');
+    assert.deepEqual(await Promise.all([counter.above(0), counter.add(1), counter.add(1)]), [1, 1, 2]);
+  });
+
+  it('keep what onActivate has changed when the first call fails', async (t) => {
+    class Upgraded extends Counter {
+      onActivate(): void {
+        if (this.alarm === undefined) this.setAlarm(100);
+      }
+      onAlarm(): void {
+        this.state.count = 7;
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Upgraded }, { size: 1 });
+    const upgraded = on(cluster.leader).get(Upgraded, 'a');
+    await assert.rejects(upgraded.add(-1), RangeError);
+    assert.equal(await upgraded.above(0), 7);
+  });
+
   it('carry their deadline and can be aborted', async (t) => {
     const reasons: unknown[] = [];
     class Slow extends Entity {

@@ -8,7 +8,7 @@ import { gate, startEntities } from './entity-cluster.ts';
 
 class Counter extends Entity {
   state = 0;
-  add(): number {
+  add(_label?: number): number {
     return ++this.state;
   }
   read(): number {
@@ -89,7 +89,8 @@ describe('entities in a failover', () => {
       async place(): Promise<number[]> {
         const stock = this.entities.get(Counter, 'stock');
         const results = [await stock.add(), await stock.add()];
-        if (++runs > 1) return results;
+        await this.entities.get(Counter, 'runs').add(++runs);
+        if (runs > 1) return results;
         reached.open();
         return await FOREVER;
       }
@@ -100,6 +101,7 @@ describe('entities in a failover', () => {
     await reached.opened;
     await cluster.kill(cluster.ownerOf('a'));
     assert.deepEqual(await call, [1, 2]);
+    assert.equal(await app.get(Counter, 'runs').read(), 2, 'a call with other arguments is a new call');
     assert.deepEqual(await app.get(Order, 'a').place(), [3, 4]);
   });
 
