@@ -3,7 +3,7 @@
  * alternately, with the same ConfigMaps of 1 kB. `--cache off` disables the watch cache, so that the store serves every
  * list. `kube-apiserver` must be on `PATH`.
  *
- * Usage: `node dist/bench/kubernetes.js --creates 500 --rounds 5`
+ * Usage: `node dist/bench/kubernetes.js --creates 500 --rounds 3`
  */
 import { readFileSync } from 'node:fs';
 import { StoreCluster } from '../test/peers/etcd-stores.ts';
@@ -20,8 +20,8 @@ const MS_PER_CLOCK_TICK = 10;
 
 const flags = parseOptions({
   creates: { fallback: 500, least: 50, most: 10_000 },
-  rounds: { fallback: 5, least: 1, most: 20 },
-  warm: { fallback: 1_000, least: 0, most: 50_000 },
+  rounds: { fallback: 3, least: 1, most: 20 },
+  warm: { fallback: 6_000, least: 0, most: 50_000 },
   cache: { choices: ['on', 'off'] },
 });
 
