@@ -105,7 +105,7 @@ export class StoreBacklog {
     return hasWork && !this.#isHalted ? this.#slicedAt + SLICE_INTERVAL_MS : Number.POSITIVE_INFINITY;
   }
 
-  /** Queues an entry whose `steps` count against {@link work}. If the store is idle, the first step runs now. */
+  /** Queues an entry whose `steps` count against {@link work}. If the store is idle, it usually starts now. */
   add(entry: Entry, steps: Steps<Continuation | undefined>, now: MonotonicMs, effects: ClusterEffect[]): void {
     const wasBusy = this.isBusy;
     this.#jobs.push({ entry, steps });
@@ -171,7 +171,8 @@ export class StoreBacklog {
       this.#slicedAt = now;
       work.left = this.#bytes + this.#bytesWhileAwaited > BEHIND_BYTES_MAX ? Number.POSITIVE_INFINITY : this.#sliceWork;
     }
-    if (mustStep) this.#step(now, effects);
+    // Entries that each finish in one step never make the store busy, so a long replay must be cut off here.
+    if (mustStep && work.left > -SLICE_WORK) this.#step(now, effects);
     while (this.isBusy && work.left > 0 && !this.#isHalted) this.#step(now, effects);
   }
 
