@@ -15,8 +15,8 @@ interface Link {
 }
 
 /**
- * A connection is replaced if a call is given up after this long without any reply. After a partition, TCP can take much
- * longer to retransmit than a new connection takes to open.
+ * A connection is replaced if a call is given up after this long without any reply. After a partition, TCP can take
+ * much longer to retransmit than a new connection takes to open.
  */
 const SILENCE_MS = 5_000;
 

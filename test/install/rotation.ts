@@ -1,6 +1,6 @@
 /**
- * The slow tests for other platforms, runtimes, tools and etcd clients run in rotation. A full test run includes one group, which the
- * commit selects so that the run can be reproduced. `npm run test:long` includes all groups, and
+ * The slow tests for other platforms, runtimes, tools and etcd clients run in rotation. A full test run includes one
+ * group, which the commit selects so that the run can be reproduced. `npm run test:long` includes all groups, and
  * `FUNKNODE_ROTATION=wine,pm2` selects specific environments.
  */
 import { execFileSync } from 'node:child_process';

@@ -386,6 +386,8 @@ export class DiskDirectory implements Directory {
 
   #onReply(reply: Exclude<LogReply, { kind: 'opened' }>): void {
     switch (reply.kind) {
+      case 'part':
+        throw new Error('this directory does not write snapshots in parts');
       case 'room':
         this.#freeSpace = reply.room;
         this.onRoom?.(reply.room);

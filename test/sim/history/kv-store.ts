@@ -90,6 +90,7 @@ export class KvStoreModel {
         break;
       case 'keepHistory':
       case 'checkpointLeases':
+      case 'alarm':
       case 'auth':
         // These items do not change any key.
         break;
