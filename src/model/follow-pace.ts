@@ -27,6 +27,14 @@ const RELAY_DELAY_SHARE = 1 / 5;
 /** The holder's safety margin and a round of replication (docs/ownership.md section 6). */
 const MARGIN_MS = 15;
 
+/**
+ * Returns how late a follower may learn of an entry because its voter has fallen silent. It is 0 for the fast pace,
+ * whose delay the acknowledgement timeout already covers (O-20).
+ */
+export function followLagMs(pace: FollowPace): number {
+  return pace === FAST_PACE ? 0 : pace.intervalMs + pace.retryMs;
+}
+
 /** Returns the slowest pace at which a lease still outlasts an election with a split vote. */
 export function followPace({ leaseMs, clockDrift, electionMs }: Timing): FollowPace {
   const worstElectionMs = (2 * electionMs) / (1 - clockDrift) + electionMs;

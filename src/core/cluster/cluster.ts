@@ -284,7 +284,7 @@ export class Cluster {
         this.#context.router.onFrame(input, now, effects);
         return;
       case 'peerUnreachable':
-        replica.step({ kind: 'peerUnreachable', peer: input.peer }, now, effects);
+        replica.onPeerUnreachable(input.peer, now, effects);
         kv.onPeerUnreachable(input.peer, now);
         shardingDriver.onPeerUnreachable(input.peer, now, effects);
         return;

@@ -1,4 +1,5 @@
 /** The settings of the shard ownership protocol. docs/ownership.md section 6 explains how they depend on each other. */
+import { followLagMs, followPace } from '../../model/follow-pace.ts';
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { electionWarning, type Timing, type TimingRecord } from '../../model/timing.ts';
 
@@ -36,6 +37,8 @@ export interface ShardingConfig {
    * (`--ack-timeout`, O-20). Defaults to 500 ms.
    */
   readonly ackTimeoutMs: number;
+  /** The extra time that a non-voter has to acknowledge a proposal, because it follows slowly (O-20). Defaults to 0. */
+  readonly followLagMs: number;
   /**
    * How long the application may take to release shards (`--release-timeout`, O-30). It always has 80% of
    * `ackTimeoutMs`. Defaults to 0 here, and to 30 s in a node's options.
@@ -93,6 +96,7 @@ export function shardingConfig(settings: Partial<ShardingConfig> = {}): Sharding
     startsLoading: false,
     clockDrift: 0.02,
     ackTimeoutMs: 500,
+    followLagMs: 0,
     releaseTimeoutMs: 0,
     planSpacingMs: 20,
     mapsPerSecond: 5,
@@ -127,7 +131,7 @@ const EXTENDED_ACK_MS_MAX = 3_000;
 /** The cluster's timing, as the sharding core needs it. */
 export interface ShardingTiming {
   /** The timing that the cluster was created with. */
-  readonly initial: Pick<Timing, 'leaseMs' | 'clockDrift'>;
+  readonly initial: Timing;
   /** The latest applied timing entry, if there is one. */
   readonly record: TimingRecord | undefined;
   readonly isAdaptive: boolean;
@@ -138,21 +142,33 @@ export function withClusterTiming(
   own: ShardingConfig,
   { initial, record, isAdaptive }: ShardingTiming,
 ): ShardingConfig {
-  const { leaseMs, clockDrift } = record?.timing ?? initial;
+  const timing = record?.timing ?? initial;
+  const { leaseMs, clockDrift } = timing;
+  const longestLeaseMs = record?.longestLeaseMs ?? leaseMs;
   return {
     ...own,
     ...(leaseMs !== own.leaseMs && leaseTiming(leaseMs)),
     clockDrift,
-    longestLeaseMs: record?.longestLeaseMs ?? leaseMs,
+    longestLeaseMs,
     initialLeaseMs: initial.leaseMs,
     hasTimingChanged: record !== undefined,
     delaysMassFailover: isAdaptive,
-    // The delays that call for a longer lease also delay acknowledgements, and a missed one costs the lease (O-20).
-    ackTimeoutMs:
-      leaseMs > initial.leaseMs
-        ? Math.max(own.ackTimeoutMs, Math.min(leaseMs / 2, EXTENDED_ACK_MS_MAX))
-        : own.ackTimeoutMs,
+    ackTimeoutMs: extendAckTimeout(own.ackTimeoutMs, leaseMs, initial.leaseMs),
+    followLagMs: followLagMs(followPace({ ...timing, leaseMs: longestLeaseMs })),
   };
+}
+
+/** The delays that call for a longer lease also delay acknowledgements, and a missed one costs the lease (O-20). */
+function extendAckTimeout(ackTimeoutMs: number, leaseMs: number, initialLeaseMs: number): number {
+  return leaseMs > initialLeaseMs ? Math.max(ackTimeoutMs, Math.min(leaseMs / 2, EXTENDED_ACK_MS_MAX)) : ackTimeoutMs;
+}
+
+/**
+ * Returns how long the leader waits for a voter's acknowledgement (O-20). It depends on the longest lease, because a
+ * loser may have started its release before the lease was shortened, possibly under another leader.
+ */
+export function ackWaitMs({ ackTimeoutMs, longestLeaseMs, initialLeaseMs }: ShardingConfig): number {
+  return extendAckTimeout(ackTimeoutMs, longestLeaseMs, initialLeaseMs);
 }
 
 /**

@@ -18,7 +18,7 @@ import type { ShardingStats } from '../../model/node-stats.ts';
 import type { Owner } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
-import type { ShardingConfig } from './config.ts';
+import { ackWaitMs, type ShardingConfig } from './config.ts';
 import { countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
 import { type Arrivals, arrivalsAmong, rollingUpdate } from './deployments.ts';
 import type { OwnerStatus, Grants, Candidates } from './grants.ts';
@@ -89,6 +89,8 @@ export class Coordinator {
   #acksFrom = NEVER;
   #isInherited = true;
   #losers: Losers | undefined;
+  /** Whether one of the losers is not a voter, and may therefore receive the proposal late (O-20). */
+  #hasFollowingLoser = false;
   /** The number of slow losers when a plan was last considered because of them. */
   #slowCount = 0;
   /** Whether the last proposal left out moves, which must be proposed as soon as it is committed (O-31). */
@@ -327,7 +329,8 @@ export class Coordinator {
       this.#slowCount = slowCount;
       return false;
     }
-    const overdueAt = this.#acksFrom + this.#config.ackTimeoutMs;
+    const lagMs = this.#hasFollowingLoser ? this.#config.followLagMs : 0;
+    const overdueAt = this.#acksFrom + ackWaitMs(this.#config) + lagMs;
     if (now >= overdueAt) {
       for (const loser of losers.list('waiting', now)) {
         this.#grants.leaveOut(loser, now);
@@ -575,6 +578,7 @@ export class Coordinator {
     this.#slowCount = 0;
     if (pending === undefined) return;
     const owners = findLosers(active, pending).map((owner) => active?.owners[owner] as Owner);
+    this.#hasFollowingLoser = owners.some((loser) => !this.#isOwn(loser) && !this.#grants.isVoter(loser.node));
     this.#losers = new Losers(owners, pending.version, {
       stateOf: (loser, version, now) => this.#releaseState(loser, version, now),
       goneAfter: (loser, now) => this.#grants.goneAfter(loser, now),

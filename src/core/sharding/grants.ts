@@ -243,6 +243,10 @@ export class Grants {
     this.#hasChanged = true;
   }
 
+  isVoter(node: NodeId): boolean {
+    return this.#voters.has(node);
+  }
+
   /** Returns the latest version that the process has reported to this leader as released, or 0 if there is none. */
   releasedBy(pair: OwnerPair): LogIndex {
     return this.#holders.find(pair)?.releasedVersion ?? (0 as LogIndex);

@@ -90,6 +90,8 @@ export class OwnShards {
    * proposal takes them first, and `holdUntil` is never extended beyond `latest`.
    */
   #slow: { holdUntil: number; latest: number } | undefined;
+  /** Whether this process has stopped serving shards that are still its own. Otherwise, no release becomes slow. */
+  #hasPausedShards = false;
   /** Whether the application has handed over state for shards that have not moved yet. */
   #hasState = false;
   #releasedVersion: LogIndex = 0 as LogIndex;
@@ -123,7 +125,7 @@ export class OwnShards {
   nextDeadline(): number {
     const release = this.#releasing;
     if (this.#slow !== undefined) return Math.min(this.#slow.holdUntil, release?.deadline ?? NEVER);
-    return release !== undefined && release.slowAt < release.deadline ? release.slowAt : NEVER;
+    return this.#hasPausedShards && release !== undefined && release.slowAt < release.deadline ? release.slowAt : NEVER;
   }
 
   /** Starts or ends a slow release if that is due. Returns true if the leader must be notified. */
@@ -163,7 +165,7 @@ export class OwnShards {
   /**
    * Applies a change to the maps. It stops serving lost shards immediately, starts new ones, and asks the application
    * to release the lost ones. Returns true if the pending map takes only shards that were already
-   * released for an older map, in which case a renewal should acknowledge it immediately.
+   * released for an older map, in which case a renewal should immediately acknowledge it or report a slow release.
    */
   follow(maps: MapView, now: number, effects: ShardingEffect[]): boolean {
     const { active, pending } = maps;
@@ -218,7 +220,8 @@ export class OwnShards {
     const version = this.#version;
     const continues =
       this.#slow !== undefined && toRelease.length > 0 && !isWider && !isLost && wasReleasing !== undefined;
-    if (takenCount + heldCount === 0) this.#hasState = false;
+    this.#hasPausedShards = takenCount + heldCount > 0;
+    this.#hasState &&= this.#hasPausedShards;
     this.#updateHold({ takenCount, heldCount, hasMoved: hasMoved || isLost }, now);
     const isOver = isLost || toRelease.length === 0 || wasReleasing?.version !== version;
     if (wasReleasing?.isResend === false && isOver && !continues) {
@@ -232,7 +235,7 @@ export class OwnShards {
       return false;
     }
     this.#releasing = undefined;
-    return this.#resendOrAcknowledge(NEVER, now, effects) && drainedCount > 0;
+    return this.#resendOrAcknowledge(now, effects) && drainedCount > 0;
   }
 
   /** Decides how long the shards of a slow release stay paused if no proposal takes them (O-32). */
@@ -242,10 +245,11 @@ export class OwnShards {
   ): void {
     const slow = this.#slow;
     if (slow === undefined) return;
+    const holdMs = HOLD_ACK_TIMEOUTS * this.#config.ackTimeoutMs + this.#config.followLagMs;
     if (map.takenCount > 0) slow.holdUntil = NEVER;
     else if (map.heldCount === 0) this.#slow = undefined;
     else if (map.hasMoved) slow.holdUntil = now;
-    else slow.holdUntil = Math.min(now, slow.latest) + HOLD_ACK_TIMEOUTS * this.#config.ackTimeoutMs;
+    else slow.holdUntil = Math.min(now, slow.latest) + holdMs;
   }
 
   /** The version of the newest map. */
@@ -286,9 +290,8 @@ export class OwnShards {
     // The state has just been sent, but only that of this release, and only for the proposal that started it.
     const isStateSent = version === this.#version && (releasing.isResend || !this.#hasState);
     this.#hasState ||= hasState;
-    const slowAt = this.#slow === undefined ? NEVER : now;
-    const isAcknowledged = isStateSent ? this.#acknowledge(version) : this.#resendOrAcknowledge(slowAt, now, effects);
-    return isAcknowledged || this.#slow !== undefined;
+    const hasNews = isStateSent ? this.#acknowledge(version) : this.#resendOrAcknowledge(now, effects);
+    return hasNews || this.#slow !== undefined;
   }
 
   /** Called when the application has failed to release the shards, so that nobody waits for it any longer. */
@@ -327,6 +330,7 @@ export class OwnShards {
       this.#releasing !== undefined || !this.#status.includes(DRAINING),
       'O-32: a draining shard must be part of a release',
     );
+    assert(this.#slow === undefined || this.#hasPausedShards, 'O-30: a slow release must end when its shards move');
     assert(count === this.#servingCount, 'the count of served shards must be accurate');
   }
 
@@ -346,7 +350,7 @@ export class OwnShards {
    * Acknowledges the newest map, whose shards the application has released. State that it handed over is valid for only
    * one proposal, so it is sent again first. Returns true if the leader must be notified.
    */
-  #resendOrAcknowledge(slowAt: number, now: number, effects: ShardingEffect[]): boolean {
+  #resendOrAcknowledge(now: number, effects: ShardingEffect[]): boolean {
     const version = this.#version;
     if (!this.#hasState || version <= this.#releasedVersion) return this.#acknowledge(version);
     const drained: ShardId[] = [];
@@ -354,10 +358,12 @@ export class OwnShards {
       if (this.#status[shard] === DRAINED) drained.push(shard as ShardId);
     const moves = this.#describe(drained);
     if (moves.to.every((owner) => owner === undefined)) return this.#acknowledge(version);
-    const deadline = now + RELEASE_SHARE * this.#config.ackTimeoutMs;
-    this.#releasing = { version, deadline, slowAt, isResend: true };
+    // The transfer may be what made the release slow, so it gets as much time as the first one could have had.
+    const isSlow = this.#slow !== undefined;
+    const deadline = now + (isSlow ? releaseTimeMs(this.#config) : RELEASE_SHARE * this.#config.ackTimeoutMs);
+    this.#releasing = { version, deadline, slowAt: isSlow ? now : NEVER, isResend: true };
     effects.push({ kind: 'resendState', ...moves, version, deadline });
-    return false;
+    return isSlow;
   }
 
   /** Returns the epoch of each shard, and its owner in the newest map unless that is this process. */

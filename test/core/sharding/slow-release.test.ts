@@ -79,6 +79,27 @@ describe('a holder whose release is slow', () => {
     assert.deepEqual([rig.renewals()[0]?.releasedVersion, rig.renewals()[0]?.isReleasing], [1, true]);
     assert.equal(rig.step({ kind: 'released', version: index(4), hasState: true }).renewals()[0]?.releasedVersion, 4);
   });
+
+  it('O-31: has the full time to send its state again, and reports that, whenever the application finishes', () => {
+    const finish = { kind: 'released', version: index(3), hasState: true } as const;
+    const afterPartialMap = (): Rig => slowHolder().propose(ABC, [0, 0, 0, 2, 1, 1]);
+    for (const rig of [
+      afterPartialMap().step(finish).commit().propose(ABC, [2, 0, 0, 2, 1, 1]),
+      afterPartialMap().commit().propose(ABC, [2, 0, 0, 2, 1, 1]).step(finish),
+    ]) {
+      assert.deepEqual([rig.of('resendState')[0]?.deadline, rig.renewals()[0]?.isReleasing], [rig.now + 30_000, true]);
+      assert.equal(rig.pass(2_000).renewals().at(-1)?.isReleasing, true);
+      const [renewal] = rig.step({ ...finish, version: index(6) }).renewals();
+      assert.deepEqual([renewal?.releasedVersion, renewal?.isReleasing], [6, undefined]);
+    }
+  });
+
+  it('O-30: ends it when a commit takes the shards, even if the application finishes later', () => {
+    const rig = slowHolder();
+    assert.equal(rig.machine.hasSlowRelease, true);
+    assert.equal(rig.commit().pass(300).machine.hasSlowRelease, false);
+    assert.equal(rig.step({ kind: 'released', version: index(3) }).machine.hasSlowRelease, false);
+  });
 });
 
 /** Lets time pass while the holders renew, and applies all appended entries. Returns the proposed maps. */

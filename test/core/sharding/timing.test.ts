@@ -84,6 +84,46 @@ describe('changing the lease', () => {
   });
 });
 
+describe('the wait for an acknowledgement', () => {
+  /** Returns how long the leader keeps waiting for `b`, which renews its lease but never acknowledges. */
+  function measureWait(rig: Rig): number {
+    const from = rig.now;
+    while (rig.machine.stats.acknowledgementsOverdue === 0 && rig.now - from < 10_000) rig.hear('b').pass(25);
+    return rig.now - from;
+  }
+
+  /** Returns a leader that has just applied a proposal that takes a shard from `b`. */
+  function propose(...inputs: ShardingInput[]): Rig {
+    const rig = leaderOfTwo();
+    for (const input of inputs) rig.step(input);
+    return rig.hear('b').propose(AB, [0, 0, 0, 0, 1, 1]);
+  }
+
+  it('O-20: includes the time that a slowly following non-voter needs to replace its voter', () => {
+    const long = {
+      kind: 'timing',
+      initial: { ...INITIAL, leaseMs: 4_000 },
+      record: undefined,
+      isAdaptive: false,
+    } as const;
+    assert.deepEqual([propose(long), propose(long, VOTERS), propose(timing(undefined))].map(measureWait), [
+      500 + 1_125,
+      500,
+      500,
+    ]);
+  });
+
+  it('O-20: does not shrink when the lease is shortened during a release, even under a new leader', () => {
+    const long = recordOf(3_000);
+    const shortened = timing(recordOf(900, long));
+    assert.equal(measureWait(propose(VOTERS, timing(long)).step(shortened)), 1_500);
+    const next = new Rig().step(VOTERS).step(timing(long));
+    next.propose(AB, [0, 0, 0, 1, 1, 1]).commit().propose(AB, [0, 0, 0, 0, 1, 1]).step(shortened).lead();
+    assert.equal(measureWait(next), 1_500);
+    assert.equal(measureWait(propose(VOTERS, timing(completedRecord(recordOf(900, long))))), 500);
+  });
+});
+
 describe('holding a flapping node', () => {
   it('counts one failure once, even if the failed owner is still in the next map', () => {
     const rig = leaderOfTwo().hear('b').pass(1_000);

@@ -195,6 +195,8 @@ export class FollowClient {
   #chosenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The number of voters in a row that were chosen but never responded. */
   #misses = 0;
+  /** Whether the connection to the followed voter has broken since the last poll. */
+  #isCutOff = false;
   #nextPollAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #polledAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   pace: FollowPace = FAST_PACE;
@@ -241,6 +243,16 @@ export class FollowClient {
     this.#nextPollAt = now;
   }
 
+  /**
+   * Switches voters immediately if the connection to the followed one has broken. The fast pace notices that soon
+   * enough. A voter that has not responded yet is given the usual time, so that dead voters are not tried in a loop.
+   */
+  onUnreachable(peer: MemberId, now: MonotonicMs): void {
+    if (peer !== this.#followed || this.pace === FAST_PACE || this.#heardAt <= this.#chosenAt) return;
+    this.#isCutOff = true;
+    this.#nextPollAt = now;
+  }
+
   /** Called when a lease renewal is sent, so that the next poll shares its packet. */
   onRenewal(now: MonotonicMs): void {
     if (this.#polledAt < now) this.#nextPollAt = now;
@@ -272,6 +284,7 @@ export class FollowClient {
     if (
       this.#followed === undefined ||
       this.#isSeeking ||
+      this.#isCutOff ||
       this.#isSilent(answeredAt, now) ||
       !possible.includes(this.#followed)
     ) {
@@ -281,6 +294,7 @@ export class FollowClient {
       const pool = others.length > 0 ? others : wanted;
       this.#followed = pool[randomBelow(this.#random, pool.length)];
       this.#chosenAt = now;
+      this.#isCutOff = false;
     }
     return this.#followed;
   }

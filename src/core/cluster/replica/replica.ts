@@ -288,6 +288,12 @@ export class Replica {
     );
   }
 
+  /** Called when a connection to `peer` has ended or could not be opened. */
+  onPeerUnreachable(peer: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#client.onUnreachable(peer, now);
+    this.step({ kind: 'peerUnreachable', peer }, now, effects);
+  }
+
   /** Returns the time at which a node outside the group should next call {@link follow}. */
   nextFollowDeadline(): MonotonicMs {
     return this.#client.nextDeadline();

@@ -6,8 +6,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FollowServer } from '../../../../src/core/cluster/replica/following.ts';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
+import { followPace } from '../../../../src/model/follow-pace.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type Entry } from '../../../../src/model/log.ts';
+import { TIMING_PROFILES } from '../../../../src/model/timing.ts';
 import { encodeConfiguration } from '../../../../src/wire/raft/entry.ts';
 import { createReplica } from '../fake-context.ts';
 
@@ -103,6 +105,32 @@ describe('a voter with followers', () => {
     for (let i = 0; i < 2_048; i++) server.onFollow(`n${i}@0123456789abcdef` as MemberId, 0 as LogIndex, 0);
     assert.equal(server.onFollow(SELF, 0 as LogIndex, 500), false);
     assert.equal(server.onFollow(SELF, 0 as LogIndex, 1_500), true);
+  });
+});
+
+describe('a follower with a long lease', () => {
+  it('O-16: switches voters as soon as the connection breaks, but does not try dead voters in a loop', () => {
+    const voters = [LEADER, 'c@0123456789abcdef' as MemberId];
+    const choice = { known: voters, possible: voters, answeredAt: 1 };
+    const replica = createReplica('c1' as ClusterId);
+    replica.pace = followPace({ ...TIMING_PROFILES.fast, leaseMs: 4_000, clockDrift: 0.02 });
+    const breakConnection = (peer: MemberId, now: number): MemberId | undefined => {
+      replica.onPeerUnreachable(peer, now, []);
+      replica.follow(choice, now, []);
+      return replica.followed;
+    };
+    const heartbeat = {
+      kind: 'followEntries',
+      leader: undefined,
+      term: TERM,
+      commitIndex: 0 as LogIndex,
+      entries: [],
+    } as const;
+    replica.follow(choice, 0, []);
+    replica.onPeerMessage(LEADER, heartbeat, 1, []);
+    const other = voters[1] as MemberId;
+    assert.deepEqual([breakConnection(other, 2), breakConnection(LEADER, 3)], [LEADER, other]);
+    assert.deepEqual([breakConnection(other, 4), replica.nextFollowDeadline()], [other, 3 + replica.pace.retryMs]);
   });
 });
 
