@@ -58,6 +58,9 @@ export class Keyspace {
   readonly #keptFrom: Set<{ readonly revision: Revision }> = new Set();
   /** The number of events, counted from the first ever, that no longer link to an older revision of their key. */
   #unlinked = 0;
+  /** The number of events, counted from the first ever, that have been deducted from `#uncompactedBytes`. */
+  #deducted = 0;
+  #uncompactedBytes = 0;
 
   constructor(revision: Revision = FIRST_REVISION, compacted: Revision = revision, eventsFrom: Revision = compacted) {
     this.#revision = revision;
@@ -91,6 +94,14 @@ export class Keyspace {
   /** The size of the superseded versions and deletions that are in memory, measured like {@link bytes}. */
   get historyBytes(): number {
     return this.#records.contentBytes + this.#records.count * KEY_OVERHEAD_BYTES - this.#bytes;
+  }
+
+  /**
+   * The part of {@link historyBytes} that the revisions after the compacted one have added, and that a client can
+   * therefore release by compacting. After a compaction, {@link free} lowers it even if the memory is still needed.
+   */
+  get uncompactedBytes(): number {
+    return this.#uncompactedBytes;
   }
 
   /** The total size of all versions that have ever been superseded or deleted, including the deletions. */
@@ -245,6 +256,7 @@ export class Keyspace {
         this.#count(previous, 1);
       }
       this.#written -= this.#chargedSize(address);
+      this.#uncompactedBytes -= this.#historyAddedBy(address);
       this.#events.pop();
       this.#records.free(address);
       work.left -= COST.put;
@@ -276,11 +288,16 @@ export class Keyspace {
   /** Whether {@link free} has work to do. */
   get hasGarbage(): boolean {
     const end = this.#freeingEnd();
-    return this.#revisionOfEvent(0) < end || this.#canUnlink(end);
+    return this.#canDeduct || this.#revisionOfEvent(0) < end || this.#canUnlink(end);
   }
 
   /** Frees compacted records until the work is used up. No write may be in progress. */
   free(work: Work): void {
+    // This comes first, because it needs the records that are freed below.
+    for (; work.left > 0 && this.#canDeduct; work.left -= 1) {
+      this.#uncompactedBytes -= this.#historyAddedBy(this.#events.at(this.#deducted - this.#events.shifted));
+      this.#deducted += 1;
+    }
     const end = this.#freeingEnd();
     for (; work.left > 0 && this.#revisionOfEvent(0) < end; work.left -= COST.free) this.#freeOldestEvent();
     // A watch can still start at the compacted revision, but nobody can read the values that its events replaced.
@@ -297,6 +314,10 @@ export class Keyspace {
     let end = this.#compacted;
     for (const { revision } of this.#keptFrom) end = Math.min(end, revision);
     return end;
+  }
+
+  get #canDeduct(): boolean {
+    return this.#revisionOfEvent(this.#deducted - this.#events.shifted) <= this.#compacted;
   }
 
   #canUnlink(end: Revision): boolean {
@@ -536,6 +557,15 @@ export class Keyspace {
     this.#count(address, 1);
     this.#events.push(address);
     this.#written += this.#chargedSize(address);
+    this.#uncompactedBytes += this.#historyAddedBy(address);
+  }
+
+  /** Returns the size of the value that an event superseded, plus its own size if it is a deletion. */
+  #historyAddedBy(event: CellAddress): number {
+    const records = this.#records;
+    const previous = records.previous(event);
+    const superseded = previous === NO_CELL || records.isDeletion(previous) ? 0 : this.#chargedSize(previous);
+    return records.isDeletion(event) ? superseded + this.#chargedSize(event) : superseded;
   }
 
   /** Adds a key's newest record to the totals and attaches it to its lease, or does the reverse. */

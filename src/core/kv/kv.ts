@@ -163,7 +163,7 @@ export class Kv {
   /** The figures that determine when the history is compacted. */
   get position(): Pick<
     Keyspace,
-    'revision' | 'compacted' | 'eventsFrom' | 'bytes' | 'historyBytes' | 'supersededBytes'
+    'revision' | 'compacted' | 'eventsFrom' | 'bytes' | 'historyBytes' | 'uncompactedBytes' | 'supersededBytes'
   > {
     return this.#keys;
   }
@@ -391,6 +391,7 @@ export class Kv {
   unloadKeys(): void {
     const { revision } = this.#keys;
     this.#keys = new Keyspace(revision, revision, revision + 1);
+    this.watchers.onUnloaded();
   }
 
   /** An estimate of the image size, used to preallocate memory. The actual image is at most slightly larger. */

@@ -88,6 +88,8 @@ export class Watchers {
   /** The catch-up that is in the middle of a large revision. */
   #catchingUp: Steps<void> | undefined;
   readonly #catchUpWork: Work = { left: 0 };
+  /** Whether the keyspace is only a placeholder for a snapshot that is being loaded. */
+  #isUnloaded = false;
 
   constructor(keys: () => Keyspace) {
     this.#keys = keys;
@@ -105,7 +107,7 @@ export class Watchers {
 
   /** Whether {@link catchUp} has work to do. */
   get isBehind(): boolean {
-    return this.#behind.size > 0 || this.#catchingUp !== undefined;
+    return !this.#isUnloaded && (this.#behind.size > 0 || this.#catchingUp !== undefined);
   }
 
   /** Whether {@link take} has output to return. */
@@ -189,6 +191,17 @@ export class Watchers {
     for (const watch of this.#waiting) if (watch.next <= revision) this.#moveTo(watch, watch.next);
   }
 
+  /** Called when the keys have been discarded. Watches that are behind then wait for {@link onReplaced}. */
+  onUnloaded(): void {
+    this.#isUnloaded = true;
+    this.#abandonCatchUp();
+  }
+
+  #abandonCatchUp(): void {
+    this.#catchingUp?.return();
+    this.#catchingUp = undefined;
+  }
+
   /**
    * Called when a snapshot has replaced the state. The skipped revisions are either in the snapshot's history or have
    * been compacted.
@@ -197,8 +210,8 @@ export class Watchers {
     const from = this.#published + 1;
     this.#published = this.#keys().revision;
     this.#isPublishing = false;
-    this.#catchingUp?.return();
-    this.#catchingUp = undefined;
+    this.#isUnloaded = false;
+    this.#abandonCatchUp();
     for (const watch of this.#watches.values())
       if (watch.state === 'live' || watch.state === 'waiting')
         this.#moveTo(watch, watch.state === 'live' ? from : watch.next);

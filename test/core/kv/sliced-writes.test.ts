@@ -190,6 +190,7 @@ describe('a write in steps', () => {
     for (; kv.hasGarbage; steps++) kv.free({ left: 1_000 });
     assert.ok(steps > 20, `${steps} steps`);
     assert.equal(kv.position.historyBytes, 2_000 * (6 + 64), 'only the deletions are left');
+    assert.equal(kv.position.uncompactedBytes, 0);
     apply(kv, write(put(1)));
     apply(kv, { kind: 'compact', revision: kv.revision });
     kv.free(unlimitedWork());

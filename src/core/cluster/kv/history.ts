@@ -10,7 +10,7 @@ import type { AutoCompaction, HistoryLimits, Revision } from '../../../model/kv.
  * compactions when it is the leader.
  */
 export const HISTORY: HistoryLimits = { revisions: 1_000_000, ageMs: 3_600_000, bytes: 32 * 1024 * 1024 };
-/** The limits that leave all compactions to the leader and to clients. */
+/** The limits that leave all compactions to the leader and to clients, once a downgrade to 0.2.0 is impossible. */
 export const UNLIMITED_HISTORY: HistoryLimits = { revisions: 2 ** 48, ageMs: 0, bytes: 0 };
 
 /**
@@ -34,6 +34,14 @@ const PERIODIC_INTERVAL_MAX_MS = 3_600_000;
 const MARKS_PER_AGE = 360;
 const MARK_BYTES: number = 1024 * 1024;
 const MARKS_MAX = 4_096;
+
+/**
+ * Returns the limits for a cluster that is upgraded but can still be downgraded. They take effect only if the leader
+ * does not keep the history within the quota, so they bound the memory of a cluster that is back on version 0.2.0.
+ */
+export function fallbackLimits(quotaBytes: number): HistoryLimits {
+  return { ...UNLIMITED_HISTORY, bytes: quotaBytes + 2 * HISTORY_BYTES };
+}
 
 /** The figures of the store that the schedule needs. */
 export interface StorePosition {

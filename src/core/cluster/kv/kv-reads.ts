@@ -237,7 +237,8 @@ export class KvReads {
 
   #serveNow(open: OpenRequest, now: MonotonicMs): void {
     const { isLoading, appliedIndex } = this.#context.ownMember.replica.state;
-    if (isLoading && open.request.kind !== 'readAuth') {
+    // Even the users and roles may be stale then, because the entries that were waiting for the store were discarded.
+    if (isLoading) {
       this.#confirmed.push({ index: (appliedIndex + 1) as LogIndex, requests: [open] });
       this.#dueAt = Math.min(this.#dueAt, localDeadline(open));
       return;

@@ -3,13 +3,14 @@
  * entries that compact the history and that raise the store's size limit.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { featureNumber } from '../../../model/features.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { ClusterContext } from '../context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import { CompactionSchedule, HISTORY, UNLIMITED_HISTORY } from './history.ts';
+import { CompactionSchedule, fallbackLimits, HISTORY, UNLIMITED_HISTORY } from './history.ts';
 import type { OpenRequest, PendingRequests } from './pending-requests.ts';
 
 /** The interval at which the versions and memory limits of the other nodes are checked. */
@@ -42,13 +43,13 @@ export class StoreSpace {
   }
 
   /**
-   * The size of the history if it counts toward the quota. As in etcd, it does if the operator has chosen the
-   * retention, because the history is then never compacted early.
+   * The size of the uncompacted history if it counts toward the quota. As in etcd, it does if the operator has chosen
+   * the retention, because the history is then never compacted early.
    */
   get chargedHistoryBytes(): number | undefined {
     const { config, ownMember } = this.#context;
     const { kv } = ownMember.replica.state;
-    return config.autoCompaction !== undefined && kv.keepsHistory ? kv.position.historyBytes : undefined;
+    return config.autoCompaction !== undefined && kv.keepsHistory ? kv.position.uncompactedBytes : undefined;
   }
 
   /** Called in every turn. It needs no timer, because heartbeats keep a leader's turns coming. */
@@ -87,8 +88,11 @@ export class StoreSpace {
     const capacities = [...voters, ...learners].map((member) => peers.peer(nodeIdOf(member))?.capacityBytes ?? own);
     this.#quotaBytes = Math.min(own, isUpgraded ? KV_LARGE_BYTES_MAX : KV_BYTES_MAX, ...capacities);
     if (!mayPropose || !kv.keepsHistory) return;
-    const limits = isUpgraded ? UNLIMITED_HISTORY : HISTORY;
-    if (kv.historyLimits.revisions !== limits.revisions) this.#add({ kind: 'keepHistory', limits }, now);
+    const canDowngrade = replica.state.highestFeature < featureNumber('large-store');
+    const upgraded = canDowngrade ? fallbackLimits(this.#quotaBytes) : UNLIMITED_HISTORY;
+    const limits = isUpgraded ? upgraded : HISTORY;
+    const { revisions, bytes } = kv.historyLimits;
+    if (revisions !== limits.revisions || bytes !== limits.bytes) this.#add({ kind: 'keepHistory', limits }, now);
     // The feature prevents a downgrade, so it is enabled only when the store is about to need it.
     if (this.#quotaBytes > KV_BYTES_MAX && kv.position.bytes > KV_BYTES_MAX / 2)
       features.enable('large-store', now, effects);

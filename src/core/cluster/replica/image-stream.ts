@@ -47,10 +47,10 @@ export class ImageStream {
   }
 
   /**
-   * Returns a copy of the part at `offset`, which must be below the length. Each call takes a few milliseconds. It
-   * returns no bytes if that was not enough to get to the offset, and must then be repeated.
+   * Returns a copy of up to `count` parts at `offset`, which must be below the length. Each part takes a few
+   * milliseconds. It returns no bytes if that was not enough to get to the offset, and must then be repeated.
    */
-  read(offset: number): Uint8Array {
+  read(offset: number, count = 1): Uint8Array {
     assert(this.#release !== undefined, 'a closed image must not be read');
     if (offset < this.#outAt) {
       this.#out = new ByteWriter();
@@ -62,11 +62,11 @@ export class ImageStream {
       const skipped = Math.min(offset - this.#outAt, out.size);
       out.discard(skipped);
       this.#outAt += skipped;
-      if (steps === STEPS_PER_READ || out.size >= this.#partBytes) break;
+      if (steps === count * STEPS_PER_READ || out.size >= count * this.#partBytes) break;
       if (this.#steps.next().done !== true) continue;
       assert(this.#outAt + out.size === this.length, 'an image must have the size that was measured');
     }
-    return this.#outAt === offset ? out.copyOfStart(this.#partBytes) : EMPTY_BYTES;
+    return this.#outAt === offset ? out.copyOfStart(count * this.#partBytes) : EMPTY_BYTES;
   }
 
   /** All parts in order. */

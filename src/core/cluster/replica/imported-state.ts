@@ -9,7 +9,7 @@ import { type Command, encodeCommand } from '../../../wire/command/command.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import { buildStore, listContents, Retention, summarizeStore } from '../../kv/kv.ts';
 import { MapState } from '../../sharding/sharding.ts';
-import { HISTORY, HISTORY_BYTES, UNLIMITED_HISTORY } from '../kv/history.ts';
+import { fallbackLimits, HISTORY, HISTORY_BYTES, UNLIMITED_HISTORY } from '../kv/history.ts';
 import { recordMembers } from './number-records.ts';
 import { type CreationRecord, readImage, ReplicatedState } from './replicated-state.ts';
 
@@ -45,7 +45,7 @@ export function importStore(
   const state = new ReplicatedState();
   for (const [at, command] of commands.entries())
     state.apply({ index: (at + 1) as LogIndex, term: TERM, kind: 'command', data: encodeCommand(command) });
-  const retention = new Retention(UNLIMITED_HISTORY);
+  const retention = new Retention(features.includes('large-store') ? UNLIMITED_HISTORY : fallbackLimits(KV_BYTES_MAX));
   state.kv.replaceBy({ ...built, retention, timeMs: creation.createdMs, sessions: [], trace: 0 });
   const image = state.image(new MapState().image());
   const meta = state.metaFor(clusterId);

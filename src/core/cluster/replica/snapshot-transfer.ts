@@ -17,8 +17,10 @@ const NO_PROGRESS_MS = 10_000;
 const PRODUCE_MS = 2;
 /** The maximum number of concurrent transfers. Additional receivers are rejected, and retry automatically. */
 const OUTGOING_MAX = 16;
+/** The maximum number of parts per chunk while clients write quickly. It must fit in a frame of every version. */
+const HURRIED_PARTS_MAX = 4;
 
-interface Outgoing {
+export interface Outgoing {
   readonly to: MemberId;
   readonly forRaft: boolean;
   readonly term: Term;
@@ -26,6 +28,10 @@ interface Outgoing {
   /** A stream is closed when the transfer ends. */
   readonly bytes: Uint8Array | ImageStream;
   offset: number;
+  /** The highest offset that the receiver has asked for. Sending earlier chunks again does not count as progress. */
+  furthest: number;
+  /** The number of a stream's parts that are sent as one chunk. */
+  parts: number;
   sendAt: MonotonicMs;
   progressAt: MonotonicMs;
 }
@@ -62,7 +68,7 @@ export class SnapshotSender {
       close(stream);
       return false;
     }
-    const outgoing: Outgoing = { ...stream, offset: 0, sendAt: now, progressAt: now };
+    const outgoing: Outgoing = { ...stream, offset: 0, furthest: 0, parts: 1, sendAt: now, progressAt: now };
     this.#outgoing.set(stream.to, outgoing);
     sendChunk(outgoing, now, events);
     return true;
@@ -78,8 +84,17 @@ export class SnapshotSender {
     }
     if (ack.offset === outgoing.offset) return; // Ignore a duplicate acknowledgement. The timer resends the chunk.
     outgoing.offset = ack.offset;
-    outgoing.progressAt = now;
+    outgoing.parts = mayHurry(outgoing, now) ? Math.min(2 * outgoing.parts, HURRIED_PARTS_MAX) : 1;
+    if (ack.offset > outgoing.furthest) {
+      outgoing.furthest = ack.offset;
+      outgoing.progressAt = now;
+    }
     sendChunk(outgoing, now, events);
+  }
+
+  /** Ends the matching transfers as failed. */
+  cancel(matches: (outgoing: Outgoing) => boolean, events: TransferEvent[]): void {
+    for (const outgoing of this.#outgoing.values()) if (matches(outgoing)) this.#end(outgoing, false, events);
   }
 
   tick(now: MonotonicMs, events: TransferEvent[]): void {
@@ -147,12 +162,17 @@ export function transferKey(from: MemberId, { term, meta, size }: SnapshotChunk)
   return `${from} ${term} ${meta.lastLog.term} ${meta.lastLog.index} ${size}`;
 }
 
+/** Returns true if the transfer is falling behind the writes, and the link has time for a chunk of twice the size. */
+function mayHurry({ bytes, offset, progressAt }: Outgoing, now: MonotonicMs): boolean {
+  return !(bytes instanceof Uint8Array) && bytes.isBehind(offset) && now - progressAt < RESEND_MS / 2;
+}
+
 function sendChunk(outgoing: Outgoing, now: MonotonicMs, events: TransferEvent[]): void {
-  const { to, forRaft, term, meta, offset, bytes: image } = outgoing;
-  const bytes = image instanceof Uint8Array ? image.subarray(offset, offset + CHUNK_BYTES) : image.read(offset);
+  const { to, forRaft, term, meta, offset, parts, bytes: image } = outgoing;
+  const bytes = image instanceof Uint8Array ? image.subarray(offset, offset + CHUNK_BYTES) : image.read(offset, parts);
   outgoing.sendAt = now + (bytes.length === 0 ? PRODUCE_MS : RESEND_MS);
-  if (bytes.length === 0) outgoing.progressAt = now;
-  else
+  if (bytes.length === 0 && offset === outgoing.furthest) outgoing.progressAt = now;
+  if (bytes.length > 0)
     events.push({
       kind: 'send',
       to,
@@ -160,6 +180,7 @@ function sendChunk(outgoing: Outgoing, now: MonotonicMs, events: TransferEvent[]
     });
 }
 
-function close({ bytes }: Pick<Outgoing, 'bytes'>): void {
+/** Releases the image of a transfer, if it is a stream. */
+export function close({ bytes }: Pick<Outgoing, 'bytes'>): void {
   if (!(bytes instanceof Uint8Array)) bytes.close();
 }

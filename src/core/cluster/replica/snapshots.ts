@@ -4,11 +4,12 @@ import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
-import { type LogIndex, type MemberId, NO_INDEX, NO_TERM, type RequestId, type Term } from '../../../model/ids.ts';
+import { type LogIndex, type MemberId, NO_INDEX, NO_TERM, nodeIdOf, type RequestId } from '../../../model/ids.ts';
 import type { SnapshotMeta } from '../../../model/log.ts';
 import { PART_BYTES, WHOLE_PARTS_MAX } from '../../../model/snapshot-parts.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
+import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { ImageStream } from './image-stream.ts';
 import { LongWork } from './long-work.ts';
@@ -17,7 +18,9 @@ import { type OpenImage, type ReadImage, readImage } from './replicated-state.ts
 import { SnapshotDrafts } from './snapshot-drafts.ts';
 import { DEFAULT_SNAPSHOT_POLICY, SnapshotSchedule } from './snapshot-schedule.ts';
 import {
+  close,
   isPlausible,
+  type Outgoing,
   type SnapshotChunk,
   SnapshotReceiver,
   SnapshotSender,
@@ -48,11 +51,7 @@ interface Received<Image = ReadImage> {
 
 type Installed = (image: ReadImage | DecodeError, now: MonotonicMs, effects: ClusterEffect[]) => void;
 
-interface Receiver {
-  readonly to: MemberId;
-  readonly forRaft: boolean;
-  readonly term: Term;
-}
+type Receiver = Pick<Outgoing, 'to' | 'forRaft' | 'term'>;
 
 export class Snapshots {
   readonly #context: ClusterContext;
@@ -70,8 +69,8 @@ export class Snapshots {
   readonly #work: LongWork = new LongWork();
   /** The members that are waiting for an image that is still being serialized. */
   #preparing: { readonly index: LogIndex; readonly receivers: Map<MemberId, Receiver> } | undefined;
-  /** The members that are waiting for the store to become idle, and whether their snapshot is for Raft. */
-  readonly #postponed: Map<MemberId, boolean> = new Map();
+  /** The members that are waiting for the store to become idle. */
+  readonly #postponed: Map<MemberId, Receiver> = new Map();
   #isReading = false;
   /**
    * The snapshots that have been offered to Raft. They are keyed by their header, which Raft keeps a reference to for
@@ -106,7 +105,10 @@ export class Snapshots {
   }
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
+    // Raft is not told about these, because it may already be waiting for another transfer in a later term.
+    this.#sender.cancel((outgoing) => this.#isObsolete(outgoing), []);
     const events: TransferEvent[] = [];
+    this.#cancelOutdated(events, effects);
     this.#sender.tick(now, events);
     this.#perform(events, now, effects);
     this.#work.tick(now, effects);
@@ -276,7 +278,29 @@ export class Snapshots {
    * this one.
    */
   send(to: MemberId, forRaft: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const receiver = { to, forRaft, term: this.#replica.raft?.term ?? NO_TERM };
+    this.#send({ to, forRaft, term: this.#replica.raft?.term ?? NO_TERM }, now, effects);
+  }
+
+  /** Returns true if the snapshot is for Raft, and this node no longer leads the term in which Raft requested it. */
+  #isObsolete({ forRaft, term }: Receiver): boolean {
+    return forRaft && !(this.#replica.isLeader && this.#replica.raft?.term === term);
+  }
+
+  /** Cancels the transfers that keep too much compacted history in memory. Their receivers then get a newer image. */
+  #cancelOutdated(events: TransferEvent[], effects: ClusterEffect[]): void {
+    const { eventsFrom, compacted } = this.#replica.state.kv.position;
+    if (eventsFrom >= compacted) return;
+    this.#sender.cancel(({ bytes }) => bytes instanceof ImageStream && bytes.isOutdated, events);
+    for (const { to } of events)
+      warn(
+        `restarting the snapshot for node ${nodeIdOf(to)}: clients overwrite data faster than that node receives it`,
+        effects,
+      );
+  }
+
+  #send(receiver: Receiver, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { to, forRaft } = receiver;
+    if (this.#isObsolete(receiver)) return;
     // Raft asks again if a transfer takes a minute, which must not restart it.
     if (this.#sender.isStreaming(receiver)) return;
     const { raft, state } = this.#replica;
@@ -289,7 +313,7 @@ export class Snapshots {
       return;
     }
     if (this.#replica.backlog.isBusy) {
-      this.#postponed.set(to, forRaft);
+      this.#postponed.set(to, receiver);
       this.#replica.backlog.whenIdle(this.#sendPostponed);
       return;
     }
@@ -310,12 +334,13 @@ export class Snapshots {
   }
 
   readonly #sendPostponed: Continuation = (now, effects) => {
-    const postponed = [...this.#postponed];
+    const postponed = [...this.#postponed.values()];
     this.#postponed.clear();
-    for (const [to, forRaft] of postponed) this.send(to, forRaft, now, effects);
+    for (const receiver of postponed) this.#send(receiver, now, effects);
   };
 
   #sendTo(receiver: Receiver, copy: StateCopy, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#isObsolete(receiver)) return close(copy);
     const events: TransferEvent[] = [];
     if (this.#sender.begin({ ...receiver, ...copy }, now, events)) this.#perform(events, now, effects);
     else this.#refuse(receiver, now, effects);
@@ -355,6 +380,8 @@ export class Snapshots {
    */
   onChunk(from: MemberId, chunk: SnapshotChunk, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#isReading) return;
+    // A former leader's chunks must not interrupt the transfer from the current one. Version 0.2.0 keeps sending them.
+    if (chunk.forRaft && chunk.term < (this.#replica.raft?.term ?? NO_TERM)) return;
     if (this.#isLarge(chunk.size) && isPlausible(chunk)) return this.#onLargeChunk(from, chunk, now, effects);
     const { wanted, complete } = this.#receiver.onChunk(from, chunk);
     const { meta, forRaft } = chunk;

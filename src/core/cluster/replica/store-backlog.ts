@@ -21,7 +21,7 @@ const SLICE_INTERVAL_MS = 1;
 const FULL_BYTES: number = 4 * 1024 * 1024;
 /**
  * A replica that is slower than the leader can fall behind without bound, and never be idle for a snapshot. When it is
- * this far behind, it catches up in one turn.
+ * this much further behind than in the turn in which it became busy, it catches up in one turn.
  */
 const BEHIND_BYTES_MAX: number = 256 * 1024 * 1024;
 
@@ -51,6 +51,9 @@ export class StoreBacklog {
   /** The position of the oldest unfinished job. */
   #next = 0;
   #bytes = 0;
+  /** The turn in which the store became busy, and the size of its entries. At startup, they are the whole log. */
+  #busySince: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #initialBytes = 0;
   readonly #awaitingIdle: Map<Continuation, OnAbandoned | undefined> = new Map();
   /** The size of the entries that have been applied while somebody was waiting for an idle store. */
   #bytesWhileAwaited = 0;
@@ -110,6 +113,8 @@ export class StoreBacklog {
     const wasBusy = this.isBusy;
     this.#jobs.push({ entry, steps });
     this.#bytes += entry.data.length;
+    if (!wasBusy) this.#busySince = now;
+    if (now === this.#busySince) this.#initialBytes = this.#bytes;
     if (wasBusy) return;
     this.#startedAt = now;
     this.#run(now, effects, true);
@@ -169,7 +174,8 @@ export class StoreBacklog {
     const { work } = this;
     if (now !== this.#slicedAt) {
       this.#slicedAt = now;
-      work.left = this.#bytes + this.#bytesWhileAwaited > BEHIND_BYTES_MAX ? Number.POSITIVE_INFINITY : this.#sliceWork;
+      const behind = this.#bytes + this.#bytesWhileAwaited - this.#initialBytes;
+      work.left = behind > BEHIND_BYTES_MAX ? Number.POSITIVE_INFINITY : this.#sliceWork;
     }
     // Entries that each finish in one step never make the store busy, so a long replay must be cut off here.
     if (mustStep && work.left > -SLICE_WORK) this.#step(now, effects);

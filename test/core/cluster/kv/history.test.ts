@@ -4,9 +4,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
 import { CompactionSchedule, HISTORY_BYTES } from '../../../../src/core/cluster/kv/history.ts';
+import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
 import type { AutoCompaction } from '../../../../src/model/kv.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
+import { mustBecome } from '../../../sim/swarm.ts';
 import { askStore, cluster, describeOutcome, getOperation, leaderOf, one, putOperation, store } from './kv-calls.ts';
 
 const MIB = 1024 * 1024;
@@ -136,6 +138,40 @@ describe('the history of a cluster', () => {
     const remove = store({ kind: 'delete', ...one('b'), prevKv: false });
     assert.equal(describeOutcome(askStore(simulation, leaderOf(simulation), remove)), 'done');
     assert.equal(put(simulation, 'a', 30_000), 'done');
+  });
+
+  it('leaves the whole quota free after all keys are deleted and the deletion is compacted', () => {
+    const simulation = clusterWith([{ quotaBytes: 100_000, autoCompaction: { mode: 'periodic', retention: 0 } }]);
+    const leader = leaderOf(simulation);
+    let count = 0;
+    while (put(simulation, `${count}`.padEnd(4_000, 'k'), 0) === 'done') count += 1;
+    const all = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+    askStore(simulation, leader, store({ kind: 'delete', ...all, prevKv: false }));
+    assert.equal(put(simulation, 'a', 90_000), 'STORAGE_FULL');
+    assert.equal(askStore(simulation, leader, { kind: 'compact', revision: count + 2 }).kind, 'done');
+    simulation.run(10);
+    assert.equal(leader.process?.cluster.stats().kv.chargedBytes, 0);
+    assert.equal(put(simulation, 'a', 90_000), 'done');
+  });
+
+  it('has a limit in the replicated state for as long as the cluster can be downgraded to 0.2.0', () => {
+    const simulation = clusterWith([{ quotaBytes: 16 * MIB }]);
+    const leader = leaderOf(simulation);
+    const limit = (): number => {
+      simulation.run(1_500);
+      const state = new ReplicatedState();
+      leader.process?.request({ kind: 'copy' }, (outcome) => {
+        if (outcome.kind === 'copy') state.restore(outcome.copy.meta, outcome.copy.image);
+      });
+      mustBecome(simulation, 'a copy', () => (state.kv.keepsHistory ? undefined : 'no answer'), 1_000);
+      return state.kv.historyLimits.bytes;
+    };
+    put(simulation, 'a', 1);
+    assert.equal(limit(), 80 * MIB);
+    const change = { alarm: { type: 'NOSPACE', memberId: '1' }, isRaised: true } as const;
+    const needsFeature = { kind: 'changeAlarm', change } as const;
+    assert.equal(describeOutcome(askStore(simulation, leader, needsFeature)), 'done');
+    assert.equal(limit(), 0);
   });
 
   it('has the quota of the voter with the least memory, whichever node leads', () => {

@@ -246,6 +246,16 @@ describe('a snapshot transfer', () => {
     assert.equal(sender.nextDeadline(), Number.POSITIVE_INFINITY);
   });
 
+  it('fails after ten seconds if the receiver keeps starting over', () => {
+    const { sender } = sending();
+    const events: TransferEvent[] = [];
+    for (let now = 0; now <= 10_000; now += 100) {
+      sender.onAck(B, { index: 9 as LogIndex, offset: now % 200 === 0 ? 256 * 1024 : 0 }, now, events);
+      sender.tick(now, events);
+    }
+    assert.deepEqual(events.at(-1), { kind: 'ended', to: B, forRaft: true, ok: false });
+  });
+
   it('is rejected if its size exceeds the limit', () => {
     const { first } = sending();
     assert.equal(new SnapshotReceiver().onChunk(A, { ...first, size: 8 * 2 ** 30 + 1 }).wanted, 0);

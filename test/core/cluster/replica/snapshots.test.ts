@@ -4,12 +4,15 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { ClusterConfig } from '../../../../src/core/cluster/config.ts';
 import { DiskSpaceWatch } from '../../../../src/core/cluster/health/disk-space.ts';
 import { logOfNewCluster } from '../../../../src/core/cluster/identity/cluster-creation.ts';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import type { Replica } from '../../../../src/core/cluster/replica/replica.ts';
 import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
 import type { SnapshotChunk } from '../../../../src/core/cluster/replica/snapshot-transfer.ts';
+import type { KvItem } from '../../../../src/core/kv/messages.ts';
+import { DEFAULT_RAFT_CONFIG } from '../../../../src/core/raft/config.ts';
 import type { ClusterId, LogIndex, MemberId, RequestId, Term } from '../../../../src/model/ids.ts';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import { EMPTY_RECOVERED_LOG, type SnapshotMeta } from '../../../../src/model/log.ts';
@@ -41,9 +44,9 @@ class Leader {
   readonly replica: Replica;
   #now = 1;
 
-  constructor() {
+  constructor(settings: Partial<ClusterConfig> = {}) {
     const router = { send: (to: MemberId, message: PeerMessage) => this.sent.push({ to, message }) };
-    this.replica = createReplica(CLUSTER, {}, { router });
+    this.replica = createReplica(CLUSTER, {}, { router, config: { raft: DEFAULT_RAFT_CONFIG, ...settings } });
     this.replica.open(
       SELF,
       logOfNewCluster(SELF, { clusterName: 'home', createdMs: 1, shardCount: 4 }),
@@ -222,5 +225,109 @@ describe('when two snapshots arrive in quick succession', () => {
     const first = { from: FIRST, term: 4, index: 50 };
     assert.deepEqual(installed([first, { ...first, index: 60 }]), [60]);
     assert.deepEqual(installed([first, { from: SECOND, term: 3, index: 40 }]), [50]);
+  });
+});
+
+describe('a transfer to a voter', () => {
+  const IN_PARTS = { snapshots: { entries: 1e6, bytes: 1e9, trailing: 1, partBytes: 256 } };
+  const MIB = 1024 * 1024;
+
+  function chunksOf({ sent }: Leader): SnapshotChunk[] {
+    return sent.flatMap(({ message }) => (message.kind === 'snapshotChunk' ? [message] : []));
+  }
+
+  function depose({ replica, now, effects }: Leader): void {
+    const term = ((replica.raft?.term ?? 0) + 1) as Term;
+    const meta = { ...replica.state.metaFor(CLUSTER), lastLog: { term: 1 as Term, index: 1 as LogIndex } };
+    replica.step({ kind: 'snapshotReceived', from: SECOND, term, meta }, now, effects);
+    assert.equal(replica.isLeader, false);
+  }
+
+  function sending(): Leader {
+    const leader = new Leader(IN_PARTS);
+    leader.replica.snapshots.send(FIRST, true, leader.now, leader.effects);
+    leader.writeUntil(() => chunksOf(leader).length > 0);
+    return leader;
+  }
+
+  function apply({ replica: { state } }: Leader, item: KvItem): void {
+    state.kv.apply(state.appliedIndex, state.appliedTerm, { timeMs: 1, items: [item] });
+  }
+
+  function overwrite(leader: Leader, mebibytes: number): void {
+    const mutation = { kind: 'put', key: utf8('large'), value: new Uint8Array(MIB), prevKv: false } as const;
+    for (let i = 0; i < mebibytes; i++) apply(leader, { kind: 'mutate', session: undefined, mutation });
+    leader.turn();
+  }
+
+  for (const stage of ['postponed', 'being prepared', 'under way'] as const)
+    it(`ends if the leader steps down while it is ${stage}`, () => {
+      const leader = stage === 'under way' ? sending() : new Leader();
+      const { replica } = leader;
+      if (stage === 'postponed') {
+        for (let i = 0; i < 40; i++) leader.propose(Array.from({ length: 500 }, (_, n) => `more ${i} ${n}`));
+        leader.writeUntil(() => replica.backlog.isBusy);
+        assert.ok(replica.backlog.isBusy);
+      }
+      replica.snapshots.send(FIRST, true, leader.now, leader.effects);
+      assert.ok(replica.snapshots.isSendingTo(FIRST));
+      depose(leader);
+      leader.sent.length = 0;
+      for (let i = 0; i < 400; i++) leader.turn();
+      assert.deepEqual([chunksOf(leader).length, replica.snapshots.isSendingTo(FIRST)], [0, false]);
+    });
+
+  it('is not interrupted by the chunks of a former leader', () => {
+    const [chunk] = chunksOf(sending());
+    assert.ok(chunk !== undefined);
+    const acks: [MemberId, number][] = [];
+    const send = (to: MemberId, message: PeerMessage) =>
+      message.kind === 'snapshotAck' && acks.push([to, message.offset]);
+    const learner = createReplica(
+      CLUSTER,
+      {},
+      { router: { send }, config: { raft: DEFAULT_RAFT_CONFIG, ...IN_PARTS } },
+    );
+    const term = 5 as Term;
+    learner.open(SELF, { ...EMPTY_RECOVERED_LOG, hardState: { term, vote: null } }, 0, []);
+    learner.onPeerMessage(FIRST, { ...chunk, term }, 1, []);
+    learner.onPeerMessage(SECOND, { ...chunk, term: 4 as Term }, 1, []);
+    learner.onPeerMessage(FIRST, { ...chunk, term, offset: 256 }, 1, []);
+    assert.deepEqual(acks, [
+      [FIRST, 256],
+      [FIRST, 512],
+    ]);
+  });
+
+  it('uses larger chunks while it is behind the writes, unless the link is slow', () => {
+    const leader = sending();
+    const nextSize = (): number | undefined => {
+      const { meta, offset, bytes } = chunksOf(leader).at(-1) as SnapshotChunk;
+      const ack = { kind: 'snapshotAck', index: meta.lastLog.index, offset: offset + bytes.length } as const;
+      leader.replica.onPeerMessage(FIRST, ack, leader.now, leader.effects);
+      return chunksOf(leader).at(-1)?.bytes.length;
+    };
+    assert.equal(nextSize(), 256);
+    overwrite(leader, 10);
+    assert.deepEqual([nextSize(), nextSize(), nextSize()], [512, 1_024, 1_024]);
+    for (let i = 0; i < 150; i++) leader.turn();
+    assert.equal(nextSize(), 256);
+  });
+
+  it('is canceled once it keeps too much compacted history in memory', () => {
+    const leader = sending();
+    const { snapshots, state } = leader.replica;
+    apply(leader, { kind: 'keepHistory', limits: { revisions: 1e6, ageMs: 0, bytes: 0 } });
+    overwrite(leader, 200);
+    apply(leader, { kind: 'compact', revision: state.kv.revision });
+    leader.turn();
+    assert.ok(snapshots.isSendingTo(FIRST));
+    assert.ok(state.kv.position.historyBytes > 190 * MIB);
+    assert.equal(state.kv.position.uncompactedBytes, 0, 'what only the transfer needs does not count toward the quota');
+    overwrite(leader, 60);
+    assert.equal(snapshots.isSendingTo(FIRST), false);
+    assert.match(JSON.stringify(leader.effects), /restarting the snapshot for node b/);
+    while (state.kv.hasGarbage) leader.turn();
+    assert.ok(state.kv.position.historyBytes < 61 * MIB);
   });
 });
