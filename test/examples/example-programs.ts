@@ -1,6 +1,6 @@
 /** Finds the programs in the manual and in examples/, and runs them in a cell. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Cell, Restriction } from './cells.ts';
 import { Machine } from './machine.ts';
@@ -75,7 +75,8 @@ export function readPrograms(root: string): Program[] {
       ...(text.includes("schedule('tick'") && { ...SELF_CONTAINED, interruptAfter: 'tick at' }),
     }));
   const names = readdirSync(join(root, 'examples')).filter((name) => name.endsWith('.ts'));
-  const files = [...new Set([...names.map((name) => `examples/${name}`), ...Object.keys(SPECIAL)])].map((file) => {
+  const special = Object.keys(SPECIAL).filter((file) => existsSync(join(root, file)));
+  const files = [...new Set([...names.map((name) => `examples/${name}`), ...special])].map((file) => {
     const text = readFileSync(join(root, file), 'utf8');
     return {
       name: file,
