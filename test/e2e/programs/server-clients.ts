@@ -15,7 +15,7 @@ import { until } from '../../support/until.ts';
 import { ROOT } from '../../tools/source-tree.ts';
 
 const [prefix = '', example = ''] = process.argv.slice(2);
-const HOSTS = example === 'chat' ? [1, 2, 3] : [1, 2];
+const HOSTS = [1, 2, 3];
 const WAIT_MS = 60_000;
 const servers: readonly ChildProcess[] = HOSTS.map((at) => {
   const home = tempDir('example');
@@ -62,18 +62,18 @@ async function checkHttp(): Promise<void> {
       const name = at === 1 ? `${user}@x` : `${user}%40x`;
       return (await (await fetch(`http://${addressOf(at)}:8080/users/${name}/visits`, options)).json()) as never;
     };
-    const [first, second] = await Promise.all(HOSTS.map(post));
+    const [first, second] = await Promise.all([post(1), post(2)]);
     assert.deepEqual(first, { user: `${user}@x`, visit, servedBy: second?.['servedBy'] });
     owners.add(String(first?.['servedBy']));
   }
-  assert.equal(owners.size, 2);
+  assert.ok(owners.size > 1);
   assert.equal((await fetch(`http://${addressOf(1)}:8080/users/%ff/visits`, { method: 'POST' })).status, 400);
   assert.equal((await fetch(`http://${addressOf(1)}:8080/other`)).status, 404);
 }
 
 async function checkWs(): Promise<void> {
   const owner = await ownerOf('/lobby');
-  const [local, remote] = [await connect(owner, '/lobby'), await connect(3 - owner, '/lobby')];
+  const [local, remote] = [await connect(owner, '/lobby'), await connect((owner % 3) + 1, '/lobby')];
   remote.socket.send('hello');
   await until('both members have the message', () => `${local.received}${remote.received}` === 'hellohello', WAIT_MS);
   const closed = once(remote.socket, 'close');
