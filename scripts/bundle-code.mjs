@@ -108,7 +108,7 @@ async function shortenLocalNames(esbuild, code) {
   const disguise = '$private$';
   const methods = new Set([...code.matchAll(/^ *(?:static |async |\*)*#(\w+)\(/gm)].map(([, name]) => name));
   // Names of one or two letters are not kept, because a shortened field could get the same name.
-  const disguised = code.replace(/#(\w+)/g, (whole, name) =>
+  const disguised = withoutInnerClassNames(code).replace(/#(\w+)/g, (whole, name) =>
     methods.has(name) && name.length > 2 ? disguise + name : whole,
   );
   const { target, minifyWhitespace, legalComments } = OPTIONS;
@@ -116,6 +116,19 @@ async function shortenLocalNames(esbuild, code) {
   // Lines are wrapped in a separate step, because wrapping can split the disguise in a string.
   const restored = result.code.replaceAll(disguise, '#');
   return (await esbuild.transform(restored, { target, minifyWhitespace, lineLimit: OPTIONS.lineLimit })).code;
+}
+
+/**
+ * esbuild writes a class that refers to itself as `Name = class _Name`. The inner name is local and would be shortened,
+ * so the class is made to use its top-level name instead.
+ */
+function withoutInnerClassNames(code) {
+  return code.replace(
+    /^( *)(.*?)(\w+) = class (_\w+)([^{\n]*)\{\n([^]*?)(?=^\1\})/gm,
+    (_whole, indent, before, name, inner, heritage, body) =>
+      `${indent}${before}${name} = class${heritage}{ static { ${name} = this; }\n` +
+      body.replaceAll(new RegExp(`(?<![\\w$.])${inner}(?![\\w$])`, 'g'), name),
+  );
 }
 
 function nameOf(dist, path) {

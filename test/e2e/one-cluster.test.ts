@@ -21,7 +21,9 @@ describe('a settled cluster', () => {
 
   before(async () => {
     scratch = new Scratch();
-    voters = ['n1', 'n2', 'n3'].map((id) => scratch.start({ id, cluster, args: ['--zeroconf'] }));
+    // With a longer lease, a removed voter's shards would move only after the two others had shrunk to one voter.
+    const args = ['--zeroconf', '--raft-profile', 'fast'];
+    voters = ['n1', 'n2', 'n3'].map((id) => scratch.start({ id, cluster, args }));
     await settled(voters, { voters: 3 });
   });
 
