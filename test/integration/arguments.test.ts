@@ -191,6 +191,12 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   forceNewCluster: [folder, ['shared', undefined, 'undefined'], options],
   forceNewClusterInEtcd: [['options', { endpoints: [], prefix: '/a', ttlSeconds: 3 }, '']],
   inspectDirectory: [folder],
+  isEtcdSnapshot: [['path', '/nowhere/file', 'text']],
+  readEtcdSnapshot: [['path', '/nowhere/file', 'text'], options],
+  storeEtcdSnapshot: [
+    ['path', '/nowhere/file', 'text'],
+    ['backup', { image: Uint8Array.of() }, ''],
+  ],
   newRootPassword: [folder],
   describeEntry: [['entry', { kind: 'noop', data: Uint8Array.of() }, '']],
   meaningOf: [['entry', { kind: 'noop', data: Uint8Array.of() }, '']],
@@ -356,7 +362,16 @@ describe('library arguments', { timeout: 240_000 }, () => {
 });
 
 /** Methods that only the node's own components call, not applications. */
-const INTERNAL_METHODS: readonly string[] = ['deliver', 'settle', 'end', 'leave', 'acquired', 'takeState', 'released'];
+const INTERNAL_METHODS: readonly string[] = [
+  'deliver',
+  'settle',
+  'end',
+  'leave',
+  'acquired',
+  'takeState',
+  'released',
+  'releaseFailed',
+];
 /** Requests with a valid overall shape but invalid contents. */
 const ODD_REQUESTS: readonly unknown[] = [
   { kind: 'mutate', mutation: { kind: 'put', key: 'n', value: 'v', prevKv: false } },
