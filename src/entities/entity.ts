@@ -31,6 +31,11 @@ export class Entity {
     return runOf(this, 'entities').setup.entities;
   }
 
+  /** Works like `Date.now()`, but follows the clock of a test cluster, as alarms do. */
+  protected get now(): number {
+    return runOf(this, 'now').setup.wall();
+  }
+
   /** Increases whenever the entity moves to another process. Send it with writes to other systems. */
   protected get fencingToken(): number {
     return runOf(this, 'fencingToken').setup.token;
@@ -67,6 +72,7 @@ export class Entity {
    * even if the condition is false.
    */
   protected waitFor(condition: boolean): void {
+    if (typeof condition === 'function') throw new InvalidArgumentError('waitFor takes true or false, not a function');
     if (!condition) runOf(this, 'waitFor').postpone();
   }
 

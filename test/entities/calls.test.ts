@@ -234,6 +234,8 @@ describe('entity alarms', () => {
       state = { rings: 0 };
       set(when: number | Date | undefined): Date | undefined {
         this.setAlarm(when);
+        if (typeof when === 'number') assert.equal(this.alarm?.getTime(), this.now + when);
+        assert.throws(() => this.waitFor((() => false) as never), { code: 'FUNK_INVALID_ARGUMENT' });
         return this.alarm;
       }
       onAlarm(): void {
