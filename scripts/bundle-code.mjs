@@ -124,7 +124,7 @@ async function shortenLocalNames(esbuild, code) {
  */
 function withoutInnerClassNames(code) {
   return code.replace(
-    /^( *)(.*?)(\w+) = class (_\w+)([^{\n]*)\{\n([^]*?)(?=^\1\})/gm,
+    /^( *)(.*?)(\w+) = class (_\w+)([^{\n]*)\{\n([\s\S]*?)(?=^\1\})/gm,
     (_whole, indent, before, name, inner, heritage, body) =>
       `${indent}${before}${name} = class${heritage}{ static { ${name} = this; }\n` +
       body.replaceAll(new RegExp(`(?<![\\w$.])${inner}(?![\\w$])`, 'g'), name),

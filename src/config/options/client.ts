@@ -55,7 +55,7 @@ export interface ClientOptions {
   readonly clusterRequestTimeout?: DurationOption | undefined;
   /**
    * The maximum size of a request from an etcd client, in bytes. The minimum is 1,024, and values above 10 MiB are
-   * treated as 10 MiB. Default: 1,572,864 (1.5 MiB).
+   * treated as 10 MiB. Default: 1572864 (1.5 MiB).
    */
   readonly maxRequestBytes?: number | undefined;
   /**
@@ -65,7 +65,7 @@ export interface ClientOptions {
   readonly maxTxnOps?: number | undefined;
   /**
    * The interval between progress notifications to idle etcd watches that request them. Accepts milliseconds or a
-   * duration string, from 100 ms to 1 day. Default: 10 min.
+   * duration string, from 100 ms to 1 day. Default: 600 s.
    */
   readonly watchProgressNotifyInterval?: DurationOption | undefined;
 }

@@ -166,7 +166,7 @@ export function laterRound(a: PlainConnections, b: PlainConnections): PlainConne
 
 /** Returns the index of a member's round, or -1 if it has no certificate. */
 function roundOf({ tags }: MemberView): number {
-  return ROUNDS.findIndex((round) => round === tags.get(TAG_PLAIN));
+  return ROUNDS.indexOf(tags.get(TAG_PLAIN) as PlainConnections);
 }
 
 function isUp({ status }: MemberView): boolean {

@@ -19,7 +19,7 @@ export function registerTiming(families: Families): void {
   );
   families.gauge(
     'funknode_timing_adaptive',
-    '1 if the cluster adapts its timing automatically, otherwise 0.',
+    'Whether the cluster adapts its timing automatically (1) or not (0).',
     ({ view }) => (view.timing?.isAdaptive === true ? 1 : 0),
   );
 }
