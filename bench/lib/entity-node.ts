@@ -30,6 +30,8 @@ const routing = new HttpRouting(new ShardRouter(node, { service: 'web' }));
 const shardOf = ({ url = '' }: { readonly url?: string | undefined }, count: number): number =>
   shardOfString(url.slice(1), count);
 const server = createServer(routing.handler(shardOf, (_request, response) => response.end('0')));
+// A connection that the server closes for being idle would fail the request that is sent at the same moment.
+server.keepAliveTimeout = 0;
 await once(server.listen(0, '127.0.0.1'), 'listening');
 await node.setEndpoint('web', { host: '127.0.0.1', port: (server.address() as AddressInfo).port });
 await node.ready();
