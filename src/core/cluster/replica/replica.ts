@@ -508,7 +508,7 @@ export class Replica {
       return false;
     }
     this.#followers.remember(entry);
-    if (applied.kind !== 'kv') this.#followers.endPushPause();
+    if (applied.kind !== 'kvDeferred') this.#followers.endPushPause();
     if (applied.kind === 'feature') this.#followers.forgetFollowers();
     this.snapshots.onEntry(entry.index, entry.data.length);
     if (applied.kind === 'kvDeferred') this.backlog.add(entry, this.#applyToStore(entry, applied), now, effects);

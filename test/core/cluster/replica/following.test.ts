@@ -10,6 +10,8 @@ import { followPace } from '../../../../src/model/follow-pace.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type Entry } from '../../../../src/model/log.ts';
 import { TIMING_PROFILES } from '../../../../src/model/timing.ts';
+import { encodeKvCommand } from '../../../../src/wire/command/command.ts';
+import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
 import { encodeConfiguration } from '../../../../src/wire/raft/entry.ts';
 import { createReplica } from '../fake-context.ts';
 
@@ -98,6 +100,39 @@ describe('a voter with followers', () => {
       return server.pushAt - 10;
     };
     assert.deepEqual([pauseWith(16), pauseWith(316), pauseWith(316, true)], [0, 150, 0]);
+  });
+
+  it('holds back key-value entries during the pause, but pushes any other entry immediately', () => {
+    const pushed: number[][] = [];
+    const send = (to: MemberId, message: PeerMessage): void => {
+      if (to.startsWith('n0@') && message.kind === 'followEntries')
+        pushed.push(message.entries.map(({ index }) => index));
+    };
+    const replica = createReplica('c1' as ClusterId, {}, { router: { send } });
+    replica.open(SELF, EMPTY_RECOVERED_LOG, 0, []);
+    const commit = (entry: Entry, now: number): void => {
+      const prev = { term: (entry.index === 1 ? 0 : TERM) as Term, index: (entry.index - 1) as LogIndex };
+      const append = { term: TERM, prev, entries: [entry], commit: entry.index, readSeq: 0, cancelledTransfers: 0 };
+      const effects: ClusterEffect[] = [];
+      replica.step({ kind: 'message', from: LEADER, message: { kind: 'appendReq', ...append } }, now, effects);
+      replica.tick(now, effects);
+      for (const effect of effects)
+        if (effect.kind === 'persist') replica.step({ kind: 'persisted', batchSeq: effect.batch.batchSeq }, now, []);
+      replica.tick(now, []);
+      assert.equal(replica.state.appliedIndex, entry.index);
+    };
+    const log = entries();
+    commit(log[0] as Entry, 1);
+    const poll = { kind: 'follow', appliedIndex: 1 as LogIndex, reads: 0 } as const;
+    for (let i = 0; i < 116; i++) replica.onPeerMessage(`n${i}@0123456789abcdef` as MemberId, poll, 2, []);
+    pushed.length = 0;
+
+    for (const entry of log.slice(1, 4)) commit({ ...entry, kind: 'command', data: encodeKvCommand(0, []) }, 10);
+    assert.deepEqual(pushed, [[2]]);
+    replica.tick(60, []);
+    assert.deepEqual(pushed, [[2], [3, 4]]);
+    commit(log[4] as Entry, 61);
+    assert.deepEqual(pushed, [[2], [3, 4], [5]]);
   });
 
   it('accepts a new follower if its table is full of silent ones', () => {
