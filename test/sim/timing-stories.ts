@@ -138,6 +138,22 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
+    name: 'O-26: a shorter election timeout with the same lease waits for the last long heartbeat interval',
+    options: {},
+    play: (simulation) => {
+      form(simulation);
+      const disturbances = [collect(simulation, 'leaseLost'), collect(simulation, 'leaderChanged')];
+      assert.equal(setTiming(simulation, { leaseMs: 10_000, heartbeatMs: 2_000, electionMs: 10_000 }), 'done');
+      // The second change comes more than a lease later, and shortly after a heartbeat.
+      simulation.run(12_500);
+      assert.equal(setTiming(simulation, { heartbeatMs: 50, electionMs: 250 }), 'done');
+      simulation.run(12_000);
+      assert.deepEqual(disturbances.flat(), []);
+      simulation.crash(leaderOf(simulation), 'killed');
+      return mustBecome(simulation, 'an election', () => (simulation.leader() ? undefined : 'nobody leads'), 2_000);
+    },
+  },
+  {
     name: 'a change is rejected if it is invalid or a node runs an older version, and an adaptive cluster reports that node',
     options: { nonVoters: 1, isTimingAdaptive: true },
     play: (simulation) => {

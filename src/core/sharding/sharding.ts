@@ -82,8 +82,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   readonly #config: { -readonly [Setting in keyof ShardingConfig]: ShardingConfig[Setting] };
   readonly #ownConfig: ShardingConfig;
   readonly #strain: Strain;
-  /** The time at which this node last applied a change of the lease or became a ready leader. */
+  /** When this node last applied a change of the lease or the election timeout, or became a ready leader. */
   #timingSince: MonotonicMs;
+  #electionMs: number | undefined;
   readonly #self: ShardingSelf;
   readonly #rules: OwnershipRules;
   readonly #maps: MapState = new MapState();
@@ -425,6 +426,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       this.#timingSince = now;
       this.#strain.onTimingChanged(this.#appliedIndex);
     }
+    // A heartbeat may still be scheduled with the old interval, which a shorter election timeout must wait for (O-26).
+    const electionMs = timing.record?.timing.electionMs;
+    if (electionMs !== this.#electionMs) this.#timingSince = now;
+    this.#electionMs = electionMs;
     if (config.leaseMs > before.leaseMs) this.#leading?.grants.onLongerLease();
     this.#leading?.grants.noteChange();
   }
