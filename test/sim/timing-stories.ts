@@ -1,6 +1,7 @@
 /** Changes of the timing in clusters of complete nodes, by operators and automatically (docs/ownership.md 12). */
 import assert from 'node:assert/strict';
 import type { ClusterOutcome } from '../../src/core/cluster/messages.ts';
+import { RAFT_PROFILES } from '../../src/core/raft/config.ts';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { TimingChange, TimingView } from '../../src/model/timing.ts';
@@ -186,6 +187,20 @@ export const TIMING_STORIES: readonly Scenario[] = [
       split(simulation, [victim]);
       const took = mustReplace(simulation, [victim], 5_000);
       assert.ok(took > 3_000, `its shards moved after ${took} ms`);
+      return took;
+    },
+  },
+  {
+    name: 'with a standalone etcd, a cluster that was created with the steady profile speeds up to the shortest lease',
+    options: { hasEtcd: true, voters: 1, leaseMs: 3_300 },
+    play: (simulation) => {
+      for (const machine of simulation.machines) machine.settings = { raft: RAFT_PROFILES.steady };
+      form(simulation);
+      assert.equal(setTiming(simulation, { isAdaptive: true }), 'done');
+      const took = mustUseLease(simulation, 900, 370_000);
+      const { changedMs } = timingOf(simulation) ?? {};
+      simulation.run(130_000);
+      assert.equal(timingOf(simulation)?.changedMs, changedMs, 'the fastest step is not written again');
       return took;
     },
   },

@@ -9,6 +9,7 @@ import {
   completedRecord,
   type Durations,
   isSameTiming,
+  TIMING_PROFILES,
   type TimingCause,
   type TimingChange,
   type TimingRecord,
@@ -138,7 +139,9 @@ export class TimingChanges {
     const nodes = Math.max(holders, this.#context.peers.shardCandidates(replica.clusterId).length);
     // With a standalone etcd, the leader lease is renewed at etcd's pace, and only the shard lease adapts.
     const observed = { nodes, incidents, renewalMs, roundMs: replica.hasVoters ? roundMs : 0 };
-    const decision = leading.adaptation.decide({ ...observed, timing: current, cause: record?.cause }, now);
+    // The unused election timeout never changes there, so it must not influence the choice of a step.
+    const compared = replica.hasVoters ? current : { ...current, electionMs: TIMING_PROFILES.fast.electionMs };
+    const decision = leading.adaptation.decide({ ...observed, timing: compared, cause: record?.cause }, now);
     if (decision === undefined) return;
     const problem = features.enable('timing', now, effects);
     if (problem !== undefined) {
