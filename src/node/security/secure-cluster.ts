@@ -88,7 +88,7 @@ async function prepare(cluster: SecuredCluster): Promise<string | undefined> {
   const root = users.find(({ name }) => name === ROOT);
   const { identity } = security;
   const authority = security.keys.signing;
-  if (!security.isUnfinished && root !== undefined) return undefined;
+  if (!security.isUnfinished && root?.roles.includes(ROOT) === true) return undefined;
   const credential = authority && saveRootCredential(rootCredential(authority, cluster), cluster);
   if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash: '' });
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
