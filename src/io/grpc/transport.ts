@@ -18,11 +18,11 @@ export interface Traffic {
 }
 
 export interface TransportHost extends Omit<ConnectionOptions, 'onOutput' | 'now' | 'peer'> {
+  readonly traffic: Traffic;
   /**
    * Called when the transport has data to write. The host must call {@link Transport.flush} in this turn of the event
    * loop.
    */
-  readonly traffic: Traffic;
   onOutput(transport: Transport): void;
   /** Requests a call to {@link Transport.tick} at the given time. */
   wakeAt(at: number): void;
