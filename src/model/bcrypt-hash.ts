@@ -7,6 +7,11 @@ export const BCRYPT_COST_MAX = 16;
 
 /** Returns whether the text is a bcrypt hash, such as `$2a$10$...`, that can be used as a user's `passwordHash`. */
 export function isBcryptHash(text: string): boolean {
-  const cost = Number(PATTERN.exec(text)?.[1]);
+  const cost = bcryptCostOf(text);
   return cost >= BCRYPT_COST_MIN && cost <= BCRYPT_COST_MAX;
+}
+
+/** Returns the cost of a bcrypt hash, or NaN for any other text. */
+export function bcryptCostOf(text: string): number {
+  return Number(PATTERN.exec(text)?.[1]);
 }

@@ -3,6 +3,7 @@ import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { unlimitedWork } from '../../base/steps.ts';
 import type { AuthChange, AuthRole, KeyPermission } from '../../model/auth.ts';
+import { BCRYPT_COST_MAX, bcryptCostOf } from '../../model/bcrypt-hash.ts';
 import { NO_LEASE, type Revision } from '../../model/kv.ts';
 import type { StoreChange, StoreContents, StoreSummary } from '../../model/store-contents.ts';
 import { validateAuthChange } from '../../wire/kv/auth-checks.ts';
@@ -98,6 +99,8 @@ function buildAuth({ users, roles, isAuthEnabled }: StoreContents): Auth {
   }
   for (const { name: user, passwordHash, roles: granted } of users) {
     const what = describe('user', user);
+    if (bcryptCostOf(passwordHash) > BCRYPT_COST_MAX)
+      throw new DecodeError(`${what} cannot be restored: its password has a bcrypt cost above ${BCRYPT_COST_MAX}`);
     apply(what, { kind: 'addUser', user, passwordHash });
     for (const role of granted) apply(what, { kind: 'grantRole', user, role });
   }

@@ -131,6 +131,8 @@ describe('reading an etcd snapshot', () => {
   it('names the user or lease that it cannot restore', () => {
     const users = [{ name: 'u'.repeat(200), passwordHash: '', roles: [] }];
     assertRejected(writeSnapshot({ users }), /user "u+" cannot be restored: .*name is too long/);
+    const slow = [{ name: 'slow', passwordHash: `$2a$17$${'a'.repeat(53)}`, roles: [] }];
+    assertRejected(writeSnapshot({ users: slow }), /user "slow" cannot be restored: .*bcrypt cost above 16/);
     assertRejected(writeSnapshot({ users: [] }), /authentication cannot be restored: .*root user/);
     assertRejected(
       writeSnapshot({ leases: [{ id: '3', ttlSeconds: -1, remainingMs: 0 }] }),
