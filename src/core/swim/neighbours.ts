@@ -99,9 +99,13 @@ export class Neighbours {
     let first: string | undefined;
     let next: string | undefined;
     for (const { name, state } of table.rows()) {
+      const isFirst = first === undefined || name < first;
+      const isNext = name > config.name && (next === undefined || name < next);
+      // This runs after every change of the membership, so only the few candidates are looked up.
+      if (!isFirst && !isNext) continue;
       if (this.#context.isSelf(name) || !isPresent(state) || !delegate.isFunknode(name)) continue;
-      if (first === undefined || name < first) first = name;
-      if (name > config.name && (next === undefined || name < next)) next = name;
+      if (isFirst) first = name;
+      if (isNext) next = name;
     }
     const chosen = next ?? first;
     if (chosen === undefined || this.#refusals.isBeingChecked(chosen)) return undefined;
