@@ -17,6 +17,8 @@ import { computeSpread, print, printHead, printSpread } from './lib/report.ts';
 const options = parseOptions({
   seconds: { fallback: 1, least: 1, most: 30 },
   rounds: { fallback: 3, least: 1, most: 20 },
+  /** The number of unmeasured rounds, during which V8 compiles the code. */
+  warm: { fallback: 5, least: 0, most: 60 },
   idle: { fallback: 100_000, least: 0, most: 250_000 },
   kills: { fallback: 6, least: 0, most: 100 },
   postgres: { text: 'the connection string of an empty database on a Unix socket' },
@@ -62,10 +64,10 @@ async function compare(what: string, ours: Workload, theirs: Workload, clients: 
     return (await Promise.all(each)).reduce((sum, one) => sum + one);
   };
   const rounds: (readonly [number, number])[] = [];
-  for (let round = 0; round < options.rounds + 2; round++) rounds.push([await rate(ours), await rate(theirs)]);
-  // The first two rounds are the warm-up.
+  for (let round = 0; round < options.warm + options.rounds; round++)
+    rounds.push([await rate(ours), await rate(theirs)]);
   const median = (pick: (round: readonly [number, number]) => number): number =>
-    computeSpread(rounds.slice(2).map(pick)).median;
+    computeSpread(rounds.slice(options.warm).map(pick)).median;
   const [a, b] = [median(([one]) => one).toFixed(0), median(([, other]) => other).toFixed(0)];
   print(`${what}, ${clients} clients: ${a}/s against ${b}/s, x ${median(([one, other]) => one / other).toFixed(2)}`);
 }

@@ -2,8 +2,9 @@
  * Simulates a large cluster of whole nodes in one thread (test/sim/large-cluster.ts). It reports the time until all of
  * them own shards, the work of each role afterward, and the failover times. Simulated time does not count CPU time.
  * Every node keeps a record of every member, so the memory and the run time grow with the square of `--nodes`.
+ * `--members` limits the member table of each non-voter to avoid that. The voters always know all members.
  *
- * Usage: `node --max-old-space-size=16000 dist/bench/simulated-nodes.js --nodes 3000`
+ * Usage: `node --max-old-space-size=12000 dist/bench/simulated-nodes.js --nodes 3000 --members 32`
  */
 import { LargeCluster, type LargeNode, measureWork, type Work } from '../test/sim/large-cluster.ts';
 import { parseOptions } from './lib/options.ts';
@@ -14,6 +15,7 @@ const WITHIN_MS = 60_000;
 const flags = parseOptions({
   nodes: { fallback: 300, least: 5, most: 4_000 },
   'starts-per-second': { fallback: 1_000, least: 1, most: 10_000 },
+  members: { fallback: 4_096, least: 8, most: 4_096 },
   seconds: { fallback: 2, least: 1, most: 600 },
 });
 
@@ -46,7 +48,7 @@ printHead(`${flags.nodes} simulated nodes, of which 3 are voters`);
 settle('3 voters start', 0);
 const startedAt = world.now;
 while (world.nodes.length < flags.nodes) {
-  world.add('non-voter');
+  world.add('non-voter', { membersMax: flags.members });
   world.run(1_000 / flags['starts-per-second']);
 }
 settle('the others start', startedAt);

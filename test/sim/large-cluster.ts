@@ -10,6 +10,7 @@ import { DEFAULT_LIVENESS_CONFIG } from '../../src/core/liveness/config.ts';
 import { DEFAULT_RAFT_CONFIG } from '../../src/core/raft/config.ts';
 import { serfConfig } from '../../src/core/serf/config.ts';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
+import type { SwimConfig } from '../../src/core/swim/config.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeId } from '../../src/model/ids.ts';
 import type { NodeKind } from '../../src/model/node-state.ts';
@@ -53,11 +54,11 @@ export class LargeCluster {
     return this.nodes.find((node) => node.isUp && node.cluster.raftStatus?.role === 'leader');
   }
 
-  /** Starts a node that joins through one of the voters. */
-  add(kind: NodeKind): LargeNode {
+  /** Starts a node that joins through one of the voters. `swim` overrides its gossip settings. */
+  add(kind: NodeKind, swim: Partial<SwimConfig> = {}): LargeNode {
     const number = this.nodes.length;
     const seed = this.nodes[number < VOTERS ? 0 : number % VOTERS];
-    const node = new LargeNode(this, { number, kind, seed: seed?.gossip, settings: this.#settings });
+    const node = new LargeNode(this, { number, kind, seed: seed?.gossip, settings: this.#settings, swim });
     this.nodes.push(node);
     return node;
   }
@@ -109,6 +110,7 @@ interface NodeOptions {
   readonly kind: NodeKind;
   readonly seed: Endpoint | undefined;
   readonly settings: Partial<ClusterConfig>;
+  readonly swim: Partial<SwimConfig>;
 }
 
 export class LargeNode {
@@ -132,7 +134,7 @@ export class LargeNode {
   /** Selects the hosts that do not receive this node's peer messages. */
   isCutFrom: (host: string) => boolean = () => false;
 
-  constructor(world: LargeCluster, { number, kind, seed, settings }: NodeOptions) {
+  constructor(world: LargeCluster, { number, kind, seed, settings, swim }: NodeOptions) {
     const random = new SeededRandom(number + 1);
     const nodeId = `n${number}` as NodeId;
     const host = `10.0.${number >> 7}.${(number & 127) + 1}`;
@@ -156,7 +158,7 @@ export class LargeNode {
       startedWallMs: WALL_MS + world.now,
       startedAt: world.now,
       // Compression would take most of the simulation's time.
-      serf: serfConfig({ swim: { name: nodeId, advertise: this.gossip, compression: false } }),
+      serf: serfConfig({ swim: { name: nodeId, advertise: this.gossip, compression: false, ...swim } }),
       raft: DEFAULT_RAFT_CONFIG,
       sharding: shardingConfig(),
       liveness: DEFAULT_LIVENESS_CONFIG,
