@@ -229,12 +229,15 @@ function loadModules(build, dist, substitute, publicNames = new Set()) {
 }
 
 const LOCATES_FILES = ['src/io/package-version.js', 'src/io/worker-source.js', 'src/servers/console/built-page.js'];
+/** webpack warns about a missing optional package, unless it is told to leave it to Node.js. */
+const OPTIONAL_PG = "(typeof __webpack_require__ === 'function' ? __non_webpack_require__('pg') : require('pg'))";
 
 function adapt(name, compiled, publicNames) {
   const text = compiled
     .replace(/^#!.*/, '')
     .replace(/^\/\/# sourceMappingURL.*/m, '')
     .replace("import { createRequire } from 'node:module';", '')
+    .replace("createRequire(import.meta.url)('pg')", OPTIONAL_PG)
     .replaceAll('createRequire(import.meta.url)(', 'require(');
   if (text.includes('import.meta') && !LOCATES_FILES.includes(name))
     throw new Error(`${name} uses import.meta, which has no meaning in a bundle`);
