@@ -4,6 +4,7 @@
  * checked after every turn, and each liveness condition has a time limit.
  */
 import { nodeIdOf } from '../../src/model/ids.ts';
+import { TIMING_STEPS } from '../../src/model/timing-steps.ts';
 import { findLeftover } from './at-rest.ts';
 import { type ClientStats, Clients } from './clients.ts';
 import { missing, missingVoters, machineStatusLines, votersOnDisk } from './health.ts';
@@ -41,6 +42,8 @@ const LOG_READ_MS = 20_000;
 /** The time limit for all watchers to see every write. */
 const WATCHED_MS = 5_000;
 const ALONE_MS = 10_000;
+/** An adaptive cluster waits three leases, here with 10% for clock drift, before it replaces many owners (O-27). */
+const MASS_FAILURE_MS = 3.3 * Math.max(...TIMING_STEPS.map(({ leaseMs }) => leaseMs));
 const AGAIN_MS = 20_000;
 
 export interface RunReport {
@@ -192,6 +195,7 @@ function stillAway(simulation: Simulation): string | undefined {
  */
 export function stopAndStart(simulation: Simulation): void {
   const clusterId = simulation.running()[0]?.process?.cluster.clusterId;
+  const isAdaptive = simulation.running().some((machine) => simulation.view(machine)?.timing?.isAdaptive);
   const order = simulation.chance.shuffled(simulation.running());
   // The last node must be a voter, because a non-voter cannot run alone.
   const sorted = [...order.filter(({ kind }) => kind !== 'voter'), ...order.filter(({ kind }) => kind === 'voter')];
@@ -211,7 +215,7 @@ export function stopAndStart(simulation: Simulation): void {
     simulation,
     `${first.map(({ nodeId }) => nodeId).join(' and ')} alone`,
     () => missing(simulation),
-    ALONE_MS,
+    ALONE_MS + (isAdaptive ? MASS_FAILURE_MS : 0),
   );
   for (const machine of sorted) if (machine.process === undefined) simulation.start(machine);
   mustBecome(simulation, 'all again', () => missing(simulation), AGAIN_MS);
