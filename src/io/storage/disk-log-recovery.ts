@@ -54,6 +54,11 @@ export interface RecoveredWal {
 }
 
 const PACK_BYTES: number = 256 * 1024;
+/**
+ * The pack size for a long log. glibc always maps a block of more than 32 MiB separately, and returns it to the
+ * operating system when it is freed. Smaller ones would stay in the arena of the disk thread, which never reuses them.
+ */
+const LARGE_PACK_BYTES: number = 33 * 1024 * 1024;
 
 const NO_RETENTION: Retention = { snapshots: [], keepFrom: 1 as LogIndex, oldestSegment: 1 };
 
@@ -274,11 +279,13 @@ function finish(
 
 /** Copies the entries' data, so that a few small entries do not keep whole segments in memory. */
 function packed(entries: readonly Entry[]): Entry[] {
+  const isLong = entries.reduce((sum, { data }) => sum + data.length, 0) > LARGE_PACK_BYTES;
+  const packBytes = isLong ? LARGE_PACK_BYTES : PACK_BYTES;
   const result: Entry[] = [];
   for (let i = 0; i < entries.length; ) {
     let size = 0;
     let end = i;
-    while (end < entries.length && (end === i || size < PACK_BYTES)) size += (entries[end++] as Entry).data.length;
+    while (end < entries.length && (end === i || size < packBytes)) size += (entries[end++] as Entry).data.length;
     const pack = new Uint8Array(size);
     for (let at = 0; i < end; i++) {
       const entry = entries[i] as Entry;
