@@ -51,6 +51,11 @@ function lagOf({ raft }: Pick<NodeStats, 'raft'>): number {
 }
 
 function excessLogEntries({ config }: SimulatedProcess, { directory }: Machine): number {
-  const { entries, trailing } = config.snapshots ?? DEFAULT_SNAPSHOT_POLICY;
-  return Math.max(0, directory.durable.entries.length - Math.ceil(1.1 * entries) - trailing - LOG_SLACK);
+  const { entries, trailing, partBytes } = config.snapshots ?? DEFAULT_SNAPSHOT_POLICY;
+  const { durable } = directory;
+  // The receiver of a snapshot in parts gets time to catch up. A snapshot that is taken meanwhile retains all entries
+  // that the receiver needs, and they stay until the next snapshot (raft.md 10.1).
+  const first = partBytes === undefined ? 0 : (durable.snapshot?.meta.lastLog.index ?? 0) - trailing;
+  const count = durable.entries.filter(({ index }) => index >= first).length;
+  return Math.max(0, count - Math.ceil(1.1 * entries) - trailing - LOG_SLACK);
 }
