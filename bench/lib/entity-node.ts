@@ -41,14 +41,17 @@ const pg = postgres === '' ? undefined : createRequire(import.meta.url)('pg');
 const pool: PostgresPool | undefined = pg && new pg.Pool({ connectionString: postgres });
 const UPSERT = 'INSERT INTO plain VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2';
 
+/** Pairs of a key and its owner. Shards do not move while the load runs. */
+let remoteKeys: (readonly [string, string])[] | undefined;
+
 /** Each request uses a key that another node owns. HTTP requests go straight to the owner, without a second hop. */
 function prepare(workload: Workload): (() => Promise<unknown>)[] {
-  const keys = Array.from({ length: KEYS }, (_, at) => `${node.id}-${at}`).filter(
-    (key) => node.ownerOf(key) !== node.id,
-  );
+  remoteKeys ??= Array.from({ length: KEYS }, (_, at) => `${node.id}-${at}`)
+    .map((key) => [key, node.ownerOf(key) ?? ''] as const)
+    .filter(([, owner]) => owner !== node.id);
   const endpoints = node.endpoints('web');
-  return keys.map((key) => {
-    const target = { ...endpoints.get(node.ownerOf(key) ?? ''), agent, path: `/${key}` };
+  return remoteKeys.map(([key, owner]) => {
+    const target = { ...endpoints.get(owner), agent, path: `/${key}` };
     return {
       call: () => app.get(Counter, key).read(),
       save: () => app.get(Counter, key).add(),
