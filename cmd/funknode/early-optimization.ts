@@ -12,16 +12,19 @@ const FLAGS: Readonly<Record<string, string>> = {
   '11.3': '--interrupt-budget=12000',
   '12.4': '--invocation-count-for-turbofan=500',
 };
-/** The process is considered busy if its event loop was active for `BUSY_FRACTION` of at least `WINDOW_MS`. */
+/**
+ * The process is considered busy if it has used `BUSY_FRACTION` of a core for at least `WINDOW_MS`. CPU time is used
+ * because a node that only waits for a CPU on an overloaded machine must not add compilation to the load.
+ */
 const BUSY_FRACTION = 0.1;
 const WINDOW_MS = 1_000;
-/** Starting is not a sign of load. */
-const START_MS = 3_000;
+/** The CPU time up to which the process counts as starting, which is not a sign of load. */
+const START_CPU_MS = 1_000;
 
-/** The total time that the event loop has been active and idle, in milliseconds. */
-interface LoopTimes {
-  readonly active: number;
-  readonly idle: number;
+/** A time, and the CPU time that the process had used by then, both in milliseconds. */
+interface Sample {
+  readonly at: number;
+  readonly cpuMs: number;
 }
 
 /** Only the `funknode` program calls this, because the flag affects the whole process. */
@@ -33,23 +36,23 @@ export function optimizeEarlyWhenBusy(): void {
   const isBusy = createLoadDetector();
   // Garbage collections serve as the clock, because a timer would wake up an idle node.
   const observer = new PerformanceObserver(() => {
-    if (!isBusy(performance.eventLoopUtilization())) return;
+    const { user, system } = process.cpuUsage();
+    if (!isBusy({ at: performance.now(), cpuMs: (user + system) / 1_000 })) return;
     observer.disconnect();
     void import('node:v8').then(({ setFlagsFromString }) => setFlagsFromString(flag));
   });
   observer.observe({ entryTypes: ['gc'] });
 }
 
-/** Returns a function that takes samples of the loop's times and reports whether the process is busy. */
-export function createLoadDetector(): (times: LoopTimes) => boolean {
-  let first: LoopTimes | undefined;
-  return (times) => {
-    if (times.active + times.idle < START_MS) return false;
-    first ??= times;
-    const active = times.active - first.active;
-    const elapsed = active + times.idle - first.idle;
-    if (elapsed < WINDOW_MS) return false;
-    first = times;
-    return active >= BUSY_FRACTION * elapsed;
+/** Returns a function that records a sample and reports whether the process is busy. */
+export function createLoadDetector(): (sample: Sample) => boolean {
+  let first: Sample | undefined;
+  return (sample) => {
+    if (sample.cpuMs < START_CPU_MS) return false;
+    first ??= sample;
+    const [elapsedMs, cpuMs] = [sample.at - first.at, sample.cpuMs - first.cpuMs];
+    if (elapsedMs < WINDOW_MS) return false;
+    first = sample;
+    return cpuMs >= BUSY_FRACTION * elapsedMs;
   };
 }

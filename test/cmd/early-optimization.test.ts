@@ -1,25 +1,20 @@
-/** Tests which patterns of event loop activity make a node optimize its code early. */
+/** Tests which patterns of CPU usage make a node optimize its code early. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createLoadDetector } from '../../cmd/funknode/early-optimization.ts';
 
-/** Each sample is the time since the start, and the part of it during which the loop was active. */
-function detect(...samples: readonly (readonly [number, number])[]): boolean[] {
+/** Each sample is the time since the start, and the CPU time until then. Returns the index of the first busy one. */
+function firstBusy(...samples: readonly (readonly [number, number])[]): number {
   const isBusy = createLoadDetector();
-  return samples.map(([at, active]) => isBusy({ active, idle: at - active }));
+  return samples.findIndex(([at, cpuMs]) => isBusy({ at, cpuMs }));
 }
 
 describe('load detection', () => {
   it('triggers after a second of load, however long the node was idle before', () => {
-    assert.deepEqual(detect([4_000, 500], [600_000, 12_000], [600_500, 12_100], [601_000, 12_200]), [
-      false,
-      false,
-      false,
-      true,
-    ]);
+    assert.equal(firstBusy([20_000, 1_100], [600_000, 12_000], [600_500, 12_100], [601_000, 12_200]), 3);
   });
 
-  it('ignores the start, and the activity of an idle leader', () => {
-    assert.ok(!detect([300, 290], [1_500, 900], [3_500, 1_000], [6_000, 1_150], [20_000, 1_700]).includes(true));
+  it('ignores the start, and an idle leader', () => {
+    assert.equal(firstBusy([300, 290], [1_500, 900], [3_500, 1_000], [6_000, 1_150], [20_000, 1_700]), -1);
   });
 });
