@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { Agent, createServer, get } from 'node:http';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
+import { once as lazily } from '../../src/base/once.ts';
 import { Entity, entities, type PostgresPool } from '../../src/entities.ts';
 import { FunkNode, type NodeOptions } from '../../src/index.ts';
 import { HttpRouting, ShardRouter, shardOfString } from '../../src/routing.ts';
@@ -41,16 +42,17 @@ const pg = postgres === '' ? undefined : createRequire(import.meta.url)('pg');
 const pool: PostgresPool | undefined = pg && new pg.Pool({ connectionString: postgres });
 const UPSERT = 'INSERT INTO plain VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2';
 
-/** Pairs of a key and its owner. Shards do not move while the load runs. */
-let remoteKeys: (readonly [string, string])[] | undefined;
+/** Returns pairs of a key and its owner. Shards do not move while the load runs. */
+const remoteKeys = lazily(() =>
+  Array.from({ length: KEYS }, (_, at) => `${node.id}-${at}`)
+    .map((key) => [key, node.ownerOf(key) ?? ''] as const)
+    .filter(([, owner]) => owner !== node.id),
+);
 
 /** Each request uses a key that another node owns. HTTP requests go straight to the owner, without a second hop. */
 function prepare(workload: Workload): (() => Promise<unknown>)[] {
-  remoteKeys ??= Array.from({ length: KEYS }, (_, at) => `${node.id}-${at}`)
-    .map((key) => [key, node.ownerOf(key) ?? ''] as const)
-    .filter(([, owner]) => owner !== node.id);
   const endpoints = node.endpoints('web');
-  return remoteKeys.map(([key, owner]) => {
+  return remoteKeys().map(([key, owner]) => {
     const target = { ...endpoints.get(owner), agent, path: `/${key}` };
     return {
       call: () => app.get(Counter, key).read(),
