@@ -1,12 +1,12 @@
 /**
  * Makes V8 optimize a busy node's code sooner. Much of that code runs once per turn of the loop, so by default it stays
- * unoptimized for the first tens of thousands of requests. An idle node keeps V8's default, and compiles less.
+ * unoptimized for the first several thousand requests. An idle node keeps V8's default, and compiles less.
  */
 import { performance, PerformanceObserver } from 'node:perf_hooks';
 
 /**
  * The flag for each V8 version, set to about a sixth of its default. V8 reports a flag that it does not know on stderr.
- * The versions in Node.js 24 and later have a fast intermediate compiler, and need no flag.
+ * The versions in Node.js 24 and later have a fast intermediate compiler, and keep their defaults.
  */
 const FLAGS: Readonly<Record<string, string>> = {
   '11.3': '--interrupt-budget=12000',
