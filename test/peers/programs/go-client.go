@@ -84,6 +84,11 @@ func valueOf(client *clientv3.Client, key string) string {
 	return string(must(client.Get(ctx, key)).Kvs[0].Value)
 }
 
+// isOwner includes a read, because etcd evaluates a transaction without operations on a possibly stale member.
+func isOwner(client *clientv3.Client, lock *concurrency.Mutex) bool {
+	return must(client.Txn(ctx).If(lock.IsOwner()).Then(clientv3.OpGet(lock.Key())).Commit()).Succeeded
+}
+
 func mutex(client *clientv3.Client) {
 	must(client.Put(ctx, "counter", "0"))
 	inParallel(5, func(int) {
@@ -103,7 +108,7 @@ func mutex(client *clientv3.Client) {
 	check(first.Lock(ctx))
 	abandoned.Orphan()
 	check(concurrency.NewMutex(must(concurrency.NewSession(client)), "lock").Lock(ctx))
-	report("an expired session still owns its lock", must(client.Txn(ctx).If(first.IsOwner()).Commit()).Succeeded)
+	report("an expired session still owns its lock", isOwner(client, first))
 }
 
 func election(client *clientv3.Client) {
@@ -254,5 +259,5 @@ func failover(client *clientv3.Client) {
 		}
 	}
 	report("lost writes, watch gaps", lost, gaps)
-	report("the lock is still held", must(client.Txn(ctx).If(lock.IsOwner()).Commit()).Succeeded)
+	report("the lock is still held", isOwner(client, lock))
 }
