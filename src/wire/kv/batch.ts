@@ -167,6 +167,10 @@ export function isAuthItem(item: Uint8Array): boolean {
   return item[0] === AUTH;
 }
 
+export function isCompactItem(item: Uint8Array): boolean {
+  return item[0] === COMPACT;
+}
+
 /** Returns whether an encoded item grants, revokes or checkpoints leases. */
 export function isLeaseItem(item: Uint8Array): boolean {
   const kind = item[0] ?? 0;

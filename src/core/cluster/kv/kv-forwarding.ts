@@ -13,6 +13,7 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { FIRST_PULLING_ID, FIRST_REPLICA_ID, PulledAnswers } from './large-answers.ts';
 import type { KvReads } from './kv-reads.ts';
+import type { OwnWrites } from './own-writes.ts';
 import { Pace } from './pace.ts';
 import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
 
@@ -40,6 +41,7 @@ export class KvForwarding {
   readonly #context: ClusterContext;
   readonly #pending: PendingRequests;
   readonly #reads: KvReads;
+  readonly #ownWrites: OwnWrites;
   /**
    * The IDs start at a random value, so that a response to an earlier run of this node is not mistaken for a response
    * to this run.
@@ -55,7 +57,8 @@ export class KvForwarding {
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   count = 0;
 
-  constructor(context: ClusterContext, pending: PendingRequests, reads: KvReads) {
+  constructor(context: ClusterContext, pending: PendingRequests, reads: KvReads, ownWrites: OwnWrites) {
+    this.#ownWrites = ownWrites;
     this.#reads = reads;
     this.#context = context;
     this.#pending = pending;
@@ -107,7 +110,7 @@ export class KvForwarding {
         this.#reads.serveAt(sent.request, answer.index, now);
       else if (sent.request.request.kind === 'item' && answer.kind === 'refused' && answer.reason === OLD_TOO_LARGE)
         this.#pending.answer(sent.request.asker, committedWithoutResult(TOO_LARGE_FOR_OLD_LEADER));
-      else this.#pending.answer(sent.request.asker, answer);
+      else this.#ownWrites.answer(sent.request, answer, now);
     }
   }
 
@@ -128,7 +131,7 @@ export class KvForwarding {
     this.#inFlight = Math.max(0, this.#inFlight - 1);
     const { request } = sent;
     const done = (answer: ForwardedResponse | undefined, at: MonotonicMs): void => {
-      if (answer !== undefined) this.#pending.answer(request.asker, answer);
+      if (answer !== undefined) this.#ownWrites.answer(request, answer, at);
       else if (request.request.kind !== 'item') this.#pending.retry(request, at);
       // The write must have been committed, because refusals are small and are never sent in parts.
       else this.#pending.answer(request.asker, committedWithoutResult('its response was lost between nodes'));

@@ -37,6 +37,7 @@ import { KvProposals } from './kv-proposals.ts';
 import { KvReads } from './kv-reads.ts';
 import { FIRST_PULLING_ID } from './large-answers.ts';
 import { LeaseClock } from './lease-clock.ts';
+import { OwnWrites } from './own-writes.ts';
 import {
   type KvCaller,
   invalid,
@@ -69,6 +70,7 @@ export class KvService {
   readonly #proposals: KvProposals;
   readonly #leases: LeaseClock;
   readonly #reads: KvReads;
+  readonly #ownWrites: OwnWrites;
   readonly #forwarding: KvForwarding;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** The leader as of the last turn. */
@@ -81,7 +83,8 @@ export class KvService {
     this.#proposals = new KvProposals(context, this.#pending);
     this.#leases = new LeaseClock(context, this.#pending, this.#proposals);
     this.#reads = new KvReads(context, this.#pending, this.#leases);
-    this.#forwarding = new KvForwarding(context, this.#pending, this.#reads);
+    this.#ownWrites = new OwnWrites(context, this.#pending);
+    this.#forwarding = new KvForwarding(context, this.#pending, this.#reads, this.#ownWrites);
   }
 
   get stats(): KvDeskStats {
@@ -129,6 +132,7 @@ export class KvService {
       this.#sweepAt,
       this.#proposals.nextDeadline(),
       this.#forwarding.nextDeadline(),
+      this.#ownWrites.nextDeadline(),
       this.#reads.nextDeadline(),
       this.#leases.nextDeadline(),
     );
@@ -155,7 +159,9 @@ export class KvService {
     for (const { requestId, request, reader } of requests) {
       if (request.kind === 'hash') {
         this.#pending.open += 1;
-        this.#reads.hash({ kind: 'store', requestId, reader }, request.revision, now);
+        this.#ownWrites.afterApplied(now, (at) =>
+          this.#reads.hash({ kind: 'store', requestId, reader }, request.revision, at),
+        );
         continue;
       }
       const read = this.#readStoreRequest(request);
@@ -240,6 +246,7 @@ export class KvService {
     this.#watchLeader(now);
     this.#forwarding.tick(now, effects);
     this.#pending.kept.tick(now);
+    this.#ownWrites.tick(now);
     this.#reads.tick(now, effects);
     this.#retryHeld(now, effects);
     this.#sweepSessions(now);
@@ -257,6 +264,7 @@ export class KvService {
   /** Fails all requests when this node leaves the cluster. */
   end(reason: string, effects: ClusterEffect[]): void {
     this.#proposals.end(reason);
+    this.#ownWrites.end();
     this.#reads.end(reason);
     this.#forwarding.end(reason);
     for (const { asker } of this.#pending.takeAllHeld()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
@@ -312,7 +320,8 @@ export class KvService {
     const isRead = request.kind === 'read' || request.kind === 'store' || request.kind === 'readAuth';
     const isStale = 'consistency' in request && request.consistency === 'stale';
     if (isStale && replica.state.creation !== undefined) {
-      this.#reads.serveStale(open, now);
+      if (open.asker.kind === 'store') this.#ownWrites.afterApplied(now, (at) => this.#reads.serveStale(open, at));
+      else this.#reads.serveStale(open, now);
       return true;
     }
     if (replica.isLeader || (isInGroup && isRead)) {
