@@ -116,8 +116,8 @@ export class Narrator implements Disposable {
       return;
     }
     this.#processEvent(event);
-    // Each member has several endpoints, and the member's own event has already been checked.
-    if (event.kind !== 'endpointChanged') this.#logNewWait();
+    // Member events come in bursts, and each would rebuild the view. The poll covers them.
+    if (event.kind !== 'endpointChanged' && !event.kind.startsWith('member')) this.#logNewWait();
     this.#keepPolling();
   }
 

@@ -10,7 +10,7 @@ import type { LoopStats } from '../model/node-stats.ts';
 
 /** The sampling interval of a busy thread, which is also the most by which a stall is overstated. */
 const BUSY_INTERVAL_MS = 5;
-/** The thread counts as busy if a sample covers at least this much work. */
+/** A busy thread counts as idle again if a short interval has less work than this. */
 const BUSY_MS = 2;
 const LONG_STALL_MS = 50;
 /** A stall is reported for five to six minutes. Prometheus requires a shorter scrape interval than that. */
@@ -44,13 +44,13 @@ export class StallMeter implements Disposable {
   }
 
   /** Takes a sample. `latenessMs` is how late a timer has fired, which also reveals that the process was suspended. */
-  sample(latenessMs: number): void {
+  sample(latenessMs: number, busyFromMs: number = BUSY_INTERVAL_MS): void {
     const now = this.#times.now();
     const busyMs = now - this.#times.idle();
     const sinceSampleMs = busyMs - (this.#busyMs ?? busyMs);
     this.#busyMs = busyMs;
     this.#record(Math.max(sinceSampleMs, latenessMs), now);
-    if (sinceSampleMs >= BUSY_MS) this.expectWork();
+    if (sinceSampleMs >= busyFromMs) this.expectWork();
   }
 
   /** Starts sampling at short intervals, until the thread is idle again. */
@@ -59,7 +59,7 @@ export class StallMeter implements Disposable {
     const dueAt = this.#times.now() + BUSY_INTERVAL_MS;
     this.#timer = setTimeout(() => {
       this.#timer = undefined;
-      this.sample(this.#times.now() - dueAt);
+      this.sample(this.#times.now() - dueAt, BUSY_MS);
     }, BUSY_INTERVAL_MS).unref();
   }
 

@@ -63,6 +63,10 @@ export class Cluster {
   #componentsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Until this time, routine turns skip `#updateComponents`. */
   #steadyUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** Until this time, routine turns skip the store's components, unless a request or a log entry arrives. */
+  #storeIdleUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** The applied index as of the last turn. */
+  #storeIndex: LogIndex | undefined;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, clusterId: ClusterId | undefined, random: Random) {
     this.#context = new ClusterContext(config, recovered, random);
@@ -86,12 +90,12 @@ export class Cluster {
     for (const input of inputs) this.#onInput(input, now, effects);
     if (!this.#isStarted) return Number.POSITIVE_INFINITY;
     this.#actOnDeadlines(now, effects);
-    const next = this.#nextDeadline();
+    const next = this.#nextDeadline(now);
     if (next > now) return next;
     // One component has started work in response to another. Run again, so that its effects are emitted in the same
     // turn.
     this.#actOnDeadlines(now, effects);
-    return this.#nextDeadline();
+    return this.#nextDeadline(now);
   }
 
   #actOnDeadlines(now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -99,10 +103,16 @@ export class Cluster {
     gossip.tick(now, effects);
     livenessWatch.tick(now, effects);
     const { kv, watches, replica, shardingDriver } = this.#context.ownMember;
-    kv.flush(now, effects);
+    if (!this.#isStoreIdle(now)) {
+      this.#storeIdleUntil = Number.NEGATIVE_INFINITY;
+      kv.flush(now, effects);
+    }
     replica.tick(now, effects);
-    kv.flushAnswers(effects);
-    watches.tick(now, effects);
+    if (!this.#isStoreIdle(now)) {
+      this.#storeIdleUntil = Number.NEGATIVE_INFINITY;
+      kv.flushAnswers(effects);
+      watches.tick(now, effects);
+    }
     this.#context.requests.planReports.tick(now, effects);
     if (!this.#isSteady(now) || now >= shardingDriver.nextDeadline()) shardingDriver.tick(now, effects);
     if (this.#isSteady(now)) shardingDriver.refresh(now, effects);
@@ -116,12 +126,31 @@ export class Cluster {
     return !hasChanged && now < this.#steadyUntil && ownMember.replica.stopReason === undefined;
   }
 
-  #nextDeadline(): MonotonicMs {
+  #isStoreIdle(now: MonotonicMs): boolean {
+    const { kv, replica } = this.#context.ownMember;
+    return (
+      now < this.#storeIdleUntil && this.#isSteady(now) && kv.isIdle && replica.state.appliedIndex === this.#storeIndex
+    );
+  }
+
+  /** Returns the store's next deadline, and decides whether later turns may skip the store until then. */
+  #storeDeadline(now: MonotonicMs): MonotonicMs {
+    if (this.#isStoreIdle(now)) return this.#storeIdleUntil;
+    const { kv, watches, replica } = this.#context.ownMember;
+    const dueAt = Math.min(kv.nextDeadline(), watches.nextDeadline());
+    const { appliedIndex } = replica.state;
+    // The store needs one more turn after an entry or a change, to react to it.
+    const isIdle = kv.isIdle && !replica.backlog.isBusy && appliedIndex === this.#storeIndex && this.#isSteady(now);
+    this.#storeIndex = appliedIndex;
+    this.#storeIdleUntil = isIdle ? dueAt : Number.NEGATIVE_INFINITY;
+    return dueAt;
+  }
+
+  #nextDeadline(now: MonotonicMs): MonotonicMs {
     const { ownMember, livenessWatch, gossip } = this.#context;
-    const { kv, watches, replica, shardingDriver } = ownMember;
+    const { replica, shardingDriver } = ownMember;
     return Math.min(
-      kv.nextDeadline(),
-      watches.nextDeadline(),
+      this.#storeDeadline(now),
       replica.nextDeadline(),
       shardingDriver.nextDeadline(),
       this.#context.requests.planReports.nextDeadline(),

@@ -110,6 +110,11 @@ export class KvService {
     };
   }
 
+  /** Whether there are no pending requests and no responses to send. */
+  get isIdle(): boolean {
+    return this.#pending.open === 0 && !this.#pending.hasAnswers;
+  }
+
   /** The maximum number of keys in one result. */
   get keysMax(): number {
     return this.#proposals.limits.keysMax;

@@ -93,6 +93,10 @@ export class SnapshotSender {
   }
 
   /** Ends the matching transfers as failed. */
+  get isIdle(): boolean {
+    return this.#outgoing.size === 0;
+  }
+
   cancel(matches: (outgoing: Outgoing) => boolean, events: TransferEvent[]): void {
     for (const outgoing of this.#outgoing.values()) if (matches(outgoing)) this.#end(outgoing, false, events);
   }

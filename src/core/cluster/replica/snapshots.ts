@@ -105,14 +105,18 @@ export class Snapshots {
   }
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (!this.#sender.isIdle) this.#tickSender(now, effects);
+    this.#work.tick(now, effects);
+    this.#drafts.tick(now, effects);
+  }
+
+  #tickSender(now: MonotonicMs, effects: ClusterEffect[]): void {
     // Raft is not told about these, because it may already be waiting for another transfer in a later term.
     this.#sender.cancel((outgoing) => this.#isObsolete(outgoing), []);
     const events: TransferEvent[] = [];
     this.#cancelOutdated(events, effects);
     this.#sender.tick(now, events);
     this.#perform(events, now, effects);
-    this.#work.tick(now, effects);
-    this.#drafts.tick(now, effects);
   }
 
   /** Abandons pending work after this node has left the cluster. */

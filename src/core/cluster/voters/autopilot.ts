@@ -17,6 +17,7 @@ import { planStops, type StoppingVoter } from './stop-plan.ts';
 import { type RespondToStop, StopRequests } from './stop-requests.ts';
 
 const EVALUATE_MS = 250;
+const PERIOD_SLACK_MS = 60;
 /** For this long after its creation, a cluster grows without the usual delays. */
 const NEW_CLUSTER_MS = 60_000;
 /** The timeout for an operator's request. */
@@ -48,6 +49,7 @@ export class Autopilot {
   #evenSince: MonotonicMs | undefined;
   #stoppingSince: MonotonicMs | undefined;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  #periodEndsAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Set if the leader was not ready yet, so that `tick` evaluates again as soon as it becomes ready. */
   #awaitsReadiness = false;
 
@@ -56,7 +58,8 @@ export class Autopilot {
   }
 
   nextDeadline(): MonotonicMs {
-    return this.#nextAt;
+    // A periodic evaluation can wait for the turn of the next heartbeat, which saves a wake-up.
+    return this.#nextAt === this.#periodEndsAt ? this.#nextAt + PERIOD_SLACK_MS : this.#nextAt;
   }
 
   /** Schedules an evaluation in this turn, because the members, the configuration or a learner have changed. */
@@ -250,6 +253,7 @@ export class Autopilot {
     const isReady = replica.raft?.isReady === true;
     if (now < this.#nextAt && !(this.#awaitsReadiness && isReady)) return;
     this.#nextAt = now + EVALUATE_MS;
+    this.#periodEndsAt = this.#nextAt;
     this.#awaitsReadiness = false;
     if (!replica.isLeader) {
       this.#nextAt = Number.POSITIVE_INFINITY;
