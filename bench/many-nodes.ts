@@ -17,7 +17,8 @@ import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
 
 const VOTERS = 3;
-const FORM_MS = 60_000;
+/** The time allowed for each step. While processes start, they share the cores with all those that are running. */
+const FORM_MS = 120_000;
 const UDP_COUNTERS = [
   'funknode_swim_packets_sent_total',
   'funknode_swim_packets_received_total',
@@ -59,6 +60,7 @@ async function run(main: string | undefined): Promise<void> {
   const formedAt = await whenOperational(nodes, nodes.length, FORM_MS);
   const formed = formedAt === undefined ? 'did not form' : `formed in ${((formedAt - startedAt) / 1_000).toFixed(1)} s`;
   print(`${formed}; ${countEvents(nodes, 'leaseLost', 0)} leases lost until then`);
+  if (formedAt === undefined) return;
   await sleep(flags.after * 1_000);
   await measure(nodes, voters);
 }
@@ -78,7 +80,8 @@ async function measure(nodes: readonly Funknode[], voters: readonly Funknode[]):
   const { mapOwners, leader } = (voters[0] as Funknode).standing;
   const operational = nodes.filter((node) => node.standing.state === 'Operational').length;
   print(`${mapOwners} of ${nodes.length} nodes own shards, and ${operational} are Operational`);
-  print(`the lease is ${(await (voters[0] as Funknode).ask().catch(() => undefined))?.status.timing?.leaseMs} ms`);
+  for (const { at, event, fields } of (voters[0] as Funknode).lines)
+    if (event === 'timingChanged') print(`at ${((at - before.at) / 1_000).toFixed(0)} s: ${String(fields['msg'])}`);
   const [losses, elections] = [
     countEvents(nodes, 'leaseLost', before.at),
     countEvents(voters, 'leaderChanged', before.at),
