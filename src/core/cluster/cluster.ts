@@ -65,7 +65,7 @@ export class Cluster {
   #steadyUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** Until this time, routine turns skip the store's components, unless a request or a log entry arrives. */
   #storeIdleUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** The applied index as of the last turn. */
+  /** The applied index as of the last turn, if the store had reached it. */
   #storeIndex: LogIndex | undefined;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, clusterId: ClusterId | undefined, random: Random) {
@@ -141,7 +141,7 @@ export class Cluster {
     const { appliedIndex } = replica.state;
     // The store needs one more turn after an entry or a change, to react to it.
     const isIdle = kv.isIdle && !replica.backlog.isBusy && appliedIndex === this.#storeIndex && this.#isSteady(now);
-    this.#storeIndex = appliedIndex;
+    this.#storeIndex = replica.backlog.isBusy ? undefined : appliedIndex;
     this.#storeIdleUntil = isIdle ? dueAt : Number.NEGATIVE_INFINITY;
     return dueAt;
   }

@@ -3,7 +3,7 @@
  * numbers are append-only.
  */
 import { unreachable } from '../../base/assert.ts';
-import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { type ByteReader, type ByteWriter, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { KeyValue, KvAnswer, KvRefusal, KvReply, KvResult, KvStateRefusal, Revision } from '../../model/kv.ts';
 import type { LogIndex } from '../../model/ids.ts';
@@ -32,6 +32,7 @@ const REFUSALS: readonly (KvRefusal | 'OLD_MEMBER')[] = [
   'OLD_MEMBER',
 ];
 const REASON_BYTES_MAX = 512;
+const ELLIPSIS = '...';
 /** This is added to a result's type number if each key is followed by its lease. */
 const WITH_LEASES = 16;
 
@@ -85,13 +86,16 @@ export function writeAnswer(out: ByteWriter, answer: ForwardedResponse): void {
   switch (answer.kind) {
     case 'reply':
       out.u8(1);
-      writeReply(out, answer.reply);
+      writeReply(
+        out,
+        answer.reply.kind === 'done' ? answer.reply : { ...answer.reply, reason: fit(answer.reply.reason) },
+      );
       return;
     case 'refused':
-      out.u8(2).u8(REFUSALS.indexOf(answer.code)).text(answer.reason);
+      out.u8(2).u8(REFUSALS.indexOf(answer.code)).text(fit(answer.reason));
       return;
     case 'unknown':
-      out.u8(3).text(answer.reason);
+      out.u8(3).text(fit(answer.reason));
       return;
     case 'store':
       writeStoreResult(out.u8(4).varint(answer.revision), answer.result);
@@ -102,6 +106,13 @@ export function writeAnswer(out: ByteWriter, answer: ForwardedResponse): void {
     default:
       unreachable(answer);
   }
+}
+
+/** Shortens a reason that the receiver would reject, together with all other responses in its frame. */
+function fit(reason: string): string {
+  if (reason.length * 3 <= REASON_BYTES_MAX || utf8(reason).length <= REASON_BYTES_MAX) return reason;
+  const { read } = new TextEncoder().encodeInto(reason, new Uint8Array(REASON_BYTES_MAX - ELLIPSIS.length));
+  return reason.slice(0, read) + ELLIPSIS;
 }
 
 /** Reads the response to a forwarded request. Throws {@link DecodeError} if the data is malformed. */

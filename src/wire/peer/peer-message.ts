@@ -130,9 +130,9 @@ export function isKvMessage(message: PeerMessage): message is KvMessage {
 
 /**
  * `preparing` announces that a read is still running, and `ready` that its response can be pulled. The other states
- * indicate whether more chunks follow.
+ * indicate whether more chunks follow, or whether the chunk continues in the next part (`partial`).
  */
-const PART_STATES = ['preparing', 'ready', 'more', 'last'] as const;
+const PART_STATES = ['preparing', 'ready', 'more', 'last', 'partial'] as const;
 
 export interface ForwardedRequest {
   /** A unique ID that the sender chooses and the response echoes. */

@@ -32,6 +32,8 @@ const TOO_LARGE_FOR_OLD_LEADER = 'its response is too large for a leader of vers
 interface Sent {
   readonly request: OpenRequest;
   readonly to: MemberId;
+  /** The number of the batch that contains the request. */
+  readonly batch: number;
   deadline: MonotonicMs;
   /** The time up to which the deadline is extended while the store applies a large write. */
   extendsUntil: MonotonicMs;
@@ -51,8 +53,9 @@ export class KvForwarding {
   readonly #gathered: Map<string, { to: MemberId; hops: number; asks: ForwardedRequest[]; bytes: number }> = new Map();
   readonly #pulled: PulledAnswers;
   readonly #pace: Pace = new Pace();
-  /** The number of request messages sent, minus the number of response messages received. */
-  #inFlight = 0;
+  /** The number of the batch that is being gathered, and the sent batches in which no request has ended yet. */
+  #batch = 0;
+  readonly #inFlight: Set<number> = new Set();
   /** A lower bound on the earliest deadline of all requests. */
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   count = 0;
@@ -67,7 +70,7 @@ export class KvForwarding {
 
   nextDeadline(): MonotonicMs {
     const dueAt = Math.min(this.#dueAt, this.#pulled.nextDeadline());
-    return this.#gathered.size === 0 ? dueAt : Math.min(dueAt, this.#pace.next(this.#inFlight));
+    return this.#gathered.size === 0 ? dueAt : Math.min(dueAt, this.#pace.next(this.#inFlight.size));
   }
 
   forward(request: OpenRequest, to: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -77,7 +80,7 @@ export class KvForwarding {
     this.count += 1;
     // Do not wait longer than the caller does.
     const deadline = Math.min(now + RESPONSE_TIMEOUT_MS, Math.max(request.deadline, now + FORMER_LEADER_GRACE_MS));
-    this.#sent.set(id, { request, to, deadline, extendsUntil: now + LARGE_WRITE_TIMEOUT_MS });
+    this.#sent.set(id, { request, to, batch: this.#batch, deadline, extendsUntil: now + LARGE_WRITE_TIMEOUT_MS });
     this.#dueAt = Math.min(this.#dueAt, deadline);
     const key = `${request.hops} ${to}`;
     const frame = this.#gathered.get(key) ?? { to, hops: request.hops, asks: [], bytes: 0 };
@@ -91,20 +94,19 @@ export class KvForwarding {
 
   /** Sends the batched requests at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#gathered.size === 0 || now < this.#pace.next(this.#inFlight)) return;
+    if (this.#gathered.size === 0 || now < this.#pace.next(this.#inFlight.size)) return;
     this.#pace.onSent(now);
-    this.#inFlight += 1;
+    this.#inFlight.add(this.#batch++);
     for (const { to, hops, asks } of this.#gathered.values())
       this.#context.router.send(to, { kind: 'kvRequests', hops: hops + 1, asks }, effects);
     this.#gathered.clear();
   }
 
   onAnswers(from: MemberId, answers: readonly ForwardedAnswer[], now: MonotonicMs): void {
-    this.#inFlight = Math.max(0, this.#inFlight - 1);
     for (const { id, answer } of answers) {
       const sent = this.#sent.get(id);
       if (sent === undefined || sent.to !== from) continue;
-      this.#sent.delete(id);
+      this.#forget(id, sent);
       if (answer.kind === 'refused' && answer.code === 'NO_LEADER') this.#pending.retry(sent.request, now);
       else if (answer.kind === 'readLocally' && id >= FIRST_REPLICA_ID)
         this.#reads.serveAt(sent.request, answer.index, now);
@@ -127,8 +129,7 @@ export class KvForwarding {
       sent.deadline = Math.max(sent.deadline, now + RESPONSE_TIMEOUT_MS);
       return;
     }
-    this.#sent.delete(id);
-    this.#inFlight = Math.max(0, this.#inFlight - 1);
+    this.#forget(id, sent);
     const { request } = sent;
     const done = (answer: ForwardedResponse | undefined, at: MonotonicMs): void => {
       if (answer !== undefined) this.#ownWrites.answer(request, answer, at);
@@ -161,7 +162,7 @@ export class KvForwarding {
         this.#dueAt = Math.min(this.#dueAt, deadline);
         continue;
       }
-      this.#sent.delete(id);
+      this.#forget(id, sent);
       if (request.request.kind !== 'item') this.#pending.retry(request, now);
       else this.#pending.answer(request.asker, { kind: 'unknown', reason: 'the leader did not respond' });
     }
@@ -172,5 +173,11 @@ export class KvForwarding {
     for (const { request } of this.#sent.values()) this.#pending.answer(request.asker, { kind: 'unknown', reason });
     this.#sent.clear();
     this.#gathered.clear();
+    this.#inFlight.clear();
+  }
+
+  #forget(id: number, { batch }: Sent): void {
+    this.#sent.delete(id);
+    this.#inFlight.delete(batch);
   }
 }

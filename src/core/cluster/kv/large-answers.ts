@@ -4,11 +4,11 @@
  * time, and each part is encoded only when it is pulled. As a result, a transfer never stalls either node or saturates
  * the link, which also carries Raft traffic, and a lost part is simply pulled again.
  */
-import { EMPTY_BYTES } from '../../../base/bytes.ts';
+import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
-import { KV_BYTES_MAX } from '../../../wire/kv/limits.ts';
+import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import { ListExpiredError } from '../../../model/item-list.ts';
 import { AnswerAssembler, answerChunks } from '../../../wire/kv/answer-chunks.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
@@ -25,7 +25,14 @@ export const FIRST_REPLICA_ID: number = 2 ** 52 + 2 ** 51;
 /** The maximum number of bytes that a node keeps for other nodes to pull, unless a single response is larger. */
 const KEPT_BYTES_MAX: number = KV_BYTES_MAX;
 /** The maximum size of a response, which cannot be larger than the store including its history. */
-const ANSWER_BYTES_MAX: number = 2 * KV_BYTES_MAX;
+const ANSWER_BYTES_MAX: number = 2 * KV_LARGE_BYTES_MAX;
+/** Responses up to this size can also use a reserve, so that one huge response does not cause ordinary ones to fail. */
+const ORDINARY_BYTES_MAX: number = 4 * 1024 * 1024;
+const RESERVE_BYTES: number = 64 * 1024 * 1024;
+/** A chunk contains at least one whole key-value pair, and an imported pair can be larger than a frame. */
+const PART_BYTES_MAX: number = 2 * 1024 * 1024;
+/** A pull with this index tells the sender that the response is no longer wanted. */
+const CANCEL_INDEX: number = 2 ** 32;
 /** The maximum number of responses that are pulled from one node concurrently. */
 const PULLS_MAX = 4;
 const PULL_AGAIN_MS = 500;
@@ -48,6 +55,8 @@ export interface LargeAnswer {
 
 interface KeptAnswer extends LargeAnswer {
   readonly chunks: Iterator<Uint8Array, Uint8Array, undefined>;
+  /** The unsent remainder of the current chunk. */
+  rest: IteratorResult<Uint8Array, Uint8Array> | undefined;
   /** The most recent part, which is sent again if it was lost. */
   part: Part | undefined;
   /** The time at which the response was offered or last pulled. */
@@ -74,6 +83,7 @@ export class KeptAnswers {
   readonly #context: ClusterContext;
   readonly #peers: Map<MemberId, KeptForPeer> = new Map();
   #bytes = 0;
+  #ordinaryBytes = 0;
   /** The time of the current turn. */
   #now: MonotonicMs = 0;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -94,13 +104,16 @@ export class KeptAnswers {
   offer(to: MemberId, large: LargeAnswer, effects: ClusterEffect[]): boolean {
     const now = this.#now;
     const { id, answer, bytes } = large;
-    if (this.#bytes > 0 && this.#bytes + bytes > KEPT_BYTES_MAX) return false;
+    const isOrdinary = bytes <= ORDINARY_BYTES_MAX;
+    const fitsReserve = isOrdinary && this.#ordinaryBytes + bytes <= RESERVE_BYTES;
+    if (this.#bytes > 0 && this.#bytes + bytes > KEPT_BYTES_MAX && !fitsReserve) return false;
     const kept = this.#peers.get(to) ?? { answers: new Map(), activeAt: now };
     this.#peers.set(to, kept);
     this.#drop(kept, id);
-    kept.answers.set(id, { ...large, chunks: answerChunks(answer), part: undefined, usedAt: now });
+    kept.answers.set(id, { ...large, chunks: answerChunks(answer), rest: undefined, part: undefined, usedAt: now });
     kept.activeAt = now;
     this.#bytes += bytes;
+    if (isOrdinary) this.#ordinaryBytes += bytes;
     this.#sweepAt = Math.min(this.#sweepAt, now + STALLED_MS);
     this.#context.router.send(to, { kind: 'kvAnswerPart', id, index: 0, state: 'ready', bytes: EMPTY_BYTES }, effects);
     return true;
@@ -110,6 +123,7 @@ export class KeptAnswers {
     const kept = this.#peers.get(from);
     const answer = kept?.answers.get(id);
     if (kept === undefined || answer === undefined) return;
+    if (index === CANCEL_INDEX) return this.#drop(kept, id);
     kept.activeAt = now;
     answer.usedAt = now;
     if (index === (answer.part?.index ?? -1) + 1) {
@@ -132,17 +146,22 @@ export class KeptAnswers {
   }
 
   #drop({ answers }: KeptForPeer, id: number): void {
-    this.#bytes -= answers.get(id)?.bytes ?? 0;
+    const bytes = answers.get(id)?.bytes ?? 0;
+    this.#bytes -= bytes;
+    if (bytes <= ORDINARY_BYTES_MAX) this.#ordinaryBytes -= bytes;
     answers.get(id)?.release();
     answers.delete(id);
   }
 }
 
 /** Encodes the next part. Returns undefined if the store has released the response's lists. */
-function nextPart({ id, chunks }: KeptAnswer, index: number): Part | undefined {
+function nextPart(kept: KeptAnswer, index: number): Part | undefined {
   try {
-    const { done, value: bytes } = chunks.next();
-    return { kind: 'kvAnswerPart', id, index, state: done === true ? 'last' : 'more', bytes };
+    const chunk = kept.rest ?? kept.chunks.next();
+    const isPartial = chunk.value.length > PART_BYTES_MAX;
+    kept.rest = isPartial ? { ...chunk, value: chunk.value.subarray(PART_BYTES_MAX) } : undefined;
+    const state = isPartial ? 'partial' : chunk.done === true ? 'last' : 'more';
+    return { kind: 'kvAnswerPart', id: kept.id, index, state, bytes: chunk.value.subarray(0, PART_BYTES_MAX) };
   } catch (error) {
     if (error instanceof ListExpiredError) return undefined;
     throw error;
@@ -157,6 +176,8 @@ interface Transfer {
 
 interface ActiveTransfer extends Transfer {
   readonly assembler: AnswerAssembler;
+  /** The parts of an incomplete chunk. */
+  readonly pieces: Uint8Array[];
   /** The number of parts and bytes that have arrived. */
   parts: number;
   bytes: number;
@@ -197,6 +218,8 @@ export class PulledAnswers {
   onPart(from: MemberId, { id, index, state, bytes }: Part, now: MonotonicMs, effects: ClusterEffect[]): void {
     const transfers = this.#peers.get(from);
     const transfer = transfers?.active.get(id);
+    if (state === 'ready' && transfer === undefined && transfers?.waiting.some((one) => one.id === id) !== true)
+      return this.#cancel(from, id, effects);
     if (transfers === undefined || transfer?.parts !== index || bytes.length === 0) return;
     transfer.parts += 1;
     transfer.bytes += bytes.length;
@@ -204,9 +227,9 @@ export class PulledAnswers {
     transfers.progressAt = now;
     // Request the next part. After the last part, this request tells the sender to release the response.
     this.#pull(from, transfer, now, effects);
-    const outcome =
-      transfer.bytes > ANSWER_BYTES_MAX ? undefined : assemble(transfer.assembler, bytes, state === 'last');
+    const outcome = transfer.bytes > ANSWER_BYTES_MAX ? undefined : assemble(transfer, bytes, state);
     if (outcome === 'incomplete') return;
+    if (outcome === undefined) this.#cancel(from, id, effects);
     transfers.active.delete(id);
     transfer.done(outcome, now);
     this.#startNext(from, transfers, now, effects);
@@ -219,6 +242,7 @@ export class PulledAnswers {
         if (now - transfer.progressAt < STALLED_MS) this.#pull(from, transfer, now, effects);
         else {
           transfers.active.delete(transfer.id);
+          this.#cancel(from, transfer.id, effects);
           transfer.done(undefined, now);
         }
       }
@@ -241,6 +265,7 @@ export class PulledAnswers {
       const transfer = {
         ...next,
         assembler: new AnswerAssembler(),
+        pieces: [],
         parts: 0,
         bytes: 0,
         pulledAt: now,
@@ -252,21 +277,29 @@ export class PulledAnswers {
     if (active.size === 0) this.#peers.delete(from);
   }
 
+  #cancel(from: MemberId, id: number, effects: ClusterEffect[]): void {
+    this.#context.router.send(from, { kind: 'kvAnswerPull', id, index: CANCEL_INDEX }, effects);
+  }
+
   #pull(from: MemberId, transfer: ActiveTransfer, now: MonotonicMs, effects: ClusterEffect[]): void {
     transfer.pulledAt = now;
     this.#context.router.send(from, { kind: 'kvAnswerPull', id: transfer.id, index: transfer.parts }, effects);
   }
 }
 
-/** Adds a chunk to a response. Returns undefined if the data is malformed. */
+/** Adds a part to a response. Returns undefined if the data is malformed. */
 function assemble(
-  assembler: AnswerAssembler,
-  chunk: Uint8Array,
-  isLast: boolean,
+  { assembler, pieces }: ActiveTransfer,
+  bytes: Uint8Array,
+  state: Part['state'],
 ): ForwardedResponse | 'incomplete' | undefined {
+  if (state === 'partial') {
+    pieces.push(bytes);
+    return 'incomplete';
+  }
   try {
-    assembler.add(chunk);
-    return isLast ? assembler.finish() : 'incomplete';
+    assembler.add(pieces.length === 0 ? bytes : concatBytes([...pieces.splice(0), bytes]));
+    return state === 'last' ? assembler.finish() : 'incomplete';
   } catch (error) {
     if (error instanceof DecodeError) return undefined;
     throw error;

@@ -32,6 +32,8 @@ const EVICTION_BATCH = 100;
 /** The higher limits that apply to entries that a follower still needs. */
 const NEEDED_ENTRIES_MAX = 16_000;
 const NEEDED_BYTES_MAX = 64 * 1024 * 1024;
+/** Above this size, those limits grow in proportion to the state, because its snapshot takes longer to send. */
+const LARGE_STATE_BYTES = 128 * 1024 * 1024;
 /**
  * A voter with more followers than this pauses between pushes of key-value entries, in proportion to their number.
  * Otherwise, a single busy writer would make it spend all its time sending, and leases would expire.
@@ -81,18 +83,19 @@ export class FollowServer {
     return followers;
   }
 
-  remember(entry: Entry): void {
+  /** Caches an applied entry. `stateBytes` is the approximate size of a snapshot. */
+  remember(entry: Entry, stateBytes = 0): void {
     this.#recent.push(entry);
     this.#recentBytes += entry.data.length;
     if (this.#recent.length > RECENT_ENTRIES_MAX + EVICTION_BATCH || this.#recentBytes > RECENT_BYTES_MAX)
-      this.#forgetOldest();
+      this.#forgetOldest(Math.max(1, stateBytes / LARGE_STATE_BYTES));
   }
 
   /**
    * Evicts the oldest cached entries. Entries that a follower still needs are kept longer, because the follower may be
    * receiving a snapshot and would need another one if the subsequent entries were dropped in the meantime.
    */
-  #forgetOldest(): void {
+  #forgetOldest(factor: number): void {
     let firstNeededIndex = Number.POSITIVE_INFINITY;
     for (const { appliedIndex } of this.#followers.values())
       firstNeededIndex = Math.min(firstNeededIndex, appliedIndex + 1);
@@ -100,7 +103,7 @@ export class FollowServer {
     for (const { index, data } of this.#recent) {
       const [entries, bytes] = [this.#recent.length - count, this.#recentBytes];
       const isOver = entries > RECENT_ENTRIES_MAX || bytes > RECENT_BYTES_MAX;
-      const isFarOver = entries > NEEDED_ENTRIES_MAX || bytes > NEEDED_BYTES_MAX;
+      const isFarOver = entries > factor * NEEDED_ENTRIES_MAX || bytes > factor * NEEDED_BYTES_MAX;
       if (!isFarOver && (!isOver || index >= firstNeededIndex)) break;
       count += 1;
       this.#recentBytes -= data.length;

@@ -507,7 +507,7 @@ export class Replica {
       this.stopReason = applied;
       return false;
     }
-    this.#followers.remember(entry);
+    this.#followers.remember(entry, this.state.kv.imageBytes);
     if (applied.kind !== 'kvDeferred') this.#followers.endPushPause();
     if (applied.kind === 'feature') this.#followers.forgetFollowers();
     this.snapshots.onEntry(entry.index, entry.data.length);

@@ -203,4 +203,15 @@ describe('a follower that missed entries', () => {
     server.onFollow(LEADER, 7_000 as LogIndex, 3);
     assert.equal(server.take(LEADER, 9_200 as LogIndex, 3), undefined);
   });
+
+  it('has more time to receive the snapshot of a large state', () => {
+    const firstAfter = (stateBytes: number): number | undefined => {
+      const server = new FollowServer();
+      server.onFollow(SELF, 0 as LogIndex, 0);
+      const entry = { ...(entries()[0] as Entry), data: new Uint8Array(1024 * 1024) };
+      for (let index = 1; index <= 200; index++) server.remember({ ...entry, index: index as LogIndex }, stateBytes);
+      return server.take(SELF, 200 as LogIndex, 1)?.[0]?.index;
+    };
+    assert.deepEqual([firstAfter(1024), firstAfter(512 * 1024 * 1024)], [undefined, 1]);
+  });
 });

@@ -1,0 +1,109 @@
+/** Tests the exchange of requests and responses between a forwarding node and the leader, without a cluster. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { ByteReader, ByteWriter, utf8 } from '../../../../src/base/bytes.ts';
+import { KvForwarding } from '../../../../src/core/cluster/kv/kv-forwarding.ts';
+import type { KvReads } from '../../../../src/core/cluster/kv/kv-reads.ts';
+import { KeptAnswers, PulledAnswers } from '../../../../src/core/cluster/kv/large-answers.ts';
+import type { OwnWrites } from '../../../../src/core/cluster/kv/own-writes.ts';
+import { PendingRequests } from '../../../../src/core/cluster/kv/pending-requests.ts';
+import type { MemberId } from '../../../../src/model/ids.ts';
+import { type ForwardedResponse, readAnswer, writeAnswer } from '../../../../src/wire/kv/reply.ts';
+import { PEER_FRAME_BYTES_MAX, type PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
+import { fakeContext } from '../fake-context.ts';
+
+const PEER = 'peer' as MemberId;
+const MIB = 1024 * 1024;
+
+function recordingContext(): { readonly context: ReturnType<typeof fakeContext>; readonly sent: PeerMessage[] } {
+  const sent: PeerMessage[] = [];
+  const router = { send: (_to: MemberId, message: PeerMessage): void => void sent.push(message) };
+  return { context: fakeContext({ router, ownMember: { replica: { backlog: { wasSlow: () => false } } } }), sent };
+}
+
+function deleted(value: Uint8Array): ForwardedResponse {
+  const prevs = [{ key: utf8('a'), value, createRevision: 2, modRevision: 2, version: 1 }];
+  return { kind: 'reply', reply: { kind: 'done', revision: 3, result: { kind: 'delete', deleted: 1, prevs } } };
+}
+
+describe('a forwarding node', () => {
+  it('sends a request at once when the earlier ones were answered in one message, or timed out', () => {
+    const { context, sent } = recordingContext();
+    const reads = { canServeLocally: () => false } as unknown as KvReads;
+    const ownWrites = { answer: () => undefined } as unknown as OwnWrites;
+    const forwarding = new KvForwarding(context, new PendingRequests(context), reads, ownWrites);
+    const forward = (now: number): number[] => {
+      const request = { kind: 'item', item: utf8('x') } as const;
+      forwarding.forward({ asker: { kind: 'nobody' }, request, hops: 0, deadline: now + 1_000 }, PEER, now, []);
+      forwarding.flush(now, []);
+      return sent
+        .splice(0)
+        .flatMap((message) => (message.kind === 'kvRequests' ? message.asks.map(({ id }) => id) : []));
+    };
+    for (let now = 0; now < 50_000; now += 10_000) {
+      const ids = [...forward(now), ...forward(now)];
+      assert.equal(ids.length, 2);
+      const answers = ids.map((id) => ({ id, answer: deleted(utf8('v')) }));
+      if (now === 20_000) forwarding.tick(now + 5_000, []);
+      else forwarding.onAnswers(PEER, answers, now);
+    }
+  });
+
+  it('can read a response whose reason exceeded the limit', () => {
+    const reason = 'é'.repeat(400);
+    const answers: ForwardedResponse[] = [
+      { kind: 'refused', code: 'OLD_MEMBER', reason },
+      { kind: 'unknown', reason },
+      { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } },
+    ];
+    for (const answer of answers) {
+      const out = new ByteWriter(16);
+      writeAnswer(out, answer);
+      const expected = JSON.stringify(answer).replace(reason, `${'é'.repeat(254)}...`);
+      assert.equal(JSON.stringify(readAnswer(new ByteReader(out.finish()))), expected);
+    }
+  });
+});
+
+describe('a response that is pulled', () => {
+  function link(): { kept: KeptAnswers; pulled: PulledAnswers; deliver: () => void } {
+    const { context, sent } = recordingContext();
+    const [kept, pulled] = [new KeptAnswers(context), new PulledAnswers(context)];
+    const deliver = (): void => {
+      for (let message = sent.shift(); message !== undefined; message = sent.shift()) {
+        if (message.kind === 'kvAnswerPull') kept.onPull(PEER, message, 0, []);
+        if (message.kind !== 'kvAnswerPart') continue;
+        assert(message.bytes.length < PEER_FRAME_BYTES_MAX);
+        pulled.onPart(PEER, message, 0, []);
+      }
+    };
+    return { kept, pulled, deliver };
+  }
+  const offer = (kept: KeptAnswers, id: number, bytes: number, answer = deleted(utf8('v'))): boolean =>
+    kept.offer(PEER, { id, answer, bytes, release: () => undefined }, []);
+
+  it('arrives whole even if one value is larger than a frame', () => {
+    const { kept, pulled, deliver } = link();
+    const value = Buffer.alloc(PEER_FRAME_BYTES_MAX + 3 * MIB, 'abcdefg');
+    const received: (ForwardedResponse | undefined)[] = [];
+    offer(kept, 1, value.length, deleted(value));
+    pulled.add(PEER, { id: 1, done: (answer) => received.push(answer) }, 0, []);
+    deliver();
+    const [answer] = received;
+    assert(answer?.kind === 'reply' && answer.reply.kind === 'done' && answer.reply.result.kind === 'delete');
+    assert(value.equals(answer.reply.result.prevs[0]?.value ?? new Uint8Array()));
+    assert.equal(kept.hasAnyFor(PEER), false);
+  });
+
+  it('is released at once if its request has timed out', () => {
+    const { kept, deliver } = link();
+    offer(kept, 1, MIB);
+    deliver();
+    assert.equal(kept.hasAnyFor(PEER), false);
+  });
+
+  it('has room beside a huge one if it is of ordinary size', () => {
+    const { kept } = link();
+    assert.deepEqual([offer(kept, 1, 900 * MIB), offer(kept, 2, MIB), offer(kept, 3, 5 * MIB)], [true, true, false]);
+  });
+});
