@@ -118,7 +118,10 @@ export class LightOwner {
     this.#links = new PeerLinks(
       {
         frame: (bytes) => this.#onFrame(bytes),
-        unreachable: () => undefined,
+        unreachable: (peer) => {
+          this.#client.onUnreachable(peer, now());
+          this.#onTimer();
+        },
         echoTimeoutMs: () => (this.#timing?.leaseMs ?? 0) / 2,
       },
       now,
