@@ -2,7 +2,7 @@
  * Compares the etcd API of funknode with etcd 3.4. Two three-node clusters with fsync enabled are measured alternately
  * with the same lightweight client, which costs a few microseconds per call. In the output, `1` means one connection to
  * the leader, and `many` means one connection per client, spread over all three nodes. `--only secured` compares a
- * funknode cluster without TLS with a secured one.
+ * funknode cluster without TLS with a secured one. Set `BESIDE` to add a cluster of another build.
  *
  * V8 optimizes only code that has run for a while, so each cluster first serves every kind of call for `--warm` seconds
  * from one client, and for the same time from many clients.
@@ -115,6 +115,7 @@ await inOwnNetwork(async () => {
   if (flags.only === 'both' || flags.only === 'etcd') servers.push(await startEtcd());
   if (flags.only !== 'etcd') servers.push(await startFunknodes());
   if (flags.only === 'secured') servers.push(await startFunknodes(new TestAuthority()));
+  if (process.env['BESIDE'] !== undefined) servers.push(await startFunknodes(undefined, process.env['BESIDE']));
   const ops = OPS.filter(({ name }) => flags.ops === 'both' || flags.ops === name);
   for (const server of flags.warm > 0 ? servers : [])
     for (const op of ops)

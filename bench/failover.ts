@@ -2,13 +2,13 @@
  * Measures failover. Kills one node of a stable cluster (or suspends it to simulate a hung host), and measures the time
  * until all survivors are Operational with a committed shard map that excludes it.
  *
- * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`
+ * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`. Set `BESIDE` to repeat the run with another build.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { forEachBuild } from './lib/builds.ts';
 import { formatLastStates, startCluster, startNode, whenOperational, whenSettled } from './lib/cluster.ts';
 import { type Funknode, whenAll } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
 import { parseOptions } from './lib/options.ts';
 
@@ -41,14 +41,14 @@ interface Recovery {
   readonly returnMs: number;
 }
 
-const cluster = `failover-${process.pid}`;
+const clusterOf = (main: string | undefined): string => `failover-${process.pid}${main === undefined ? '' : '-beside'}`;
 // Repeated pauses would make an adaptive cluster slow down, and so change what later trials measure.
 if (flags.signal === 'SIGSTOP') process.env['FUNKNODE_RAFT_PROFILE'] = 'fast';
 
-async function main(): Promise<void> {
+async function run(main: string | undefined): Promise<void> {
   const isNonVoter = flags.victim === 'non-voter';
   printHead(`failover: ${flags.signal} of a ${flags.victim}, ${flags.nodes} voters, ${flags.trials} trials`);
-  const nodes = startCluster(cluster, { voters: flags.nodes, nonVoters: isNonVoter ? 1 : 0 });
+  const nodes = startCluster(clusterOf(main), { voters: flags.nodes, nonVoters: isNonVoter ? 1 : 0 }, main);
   const recoveries: Recovery[] = [];
   let never = 0;
   for (let trial = 1; trial <= flags.trials; trial++) {
@@ -59,16 +59,15 @@ async function main(): Promise<void> {
       break;
     }
     await sleep(Math.random() * JITTER_MS);
-    const recovery = await failOver(nodes, leader);
+    const recovery = await failOver(nodes, leader, main);
     if (recovery === undefined) never += 1;
     else recoveries.push(recovery);
   }
   report(recoveries, never);
-  await killAll();
 }
 
 /** Injects one fault and then restarts the victim, replacing it in `nodes` with the new process. */
-async function failOver(nodes: Funknode[], leader: string): Promise<Recovery | undefined> {
+async function failOver(nodes: Funknode[], leader: string, main: string | undefined): Promise<Recovery | undefined> {
   const at = nodes.findIndex((node) => isVictim(node, leader));
   const victim = nodes[at] as Funknode;
   const survivors = nodes.filter((node) => node !== victim);
@@ -90,7 +89,7 @@ async function failOver(nodes: Funknode[], leader: string): Promise<Recovery | u
   if (flags.signal === 'SIGSTOP') victim.signal('SIGCONT');
   else {
     await victim.ended;
-    nodes[at] = startNode(cluster, victim.id, flags.victim === 'non-voter' ? 'non-voter' : 'voter');
+    nodes[at] = startNode(clusterOf(main), victim.id, flags.victim === 'non-voter' ? 'non-voter' : 'voter', main);
   }
   const isBackAt = await whenOperational(nodes, nodes.length, RECOVER_MS);
   if (recoveredAt === undefined) return undefined;
@@ -121,4 +120,4 @@ function report(recoveries: readonly Recovery[], never: number): void {
   if (never > 0) process.exitCode = 1;
 }
 
-await inOwnNetwork(main);
+await inOwnNetwork(() => forEachBuild(run));

@@ -2,9 +2,10 @@
  * Measures cluster formation. Starts N processes simultaneously with empty data directories, and measures the time
  * until all are Operational with the same shard map, which includes all of them.
  *
- * Usage: `node dist/bench/form.js --nodes 3 --trials 10`
+ * Usage: `node dist/bench/form.js --nodes 3 --trials 10`. Set `BESIDE` to repeat the run with another build.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { forEachBuild } from './lib/builds.ts';
 import { formatLastStates, startCluster, whenOperational, whenSettled } from './lib/cluster.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
@@ -38,9 +39,13 @@ function votersAmong(nodes: number): number {
   return Math.min(5, nodes % 2 === 1 ? nodes : nodes - 1);
 }
 
-async function form(trial: number): Promise<Formed | undefined> {
+async function form(trial: number, main: string | undefined): Promise<Formed | undefined> {
   const { nodes: count } = flags;
-  const nodes = startCluster(`form-${process.pid}-${trial}`, { voters: count });
+  const nodes = startCluster(
+    `form-${process.pid}-${trial}${main === undefined ? '' : '-beside'}`,
+    { voters: count },
+    main,
+  );
   const begunAt = nodes[0]?.startedAt ?? 0;
   const at = await whenOperational(nodes, count, FORM_MS);
   if (at === undefined) {
@@ -57,11 +62,11 @@ async function form(trial: number): Promise<Formed | undefined> {
   return { operationalMs: at - begunAt, startedMs: Math.max(...startedAt) - begunAt, wavered };
 }
 
-await inOwnNetwork(async () => {
+async function run(main: string | undefined): Promise<void> {
   printHead(`formation: ${flags.nodes} nodes at once, ${flags.trials} trials`);
   const formed: Formed[] = [];
   for (let trial = 1; trial <= flags.trials; trial++) {
-    const one = await form(trial);
+    const one = await form(trial, main);
     await killAll();
     if (one !== undefined) formed.push(one);
   }
@@ -71,4 +76,6 @@ await inOwnNetwork(async () => {
   const { length: wavered } = formed.filter((one) => one.wavered);
   print(`failed: ${flags.trials - formed.length} of ${flags.trials}; changed state again within 2 s: ${wavered}`);
   if (formed.length < flags.trials) process.exitCode = 1;
-});
+}
+
+await inOwnNetwork(() => forEachBuild(run));

@@ -18,14 +18,14 @@ const ROLES = [
 ] as const;
 const POLL_INTERVAL_MS = 50;
 
-/** Starts all nodes without waiting for them, in ID order. */
-export function startCluster(cluster: string, kinds: RoleCounts): Funknode[] {
+/** Starts all nodes without waiting for them, in ID order. `main` selects another build. */
+export function startCluster(cluster: string, kinds: RoleCounts, main?: string): Funknode[] {
   const roles = ROLES.flatMap(([kind, role]) => new Array<string>(kinds[kind] ?? 0).fill(role));
-  return roles.map((role, index) => startNode(cluster, `n${index + 1}`, role));
+  return roles.map((role, index) => startNode(cluster, `n${index + 1}`, role, main));
 }
 
-export function startNode(cluster: string, id: string, role: string): Funknode {
-  return new Funknode({ id, cluster, args: ['--zeroconf', '--flap-hold=0ms', '--role', role] });
+export function startNode(cluster: string, id: string, role: string, main?: string): Funknode {
+  return new Funknode({ id, cluster, args: ['--zeroconf', '--flap-hold=0ms', '--role', role], main });
 }
 
 /**

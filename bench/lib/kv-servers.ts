@@ -13,7 +13,7 @@ export const KEYS = 10_000;
 const SETTLE_MS = 60_000;
 
 export interface KvServer {
-  readonly name: 'funknode' | 'secured' | 'etcd';
+  readonly name: 'funknode' | 'secured' | 'beside' | 'etcd';
   readonly programs: readonly Program[];
   readonly leader: number;
   /** Returns a node's address for etcd clients. */
@@ -38,22 +38,23 @@ function keyOf(i: number): Buffer {
   return Buffer.from(`key/${String(i).padStart(6, '0')}`);
 }
 
-/** If `ours` is given, starts a secured cluster that can run alongside an unsecured one. */
-export async function startFunknodes(ours?: TestAuthority): Promise<KvServer> {
-  const cluster = `kv-${process.pid}${ours ? '-secured' : ''}`;
+/** With `ours`, the cluster is secured, and with `main`, it runs another build. All three kinds can run together. */
+export async function startFunknodes(ours?: TestAuthority, main?: string): Promise<KvServer> {
+  const name = ours ? 'secured' : main === undefined ? 'funknode' : 'beside';
+  const cluster = `kv-${process.pid}-${name}`;
   const root = ours?.user('root').material;
-  const network = ours ? '127.0.1' : '127.0.0';
+  const network = `127.0.${['funknode', 'secured', 'beside'].indexOf(name)}`;
   const join = [1, 2, 3].map((at) => `${network}.${at}:7946`).join();
   const nodes = [1, 2, 3].map((at) => {
     const interfaceWords = ['--interface', `${network}.${at}`, '--client-endpoint', `${network}.${at}:2479`];
     if (ours) secureData(dataDirectoryFor(cluster, `n${at}`), `n${at}`, ours);
     const args = [...interfaceWords, '--bootstrap-expect', '3', '--join', join, '--log-format', 'json'];
-    return new Funknode({ id: `n${at}`, cluster, args, credentials: root });
+    return new Funknode({ id: `n${at}`, cluster, args, credentials: root, main });
   });
   const leader = await whenSettled(nodes, { owners: nodes, voters: 3, ms: SETTLE_MS });
   if (leader === undefined) throw new Error(`funknode has not settled\n${formatLastStates(nodes)}`);
   return {
-    name: ours ? 'secured' : 'funknode',
+    name,
     ...(ours && { secured: { ...rootTls(ours), ALPNProtocols: ['h2'] } }),
     programs: nodes,
     leader: nodes.findIndex(({ id }) => id === leader),
