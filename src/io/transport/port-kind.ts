@@ -110,7 +110,8 @@ async function httpKind(at: Endpoint): Promise<PortKind | undefined> {
   return answer.includes('"ready":') && answer.includes('"state":') ? 'http' : 'HTTP';
 }
 
-async function gossipKind(at: Endpoint): Promise<PortKind | undefined> {
+/** Like {@link portKindAt}, but recognizes only unencrypted gossip. */
+export async function gossipKind(at: Endpoint): Promise<PortKind | undefined> {
   return (await probePort(at, PING))[0] === ACK ? 'gossip' : undefined;
 }
 

@@ -6,7 +6,7 @@ import { type Endpoint, isLoopback } from '../../model/endpoint.ts';
 import type { StreamId } from '../../model/ids.ts';
 import { peekFirstBytes, isHandshake } from '../tls/secure-accept.ts';
 import { TcpListener } from './tcp-listener.ts';
-import { PORT_NAMES, portKindAt } from './port-kind.ts';
+import { gossipKind, PORT_NAMES, portKindAt } from './port-kind.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** memberlist's TCP timeout (LAN profile). An exchange that makes no progress for this long is aborted. */
@@ -207,7 +207,8 @@ export class TcpStreams implements AsyncDisposable {
     { to, failure }: { readonly to: Endpoint; readonly failure: string | undefined },
   ): Promise<void> {
     this.#activeProbes += 1;
-    const kind = await portKindAt(to);
+    // A node that is still starting also closes connections. The other probes would make it log a warning.
+    const kind = (await gossipKind(to)) ?? (await portKindAt(to));
     this.#activeProbes -= 1;
     const isOther = kind !== undefined && kind !== 'gossip';
     this.#onClosed(stream, socket, isOther ? `that is ${PORT_NAMES[kind]}; the default gossip port is 7946` : failure);

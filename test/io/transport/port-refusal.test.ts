@@ -1,7 +1,7 @@
 /** Tests the detection of refused ports on real sockets, at a loopback address that no other test uses. */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import test from 'node:test';
 import { isPortRefused } from '../../../src/io/transport/port-refusal.ts';
@@ -61,4 +61,29 @@ test('the close of a held stream is reported without probing the port', async ()
   assert.equal(connections, 1);
   server.close();
   await once(server, 'close');
+});
+
+test('a gossip port that closes a connection while its node is starting receives only gossip afterwards', async () => {
+  const firstBytes: number[] = [];
+  const server = createServer((socket) => {
+    socket.on('error', () => undefined);
+    // The second connection gets an acknowledgement, which has type 2.
+    socket.once('data', (data: Buffer) => socket.end(firstBytes.push(data[0] ?? -1) === 1 ? '' : '\x02'));
+  }).listen(0, HOST);
+  await once(server, 'listening');
+  const stream = 2 as StreamId;
+  const closed = new EventEmitter();
+  await using streams: TcpStreams = await TcpStreams.listen(
+    { host: HOST, port: 0 },
+    {
+      accepted: () => undefined,
+      opened: () => streams.send(stream, Uint8Array.of(6)),
+      bytes: () => undefined,
+      closed: () => closed.emit('closed'),
+    },
+  );
+  streams.open(stream, { host: HOST, port: (server.address() as AddressInfo).port });
+  await once(closed, 'closed');
+  server.close();
+  assert.deepEqual(firstBytes, [6, 0]);
 });
