@@ -30,6 +30,11 @@ export const DEFAULT_SNAPSHOT_POLICY: SnapshotPolicy = { entries: 10_000, bytes:
  */
 const LARGE_STATE_BYTES: number = 160 * 1024 * 1024;
 /**
+ * While the store is below its quota, there is memory for replaying a longer log, so the interval starts to grow at this
+ * size already. It does not exceed the interval of a full store.
+ */
+const MEDIUM_STATE_BYTES: number = 48 * 1024 * 1024;
+/**
  * The maximum factor by which the interval grows. It is limited because the entries since the last snapshot are
  * replayed at startup.
  */
@@ -54,6 +59,7 @@ interface Mark {
 export class SnapshotSchedule {
   readonly #policy: SnapshotPolicy;
   readonly #random: Random;
+  readonly #quotaBytes: number;
   #index: LogIndex = NO_INDEX;
   #entryThreshold: number;
   #byteThreshold: number;
@@ -65,7 +71,8 @@ export class SnapshotSchedule {
   /** Set when the disk is nearly full. The next snapshot is then due immediately, and retains no earlier entries. */
   #isUrgent = false;
 
-  constructor(policy: SnapshotPolicy, random: Random) {
+  constructor(policy: SnapshotPolicy, random: Random, quotaBytes = 0) {
+    this.#quotaBytes = quotaBytes;
     this.#policy = policy;
     this.#random = random;
     [this.#entryThreshold, this.#byteThreshold] = this.#randomThresholds();
@@ -113,7 +120,7 @@ export class SnapshotSchedule {
   isDue(applied: LogIndex, stateBytes: number): boolean {
     if (this.#isPending) return false;
     const entries = applied - this.#index;
-    const times = intervalFactor(stateBytes);
+    const times = intervalFactor(stateBytes, this.#quotaBytes);
     const isOverThreshold = entries >= this.#entryThreshold * times || this.#bytesSince >= this.#byteThreshold * times;
     return isOverThreshold || (this.#isUrgent && entries > 0);
   }
@@ -150,6 +157,7 @@ export class SnapshotSchedule {
   }
 }
 
-function intervalFactor(stateBytes: number): number {
-  return Math.min(INTERVAL_FACTOR_MAX, Math.max(1, stateBytes / LARGE_STATE_BYTES));
+function intervalFactor(stateBytes: number, quotaBytes: number): number {
+  const belowQuota = Math.min(stateBytes / MEDIUM_STATE_BYTES, quotaBytes / LARGE_STATE_BYTES);
+  return Math.min(INTERVAL_FACTOR_MAX, Math.max(1, belowQuota, stateBytes / LARGE_STATE_BYTES));
 }

@@ -8,6 +8,7 @@ import { type LogIndex, type MemberId, NO_INDEX, NO_TERM, nodeIdOf, type Request
 import type { SnapshotMeta } from '../../../model/log.ts';
 import { PART_BYTES, WHOLE_PARTS_MAX } from '../../../model/snapshot-parts.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
+import { KV_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { ClusterContext } from '../context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -86,7 +87,8 @@ export class Snapshots {
   constructor(context: ClusterContext, replica: Replica) {
     this.#context = context;
     this.#replica = replica;
-    this.#schedule = new SnapshotSchedule(context.config.snapshots ?? DEFAULT_SNAPSHOT_POLICY, context.random);
+    const { snapshots = DEFAULT_SNAPSHOT_POLICY, quotaBytes = KV_BYTES_MAX } = context.config;
+    this.#schedule = new SnapshotSchedule(snapshots, context.random, quotaBytes);
     this.#drafts = new SnapshotDrafts(context);
     this.#partBytes = context.config.snapshots?.partBytes ?? PART_BYTES;
   }

@@ -14,8 +14,8 @@ interface Taken {
 }
 
 /** Returns the first snapshots taken by a voter that applies entries of a fixed size. */
-function snapshotsOf({ entryBytes = MIB, stateBytes = MIB, count = 5, seed = 1 }): Taken[] {
-  const schedule = new SnapshotSchedule(DEFAULT_SNAPSHOT_POLICY, new SeededRandom(seed));
+function snapshotsOf({ entryBytes = MIB, stateBytes = MIB, quotaBytes = 0, count = 5, seed = 1 }): Taken[] {
+  const schedule = new SnapshotSchedule(DEFAULT_SNAPSHOT_POLICY, new SeededRandom(seed), quotaBytes);
   const taken: Taken[] = [];
   for (let index = 1 as LogIndex; taken.length < count; index++) {
     schedule.onEntry(index, entryBytes);
@@ -44,6 +44,17 @@ describe('the snapshot schedule', () => {
       assert.ok(index >= (at + 1) * 160 && index <= (at + 1) * 240, `snapshot ${at} at entry ${index}`);
       assert.ok(kept >= 32 && kept <= 34);
     }
+  });
+
+  it('takes snapshots of a medium state less often if its quota leaves memory for a longer log', () => {
+    const first = (stateMiB: number, quotaMiB: number): number =>
+      snapshotsOf({ entryBytes: MIB / 16, stateBytes: stateMiB * MIB, quotaBytes: quotaMiB * MIB, count: 1 })[0]
+        ?.index ?? 0;
+    const factors = [first(40, 512), first(96, 512), first(96, 128), first(300, 480), first(480, 480)];
+    assert.deepEqual(
+      factors.map((index) => Math.round(index / first(1, 512))),
+      [1, 2, 1, 3, 3],
+    );
   });
 
   it('keeps 32 MiB of entries in memory, and up to the size of the state for the receiver of a snapshot', () => {
