@@ -2,7 +2,8 @@
  * Measures failover. Kills one node of a stable cluster (or suspends it to simulate a hung host), and measures the time
  * until all survivors are Operational with a committed shard map that excludes it.
  *
- * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`. Set `BESIDE` to repeat the run with another build.
+ * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`. Set `BESIDE` to repeat the run with
+ * another build.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { forEachBuild } from './lib/builds.ts';

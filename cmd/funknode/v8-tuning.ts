@@ -1,4 +1,4 @@
-/** Tunes V8 once the node is busy. An idle node keeps V8's defaults, with which it compiles less and uses less memory. */
+/** Tunes V8 once the node is busy. An idle node keeps the defaults, which compile less and use less memory. */
 import { performance, PerformanceObserver } from 'node:perf_hooks';
 
 /**

@@ -1,10 +1,8 @@
 /** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
 import { RequestTrace } from '../api/routing/request-trace.ts';
-import type { EntityCounts } from '../model/entity-counts.ts';
-import type { Timers } from '../model/ports/timers.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import { digest } from './digest.ts';
-import type { Entities } from './entities.ts';
+import type { EntityRuntime } from './entities.ts';
 import { type Entity, type EntityClass, invoke, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import { type Job, Mailbox } from './mailbox.ts';
@@ -14,21 +12,8 @@ import type { ShardTenure } from './placement.ts';
 import { findResult, type Receipts, unexpired, withReceipt } from './receipts.ts';
 import { encodeError } from './sent-errors.ts';
 import { isRefusal } from './store.ts';
-import { type Alarm, type Contents, FencedError, type Storage, StoredEntity } from './stored-entity.ts';
+import { type Alarm, type Contents, FencedError, StoredEntity } from './stored-entity.ts';
 import { decodeValue, encodeValue } from './values.ts';
-
-/** What the activations on one node share. */
-export interface ActivationContext extends Storage {
-  readonly entities: Entities;
-  readonly timers: Timers;
-  readonly counts: EntityCounts;
-  readonly stateBytesMax: number;
-  readonly tenureOf: (entity: string) => ShardTenure | undefined;
-  readonly nextRunId: () => string;
-  readonly onDue: (entity: string, dueAt: number) => void;
-  readonly onIdle: (activation: Activation) => void;
-  readonly report: (error: unknown, operation: string) => void;
-}
 
 type Step = 'activate' | 'call' | 'alarm';
 type Change = Omit<Contents, 'receipts'> & { readonly stateDigest: string; receipts: Receipts };
@@ -46,7 +31,7 @@ export class Activation {
   tenure: ShardTenure | undefined;
   /** The mailbox exists only while there are calls, because most entities are idle. */
   mailbox: Mailbox | undefined;
-  readonly #context: ActivationContext;
+  readonly #runtime: EntityRuntime;
   readonly #Class: EntityClass;
   #stored: StoredEntity | undefined;
   #instance: Entity | undefined;
@@ -55,22 +40,18 @@ export class Activation {
   /** The digest of the saved state. A copy would double the entity's memory. */
   #savedDigest = '';
 
-  constructor(context: ActivationContext, entity: string, Class: EntityClass) {
-    this.#context = context;
+  constructor(runtime: EntityRuntime, entity: string, Class: EntityClass) {
+    this.#runtime = runtime;
     this.entity = entity;
     this.#Class = Class;
   }
 
   enqueue(job: Job): void {
-    this.mailbox ??= new Mailbox(
-      this.entity,
-      this.#context.timers,
-      (next) => this.#handle(next),
-      () => {
-        this.mailbox = undefined;
-        this.#context.onIdle(this);
-      },
-    );
+    const onEmpty = (): void => {
+      this.mailbox = undefined;
+      this.#runtime.host.onIdle(this);
+    };
+    this.mailbox ??= new Mailbox(this.entity, this.#runtime.timers, (next) => this.#handle(next), onEmpty);
     this.mailbox.add(job);
   }
 
@@ -81,13 +62,13 @@ export class Activation {
     this.#loadedState = '';
     if (instance === undefined) return;
     RUNS.run(undefined, async () => await invoke(instance, 'onDeactivate')).catch((error: unknown) =>
-      this.#context.report(error, `onDeactivate of ${this.entity}`),
+      this.#runtime.report(error, `onDeactivate of ${this.entity}`),
     );
   }
 
   /** Resolves with the reply, or with undefined if the call has been postponed. It never rejects. */
   async #handle(job: Job): Promise<Reply | undefined> {
-    const tenure = this.#context.tenureOf(this.entity);
+    const tenure = this.#runtime.placement.tenureOf(this.entity);
     if (this.tenure !== tenure) this.unload();
     if (tenure?.ownership.epoch !== job.request.epoch)
       return { kind: 'retry', payload: 'the shard is moving, or its owner has no lease' };
@@ -102,10 +83,10 @@ export class Activation {
       this.unload();
       if (isLoaded) this.mailbox?.resumePostponed();
       if (error instanceof FencedError) {
-        this.#context.counts.fenced += 1;
+        this.#runtime.counts.fenced += 1;
         return { kind: 'retry', payload: error.message };
       }
-      this.#context.counts.storeErrors += 1;
+      this.#runtime.counts.storeErrors += 1;
       if (isRefusal(error)) return { kind: isLoaded ? 'error' : 'refused', payload: encodeError(error) };
       return { kind: isLoaded ? 'unknown' : 'retry', payload: `the store failed: ${errorMessage(error)}` };
     } finally {
@@ -114,11 +95,11 @@ export class Activation {
   }
 
   async #load(tenure: ShardTenure): Promise<StoredEntity> {
-    const stored = new StoredEntity(this.#context, this.entity, tenure);
+    const stored = new StoredEntity(this.#runtime, this.entity, tenure);
     this.#loadedState = await stored.load();
     this.#stored = stored;
     this.tenure = tenure;
-    this.#context.counts.activations += 1;
+    this.#runtime.counts.activations += 1;
     this.#reportDue(stored);
     return stored;
   }
@@ -126,10 +107,10 @@ export class Activation {
   async #execute(job: Job, stored: StoredEntity, tenure: ShardTenure): Promise<Reply | undefined> {
     const { request } = job;
     if (request.kind === 'alarm' && !(await this.#isAlarmDue(stored))) return NO_RESULT;
-    const receipts = unexpired(stored.receipts, this.#context.wall());
+    const receipts = unexpired(stored.receipts, this.#runtime.wall());
     const known = request.kind === 'call' ? findReply(receipts, request) : undefined;
     if (known !== undefined) {
-      this.#context.counts.duplicates += 1;
+      this.#runtime.counts.duplicates += 1;
       return known;
     }
     if (this.#instance !== undefined || !('onActivate' in this.#Class.prototype))
@@ -144,28 +125,16 @@ export class Activation {
   /** Runs one method or hook, and saves its changes. */
   async #step(
     step: Step,
-    { request, until, waitUntil }: Job,
+    job: Job,
     stored: StoredEntity,
-    { token, ownership }: ShardTenure,
+    tenure: ShardTenure,
     receipts: Receipts,
   ): Promise<Reply | undefined> {
-    const { timers, wall, nextRunId, counts, entities } = this.#context;
-    const alarmAt = step === 'alarm' ? undefined : stored.alarm?.[0];
+    const { wall, counts } = this.#runtime;
+    const { request } = job;
     const callId = step === 'activate' ? undefined : step === 'call' ? request : alarmId(this.entity, stored.alarm);
-    const id = nextRunId();
-    const run = new MethodRun({
-      id,
-      callId,
-      entities,
-      request,
-      until,
-      waitUntil,
-      token,
-      alarmAt,
-      ownership,
-      timers,
-      wall,
-    });
+    const run = new MethodRun(this.#runtime, job, tenure, callId);
+    if (step !== 'alarm') run.alarmAt = stored.alarm?.[0];
     let payload = 'null';
     let change: Change | undefined;
     try {
@@ -186,7 +155,7 @@ export class Activation {
 
   /** Also removes the row of a destroyed entity once its receipts have expired. */
   async #isAlarmDue(stored: StoredEntity): Promise<boolean> {
-    const isDue = stored.dueAt !== undefined && stored.dueAt <= this.#context.wall();
+    const isDue = stored.dueAt !== undefined && stored.dueAt <= this.#runtime.wall();
     if (isDue && stored.alarm !== undefined) return true;
     if (isDue) await stored.remove();
     else this.#reportDue(stored);
@@ -197,7 +166,7 @@ export class Activation {
 
   /** Runs the method, and waits for the calls that it has started. */
   async #run(run: MethodRun, method: string): Promise<unknown> {
-    const { request, until, timers } = run.setup;
+    const [{ request, until }, { timers }] = [run.job, this.#runtime];
     const mailbox = this.mailbox as Mailbox;
     mailbox.current = run;
     let cancelTimer = (): void => undefined;
@@ -208,7 +177,7 @@ export class Activation {
           const error = new EntityError('FUNK_TIMED_OUT', `${what} was abandoned because it overran its deadline`);
           run.isAbandoned = true;
           this.unload();
-          this.#context.report(error, what);
+          this.#runtime.report(error, what);
           reject(error);
         });
         cancelTimer = () => timer.cancel();
@@ -224,7 +193,7 @@ export class Activation {
   async #invoke(run: MethodRun, method: string): Promise<unknown> {
     try {
       run.instance = this.#instance ?? this.#instantiate();
-      const args = method === 'onActivate' ? [] : (decodeValue(run.setup.request.payload) as unknown[]);
+      const args = method === 'onActivate' ? [] : (decodeValue(run.job.request.payload) as unknown[]);
       return await invoke(run.instance, method, args);
     } finally {
       while (run.nested.size > 0) await Promise.allSettled([...run.nested].map(({ settled }) => settled));
@@ -247,10 +216,10 @@ export class Activation {
     const alarmAt = run.isDestroyed ? undefined : run.alarmAt;
     const isSameAlarm = step !== 'alarm' && alarmAt === stored.alarm?.[0];
     if (stateDigest === this.#savedDigest && isSameAlarm) return undefined;
-    const { stateBytesMax, wall } = this.#context;
+    const { stateBytesMax } = this.#runtime.settings;
     if (Buffer.byteLength(state) > stateBytesMax)
       throw new EntityError('FUNK_TOO_LARGE', `the state is larger than stateBytesMax (${stateBytesMax} bytes)`);
-    const number = Math.max((stored.alarm?.[1] ?? 0) + 1, Math.floor(wall()));
+    const number = Math.max((stored.alarm?.[1] ?? 0) + 1, Math.floor(this.#runtime.wall()));
     const alarm: Alarm | undefined = alarmAt === undefined ? undefined : [alarmAt, number];
     return { state, stateDigest, alarm: isSameAlarm ? stored.alarm : alarm, receipts: [] };
   }
@@ -258,7 +227,7 @@ export class Activation {
   async #save(stored: StoredEntity, change: Change): Promise<void> {
     await stored.save(change);
     this.#savedDigest = change.stateDigest;
-    this.#context.counts.saves += 1;
+    this.#runtime.counts.saves += 1;
     this.#reportDue(stored);
     if (change.state === '') this.unload();
     this.mailbox?.resumePostponed();
@@ -276,7 +245,7 @@ export class Activation {
   }
 
   #reportDue({ dueAt }: StoredEntity): void {
-    if (dueAt !== undefined) this.#context.onDue(this.entity, dueAt);
+    if (dueAt !== undefined) this.#runtime.alarms.schedule(this.entity, dueAt);
   }
 }
 

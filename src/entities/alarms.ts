@@ -4,20 +4,14 @@
  * entity twice is harmless, because its row decides whether it is due.
  */
 import { backoffMs } from '../base/backoff.ts';
-import type { Timer, Timers } from '../model/ports/timers.ts';
-import type { Due, Store } from './store.ts';
-
-export interface AlarmContext {
-  readonly store: Store;
-  readonly timers: Timers;
-  readonly wall: () => number;
-  readonly isOwn: (entity: string) => boolean;
-  readonly wake: (entity: string) => Promise<unknown>;
-  readonly report: (error: unknown, operation: string) => void;
-}
+import type { Timer } from '../model/ports/timers.ts';
+import type { EntityRuntime } from './entities.ts';
+import { RUNS } from './entity.ts';
+import type { Due } from './store.ts';
 
 const SCAN_INTERVAL_MS = 10_000;
 const HORIZON_MS = 2 * SCAN_INTERVAL_MS;
+const TIMEOUT_MS = 30_000;
 const PAGE_SIZE = 1_000;
 const SCHEDULED_MAX = 100_000;
 const RUNNING_MAX = 256;
@@ -25,7 +19,7 @@ const RETRY_MS_MIN = 1_000;
 const RETRY_MS_MAX = 60_000;
 
 export class Alarms {
-  readonly #context: AlarmContext;
+  readonly #runtime: EntityRuntime;
   /** An entry stays until its entity is woken, so it can be waiting for its timer or in `#ready`. */
   readonly #scheduled: Map<string, { readonly at: number; readonly timer: Timer }> = new Map();
   readonly #failures: Map<string, { readonly count: number; readonly retryAt: number }> = new Map();
@@ -38,19 +32,19 @@ export class Alarms {
   #scanTimer: Timer | undefined;
   #scan: 'idle' | 'running' | 'outdated' | 'closed' = 'idle';
 
-  constructor(context: AlarmContext) {
-    this.#context = context;
+  constructor(runtime: EntityRuntime) {
+    this.#runtime = runtime;
   }
 
   schedule(entity: string, dueAt: number): void {
     if (this.#running.has(entity)) return void this.#deferred.set(entity, dueAt);
     const at = Math.max(dueAt, this.#failures.get(entity)?.retryAt ?? 0);
-    const delayMs = at - this.#context.wall();
+    const delayMs = at - this.#runtime.wall();
     const known = this.#scheduled.get(entity);
     if (this.#scan === 'closed' || delayMs > HORIZON_MS || (known !== undefined && known.at <= at)) return;
     if (known === undefined && this.#scheduled.size >= SCHEDULED_MAX) return;
     known?.timer.cancel();
-    const timer = this.#context.timers.after(Math.max(0, Math.ceil(delayMs)), () => {
+    const timer = this.#runtime.timers.after(Math.max(0, Math.ceil(delayMs)), () => {
       this.#nextReady.push(entity);
       this.#wakeReady();
     });
@@ -71,7 +65,7 @@ export class Alarms {
   }
 
   async #scanNow(): Promise<void> {
-    const { timers, report } = this.#context;
+    const { timers, report } = this.#runtime;
     this.#scan = 'running' as const;
     this.#scanTimer?.cancel();
     const failure = await this.#readDue().then(
@@ -87,14 +81,18 @@ export class Alarms {
   }
 
   async #readDue(): Promise<void> {
-    const { store, wall, isOwn } = this.#context;
+    const { store, wall } = this.#runtime;
     const now = wall();
     for (const [entity, { retryAt }] of this.#failures) if (retryAt + RETRY_MS_MAX < now) this.#failures.delete(entity);
     let page: readonly Due[] = [];
     do {
       page = await store.due(Math.ceil(now) + HORIZON_MS, page.at(-1), PAGE_SIZE);
-      for (const { entity, dueAt } of page) if (isOwn(entity)) this.schedule(entity, dueAt);
+      for (const { entity, dueAt } of page) if (this.#isOwn(entity)) this.schedule(entity, dueAt);
     } while (page.length === PAGE_SIZE && this.#scheduled.size < SCHEDULED_MAX && this.#scan !== 'closed');
+  }
+
+  #isOwn(entity: string): boolean {
+    return this.#runtime.placement.placeOf(entity)?.owner === this.#runtime.placement.self;
   }
 
   #wakeReady(): void {
@@ -103,15 +101,17 @@ export class Alarms {
       if (this.#ready.length === 0) [this.#ready, this.#nextReady] = [this.#nextReady.reverse(), this.#ready];
       const entity = this.#ready.pop();
       if (entity === undefined) return;
-      if (this.#scheduled.delete(entity) && this.#context.isOwn(entity)) void this.#wake(entity);
+      if (this.#scheduled.delete(entity) && this.#isOwn(entity)) void this.#wake(entity);
     }
   }
 
   async #wake(entity: string): Promise<void> {
-    const { wake, wall, report } = this.#context;
+    const { caller, wall, report } = this.#runtime;
     this.#running.add(entity);
     try {
-      await wake(entity);
+      // The alarm's timer may have inherited the context of the method that set it.
+      const target = { kind: 'alarm', entity, method: 'onAlarm', payload: '[]' } as const;
+      await RUNS.run(undefined, () => caller.call(target, { timeoutMs: TIMEOUT_MS }));
       this.#failures.delete(entity);
     } catch (error) {
       if (this.#scan === 'closed') return;

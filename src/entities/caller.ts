@@ -2,12 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { RequestTrace } from '../api/routing/request-trace.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
+import type { EntityRuntime } from './entities.ts';
 import { RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import { CHAIN_LENGTH_MAX } from './mailbox.ts';
 import type { CallId, Request } from './messages.ts';
 import type { MethodRun, NestedCall } from './method-run.ts';
-import { type CallContext, OutgoingCall } from './outgoing-call.ts';
+import { OutgoingCall } from './outgoing-call.ts';
 
 export interface CallOptions {
   /** The timeout for each call, including its retries, in milliseconds. Default: 10,000. */
@@ -26,9 +27,7 @@ const NO_CHAIN: readonly string[] = [];
 export class Caller {
   /** Identifies this caller in receipts. */
   readonly id: string = randomBytes(9).toString('base64url');
-  readonly #context: CallContext;
-  readonly #wall: () => number;
-  readonly #name: string;
+  readonly #runtime: EntityRuntime;
   /** The unfinished calls by their number. */
   readonly #pending: Map<number, OutgoingCall> = new Map();
   readonly #freeSlots: string[] = [];
@@ -37,10 +36,8 @@ export class Caller {
   #floor = 0;
   #closed: Error | undefined;
 
-  constructor(context: CallContext, wall: () => number, name: string) {
-    this.#context = context;
-    this.#wall = wall;
-    this.#name = name;
+  constructor(runtime: EntityRuntime) {
+    this.#runtime = runtime;
   }
 
   /** Resolves with the encoded result. */
@@ -48,7 +45,7 @@ export class Caller {
     const run = RUNS.getStore();
     if (run?.isAbandoned === true) throw new EntityError('FUNK_TIMED_OUT', 'the calling method has been abandoned');
     if (run === undefined || run.hasEnded) return this.#start(target, options, NO_CHAIN, undefined);
-    const chain = [...run.setup.request.chain, run.setup.id];
+    const chain = [...run.job.request.chain, run.id];
     if (chain.length > CHAIN_LENGTH_MAX)
       throw new EntityError('FUNK_TOO_LARGE', `calls between entities are nested over ${CHAIN_LENGTH_MAX} levels deep`);
     const result = this.#start(target, options, chain, run);
@@ -92,12 +89,12 @@ export class Caller {
     const number = this.#nextSeq++;
     const inherited = run?.nestedId(entity, method, payload);
     const { caller, slot, seq, floor } = inherited ?? this.#takeId(number);
-    const until = Math.min(this.#context.timers.now() + timeoutMs, run?.setup.until ?? Number.POSITIVE_INFINITY);
+    const until = Math.min(this.#runtime.timers.now() + timeoutMs, run?.job.until ?? Number.POSITIVE_INFINITY);
     // A nested call's receipt must last as long as the outer call can be retried.
-    const deadline = run?.setup.request.deadline ?? Math.ceil(this.#wall() + timeoutMs);
+    const deadline = run?.job.request.deadline ?? Math.ceil(this.#runtime.wall() + timeoutMs);
     return new Promise((resolve, reject) => {
       const onAbort = (): void => call.fail(signal?.reason);
-      const call = new OutgoingCall(this.#context, {
+      const call = new OutgoingCall(this.#runtime, {
         request: { kind, entity, method, payload, caller, slot, seq, floor, deadline, chain },
         until,
         trace: kind === 'call' ? this.#trace(target, chain) : undefined,
@@ -106,7 +103,7 @@ export class Caller {
           this.#pending.delete(number);
           while (this.#floor < this.#nextSeq && !this.#pending.has(this.#floor)) this.#floor += 1;
           if (inherited === undefined) this.#freeSlots.push(slot);
-          if (kind === 'call') this.#context.counts['payload' in outcome ? 'calls' : 'failedCalls'] += 1;
+          if (kind === 'call') this.#runtime.counts['payload' in outcome ? 'calls' : 'failedCalls'] += 1;
           if ('payload' in outcome) resolve(outcome.payload);
           else reject(outcome.error);
         },
@@ -126,7 +123,7 @@ export class Caller {
       () => {
         const type = entity.slice(0, entity.indexOf('/'));
         const attributes = { 'rpc.system': 'funknode', 'rpc.service': type, 'rpc.method': method };
-        return { name: `${type}/${method}`, service: this.#name, hops: chain.length, attributes };
+        return { name: `${type}/${method}`, service: this.#runtime.settings.name, hops: chain.length, attributes };
       },
       () => undefined,
     );

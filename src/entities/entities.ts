@@ -13,28 +13,31 @@ import { SystemClock } from '../io/system-clock.ts';
 import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
 import type { Endpoint } from '../model/endpoint.ts';
-import type { EntityCounts } from '../model/entity-counts.ts';
+import { type EntityCounts, noEntityCounts } from '../model/entity-counts.ts';
 import type { NodeEvent } from '../model/node-event.ts';
+import type { Timers } from '../model/ports/timers.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { Alarms } from './alarms.ts';
 import { Caller, type CallOptions } from './caller.ts';
 import { ClusterStore } from './cluster-store.ts';
-import { type Entity, type EntityClass, type EntityRef, RUNS } from './entity.ts';
-import { CREATE_ENVIRONMENT, type CreateEnvironment, type Environment } from './environment.ts';
+import type { Entity, EntityClass, EntityRef } from './entity.ts';
+import { CREATE_ENVIRONMENT, type CreateEnvironment, type EntityNetwork } from './environment.ts';
 import { EntityError } from './errors.ts';
 import { Host } from './host.ts';
 import { Links } from './links.ts';
 import { PAYLOAD_BYTES_MAX } from './messages.ts';
-import { checkSetup, type EntitiesOptions } from './options.ts';
-import { changesPlacement, Placement } from './placement.ts';
+import { checkSetup, type EntitiesOptions, type Settings } from './options.ts';
+import { Placement } from './placement.ts';
 import { PostgresStore } from './postgres-store.ts';
-import { Reports } from './reports.ts';
+import { startReports } from './reports.ts';
 import { type Store, WriteBatcher } from './store.ts';
 import { TcpNetwork } from './tcp-network.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 const KEY_BYTES_MAX = 512;
-const ALARM_TIMEOUT_MS = 30_000;
+const CLOCK = new SystemClock();
+/** The kinds of events after which entities may have moved, or their owners may have other endpoints. */
+const PLACEMENT_EVENTS = /^(?:shard|lease|cluster|endpointChanged|eventsForgotten)/;
 const LISTEN_RETRY_MS = 1_000;
 const REFERENCE = {
   key: text,
@@ -69,21 +72,27 @@ export function entities(
   return new EntityRuntime(node, classes, options);
 }
 
+/** The components reach each other, and what they share, through this object's fields. */
 export class EntityRuntime implements Entities {
-  readonly #node: FunkNode;
-  readonly #name: string;
+  readonly node: FunkNode;
+  readonly settings: Settings;
+  readonly timers: Timers;
+  /** Returns the time in Unix milliseconds. */
+  readonly wall: () => number;
+  readonly network: EntityNetwork;
+  readonly store: Store;
+  readonly batcher: WriteBatcher;
+  readonly report: ReportFailure;
+  readonly host: Host;
+  readonly counts: EntityCounts = noEntityCounts();
+  readonly placement: Placement = new Placement(this);
+  readonly links: Links = new Links(this);
+  readonly caller: Caller = new Caller(this);
+  readonly alarms: Alarms = new Alarms(this);
   readonly #names: ReadonlyMap<EntityClass, string>;
-  readonly #environment: Environment;
-  readonly #store: Store;
-  readonly #placement: Placement;
-  readonly #reports: Reports;
-  readonly #report: ReportFailure;
-  readonly #host: Host;
-  readonly #links: Links;
-  readonly #caller: Caller;
-  readonly #alarms: Alarms;
   readonly #unsubscribe: () => void;
-  #state: 'new' | 'started' | 'closed' = 'new';
+  /** Set once the node has started. */
+  #stopReports: (() => void) | undefined;
   #endpoint: Endpoint | undefined;
   #isRefreshDue = false;
   #closing: Promise<void> | undefined;
@@ -95,51 +104,21 @@ export class EntityRuntime implements Entities {
     options: EntitiesOptions,
     wrapStore: (store: Store) => Store = (store) => store,
   ) {
-    const settings = checkSetup(node, classes, options);
-    const { name, stateBytesMax } = settings;
+    this.node = node;
+    this.settings = checkSetup(node, classes, options);
+    const { name, port } = this.settings;
     const { postgres } = options;
-    const store = wrapStore(
+    this.store = wrapStore(
       postgres === undefined ? new ClusterStore(node.kv, name) : new PostgresStore(postgres, name),
     );
-    const clock = new SystemClock();
-    const environment = (Reflect.get(node, CREATE_ENVIRONMENT) as CreateEnvironment | undefined)?.() ?? {
-      timers: SYSTEM_TIMERS,
-      wall: () => clock.wall(),
-      network: new TcpNetwork(node, settings.port),
-    };
-    const { timers, wall } = environment;
-    const placement = new Placement(node, name);
-    const batcher = new WriteBatcher(store, timers);
-    this.#reports = new Reports(node, name, timers, () => this.#host.size);
-    const { counts } = this.#reports;
-    const report = applicationErrorReporter(name, options.onError);
-    this.#report = report;
-    let runs = 0;
-    this.#host = new Host(
-      {
-        ...{ store, timers, wall, counts, stateBytesMax, report },
-        entities: this,
-        write: (change) => batcher.write(change),
-        tenureOf: (entity) => placement.tenureOf(entity),
-        nextRunId: () => `${this.#caller.id}${runs++}`,
-        onDue: (entity, dueAt) => this.#alarms.schedule(entity, dueAt),
-      },
-      classes,
-      settings,
-    );
-    this.#links = new Links(environment.network, this.#host, placement, name, timers);
-    this.#caller = new Caller({ timers, placement, links: this.#links, counts }, wall, name);
-    this.#alarms = new Alarms({
-      ...{ store, timers, wall, report },
-      isOwn: (entity) => placement.placeOf(entity)?.owner === placement.self,
-      wake: (entity) => this.#wake(entity),
-    });
-    this.#node = node;
-    this.#name = name;
+    const simulated = (Reflect.get(node, CREATE_ENVIRONMENT) as CreateEnvironment | undefined)?.();
+    this.timers = simulated?.timers ?? SYSTEM_TIMERS;
+    this.wall = simulated?.wall ?? (() => CLOCK.wall());
+    this.network = simulated?.network ?? new TcpNetwork(node, port);
+    this.batcher = new WriteBatcher(this.store, this.timers);
+    this.report = applicationErrorReporter(name, options.onError);
+    this.host = new Host(this, classes);
     this.#names = new Map(Object.entries(classes).map(([className, Class]) => [Class, className]));
-    this.#environment = environment;
-    this.#store = store;
-    this.#placement = placement;
     this.#unsubscribe = node.subscribe((event) => this.#onEvent(event));
     this.#refresh();
   }
@@ -166,7 +145,7 @@ export class EntityRuntime implements Entities {
   }
 
   stats(): EntityCounts {
-    return this.#reports.read();
+    return { ...this.counts, live: this.host.size };
   }
 
   close(): Promise<void> {
@@ -179,66 +158,56 @@ export class EntityRuntime implements Entities {
 
   async #call(entity: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
     const payload = encodeValue(args, 'arguments', PAYLOAD_BYTES_MAX);
-    return decodeValue(await this.#caller.call({ kind: 'call', entity, method, payload }, options));
-  }
-
-  /** The alarm's timer may have inherited the context of the method that set it. */
-  async #wake(entity: string): Promise<void> {
-    const target = { kind: 'alarm', entity, method: 'onAlarm', payload: '[]' } as const;
-    await RUNS.run(undefined, () => this.#caller.call(target, { timeoutMs: ALARM_TIMEOUT_MS }));
+    return decodeValue(await this.caller.call({ kind: 'call', entity, method, payload }, options));
   }
 
   #onEvent(event: NodeEvent): void {
     if (event.kind === 'stopped') return void this.#close(new EntityError('FUNK_STOPPED', 'the node has stopped'));
-    if (this.#isRefreshDue || !(this.#state === 'new' || event.kind === 'shardsReleasing' || changesPlacement(event)))
-      return;
+    if (this.#isRefreshDue || (this.#stopReports !== undefined && !PLACEMENT_EVENTS.test(event.kind))) return;
     this.#isRefreshDue = true;
-    this.#environment.timers.soon(() => this.#refresh());
+    this.timers.soon(() => this.#refresh());
   }
 
   #refresh(): void {
     this.#isRefreshDue = false;
-    if (this.#state === 'closed' || this.#node.state === 'Invalid') return;
-    if (this.#state === 'new') {
-      this.#state = 'started';
-      this.#reports.start();
+    if (this.#closing !== undefined || this.node.state === 'Invalid') return;
+    if (this.#stopReports === undefined) {
+      this.#stopReports = startReports(this);
       void this.#listen();
     }
-    const version = this.#placement.map?.version;
-    this.#placement.refresh();
-    this.#host.dropLost();
-    this.#caller.advanceAll();
-    this.#links.prune();
-    if (this.#placement.map?.version !== version) this.#alarms.scan();
+    const version = this.placement.map?.version;
+    this.placement.refresh();
+    this.host.dropLost();
+    this.caller.advanceAll();
+    this.links.prune();
+    if (this.placement.map?.version !== version) this.alarms.scan();
   }
 
   async #listen(): Promise<void> {
     if (this.#closing !== undefined) return;
     try {
-      this.#endpoint ??= await this.#environment.network.listen((channel) => this.#links.accept(channel));
-      if (this.#closing === undefined) await this.#node.setEndpoint(this.#name, this.#endpoint);
+      this.#endpoint ??= await this.network.listen((channel) => this.links.accept(channel));
+      if (this.#closing === undefined) await this.node.setEndpoint(this.settings.name, this.#endpoint);
     } catch (error) {
-      if (this.#closing !== undefined || this.#node.state === 'Stopping') return;
-      this.#report(error, 'starting to host entities');
-      this.#environment.timers.after(LISTEN_RETRY_MS, () => void this.#listen()).keepAlive(false);
+      if (this.#closing !== undefined || this.node.state === 'Stopping') return;
+      this.report(error, 'starting to host entities');
+      this.timers.after(LISTEN_RETRY_MS, () => void this.#listen()).keepAlive(false);
     }
   }
 
   #close(reason: Error): Promise<void> {
     if (this.#closing !== undefined) return this.#closing;
-    const wasStarted = this.#state === 'started';
-    this.#state = 'closed';
     // Both fail only if the node or the database is already gone.
     this.#closing = Promise.allSettled([
-      this.#store.close(),
-      wasStarted && this.#node.setEndpoint(this.#name, undefined),
+      this.store.close(),
+      this.#stopReports !== undefined && this.node.setEndpoint(this.settings.name, undefined),
     ]).then(() => undefined);
     this.#unsubscribe();
-    this.#alarms.close();
-    this.#caller.close(reason);
-    this.#host.close();
-    this.#reports.close();
-    this.#environment.network.close();
+    this.alarms.close();
+    this.caller.close(reason);
+    this.host.close();
+    this.#stopReports?.();
+    this.network.close();
     return this.#closing;
   }
 }

@@ -28,17 +28,17 @@ export class Entity {
 
   /** The object that `entities()` returned on this node. Use it to call other entities. */
   protected get entities(): Entities {
-    return runOf(this, 'entities').setup.entities;
+    return runOf(this, 'entities').runtime;
   }
 
   /** Works like `Date.now()`, but follows the clock of a test cluster, as alarms do. */
   protected get now(): number {
-    return runOf(this, 'now').setup.wall();
+    return runOf(this, 'now').runtime.wall();
   }
 
   /** Increases whenever the entity moves to another process. Send it with writes to other systems. */
   protected get fencingToken(): number {
-    return runOf(this, 'fencingToken').setup.token;
+    return runOf(this, 'fencingToken').tenure.token;
   }
 
   /** Aborted when the current call's deadline passes, or when this process loses the entity. */
@@ -58,7 +58,8 @@ export class Entity {
    */
   protected setAlarm(when: number | Date | undefined): void {
     const run = runOf(this, 'setAlarm');
-    const at = typeof when === 'number' && when <= DELAY_MS_MAX ? run.setup.wall() + when : (when as Date)?.getTime?.();
+    const at =
+      typeof when === 'number' && when <= DELAY_MS_MAX ? run.runtime.wall() + when : (when as Date)?.getTime?.();
     if (when !== undefined && !Number.isFinite(at))
       throw new InvalidArgumentError('setAlarm takes a delay in milliseconds (at most 20 years), or a valid Date');
     if (when !== undefined && typeof Reflect.get(this, 'onAlarm') !== 'function')

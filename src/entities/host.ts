@@ -1,25 +1,19 @@
 /** Holds this node's live entities, admits requests to them, and evicts those that are idle or have moved away. */
 import type { Timer } from '../model/ports/timers.ts';
-import { Activation, type ActivationContext } from './activation.ts';
+import { Activation } from './activation.ts';
+import type { EntityRuntime } from './entities.ts';
 import { type EntityClass, methodsOf } from './entity.ts';
 import { EntityError, type EntityErrorCode } from './errors.ts';
 import type { Reply, Request } from './messages.ts';
 import { CLOCK_SKEW_MS } from './receipts.ts';
 import { encodeError } from './sent-errors.ts';
 
-export interface HostLimits {
-  readonly entitiesMax: number;
-  readonly mailboxMax: number;
-  readonly idleMs: number;
-}
-
 /** A postponed call continues this long before its deadline, or after half of its time if that is later. */
 const WAIT_MARGIN_MS = 1_000;
 const MOVED: Reply = { kind: 'retry', payload: 'the node that received the call does not serve the shard' };
 
 export class Host {
-  readonly #context: ActivationContext;
-  readonly #limits: HostLimits;
+  readonly #runtime: EntityRuntime;
   readonly #classes: Map<string, { readonly Class: EntityClass; readonly methods: ReadonlySet<string> }>;
   readonly #busy: Map<string, Activation> = new Map();
   /** The least recently used entity comes first. */
@@ -31,14 +25,11 @@ export class Host {
   #oldest: Iterator<Activation, undefined> | undefined;
   #evictionTimer: Timer | undefined;
   #isClosed = false;
+  /** The number of method runs so far, from which their IDs are derived. */
+  runs = 0;
 
-  constructor(
-    context: Omit<ActivationContext, 'onIdle'>,
-    classes: Readonly<Record<string, EntityClass>>,
-    limits: HostLimits,
-  ) {
-    this.#context = { ...context, onIdle: (activation) => this.#onIdle(activation) };
-    this.#limits = limits;
+  constructor(runtime: EntityRuntime, classes: Readonly<Record<string, EntityClass>>) {
+    this.#runtime = runtime;
     this.#classes = new Map(
       Object.entries(classes).map(([name, Class]) => [name, { Class, methods: methodsOf(Class) }]),
     );
@@ -52,7 +43,7 @@ export class Host {
     if (request.kind === 'probe') return void this.#probe(request).then(reply, () => reply(MOVED));
     const admitted = this.#admit(request);
     if (!(admitted instanceof Activation)) return reply(admitted);
-    const until = this.#context.timers.now() + request.timeoutMs;
+    const until = this.#runtime.timers.now() + request.timeoutMs;
     const waitUntil = until - Math.min(WAIT_MARGIN_MS, request.timeoutMs / 2);
     admitted.enqueue({ request, until, waitUntil, isCanceled, reply });
   }
@@ -76,15 +67,15 @@ export class Host {
   }
 
   #admit({ kind, entity, method, epoch, deadline }: Request): Activation | Reply {
-    if (this.#isClosed || this.#context.tenureOf(entity)?.ownership.epoch !== epoch) return MOVED;
+    if (this.#isClosed || this.#runtime.placement.tenureOf(entity)?.ownership.epoch !== epoch) return MOVED;
     const name = entity.slice(0, entity.indexOf('/'));
     const type = this.#classes.get(name);
     if (type === undefined) return refuse('FUNK_UNKNOWN_METHOD', `the owner of ${entity} has no class ${name}`);
     if (kind === 'call' && !type.methods.has(method))
       return refuse('FUNK_UNKNOWN_METHOD', `the class ${name} has no method ${method} on the owner of ${entity}`);
-    if (this.#context.wall() > deadline + CLOCK_SKEW_MS)
+    if (this.#runtime.wall() > deadline + CLOCK_SKEW_MS)
       return refuse('FUNK_CLOCK_SKEW', `the caller's clock is over a minute behind that of the owner of ${entity}`);
-    const { mailboxMax, entitiesMax } = this.#limits;
+    const { mailboxMax, entitiesMax } = this.#runtime.settings;
     const busy = this.#busy.get(entity);
     if (busy !== undefined)
       return (busy.mailbox?.size ?? 0) < mailboxMax
@@ -93,7 +84,7 @@ export class Host {
     const idle = this.#idle.get(entity);
     if (idle === undefined && this.size >= entitiesMax && !this.#evictOldest())
       return refuse('FUNK_BUSY', `the owner of ${entity} already has ${entitiesMax} busy entities (entitiesMax)`);
-    const activation = idle ?? new Activation(this.#context, entity, type.Class);
+    const activation = idle ?? new Activation(this.#runtime, entity, type.Class);
     this.#idle.delete(entity);
     this.#busy.set(activation.entity, activation);
     return activation;
@@ -104,18 +95,19 @@ export class Host {
     return { kind: 'result', payload: JSON.stringify(found ?? []) };
   }
 
-  #onIdle(activation: Activation): void {
+  /** Called when the activation's mailbox has become empty. */
+  onIdle(activation: Activation): void {
     this.#busy.delete(activation.entity);
     if (this.#isClosed || activation.tenure?.isValid() !== true) return activation.unload();
-    activation.idleSince = this.#context.timers.now();
+    activation.idleSince = this.#runtime.timers.now();
     this.#idle.set(activation.entity, activation);
     this.#scheduleEviction();
   }
 
   #scheduleEviction(): void {
     if (this.#evictionTimer !== undefined || this.#idle.size === 0) return;
-    const { timers } = this.#context;
-    const { idleMs } = this.#limits;
+    const { timers } = this.#runtime;
+    const { idleMs } = this.#runtime.settings;
     this.#evictionTimer = timers.after(Math.max(10, idleMs / 10), () => {
       const cutoff = timers.now() - idleMs;
       for (const activation of this.#idle.values()) {
@@ -138,7 +130,7 @@ export class Host {
 
   #evict(activation: Activation): void {
     this.#idle.delete(activation.entity);
-    this.#context.counts.evictions += 1;
+    this.#runtime.counts.evictions += 1;
     activation.unload();
   }
 }

@@ -1,10 +1,8 @@
 /** Sends requests to other nodes over one connection each, and passes the requests that arrive to the host. */
-import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
-import type { Timers } from '../model/ports/timers.ts';
-import type { Channel, ChannelListener, EntityNetwork } from './environment.ts';
-import type { Host } from './host.ts';
+import { formatEndpoint } from '../model/endpoint.ts';
+import type { EntityRuntime } from './entities.ts';
+import type { Channel, ChannelListener } from './environment.ts';
 import { decodeReply, decodeRequest, encodeReply, encodeRequest, type Reply, type Request } from './messages.ts';
-import type { Placement } from './placement.ts';
 
 interface Link {
   readonly address: string;
@@ -21,31 +19,21 @@ interface Link {
 const SILENCE_MS = 5_000;
 
 export class Links {
-  readonly #network: EntityNetwork;
-  readonly #host: Host;
-  readonly #placement: Placement;
-  readonly #name: string;
+  readonly #runtime: EntityRuntime;
   readonly #links: Map<string, Link> = new Map();
-  readonly #timers: Timers;
   #lastId = 0;
 
-  constructor(network: EntityNetwork, host: Host, placement: Placement, name: string, timers: Timers) {
-    this.#timers = timers;
-    this.#network = network;
-    this.#host = host;
-    this.#placement = placement;
-    this.#name = name;
+  constructor(runtime: EntityRuntime) {
+    this.#runtime = runtime;
   }
 
   /** Calls `onReply` once, unless the returned function is called first. It may do so before it returns. */
   send(owner: string, request: Request, onReply: (reply: Reply) => void): () => void {
-    if (owner === this.#placement.self) {
+    const { placement, host, timers } = this.#runtime;
+    if (owner === placement.self) {
       let isCanceled = false;
-      this.#host.receive(
-        request,
-        () => isCanceled,
-        (reply) => isCanceled || onReply(reply),
-      );
+      const reply = (answer: Reply): unknown => isCanceled || onReply(answer);
+      host.receive(request, () => isCanceled, reply);
       return () => {
         isCanceled = true;
       };
@@ -59,16 +47,16 @@ export class Links {
     const id = ++this.#lastId;
     link.waiting.set(id, onReply);
     link.channel.send(encodeRequest(id, request));
-    const sentAt = this.#timers.now();
+    const sentAt = timers.now();
     return () => {
-      const isSilent = this.#timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS;
+      const isSilent = timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS;
       if (link.waiting.delete(id) && isSilent) link.channel.close();
     };
   }
 
   /** Closes the connections to processes that no longer own shards, because a dead machine does not close them. */
   prune(): void {
-    const { map, endpoints } = this.#placement;
+    const { map, endpoints } = this.#runtime.placement;
     const owners = new Set<string>(map?.owners.map(({ node }) => node));
     for (const [owner, { address, channel }] of this.#links) {
       const endpoint = endpoints.get(owner);
@@ -86,8 +74,8 @@ export class Links {
       onLine: (line) => {
         if (isGreeted) {
           const [id, request] = decodeRequest(line);
-          this.#host.receive(request, isCanceled, (reply) => channel.send(encodeReply(id, reply)));
-        } else if (line === this.#greeting(this.#placement.self)) isGreeted = true;
+          this.#runtime.host.receive(request, isCanceled, (reply) => channel.send(encodeReply(id, reply)));
+        } else if (line === this.#greeting(this.#runtime.placement.self)) isGreeted = true;
         else channel.close();
       },
       onClose: () => {
@@ -98,18 +86,19 @@ export class Links {
 
   /** The first line names the protocol and the receiver, because another program may have taken over the port. */
   #greeting(receiver: string): string {
-    return JSON.stringify(['funknode-entities', 1, this.#name, this.#placement.cluster, receiver]);
+    const { settings, placement } = this.#runtime;
+    return JSON.stringify(['funknode-entities', 1, settings.name, placement.cluster, receiver]);
   }
 
   #connect(owner: string): Link | undefined {
-    const endpoint: Endpoint | undefined = this.#placement.endpoints.get(owner);
+    const endpoint = this.#runtime.placement.endpoints.get(owner);
     if (endpoint === undefined) return undefined;
     const address = formatEndpoint(endpoint);
     const waiting: Link['waiting'] = new Map();
-    const channel = this.#network.connect(endpoint, {
+    const channel = this.#runtime.network.connect(endpoint, {
       onLine: (line) => {
         const [id, reply] = decodeReply(line);
-        link.heardAt = this.#timers.now();
+        link.heardAt = this.#runtime.timers.now();
         const onReply = waiting.get(id);
         waiting.delete(id);
         onReply?.(reply);

@@ -27,7 +27,7 @@ export class Mailbox {
   readonly #handle: (job: Job) => Promise<Reply | undefined>;
   readonly #onEmpty: () => void;
   #queue: Job[] = [];
-  #postponed: Map<Job, Timer> | undefined;
+  readonly #postponed: Map<Job, Timer> = new Map();
   #isDraining = false;
   #probeTimer: Timer | undefined;
 
@@ -41,12 +41,12 @@ export class Mailbox {
 
   /** The number of calls that are queued or postponed. */
   get size(): number {
-    return this.#queue.length + (this.#postponed?.size ?? 0);
+    return this.#queue.length + this.#postponed.size;
   }
 
   add(job: Job): void {
     const { chain } = job.request;
-    if (this.current !== undefined && chain.includes(this.current.setup.id)) return job.reply(cycle([this.#entity]));
+    if (this.current !== undefined && chain.includes(this.current.id)) return job.reply(cycle([this.#entity]));
     this.#queue.push(job);
     if (!this.#isDraining) void this.#drain();
     else if (chain.length > 0) this.#probeTimer ??= this.#timers.after(PROBE_INTERVAL_MS, () => void this.#findCycle());
@@ -54,19 +54,15 @@ export class Mailbox {
 
   /** Lets the postponed calls run next, so that they see the change. It must be called while a job is handled. */
   resumePostponed(): void {
-    if (this.#postponed === undefined) return;
     for (const timer of this.#postponed.values()) timer.cancel();
-    this.#queue = [...this.#postponed.keys(), ...this.#queue];
-    this.#postponed = undefined;
+    if (this.#postponed.size > 0) this.#queue = [...this.#postponed.keys(), ...this.#queue];
+    this.#postponed.clear();
   }
 
   /** Answers all calls that have not started with `reply`. */
   reject(reply: Reply): void {
-    const jobs = [...this.#queue, ...(this.#postponed?.keys() ?? [])];
-    for (const timer of this.#postponed?.values() ?? []) timer.cancel();
-    this.#queue = [];
-    this.#postponed = undefined;
-    for (const job of jobs) job.reply(reply);
+    this.resumePostponed();
+    for (const job of this.#queue.splice(0)) job.reply(reply);
     if (!this.#isDraining) this.#end();
   }
 
@@ -78,7 +74,7 @@ export class Mailbox {
     const run = this.current;
     if (run === undefined || visited.includes(this.#entity) || visited.length > CHAIN_LENGTH_MAX) return [];
     const path = [...visited, this.#entity];
-    if (chain.includes(run.setup.id)) return [run.setup.id, ...path];
+    if (chain.includes(run.id)) return [run.id, ...path];
     const found = await Promise.all([...run.nested].map((call) => call.probe(chain, path)));
     return found.find((one) => one.length > 0) ?? [];
   }
@@ -103,16 +99,11 @@ export class Mailbox {
   }
 
   #postpone(job: Job): void {
-    this.#postponed ??= new Map();
-    this.#postponed.set(
-      job,
-      this.#timers.after(Math.max(0, job.waitUntil - this.#timers.now()), () => this.#resume(job)),
-    );
-  }
-
-  #resume(job: Job): void {
-    this.#postponed?.delete(job);
-    this.add(job);
+    const resume = (): void => {
+      this.#postponed.delete(job);
+      this.add(job);
+    };
+    this.#postponed.set(job, this.#timers.after(Math.max(0, job.waitUntil - this.#timers.now()), resume));
   }
 
   /** Finds a cycle that several independent calls have formed, such as A calling B while B calls A. */

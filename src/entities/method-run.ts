@@ -1,10 +1,12 @@
 /** One execution of an entity's method: what the method has requested so far, and the calls that it is waiting for. */
 import { digest } from './digest.ts';
-import type { Timer, Timers } from '../model/ports/timers.ts';
-import type { Entities } from './entities.ts';
+import type { Timer } from '../model/ports/timers.ts';
+import type { EntityRuntime } from './entities.ts';
 import type { Entity } from './entity.ts';
 import { EntityError } from './errors.ts';
-import { type CallId, keyOf, type Request } from './messages.ts';
+import type { Job } from './mailbox.ts';
+import { type CallId, keyOf } from './messages.ts';
+import type { ShardTenure } from './placement.ts';
 
 /** A call that a method has made to another entity. */
 export interface NestedCall {
@@ -13,25 +15,13 @@ export interface NestedCall {
   probe(chain: readonly string[], visited: readonly string[]): Promise<readonly string[]>;
 }
 
-export interface RunSetup {
+export class MethodRun {
+  readonly runtime: EntityRuntime;
+  readonly job: Job;
+  readonly tenure: ShardTenure;
   readonly id: string;
   /** The ID from which nested calls derive theirs. Without one, they are not recognized when the method runs again. */
-  readonly callId: CallId | undefined;
-  readonly entities: Entities;
-  readonly request: Request;
-  /** The deadline on the monotonic clock. */
-  readonly until: number;
-  /** The time on the monotonic clock after which `waitFor` no longer postpones the call. */
-  readonly waitUntil: number;
-  readonly token: number;
-  readonly alarmAt: number | undefined;
-  readonly ownership: { readonly signal: AbortSignal };
-  readonly timers: Timers;
-  readonly wall: () => number;
-}
-
-export class MethodRun {
-  readonly setup: RunSetup;
+  readonly #callId: CallId | undefined;
   readonly nested: Set<NestedCall> = new Set();
   instance: Entity | undefined;
   alarmAt: number | undefined;
@@ -44,20 +34,23 @@ export class MethodRun {
   #deadline: Timer | undefined;
   #onLost: (() => void) | undefined;
 
-  constructor(setup: RunSetup) {
-    this.setup = setup;
-    this.alarmAt = setup.alarmAt;
+  constructor(runtime: EntityRuntime, job: Job, tenure: ShardTenure, callId: CallId | undefined) {
+    this.runtime = runtime;
+    this.job = job;
+    this.tenure = tenure;
+    this.id = `${runtime.caller.id}${runtime.host.runs++}`;
+    this.#callId = callId;
   }
 
   get key(): string {
-    return keyOf(this.setup.request.entity);
+    return keyOf(this.job.request.entity);
   }
 
   /** The signal is created on first use, because most methods do not need one. */
   get signal(): AbortSignal {
     if (this.#controller !== undefined) return this.#controller.signal;
     const controller = new AbortController();
-    const { timers, until, ownership } = this.setup;
+    const [{ timers }, { until }, { ownership }] = [this.runtime, this.job, this.tenure];
     this.#controller = controller;
     const timeOut = (): void => controller.abort(new EntityError('FUNK_TIMED_OUT', 'the deadline has passed'));
     if (until <= timers.now()) timeOut();
@@ -69,7 +62,7 @@ export class MethodRun {
   }
 
   postpone(): void {
-    if (this.setup.timers.now() >= this.setup.waitUntil) return;
+    if (this.runtime.timers.now() >= this.job.waitUntil) return;
     this.isPostponed = true;
     throw new Error('waitFor has postponed this call; do not catch this error');
   }
@@ -79,20 +72,20 @@ export class MethodRun {
    * these arguments gets the same ID, and therefore takes effect once.
    */
   nestedId(entity: string, method: string, payload: string): CallId | undefined {
-    if (this.setup.callId === undefined) return undefined;
+    if (this.#callId === undefined) return undefined;
     const target = digest(`${method} ${entity} ${payload}`);
     this.#ordinals ??= new Map();
     const ordinal = this.#ordinals.get(target) ?? 0;
     this.#ordinals.set(target, ordinal + 1);
-    const { caller, slot, seq, floor } = this.setup.callId;
+    const { caller, slot, seq, floor } = this.#callId;
     // The path through the call tree must be unique, because two branches can lead to the same entity.
-    const via = this.setup.request.chain.length > 0 ? this.setup.request.entity : '';
+    const via = this.job.request.chain.length > 0 ? this.job.request.entity : '';
     return { caller, seq, floor, slot: digest(`${slot} ${via} ${target} ${ordinal}`) };
   }
 
   end(): void {
     this.hasEnded = true;
     this.#deadline?.cancel();
-    if (this.#onLost !== undefined) this.setup.ownership.signal.removeEventListener('abort', this.#onLost);
+    if (this.#onLost !== undefined) this.tenure.ownership.signal.removeEventListener('abort', this.#onLost);
   }
 }

@@ -1,20 +1,11 @@
 /** One call on the caller's side. It is sent to the entity's owner, and sent again until it has an outcome. */
 import type { RequestTrace } from '../api/routing/request-trace.ts';
 import { backoffMs } from '../base/backoff.ts';
-import type { EntityCounts } from '../model/entity-counts.ts';
-import type { Timer, Timers } from '../model/ports/timers.ts';
+import type { Timer } from '../model/ports/timers.ts';
+import type { EntityRuntime } from './entities.ts';
 import { EntityError } from './errors.ts';
-import type { Links } from './links.ts';
 import type { Reply, Request } from './messages.ts';
-import type { Placement } from './placement.ts';
 import { decodeError } from './sent-errors.ts';
-
-export interface CallContext {
-  readonly timers: Timers;
-  readonly placement: Placement;
-  readonly links: Links;
-  readonly counts: EntityCounts;
-}
 
 export interface CallSpec {
   readonly request: Omit<Request, 'epoch' | 'timeoutMs' | 'trace'>;
@@ -28,7 +19,7 @@ const RETRY_MS_MIN = 5;
 const RETRY_MS_MAX = 250;
 
 export class OutgoingCall {
-  readonly #context: CallContext;
+  readonly #runtime: EntityRuntime;
   readonly #spec: CallSpec;
   readonly #deadline: Timer;
   /** The attempt whose reply is outstanding. */
@@ -39,16 +30,16 @@ export class OutgoingCall {
   #isUncertain = false;
   #reason = 'this node has no shard map yet';
 
-  constructor(context: CallContext, spec: CallSpec) {
-    this.#context = context;
+  constructor(runtime: EntityRuntime, spec: CallSpec) {
+    this.#runtime = runtime;
     this.#spec = spec;
-    const timeoutMs = Math.max(0, Math.ceil(spec.until - context.timers.now()));
-    this.#deadline = context.timers.after(timeoutMs, () => this.giveUp('FUNK_TIMED_OUT', 'timed out'));
+    const timeoutMs = Math.max(0, Math.ceil(spec.until - runtime.timers.now()));
+    this.#deadline = runtime.timers.after(timeoutMs, () => this.giveUp('FUNK_TIMED_OUT', 'timed out'));
   }
 
   /** Sends the call, unless it is already on its way to the current owner. */
   advance(): void {
-    const { placement, links, timers } = this.#context;
+    const { placement, links, timers } = this.#runtime;
     const { request, until, trace } = this.#spec;
     const place = placement.placeOf(request.entity);
     if (place === undefined || place.epoch === this.#attempt?.epoch) return;
@@ -92,9 +83,9 @@ export class OutgoingCall {
     this.#isUncertain ||= kind === 'unknown';
     this.#reason = payload;
     this.#spec.trace?.isRefused(payload, {});
-    this.#context.counts.retries += 1;
+    this.#runtime.counts.retries += 1;
     const delayMs = backoffMs(this.#retries++, RETRY_MS_MIN, RETRY_MS_MAX);
-    this.#retryTimer = this.#context.timers.after(delayMs, () => this.advance());
+    this.#retryTimer = this.#runtime.timers.after(delayMs, () => this.advance());
   }
 
   #orUnknown(error: Error): Error {

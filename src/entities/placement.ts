@@ -1,13 +1,17 @@
 /** Tracks where entities live, from the node's shard map and the endpoints that other nodes publish. */
 import type { Endpoint } from '../model/endpoint.ts';
-import type { NodeEvent } from '../model/node-event.ts';
 import { shardOfString } from '../model/shard-functions.ts';
 import type { ShardMap } from '../model/shard-map.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
+import type { EntityRuntime } from './entities.ts';
 import { keyOf } from './messages.ts';
-import type { Tenure } from './stored-entity.ts';
 
-export interface ShardTenure extends Tenure {
+/** One process's right to serve a shard. */
+export interface ShardTenure {
+  readonly token: number;
+  /** Tokens are comparable only within a cluster, and a database can outlive its cluster. */
+  readonly cluster: string;
+  readonly isValid: () => boolean;
   readonly ownership: NonNullable<ReturnType<FunkNode['owns']>>;
   readonly shardCount: number;
 }
@@ -17,44 +21,25 @@ export interface Place {
   readonly epoch: number;
 }
 
-const CHANGES: ReadonlySet<NodeEvent['kind']> = new Set([
-  'shardMapChanged',
-  'shardsStarted',
-  'endpointChanged',
-  'leaseGained',
-  'leaseLost',
-  'clusterFounded',
-  'clusterJoined',
-  'clusterConflict',
-  'clusterDissolved',
-  'eventsForgotten',
-]);
-
-export function changesPlacement(event: NodeEvent): boolean {
-  return CHANGES.has(event.kind);
-}
-
 export class Placement {
   self = '';
   cluster = '';
   map: ShardMap | undefined;
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
-  readonly #node: FunkNode;
-  readonly #service: string;
+  readonly #runtime: EntityRuntime;
   readonly #tenures: Map<number, ShardTenure> = new Map();
 
-  constructor(node: FunkNode, service: string) {
-    this.#node = node;
-    this.#service = service;
+  constructor(runtime: EntityRuntime) {
+    this.#runtime = runtime;
   }
 
   /** Rereads the node's view. The view is not read for each call, because the node may run in another thread. */
   refresh(): void {
-    const { id, clusterId, shardMap } = this.#node.view();
+    const { id, clusterId, shardMap } = this.#runtime.node.view();
     this.self = id;
     this.cluster = String(clusterId ?? '');
     this.map = shardMap;
-    this.endpoints = this.#node.endpoints(this.#service);
+    this.endpoints = this.#runtime.node.endpoints(this.#runtime.settings.name);
   }
 
   placeOf(entity: string): Place | undefined {
@@ -88,9 +73,9 @@ export class Placement {
   }
 
   #owns(shard: number, shardCount: number): ShardTenure['ownership'] | undefined {
-    const ownership = this.#node.owns(shard);
+    const ownership = this.#runtime.node.owns(shard);
     // When a resize ends, shard numbers change their meaning before the event about it arrives.
-    const current = this.map?.nextShardCount === undefined ? this.map?.shardCount : this.#node.shards.count;
+    const current = this.map?.nextShardCount === undefined ? this.map?.shardCount : this.#runtime.node.shards.count;
     return current === shardCount ? ownership : undefined;
   }
 }

@@ -7,8 +7,10 @@
  *
  * A missing row is claimed only when there is something to save, so reading an unknown key writes nothing.
  */
+import type { EntityRuntime } from './entities.ts';
+import type { ShardTenure } from './placement.ts';
 import { CLOCK_SKEW_MS, lastExpiry, type Receipts } from './receipts.ts';
-import type { Change, Store } from './store.ts';
+import type { Change } from './store.ts';
 
 /** The number distinguishes an alarm from the entity's earlier ones. */
 export type Alarm = readonly [at: number, number: number];
@@ -18,20 +20,6 @@ export interface Contents {
   readonly state: string;
   readonly alarm: Alarm | undefined;
   readonly receipts: Receipts;
-}
-
-export interface Storage {
-  readonly store: Store;
-  readonly write: (change: Change) => Promise<number | undefined>;
-  readonly wall: () => number;
-}
-
-/** One process's right to serve a shard. */
-export interface Tenure {
-  readonly token: number;
-  /** Tokens are comparable only within a cluster, and a database can outlive its cluster. */
-  readonly cluster: string;
-  readonly isValid: () => boolean;
 }
 
 /** Another process has claimed the row, or may do so at any moment. Nothing was saved. */
@@ -44,14 +32,14 @@ export class StoredEntity {
   version = 0;
   dueAt: number | undefined;
   alarm: Alarm | undefined;
-  readonly #storage: Storage;
+  readonly #runtime: EntityRuntime;
   readonly #entity: string;
-  readonly #tenure: Tenure;
+  readonly #tenure: ShardTenure;
   /** Receipts are kept as text, which takes a fraction of the memory. */
   #receipts = '';
 
-  constructor(storage: Storage, entity: string, tenure: Tenure) {
-    this.#storage = storage;
+  constructor(runtime: EntityRuntime, entity: string, tenure: ShardTenure) {
+    this.#runtime = runtime;
     this.#entity = entity;
     this.#tenure = tenure;
   }
@@ -62,7 +50,7 @@ export class StoredEntity {
 
   /** Reads and claims the row. Resolves with the encoded state. */
   async load(): Promise<string> {
-    const row = await this.#storage.store.read(this.#entity);
+    const row = await this.#runtime.store.read(this.#entity);
     this.#checkTenure();
     if (row === undefined) return '';
     const [cluster, alarm, receipts] = JSON.parse(row.meta) as [string, Alarm | null, Receipts];
@@ -92,7 +80,7 @@ export class StoredEntity {
     const { token, cluster } = this.#tenure;
     const text = JSON.stringify(receipts);
     // A row without state exists only for its receipts, and is due for removal when they expire.
-    const removeAt = state === '' ? lastExpiry(receipts) || this.#storage.wall() + CLOCK_SKEW_MS : undefined;
+    const removeAt = state === '' ? lastExpiry(receipts) || this.#runtime.wall() + CLOCK_SKEW_MS : undefined;
     const dueAt = alarm?.[0] ?? (removeAt === undefined ? undefined : Math.ceil(removeAt));
     await this.#change({ token, dueAt, state, meta: `["${cluster}",${JSON.stringify(alarm ?? null)},${text}]` });
     this.alarm = alarm;
@@ -101,7 +89,7 @@ export class StoredEntity {
 
   async #change(to: Change['to']): Promise<void> {
     const from = { version: this.version, dueAt: this.dueAt };
-    const version = await this.#storage.write({ entity: this.#entity, from, to });
+    const version = await this.#runtime.batcher.write({ entity: this.#entity, from, to });
     if (version === undefined) throw new FencedError('another process has written the entity');
     this.version = version;
     this.dueAt = to?.dueAt;

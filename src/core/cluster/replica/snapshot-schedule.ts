@@ -30,8 +30,8 @@ export const DEFAULT_SNAPSHOT_POLICY: SnapshotPolicy = { entries: 10_000, bytes:
  */
 const LARGE_STATE_BYTES: number = 160 * 1024 * 1024;
 /**
- * While the store is below its quota, there is memory for replaying a longer log, so the interval starts to grow at this
- * size already. It does not exceed the interval of a full store.
+ * While the store is below its quota, there is memory for replaying a longer log, so the interval starts to grow at
+ * this size already. It does not exceed the interval of a full store.
  */
 const MEDIUM_STATE_BYTES: number = 48 * 1024 * 1024;
 /**
