@@ -50,7 +50,7 @@ async function main(): Promise<void> {
   const kinds = { voters, nonVoters: flags.nodes - voters, nonMembers: flags['gossip-only'] };
   const told = `${voters} voters, ${kinds.nonVoters} non-voters, ${kinds.nonMembers} gossip only`;
   printHead(`idle: ${told}, ${flags.seconds} s, ${flags.after} s after the cluster has formed`);
-  const peers = [...(flags.peers === 'yes' ? await startIdlePeers() : []), ...startOtherBuild(voters)];
+  const peers = [...(flags.peers === 'yes' ? await startIdlePeers() : []), ...(await startOtherBuild(voters))];
   const nodes = startCluster(`idle-${process.pid}`, kinds);
   const owners = nodes.slice(0, flags.nodes);
   const leader = await whenSettled(owners, { owners, voters, ms: FORM_MS });
@@ -87,15 +87,18 @@ async function main(): Promise<void> {
   await killAll();
 }
 
-function startOtherBuild(voters: number): [string, Program[]][] {
+/** Its nodes get the same requests as those of this build, because requests make a node load more code. */
+async function startOtherBuild(voters: number): Promise<[string, Program[]][]> {
   const main = process.env['BESIDE'];
   if (main === undefined) return [];
-  const options = { cluster: `beside-${process.pid}`, args: ['--zeroconf'], main };
-  return [[main, Array.from({ length: voters }, (_, index) => new Funknode({ id: `b${index + 1}`, ...options }))]];
+  const nodes = startCluster(`beside-${process.pid}`, { voters }, main);
+  await whenSettled(nodes, { owners: nodes, voters, ms: FORM_MS });
+  return [[main, nodes]];
 }
 
 /** Lists the busiest process first, which is the leader if the program has one. */
 async function measurePeer(name: string, programs: readonly Program[]): Promise<string> {
+  for (const program of programs) if (program instanceof Funknode) await program.metrics();
   const before = programs.map((program) => program.use().cpuMs);
   await sleep(flags.seconds * 1_000);
   const uses = programs.map((program, index) => {
