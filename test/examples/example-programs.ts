@@ -109,7 +109,7 @@ function promisedLines(text: string): RegExp[] {
 export async function runProgram(project: string, cell: Cell, program: Program): Promise<void> {
   using machine = new Machine(project, cell);
   const command = `${await prepare(machine, project, cell, program)} ${program.args ?? ''}`;
-  const responds = `curl -s -o /dev/null --retry 60 --retry-delay 1 --retry-connrefused 10.0.0.1:${program.port}/`;
+  const responds = `curl -s -o /dev/null --retry 60 --retry-delay 1 --retry-connrefused http://10.0.0.1:${program.port}/`;
   const untilDone = program.port === undefined ? command : `${command} & ${responds} && kill -INT $! && wait $!`;
   const script =
     program.interruptAfter === undefined
