@@ -5,10 +5,12 @@
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
 import { DamagedLogError, DiskFailedError } from './disk-errors.ts';
 
-export function readWholeFile(disk: DiskPort, path: string): Uint8Array {
+type Allocate = (size: number) => Uint8Array;
+
+export function readWholeFile(disk: DiskPort, path: string, allocate?: Allocate): Uint8Array {
   const file = disk.openToRead(path);
   try {
-    const bytes = new Uint8Array(file.size());
+    const bytes = allocate?.(file.size()) ?? new Uint8Array(file.size());
     const count = file.read(bytes, 0);
     return count === bytes.length ? bytes : bytes.subarray(0, count);
   } finally {
@@ -17,9 +19,9 @@ export function readWholeFile(disk: DiskPort, path: string): Uint8Array {
 }
 
 /** Reads a file at startup. A read error is treated as damage, because it would occur again (raft.md 11.6). */
-export function readOrDamage(disk: DiskPort, path: string): Uint8Array | DamagedLogError {
+export function readOrDamage(disk: DiskPort, path: string, allocate?: Allocate): Uint8Array | DamagedLogError {
   try {
-    return readWholeFile(disk, path);
+    return readWholeFile(disk, path, allocate);
   } catch (cause) {
     if (!(cause instanceof DiskFailedError)) throw cause;
     return new DamagedLogError(path, 0, `it cannot be read (${cause.errno})`, { cause });

@@ -72,7 +72,8 @@ export function recoverWal(disk: DiskPort, location: WalLocation): RecoveredWal 
   const leftovers = names.filter(({ segment }) => segment < oldestSegment);
   const kept = names.slice(leftovers.length);
   checkNoGaps(disk, location, kept, oldestSegment, last);
-  const segments = [...kept.slice(0, -1).map((name) => readSegment(disk, location, name, 'inner')), last];
+  const allocate = kept.length > 2 ? largeBlockAllocator() : undefined;
+  const segments = [...kept.slice(0, -1).map((name) => readSegment(disk, location, name, 'inner', allocate)), last];
   checkSegmentChain(segments);
   const replay = replaySegments(segments);
   return { ...finish(disk, location, replay, last), segments, leftovers };
@@ -109,14 +110,27 @@ function listSegments(disk: DiskPort, location: WalLocation): SegmentName[] {
     .sort((a, b) => a.segment - b.segment);
 }
 
+/** Places large segments in blocks whose memory returns to the operating system after the recovery. */
+function largeBlockAllocator(): (size: number) => Uint8Array {
+  let free = new Uint8Array(0);
+  return (size) => {
+    if (size < LARGE_PACK_BYTES / 8) return new Uint8Array(size);
+    if (free.length < size) free = new Uint8Array(Math.max(size, LARGE_PACK_BYTES));
+    const bytes = free.subarray(0, size);
+    free = free.subarray(size);
+    return bytes;
+  };
+}
+
 function readSegment(
   disk: DiskPort,
   location: WalLocation,
   name: SegmentName,
   position: 'last' | 'inner',
+  allocate?: (size: number) => Uint8Array,
 ): ReadSegment {
   const path = `${location.walFolder}/${name.name}`;
-  const bytes = readOrDamage(disk, path);
+  const bytes = readOrDamage(disk, path, allocate);
   if (bytes instanceof DamagedLogError) throw bytes;
   const header = decodeSegmentHeader(bytes);
   if (header === 'newer') throw new IdentityMismatchError(`${path} was written by a newer version of funknode`);

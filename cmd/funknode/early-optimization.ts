@@ -1,17 +1,14 @@
-/** Tunes V8 once the node is busy. An idle node keeps the defaults, which compile less and use less memory. */
+/**
+ * Makes V8 optimize a busy node's code sooner. Much of that code runs once per turn of the loop, so by default it stays
+ * unoptimized for the first several thousand requests. An idle node keeps V8's default, and compiles less.
+ */
 import { performance, PerformanceObserver } from 'node:perf_hooks';
 
 /**
- * A node's heap is small, so V8 starts a full garbage collection after 8 MB of growth, including buffers. Under write
- * load, that happens up to several times per second, and each collection stalls all clients.
+ * The flag for each V8 version, set to about a sixth of its default. V8 reports a flag that it does not know on stderr.
+ * The versions in Node.js 24 and later have a fast intermediate compiler, and keep their defaults.
  */
-const HEAP_FLAG = '--heap-growing-percent=200';
-/**
- * Much of the code runs once per turn of the loop, so by default it stays unoptimized for the first several thousand
- * requests. These flags set the threshold to about a sixth of its default. They depend on the V8 version, because V8
- * reports an unknown flag on stderr. Node.js 24 and later have a fast intermediate compiler, and keep their defaults.
- */
-const OPTIMIZATION_FLAGS: Readonly<Record<string, string>> = {
+const FLAGS: Readonly<Record<string, string>> = {
   '11.3': '--interrupt-budget=12000',
   '12.4': '--invocation-count-for-turbofan=500',
 };
@@ -30,20 +27,19 @@ interface Sample {
   readonly cpuMs: number;
 }
 
-/** Only the `funknode` program calls this, because the flags affect the whole process. The user's flags are kept. */
-export function tuneV8WhenBusy(): void {
-  const given = process.execArgv.map((flag) => flag.replaceAll('_', '-').split('=')[0]);
-  const flags = [HEAP_FLAG, OPTIMIZATION_FLAGS[process.versions.v8.split('.', 2).join('.')]].filter(
-    (flag) => flag !== undefined && !given.includes(flag.split('=')[0]),
-  );
-  if (flags.length === 0) return;
+/** Only the `funknode` program calls this, because the flag affects the whole process. */
+export function optimizeEarlyWhenBusy(): void {
+  const flag = FLAGS[process.versions.v8.split('.', 2).join('.')];
+  if (flag === undefined) return;
+  const name = flag.slice(0, flag.indexOf('='));
+  if (process.execArgv.some((given) => given.replaceAll('_', '-').startsWith(name))) return;
   const isBusy = createLoadDetector();
   // Garbage collections serve as the clock, because a timer would wake up an idle node.
   const observer = new PerformanceObserver(() => {
     const { user, system } = process.cpuUsage();
     if (!isBusy({ at: performance.now(), cpuMs: (user + system) / 1_000 })) return;
     observer.disconnect();
-    void import('node:v8').then(({ setFlagsFromString }) => setFlagsFromString(flags.join(' ')));
+    void import('node:v8').then(({ setFlagsFromString }) => setFlagsFromString(flag));
   });
   observer.observe({ entryTypes: ['gc'] });
 }

@@ -1,7 +1,7 @@
-/** Tests which patterns of CPU usage make the program tune V8 for load. */
+/** Tests which patterns of CPU usage make a node optimize its code early. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { createLoadDetector } from '../../cmd/funknode/v8-tuning.ts';
+import { createLoadDetector } from '../../cmd/funknode/early-optimization.ts';
 
 /** Each sample is the time since the start, and the CPU time until then. Returns the index of the first busy one. */
 function firstBusy(...samples: readonly (readonly [number, number])[]): number {
