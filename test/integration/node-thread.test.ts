@@ -360,16 +360,26 @@ describe('a node in its own thread', { timeout: 4 * WAIT_TIMEOUT_MS }, () => {
     await node.start();
     // The events from the cluster's creation are queued in this thread until the block ends. The streams start from the
     // view after the block.
-    const events: string[] = [];
     blockFor(1_000);
     const first = firstValueFrom(node.streams.states.pipe(take(1), toArray()));
     node.streams.states.subscribe((state) => states.push(state));
-    node.streams.events.subscribe(({ kind }) => events.push(kind));
     await until(() => states.includes('Operational'));
     assert.deepEqual(await first, states.slice(0, 1));
     assert.deepEqual(states, [...new Set(states)]);
-    if (states[0] === 'Operational') assert.equal(events.includes('stateChanged'), false, events.join(' '));
     await node.stop();
+  });
+
+  it('emits the events that occur between a view and the first use of the streams', async () => {
+    await using node = new FunkNode(options());
+    await node.start();
+    await node.ready();
+    assert.equal(node.members[0]?.tags.has('zone'), false);
+    const tagged = node.setTags({ zone: 'x' });
+    blockFor(500);
+    const kinds: string[] = [];
+    node.streams.events.subscribe(({ kind }) => kinds.push(kind));
+    await tagged;
+    await until(() => kinds.includes('memberUpdated'));
   });
 
   it('does not release shards that a busy application may still be working on', async () => {

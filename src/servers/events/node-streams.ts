@@ -94,6 +94,8 @@ class StreamFeed {
   readonly endpointTable: EndpointTable;
   readonly #handle: NodeHandle;
   readonly #unsubscribe: () => void;
+  /** The events that the initial view does not reflect. Any other event would take a stream back to an older value. */
+  readonly #newerThanView: WeakSet<NodeEvent> = new WeakSet();
   #queue: NodeEvent[] = [];
   #scheduled = false;
   #closed = false;
@@ -111,7 +113,15 @@ class StreamFeed {
     this.members = new ReplaySubject(1);
     this.endpoints = new Subject();
     this.#handle = handle;
+    // A node in its own thread keeps running, and a subscription starts after the latest view. Subscribing first keeps
+    // the events between the application's last view and this one.
+    const unsubscribe = handle.subscribe((event) => this.#enqueue(event));
     const view = handle.view();
+    const unsubscribeFromNewer = handle.subscribe((event) => this.#newerThanView.add(event));
+    this.#unsubscribe = () => {
+      unsubscribe();
+      unsubscribeFromNewer();
+    };
     this.#state = view.state;
     this.states.next(view.state);
     this.#leader = view.leader;
@@ -119,7 +129,6 @@ class StreamFeed {
     this.#publishShardMap(view.shardMap);
     this.members.next(view.members);
     this.endpointTable = new EndpointTable(currentEndpoints(view.members));
-    this.#unsubscribe = handle.subscribe((event) => this.#enqueue(event));
   }
 
   close(): void {
@@ -152,7 +161,8 @@ class StreamFeed {
       if (this.#closed) return;
       membersChanged ||= isMemberEvent(event);
       if (event.kind === 'eventsForgotten') this.#lost = true;
-      this.#publish(event);
+      if (this.#newerThanView.has(event)) this.#publishValue(event);
+      this.events.next(event);
       if (event.kind === 'stopped') {
         this.#publishMembers(membersChanged);
         this.close();
@@ -173,7 +183,7 @@ class StreamFeed {
     for (const change of this.endpointTable.replace(currentEndpoints(view.members))) this.endpoints.next(change);
   }
 
-  #publish(event: NodeEvent): void {
+  #publishValue(event: NodeEvent): void {
     switch (event.kind) {
       case 'stateChanged':
         this.#publishState(event.to);
@@ -195,7 +205,6 @@ class StreamFeed {
       default:
         break;
     }
-    this.events.next(event);
   }
 
   #publishState(state: NodeState): void {
