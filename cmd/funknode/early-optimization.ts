@@ -13,10 +13,12 @@ const FLAGS: Readonly<Record<string, string>> = {
   '12.4': '--invocation-count-for-turbofan=500',
 };
 /**
- * The process is considered busy if it has used `BUSY_FRACTION` of a core for at least `WINDOW_MS`. CPU time is used
- * because a node that only waits for a CPU on an overloaded machine must not add compilation to the load.
+ * The process is considered busy once it has used `BUSY_CPU_MS` in consecutive windows, each with at least
+ * `BUSY_FRACTION` of a core. A single scrape or full garbage collection takes less. CPU time is used because a node that
+ * only waits for a CPU on an overloaded machine must not add compilation to the load.
  */
 const BUSY_FRACTION = 0.1;
+const BUSY_CPU_MS = 500;
 const WINDOW_MS = 1_000;
 /** The CPU time up to which the process counts as starting, which is not a sign of load. */
 const START_CPU_MS = 1_000;
@@ -47,12 +49,14 @@ export function optimizeEarlyWhenBusy(): void {
 /** Returns a function that records a sample and reports whether the process is busy. */
 export function createLoadDetector(): (sample: Sample) => boolean {
   let first: Sample | undefined;
+  let busyCpuMs = 0;
   return (sample) => {
     if (sample.cpuMs < START_CPU_MS) return false;
     first ??= sample;
     const [elapsedMs, cpuMs] = [sample.at - first.at, sample.cpuMs - first.cpuMs];
     if (elapsedMs < WINDOW_MS) return false;
     first = sample;
-    return cpuMs >= BUSY_FRACTION * elapsedMs;
+    busyCpuMs = cpuMs >= BUSY_FRACTION * elapsedMs ? busyCpuMs + cpuMs : 0;
+    return busyCpuMs >= BUSY_CPU_MS;
   };
 }

@@ -9,9 +9,9 @@ import { performance } from 'node:perf_hooks';
 import type { LoopStats } from '../model/node-stats.ts';
 
 /** The sampling interval of a busy thread, which is also the most by which a stall is overstated. */
-const BUSY_INTERVAL_MS = 5;
+const BUSY_INTERVAL_MS = 10;
 /** A busy thread counts as idle again if a short interval has less work than this. */
-const BUSY_MS = 2;
+const BUSY_MS = 4;
 const LONG_STALL_MS = 50;
 /** A stall is reported for five to six minutes. Prometheus requires a shorter scrape interval than that. */
 const WINDOW_MS = 60_000;

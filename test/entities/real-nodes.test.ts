@@ -134,7 +134,13 @@ describe('entities on real nodes', () => {
     const note = app.get(Note, key, PATIENT);
     assert.deepEqual(await note.read(), value);
     await postgres.stop();
-    await assert.rejects(app.get(Note, 'b', { timeoutMs: 300 }).write(1), /PostgreSQL|has not responded/);
+    await until('a call reports the failure', async () => {
+      const outcome = await app
+        .get(Note, 'b', { timeoutMs: 300 })
+        .write(1)
+        .then(() => assert.fail('the write succeeded'), String);
+      return /PostgreSQL|has not responded/.test(outcome) || outcome;
+    });
     const written = note.write('again');
     await postgres.start();
     await written;

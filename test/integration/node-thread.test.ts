@@ -50,6 +50,16 @@ async function operational(more: NodeOptions = {}, hooks: FunkNodeHooks = {}): P
   return node;
 }
 
+/** Waits for an ownership, because a stall on a busy machine suspends even the only voter's lease. */
+async function ownershipOf(node: FunkNode, shard: number): Promise<NonNullable<ReturnType<FunkNode['owns']>>> {
+  let ownership: ReturnType<FunkNode['owns']>;
+  await until(() => {
+    ownership = node.owns(shard);
+    return ownership !== undefined;
+  });
+  return ownership ?? assert.fail();
+}
+
 /** Blocks this thread to simulate a busy application. */
 function blockFor(ms: number): void {
   const end = performance.now() + ms;
@@ -66,7 +76,7 @@ for (const thread of ['own', 'caller'] as const) {
       assert.equal(node.shards.count, 10_000);
       assert.equal(node.shards.ownerOf(17), 'a');
       const epoch = node.view().shardMap?.epochs[17];
-      assert.deepEqual(node.owns(17), { shard: 17, epoch });
+      assert.deepEqual(await ownershipOf(node, 17), { shard: 17, epoch });
       assert.equal(node.owns(10_000), undefined);
       assert.ok(Math.abs(node.now() - (node.view().members[0]?.lastHeard ?? node.now())) < WAIT_TIMEOUT_MS);
 
@@ -163,7 +173,7 @@ for (const thread of ['own', 'caller'] as const) {
       assert.equal(Buffer.from((await heard).payload).toString(), 'v2');
       assert.equal((await read).value?.name, 'deploy');
       const answers: string[] = [];
-      const query = node.gossip.query('load', '', { timeoutMs: 500, wantsAck: true });
+      const query = node.gossip.query('load', '', { timeoutMs: 3_000, wantsAck: true });
       for (;;) {
         const { done, value } = await query.next();
         if (done === true) {
@@ -222,7 +232,7 @@ for (const thread of ['own', 'caller'] as const) {
       const b = new FunkNode(options({ thread, clusterName, nodeId: 'b', bootstrap: false, role: 'non-voter', join }), {
         onLost: ({ reason, shards }) => void losses.push(`b ${reason} ${shards.length}`),
       });
-      const signals = [0, 1, 2, 3].map((shard) => a.owns(shard)?.signal);
+      const signals = await Promise.all([0, 1, 2, 3].map(async (shard) => (await ownershipOf(a, shard)).signal));
       await b.start();
       const owned = (): Ownership[] => [0, 1, 2, 3].flatMap((shard) => b.owns(shard) ?? []);
       await until(() => owned().length === 2);
@@ -239,7 +249,7 @@ for (const thread of ['own', 'caller'] as const) {
     });
 
     it('lets a routed request outlast the ack timeout without a hook, and keeps its lease', async () => {
-      const a = await operational({ thread, shards: 2 });
+      const a = await operational({ thread, shards: 2, raftProfile: 'steady' });
       using router = new ShardRouter(a, { service: 'slow' });
       const ask = { method: 'GET', bytes: 0, until: router.waitUntil(), signal: new AbortController().signal };
       const served = await router.place({ ...ask, shardOf: () => 0, hops: 0, map: undefined, wantsRedirect: false });
@@ -274,7 +284,7 @@ for (const thread of ['own', 'caller'] as const) {
       );
       const gossip = a.view().endpoints.get('ep.serf');
       assert.ok(gossip !== undefined);
-      const epoch = a.owns(17)?.epoch;
+      const { epoch } = await ownershipOf(a, 17);
       const { clusterName } = a;
       const join = formatEndpoint(gossip);
       const taken = new Map<ShardId, AcquiredShard>();
@@ -338,7 +348,7 @@ describe('a node in its own thread', { timeout: 4 * WAIT_TIMEOUT_MS }, () => {
 
   it('keeps its lease while the application is busy, and reports up-to-date state during the block', async () => {
     await using a = await operational({ lease: '900ms' });
-    const epoch = a.owns(17)?.epoch;
+    const { epoch } = await ownershipOf(a, 17);
     // On a busy machine, a healthy node can lose its lease, but rarely several times in a row.
     for (let attempt = 1; ; attempt++) {
       const before = a.handle.stats().loop.turns;

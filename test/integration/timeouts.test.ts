@@ -33,7 +33,7 @@ describe('waiting for a node', { timeout: 120_000 }, () => {
       await new Promise((resolve) => setTimeout(resolve, 300));
       isTaken = true;
     };
-    await using node = new FunkNode(options({ bootstrap: true }), { onAcquire });
+    await using node = new FunkNode(options({ bootstrap: true, raftProfile: 'steady' }), { onAcquire });
     await assert.rejects(node.ready(), { code: 'FUNK_NOT_RUNNING' });
     void node.start();
     await node.ready({ timeoutMs: 60_000 });

@@ -148,6 +148,8 @@ it('moves keys, history, leases, users and roles from etcd and back', { skip: sk
   assert.deepEqual(await observe(moved, [0, revision]), await observe(source, [0, revision]));
 
   await moved.etcdctl('user', 'add', 'newcomer:secret');
+  // The snapshot is local to the first member, so a linearizable read makes it catch up first.
+  await (await connect(moved))('kv/range', { key: base64('empty') });
   await moved.save(backup);
   const converted = await funknode('backup', 'to-etcd', backup, back);
   assert.equal(converted.code, 0, converted.stderr);

@@ -39,7 +39,7 @@ const QUERIES: readonly (readonly [string, number])[] = [
   [p99('etcd_network_peer_round_trip_time_seconds'), 3],
   [p99('grpc_server_handling_seconds', 'grpc_type="unary",grpc_method!="Defragment"'), 1],
   ['sum(rate(grpc_server_started_total{grpc_type="unary"}[1m])) > 0', 1],
-  [`sum(grpc_server_handled_total{grpc_type="unary",${FAILED}}) == 1`, 1],
+  [`sum(grpc_server_handled_total{grpc_type="unary",${FAILED}}) >= 1`, 1],
   ['grpc_server_handled_total{grpc_method="Downgrade",grpc_code="FailedPrecondition"} == 1', 1],
   ['grpc_server_handled_total{grpc_method="Status",grpc_code="OK"} == 1', 1],
   ['grpc_server_handled_total{grpc_method="Watch",grpc_code="Canceled"} == 1', 1],

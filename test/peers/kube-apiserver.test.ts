@@ -97,7 +97,9 @@ describe('kube-apiserver', { skip: skipUnlessAvailable({ conda: 'kube-apiserver'
     }
 
     // A write to another resource leaves the cache behind the store, so it needs a progress notification.
-    await kube.json('POST', '/api/v1/namespaces', { metadata: { name: 'other' } });
+    await until('the namespace is created', async () =>
+      [201, 409].includes((await kube.call('POST', '/api/v1/namespaces', { metadata: { name: 'other' } })).status),
+    );
     const countCachedReads = (): Promise<number> =>
       kube.metric(CACHED_READS, 'resource="configmaps"', 'fallback="false"', 'success="true"');
     const cachedReads = await countCachedReads();

@@ -287,12 +287,14 @@ export class Keyspace {
 
   /** Whether {@link free} has work to do. */
   get hasGarbage(): boolean {
+    if (this.#revisionOfEvent(0) > this.#compacted) return false;
     const end = this.#freeingEnd();
     return this.#canDeduct || this.#revisionOfEvent(0) < end || this.#canUnlink(end);
   }
 
   /** Frees compacted records until the work is used up. No write may be in progress. */
   free(work: Work): void {
+    if (!this.hasGarbage) return;
     // This comes first, because it needs the records that are freed below.
     for (; work.left > 0 && this.#canDeduct; work.left -= 1) {
       this.#uncompactedBytes -= this.#historyAddedBy(this.#events.at(this.#deducted - this.#events.shifted));

@@ -6,6 +6,7 @@ import { STATUS } from './status.ts';
 const BUCKETS: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 const BATCH_MAX = 64;
+const RESOLVED: Promise<void> = Promise.resolve();
 
 export class CallTally {
   started = 0;
@@ -19,7 +20,8 @@ export class CallTally {
   /** Counts a finished call. `startedAt` is on the `performance.now()` clock. */
   finish(code: number, startedAt: number): void {
     this.finished[code] = (this.finished[code] ?? 0) + 1;
-    if (this.#untimed === 0) queueMicrotask(this.#recordDurations);
+    // `queueMicrotask` would create an `AsyncResource` each time.
+    if (this.#untimed === 0) void RESOLVED.then(this.#recordDurations);
     this.#startedAt[this.#untimed++] = startedAt;
     if (this.#untimed === BATCH_MAX) this.#recordDurations();
   }
