@@ -14,8 +14,8 @@ const FLAGS: Readonly<Record<string, string>> = {
 };
 /**
  * The process is considered busy once it has used `BUSY_CPU_MS` in consecutive windows, each with at least
- * `BUSY_FRACTION` of a core. A single scrape or full garbage collection takes less. CPU time is used because a node that
- * only waits for a CPU on an overloaded machine must not add compilation to the load.
+ * `BUSY_FRACTION` of a core. A single scrape or full garbage collection takes less. CPU time is used because a node
+ * that only waits for a CPU on an overloaded machine must not add compilation to the load.
  */
 const BUSY_FRACTION = 0.1;
 const BUSY_CPU_MS = 500;
