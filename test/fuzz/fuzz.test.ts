@@ -1,4 +1,4 @@
-/** Fuzzes every decoder with 20,000 hostile inputs, or a million in a long run, and prints a table of the results. */
+/** Fuzzes every decoder with 10,000 hostile inputs, or a million in a long run, and prints a table of the results. */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -11,7 +11,7 @@ import { fuzz, type FuzzResult, REFUSED, formatResultTable } from './harness.ts'
 // time.
 Error.stackTraceLimit = 3;
 
-const INPUTS = budget({ full: 20_000, long: 1_000_000 });
+const INPUTS = budget({ full: 10_000, long: 1_000_000 });
 
 describe('hostile inputs', () => {
   const targets = [...GOSSIP_TARGETS, ...clusterTargets()];

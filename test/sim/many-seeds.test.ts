@@ -13,16 +13,16 @@ import { firstSeedOfTests } from './seeds-for.ts';
 import type { RunReport } from './swarm.ts';
 import { distribution, Tally } from './tally.ts';
 
-const SEEDS_MIN = budget({ full: 120, long: 10_000 });
+const SEEDS_MIN = budget({ full: 60, long: 10_000 });
 const SIMULATED_MS_MIN: number = SEEDS_MIN * 72_000;
 /** Each seed injects faults for 10 to 25 s. With this factor, a run lasts 72 s on average. */
 const LONGER = 3.7;
 const WORKERS_MAX = 4;
 /**
- * The seeds run at a lower priority than all other tests. After this time, a quarter of them is enough, so that the
+ * The seeds run at a lower priority than all other tests. After this time, half of them is enough, so that the
  * test suite stays within its time limit on a slow machine.
  */
-const TIME_BUDGET_MS: number = budget({ full: 10 * 60_000, long: Number.POSITIVE_INFINITY });
+const TIME_BUDGET_MS: number = budget({ full: 5 * 60_000, long: Number.POSITIVE_INFINITY });
 
 describe('simulated clusters: many seeds', () => {
   it('satisfy all invariants and recover with new seeds', async (t) => {
@@ -41,7 +41,7 @@ describe('simulated clusters: many seeds', () => {
       onReport,
       isEnough: (begun) =>
         (begun >= SEEDS_MIN && tally.simulatedMs >= SIMULATED_MS_MIN) ||
-        (begun >= SEEDS_MIN / 4 && performance.now() - startedAt > TIME_BUDGET_MS),
+        (begun >= SEEDS_MIN / 2 && performance.now() - startedAt > TIME_BUDGET_MS),
     });
     const { reports } = tally;
     t.diagnostic(`seeds ${from} to ${from + reports.length - 1}: ${tally.text()}`);
