@@ -100,7 +100,7 @@ if (isInRotation('wine'))
       await run('node', 'kv.mjs', first.management, 'before', 'kept');
 
       const rival = wine.start([...FUNKNODE, ...flags('three', '--data-dir', 'data\\n1')], project);
-      assert.equal(await rival.exits(), 78);
+      assert.equal(await rival.exits(), 78, rival.output);
       assert.match(rival.output, /is locked by another running node \(process \d+\)/);
 
       await first.process.kill();
