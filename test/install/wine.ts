@@ -80,7 +80,8 @@ export class Wine {
       HOME: directory,
       LANG: 'C.UTF-8',
       WINEPREFIX: join(directory, 'prefix'),
-      WINEDEBUG: '-all',
+      // Wine exits with 1 if it cannot map its fixed addresses, and reports the reason on the `virtual` channel.
+      WINEDEBUG: '-all,err+virtual',
       // Without these, Wine would download Mono and Gecko and create menu entries.
       WINEDLLOVERRIDES: 'mscoree=;mshtml=;winemenubuilder.exe=',
       npm_config_update_notifier: 'false',

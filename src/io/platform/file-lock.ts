@@ -58,9 +58,17 @@ export async function fileLockHolder(path: string): Promise<number | undefined> 
   return isOpenForWriting(path) ? recordedPid(path) : undefined;
 }
 
-/** Returns the PID of the lock's last holder, which may have exited. Use it only in messages. */
+/**
+ * Returns the PID of the lock's last holder, which may have exited, or undefined if it cannot be read. Use it only in
+ * messages.
+ */
 export function lastLockHolder(path: string): number | undefined {
-  return isDirectory(path) ? socketPid(path) : recordedPid(path);
+  try {
+    return isDirectory(path) ? socketPid(path) : recordedPid(path);
+  } catch {
+    // A read error must not replace the error that the caller is about to report.
+    return undefined;
+  }
 }
 
 function isDirectory(path: string): boolean {

@@ -131,10 +131,18 @@ export async function tryLockFolder(folder: string): Promise<DirectoryLock | und
   const lock = await DirectoryLock.take(`${folder}/LOCK`);
   try {
     // A stand-in whose process was killed leaves its marker file behind.
-    if (lock !== undefined) unmarkBorrowed(folder);
+    if (lock !== undefined) removeBorrowedMarker(folder);
     return lock;
-  } catch (cause) {
+  } catch (error) {
     lock?.release();
+    throw error;
+  }
+}
+
+function removeBorrowedMarker(folder: string): void {
+  try {
+    unmarkBorrowed(folder);
+  } catch (cause) {
     throw new DirectoryUnusableError(folder, errorMessage(cause), { cause });
   }
 }
@@ -147,7 +155,7 @@ export async function reclaimFolder(folder: string): Promise<DirectoryLock | und
   if (!isBorrowed(folder)) return undefined;
   for (const until = performance.now() + RECLAIM_MS; performance.now() < until; await delay(RECLAIM_RETRY_MS)) {
     // Remove the marker on every attempt, because another node's stand-in may take the directory first.
-    unmarkBorrowed(folder);
+    removeBorrowedMarker(folder);
     const lock = await tryLockFolder(folder);
     if (lock !== undefined) return lock;
   }

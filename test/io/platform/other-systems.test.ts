@@ -17,6 +17,8 @@ import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import { isAccessibleToOthers } from '../../../src/io/platform/files.ts';
 import { killShell, spawnShell } from '../../../src/io/platform/shell.ts';
 import { stateDirectory, userName } from '../../../src/io/platform/user.ts';
+import { markBorrowed } from '../../../src/io/storage/borrowed-directory.ts';
+import { lockFolder } from '../../../src/io/storage/data-directory.ts';
 import { DirectoryLock, lockHolder, runningProcess } from '../../../src/io/storage/directory-lock.ts';
 import { writeDurablySync } from '../../../src/io/storage/durable-files.ts';
 import { placeLog } from '../../../src/io/storage/log-folder.ts';
@@ -93,6 +95,19 @@ describe('the data directory lock', () => {
       lock.release();
       assert.equal(await runningProcess(directory), undefined);
     });
+
+  it('reports exit code 78 on Windows if the PID file or the BORROWED marker is inaccessible', async () => {
+    const directory = newDirectory();
+    simulate('win32');
+    simulateExclusiveOpen(0x1000_0000, 'EBUSY');
+    const lock = await lockFolder(directory);
+    replace(fs, 'readFileSync', () => fail('EBUSY'));
+    await assert.rejects(lockFolder(directory), { code: 'FUNK_DIRECTORY_LOCKED', exitCode: 78 });
+    markBorrowed(directory);
+    replace(fs, 'unlinkSync', () => fail('EPERM'));
+    await assert.rejects(lockFolder(directory), { code: 'FUNK_DIRECTORY_UNUSABLE', exitCode: 78 });
+    lock.release();
+  });
 
   it('fails if the runtime ignores the flag', async () => {
     const path = join(newDirectory(), 'LOCK');
