@@ -13,6 +13,19 @@ interface HistoryEvent {
   readonly text: string;
 }
 
+/**
+ * Returns the `elected` events in a restarted node's history that are not a change of leader. A busy machine can cause
+ * a real election, which the node either wins or observes after it has known another leader or lost one.
+ */
+function findRepeatedElections(events: readonly HistoryEvent[], self: string): readonly HistoryEvent[] {
+  const leaderEvents = events.filter(({ kind }) => kind === 'leader');
+  return leaderEvents.filter(({ what, nodeId }, at) => {
+    if (what !== 'elected') return false;
+    const previous = leaderEvents[at - 1];
+    return previous === undefined ? nodeId !== self : previous.what !== 'lost' && previous.nodeId === nodeId;
+  });
+}
+
 async function exercise(isSecured: boolean): Promise<void> {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
@@ -84,10 +97,9 @@ async function exercise(isSecured: boolean): Promise<void> {
   await n3.operationalUnder({ owners: 3 });
   const sinceRestart = (await history(n3)).filter(({ atMs }) => atMs >= restartedAt);
   const repeated = sinceRestart.filter(
-    ({ kind, what, nodeId }) =>
-      what === 'elected' || (what === 'joined' && nodeId !== 'n3') || (kind === 'map' && /drain|left/.test(what)),
+    ({ kind, what, nodeId }) => (what === 'joined' && nodeId !== 'n3') || (kind === 'map' && /drain|left/.test(what)),
   );
-  assert.deepEqual(repeated, []);
+  assert.deepEqual([...repeated, ...findRepeatedElections(sinceRestart, 'n3')], []);
 
   await expectCause('failed', 'death', () => n3.signal('SIGKILL'));
   await expectCause('restarted', 'joined', restart);

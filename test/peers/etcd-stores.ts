@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { START } from '../e2e/node-process.ts';
+import { FUNKCTL, START } from '../e2e/node-process.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
@@ -12,7 +12,7 @@ export type StoreKind = 'etcd' | 'funknode';
 
 export interface StoreOptions {
   readonly members: number;
-  /** An etcd snapshot to start from. */
+  /** An etcd snapshot to start from. A restored funknode cluster is given the `steady` timing. */
   readonly snapshot?: string;
   /** The `name:password` that this class uses for its own calls. */
   readonly user?: string;
@@ -133,6 +133,21 @@ export class StoreCluster implements AsyncDisposable {
       return list.match(/, false$/gm)?.length === members || list;
     };
     if (members > 1) await until('all members vote', hasAllVoters, START_TIMEOUT_MS);
+    if (this.kind === 'funknode' && snapshot !== undefined) await this.#setSteadyTiming();
+  }
+
+  /** A restored cluster starts with the fast timing, because `--raft-profile` applies only to a new cluster. */
+  async #setSteadyTiming(): Promise<void> {
+    const login = this.user === undefined ? [] : ['--user', this.user];
+    const trySet = async (): Promise<true | string> => {
+      const started = this.#member(0).process?.lines.find((line) => line.includes('"event":"started"'));
+      if (started === undefined) return this.log;
+      const { endpoints } = JSON.parse(started) as { endpoints: Record<string, string> };
+      const endpoint = endpoints['ep.clusterfunk.management'] ?? assert.fail(started);
+      const command = [FUNKCTL, '--endpoint', endpoint, ...login, 'timing', '--profile', 'steady'];
+      return await runProgram(process.execPath, command).then(() => true, String);
+    };
+    await until('the cluster has the steady timing', trySet, START_TIMEOUT_MS);
   }
 
   /** etcd is restored on every member, and funknode on the first, which the others then join. */

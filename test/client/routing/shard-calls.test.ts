@@ -1,7 +1,7 @@
 /** Tests clients that call the shard owner directly, with real servers on loopback and a fake cluster. */
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { credentials, Metadata, status } from '@grpc/grpc-js';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { ShardCalls, type ShardCallsOptions } from '../../../src/client/routing/shard-calls.ts';
@@ -211,10 +211,11 @@ describe('a shard that has moved', () => {
     for (const end = performance.now() + 60_000; at.calls.counts().waiting === 0 && performance.now() < end; )
       await sleep(1);
     assert.equal(at.calls.counts().waiting, 1);
-    const began = performance.now();
+    assert.equal(at.calls.counts().channels, 1);
     show(at, ['b'], 50);
+    await nextTurn();
+    assert.equal(at.calls.counts().channels, 2, 'the change ends the back-off, so the call connects to the new owner');
     assert.equal((await waiting).by, 'b');
-    assert.ok(performance.now() - began < 200, 'the change ends the pause');
     assert.ok(refusals < 8, `asked ${refusals} times in 150 ms`);
     assert.equal(at.source.listenerCount, 1, 'the room listens to nothing while it is empty');
   });

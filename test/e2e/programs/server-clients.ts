@@ -17,6 +17,7 @@ import { ROOT } from '../../tools/source-tree.ts';
 const [prefix = '', example = ''] = process.argv.slice(2);
 const HOSTS = [1, 2, 3];
 const WAIT_MS = 60_000;
+const SERVICE_RESTART = 1012;
 const servers: readonly ChildProcess[] = HOSTS.map((at) => {
   const home = tempDir('example');
   const env = { ...process.env, HOME: home, XDG_STATE_HOME: home, XDG_DATA_HOME: home, TMPDIR: home };
@@ -44,12 +45,19 @@ async function ownerOf(key: string): Promise<number> {
   return owner;
 }
 
-async function connect(at: number, path: string): Promise<{ socket: WebSocket; received: string[] }> {
+interface Connection {
+  readonly socket: WebSocket;
+  readonly received: readonly string[];
+  readonly closeCode: Promise<number>;
+}
+
+async function connect(at: number, path: string): Promise<Connection> {
   const socket = new WebSocket(`ws://${addressOf(at)}:8080${path}`);
   const received: string[] = [];
   socket.on('message', (text) => received.push(String(text))).on('error', () => undefined);
+  const closeCode = new Promise<number>((resolve) => socket.once('close', resolve));
   await once(socket, 'open');
-  return { socket, received };
+  return { socket, received, closeCode };
 }
 
 async function checkHttp(): Promise<void> {
@@ -72,13 +80,32 @@ async function checkHttp(): Promise<void> {
 }
 
 async function checkWs(): Promise<void> {
+  await until('the room keeps its owner for one exchange', tryWsExchange, 2 * WAIT_MS);
+}
+
+/**
+ * Exchanges a message in a room, and then stops the room's owner. Returns false if the ownership ends before that,
+ * because the example then disconnects the members and may drop the message.
+ */
+async function tryWsExchange(): Promise<boolean> {
   const owner = await ownerOf('/lobby');
   const [local, remote] = [await connect(owner, '/lobby'), await connect((owner % 3) + 1, '/lobby')];
+  const members = [local, remote];
+  const isDisconnected = (): boolean => members.some(({ socket }) => socket.readyState !== WebSocket.OPEN);
+  const hasMessage = (): boolean => members.every(({ received }) => received.join() === 'hello');
   remote.socket.send('hello');
-  await until('both members have the message', () => `${local.received}${remote.received}` === 'hellohello', WAIT_MS);
-  const closed = once(remote.socket, 'close');
+  await until('both members have the message', () => hasMessage() || isDisconnected(), WAIT_MS);
+  const hasMoved = (await ownerOf('/lobby')) !== owner;
+  if (hasMoved || isDisconnected()) {
+    for (const { socket, closeCode } of members) {
+      if (socket.readyState === WebSocket.OPEN) socket.terminate();
+      else assert.equal(await closeCode, SERVICE_RESTART);
+    }
+    return false;
+  }
   servers[owner - 1]?.kill('SIGINT');
-  assert.equal((await closed)[0], 1012);
+  assert.equal(await remote.closeCode, SERVICE_RESTART);
+  return true;
 }
 
 async function checkChat(): Promise<void> {
