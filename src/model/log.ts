@@ -90,7 +90,9 @@ export interface RecoveredLog {
 /** Returns the log with only the entries that describe it, so that the others do not stay in memory for ever. */
 export function outlineOf(log: RecoveredLog): RecoveredLog {
   const last = log.entries.length - 1;
-  return { ...log, entries: log.entries.filter(({ kind }, at) => kind === 'config' || at < 2 || at === last) };
+  const kept = log.entries.filter(({ kind }, at) => kind === 'config' || at < 2 || at === last);
+  // The data is copied, because it is a view that would keep a whole segment in memory.
+  return { ...log, entries: kept.map((entry) => ({ ...entry, data: new Uint8Array(entry.data) })) };
 }
 
 export const EMPTY_RECOVERED_LOG: RecoveredLog = {
