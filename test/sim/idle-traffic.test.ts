@@ -26,7 +26,7 @@ describe('an idle cluster with a long lease', () => {
   it('O-16: exchanges one unconfirmed message in each direction per renewal, and sends no probes', () => {
     const world = form();
     const works = measureWork(world, 4_000);
-    let [messages, confirmed] = [0, 0];
+    let messages = 0;
     for (const node of world.nodes.slice(3)) {
       const { peerMessages, confirmedMessages, probes } = works.get(node) as Work;
       assert.ok(peerMessages >= 3 && peerMessages <= RENEWALS_PER_SECOND + 0.25, `${peerMessages} messages per second`);
@@ -35,12 +35,12 @@ describe('an idle cluster with a long lease', () => {
     }
     let responses = 0;
     for (const node of world.nodes.slice(0, 3)) {
-      const work = works.get(node) as Work;
-      responses += work.peerMessages - work.confirmedMessages;
-      confirmed = Math.max(confirmed, node === world.leader ? 0 : work.confirmedMessages);
+      const { peerMessages, followerMessages } = works.get(node) as Work;
+      responses += followerMessages;
+      const toVoters = peerMessages - followerMessages;
+      if (node !== world.leader) assert.ok(toVoters <= 21, `a voter sends ${toVoters} messages for 20 heartbeats`);
     }
     assert.ok(Math.abs(responses - messages) <= 2, `${responses} responses to ${messages} messages`);
-    assert.ok(confirmed <= 21, `a voter sends ${confirmed} messages per second, but there are only 20 heartbeats`);
   });
 
   for (const victim of ['leader', 'voter'] as const) {

@@ -2,6 +2,7 @@
  * Simulates thousands of whole nodes on the test cluster's lossless network. Unlike `Simulation`, it runs no checkers
  * after each turn, because their cost grows with the number of nodes. It records the work that each node does.
  */
+import { utf8 } from '../../src/base/bytes.ts';
 import { SeededRandom } from '../../src/base/random.ts';
 import { Cluster } from '../../src/core/cluster/cluster.ts';
 import type { ClusterConfig } from '../../src/core/cluster/config.ts';
@@ -12,7 +13,7 @@ import { serfConfig } from '../../src/core/serf/config.ts';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
 import type { SwimConfig } from '../../src/core/swim/config.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
-import type { NodeId } from '../../src/model/ids.ts';
+import { type NodeId, nodeIdOf, type RequestId } from '../../src/model/ids.ts';
 import type { NodeKind } from '../../src/model/node-state.ts';
 import { TAG_EP_LIVENESS, TAG_EP_RAFT, TAG_EP_SERF, TAG_ROLE, TAG_SERVICE_NAME } from '../../src/model/tags.ts';
 import { Network, PORTS, type Socket } from '../../src/testing/network.ts';
@@ -29,6 +30,8 @@ export interface Work {
   peerMessages: number;
   /** The peer messages for which the receiver has to send an echo. */
   confirmedMessages: number;
+  /** The peer messages to nodes other than the first three voters. */
+  followerMessages: number;
   probes: number;
   gossipPackets: number;
   leaseLosses: number;
@@ -120,6 +123,7 @@ export class LargeNode {
     turns: 0,
     peerMessages: 0,
     confirmedMessages: 0,
+    followerMessages: 0,
     probes: 0,
     gossipPackets: 0,
     leaseLosses: 0,
@@ -130,6 +134,7 @@ export class LargeNode {
   readonly #socket: Socket;
   #inbox: ClusterInput[] = [];
   #turnAt: number = Number.POSITIVE_INFINITY;
+  #pausedUntil: number = Number.NEGATIVE_INFINITY;
   isUp = true;
   /** Selects the hosts that do not receive this node's peer messages. */
   isCutFrom: (host: string) => boolean = () => false;
@@ -181,6 +186,18 @@ export class LargeNode {
     this.#world.network.detach(this.#socket);
   }
 
+  /** Keeps the node from running for `ms`. */
+  pause(ms: number): void {
+    this.#pausedUntil = this.#world.now + ms;
+  }
+
+  /** Writes a key through this node, without waiting for the response. */
+  put(key: string): void {
+    const mutation = { kind: 'put', key: utf8(key), value: utf8('value'), prevKv: false } as const;
+    const request = { kind: 'mutate', mutation, session: undefined } as const;
+    this.#post({ kind: 'kvRequests', requests: [{ requestId: 1 as RequestId, request }] });
+  }
+
   #post(input: ClusterInput): void {
     this.#inbox.push(input);
     this.#turnBy(this.#world.now);
@@ -198,13 +215,16 @@ export class LargeNode {
     const { now } = this.#world;
     const [inputs, startedAt] = [this.#inbox, performance.now()];
     const effects: ClusterEffect[] = [];
-    this.#inbox = [];
     this.#turnAt = Number.POSITIVE_INFINITY;
+    if (now < this.#pausedUntil) return this.#turnBy(this.#pausedUntil);
+    this.#inbox = [];
     const next = this.cluster.turn(inputs, now, effects);
     this.work.busyMs += performance.now() - startedAt;
     this.work.turns += 1;
     const frames = effects.filter((effect) => effect.kind === 'sendPeer');
-    this.work.peerMessages += new Set(frames.map(({ to }) => to)).size;
+    const receivers = new Set(frames.map(({ to }) => to));
+    this.work.peerMessages += receivers.size;
+    for (const to of receivers) if (Number(nodeIdOf(to).slice(1)) >= VOTERS) this.work.followerMessages += 1;
     this.work.confirmedMessages += new Set(frames.filter(({ when }) => when !== 'routine').map(({ to }) => to)).size;
     for (const effect of effects) this.#perform(effect);
     // Like a real timer, this one has a resolution of a millisecond.

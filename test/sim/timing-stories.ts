@@ -175,6 +175,30 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
+    name: 'a quiet leader that is cut off or paused is replaced, and the other nodes keep their leases',
+    options: { nonVoters: 1, isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      let took = 0;
+      for (const fault of ['cut', 'pause']) {
+        simulation.run(12_000);
+        const leader = leaderOf(simulation);
+        const losers: string[] = [];
+        simulation.watchers.push((process, event) => {
+          if (event.kind === 'leaseLost' && process !== leader.process) losers.push(process.cluster.self);
+        });
+        if (fault === 'cut') split(simulation, [leader]);
+        else leader.process?.pause(1_500, 'stopped');
+        took = mustReplace(simulation, [leader], 1_400);
+        simulation.run(1_000);
+        assert.deepEqual(losers, []);
+        simulation.network.heal();
+        whole(simulation, 'the recovery', 10_000);
+      }
+      return took;
+    },
+  },
+  {
     name: 'with a standalone etcd, only the lease changes',
     options: { hasEtcd: true, isTimingAdaptive: true },
     play: (simulation) => {

@@ -34,6 +34,7 @@ import { warn } from './effects.ts';
 import { buildNodeStateInput, type NodeStateInput } from './health/node-state.ts';
 import { isUnwritten } from './identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterInput, StorageInput } from './messages.ts';
+import { TimerCoalescing } from './timing/timer-coalescing.ts';
 import { makeStats, makeView, shardMapStatus } from './view.ts';
 
 export { mintClusterId } from './identity/cluster-creation.ts';
@@ -58,6 +59,7 @@ export class Cluster {
    * case, it has not acknowledged anything to other nodes.
    */
   readonly #isLogMissing: boolean;
+  readonly #coalescing: TimerCoalescing;
   #isStarted = false;
   /** The earliest deadline among the components that `#updateComponents` drives, as of its last run. */
   #componentsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -70,6 +72,7 @@ export class Cluster {
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, clusterId: ClusterId | undefined, random: Random) {
     this.#context = new ClusterContext(config, recovered, random);
+    this.#coalescing = new TimerCoalescing(this.#context);
     this.#isLogMissing = clusterId !== undefined && isUnwritten(recovered);
     if (clusterId === undefined || this.#isLogMissing) return;
     this.#context.clusterIdentity.bind(clusterId);
@@ -102,7 +105,9 @@ export class Cluster {
     const { gossip, livenessWatch } = this.#context;
     gossip.tick(now, effects);
     livenessWatch.tick(now, effects);
-    const { kv, watches, replica, shardingDriver } = this.#context.ownMember;
+    if (livenessWatch.liveness.suspectedAt === now) this.#coalescing.suspend();
+    const { kv, watches, replica, shardingDriver, quietHeartbeats } = this.#context.ownMember;
+    quietHeartbeats.evaluate(now, effects);
     if (!this.#isStoreIdle(now)) {
       this.#storeIdleUntil = Number.NEGATIVE_INFINITY;
       kv.flush(now, effects);
@@ -149,14 +154,17 @@ export class Cluster {
   #nextDeadline(now: MonotonicMs): MonotonicMs {
     const { ownMember, livenessWatch, gossip } = this.#context;
     const { replica, shardingDriver } = ownMember;
-    return Math.min(
-      this.#storeDeadline(now),
-      replica.nextDeadline(),
+    const periodicAt = Math.min(
       shardingDriver.nextDeadline(),
-      this.#context.requests.planReports.nextDeadline(),
       livenessWatch.liveness.nextDeadline(),
       gossip.nextDeadline(),
       this.#componentsDueAt,
+    );
+    return Math.min(
+      this.#storeDeadline(now),
+      replica.nextDeadline(),
+      this.#context.requests.planReports.nextDeadline(),
+      this.#coalescing.wakeAt(periodicAt, now),
       this.#followDeadline(),
     );
   }
@@ -500,6 +508,7 @@ export class Cluster {
     this.#componentsDueAt = this.#componentsDeadline();
     // After a change, run one more pass, because some components are updated before the one whose change affects them.
     const isSteady = !hasChanged && nodeState.state === 'Operational';
+    this.#coalescing.onUpdated(isSteady, now);
     this.#steadyUntil = isSteady
       ? Math.min(this.#componentsDueAt, now + UPDATE_COMPONENTS_MS)
       : Number.NEGATIVE_INFINITY;
@@ -543,6 +552,7 @@ function isRoutine({ kind }: ClusterInput): boolean {
     kind === 'persisted' ||
     kind === 'storeRequests' ||
     kind === 'kvRequests' ||
-    kind === 'datagram'
+    kind === 'datagram' ||
+    kind === 'loopDelay'
   );
 }

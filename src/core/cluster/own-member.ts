@@ -29,6 +29,7 @@ import { Replica } from './replica/replica.ts';
 import type { Applied } from './replica/replicated-state.ts';
 import { ShardingDriver } from './shards/sharding-driver.ts';
 import { ClusterTiming } from './timing/cluster-timing.ts';
+import { QuietHeartbeats } from './timing/quiet-heartbeats.ts';
 import { TimingChanges } from './timing/timing-changes.ts';
 import { Autopilot } from './voters/autopilot.ts';
 import { ClusterSize } from './voters/cluster-size.ts';
@@ -50,6 +51,7 @@ export class OwnMember {
   readonly pauses: Pauses;
   readonly timing: ClusterTiming;
   readonly timingChanges: TimingChanges;
+  readonly quietHeartbeats: QuietHeartbeats;
   readonly kv: KvService;
   readonly watches: KvWatches;
   readonly #context: ClusterContext;
@@ -67,6 +69,7 @@ export class OwnMember {
     this.pauses = new Pauses(context);
     this.timing = new ClusterTiming(context);
     this.timingChanges = new TimingChanges(context);
+    this.quietHeartbeats = new QuietHeartbeats(context);
     this.kv = new KvService(context);
     this.watches = new KvWatches(context);
     this.#shardingDriver = this.#createShardingDriver(boot, now);

@@ -45,6 +45,8 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
   readonly #stats: LivenessStats = { watched: 0, alive: 0, checksSent: 0, echoesReceived: 0, deaths: 0, dropped: 0 };
   #sequence = 0;
+  /** The last time at which a suspect peer was checked. */
+  suspectedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #forgivenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   /** `config` must have passed `validateLivenessConfig`. */
@@ -94,6 +96,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       const peer = this.#peers.get(id);
       assert(peer !== undefined, 'a deadline must belong to a watched peer');
       this.#report(peer, peer.judge(now), effects);
+      if (peer.isSuspect) this.suspectedAt = now;
       if (peer.isProbeDue(now)) this.#probe(peer, now, effects);
       this.#deadlines.set(id, peer.wakeAt);
     }

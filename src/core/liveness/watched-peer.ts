@@ -18,7 +18,7 @@ interface Probe {
   missAt: MonotonicMs;
 }
 
-/** A peer that sends periodic messages is probed once per this many expected periods, to verify that UDP works. */
+/** A peer that sends other messages is probed once per this many intervals, to verify that UDP works. */
 const PERIODS_PER_PROBE = 30;
 
 export type Verdict = 'alive' | 'dead' | 'unchanged';
@@ -62,6 +62,11 @@ export class WatchedPeer {
 
   get alive(): boolean {
     return this.#alive;
+  }
+
+  /** Whether the peer still counts as alive, but has missed a probe since its last echo. */
+  get isSuspect(): boolean {
+    return this.#alive && this.#hasMissed;
   }
 
   /** The time at which {@link judge} or {@link probe} is next due. */
@@ -112,13 +117,16 @@ export class WatchedPeer {
 
   /**
    * Handles other traffic from the peer, which makes a probe unnecessary until the peer has been silent for an
-   * interval. It is still probed every `deadIntervalMs` to verify that UDP works. A peer that has recently missed
+   * interval. It is still probed now and then to verify that UDP works. A peer that has recently missed
    * probes is probed as usual. Returns true if the next probe was postponed.
    */
   onHeard(now: MonotonicMs): boolean {
     const { intervalMs, deadIntervalMs, retries } = this.#config;
     if (!this.#alive || this.#counter > -retries) return false;
-    const nextAt = Math.min(now + intervalMs, this.#probedAt + deadIntervalMs);
+    const nextAt = Math.min(
+      now + intervalMs,
+      this.#probedAt + Math.max(deadIntervalMs, PERIODS_PER_PROBE * intervalMs),
+    );
     // Rescheduling on every message would cost more than the probe itself.
     if (nextAt - this.#nextAt < intervalMs / 3) return false;
     this.#nextAt = nextAt;

@@ -5,7 +5,8 @@
  *
  * Each call advances healthy time by at most the planned sleep plus a margin. A long timer therefore does not need
  * periodic wake-ups, and a pause alone can never make it fire. To achieve this, the node wakes up shortly before the
- * deadline (see `sleepFor`) and waits out the rest in short steps, reading its sockets in between.
+ * deadline (see `sleepFor`) and waits out the rest in short steps, reading its sockets in between. After a pause, more
+ * time remains (see `advance`), because the leader may have been paused as well.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 
@@ -14,6 +15,8 @@ const STEP_MAX_MS = 50;
 /** A wake-up can be this late without the delay being treated as a pause. */
 const LATENESS_MS = 25;
 const SHORT_SLEEP_MS = 25;
+/** A long sleep ends this long before the deadline. It exceeds `LATENESS_MS`, so a pause cannot reach the deadline. */
+const EARLY_MS = 40;
 
 export class HealthyClock {
   #now: MonotonicMs;
@@ -33,9 +36,15 @@ export class HealthyClock {
     return this.#healthyMs;
   }
 
-  advance(now: MonotonicMs): void {
+  /** Returns true if the planned wake-up is so late that the process must have been paused. */
+  wasPaused(now: MonotonicMs): boolean {
+    return now > this.#plannedWake + LATENESS_MS;
+  }
+
+  /** `plannedMaxMs` limits how much of the planned sleep counts. */
+  advance(now: MonotonicMs, plannedMaxMs: number = Number.POSITIVE_INFINITY): void {
     if (now <= this.#now) return;
-    const allowedMs = Math.max(STEP_MAX_MS, this.#plannedWake - this.#now + LATENESS_MS);
+    const allowedMs = Math.max(STEP_MAX_MS, Math.min(this.#plannedWake - this.#now, plannedMaxMs) + LATENESS_MS);
     this.#healthyMs += Math.min(now - this.#now, allowedMs);
     this.#now = now;
   }
@@ -46,10 +55,10 @@ export class HealthyClock {
   }
 
   /**
-   * Returns how long to sleep when a deadline is `leftMs` of healthy time away. The node sleeps until `marginMs` before
-   * the deadline, and then in short steps.
+   * Returns how long to sleep when a deadline is `leftMs` of healthy time away. The first sleep is as long as possible,
+   * because Node.js wakes up for it even if a heartbeat has postponed the deadline.
    */
-  sleepFor(leftMs: number, marginMs: number): number {
-    return Math.max(Math.min(leftMs, SHORT_SLEEP_MS), leftMs - marginMs);
+  sleepFor(leftMs: number): number {
+    return Math.max(Math.min(leftMs, SHORT_SLEEP_MS), leftMs - EARLY_MS);
   }
 }

@@ -69,6 +69,8 @@ export class Leadership {
   readonly noopIndex: LogIndex;
   readonly rounds: Rounds = new Rounds();
   readonly transfer: Transfer;
+  /** The heartbeat interval that overrides the configured one while the leader is idle (raft.md 12.6). */
+  quietIntervalMs: number | undefined;
   readonly #state: RaftState;
   readonly #reads: ReadBarriers;
   readonly #stall: CommitStall;
@@ -81,7 +83,7 @@ export class Leadership {
   #selfMatch: LogIndex;
   #proposals: Proposal[] = [];
   #change: { readonly requestId: RequestId; readonly index: LogIndex } | undefined;
-  #nextHeartbeatAt: MonotonicMs;
+  #heartbeatAt: MonotonicMs;
   /** The time at which to send the commit index to peers that do not have it yet, or Infinity if they all have it. */
   #commitNoticeAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -94,7 +96,7 @@ export class Leadership {
     this.#reads = new ReadBarriers(state);
     this.#stall = new CommitStall(state, this);
     this.#selfMatch = state.outbox.durableIndex;
-    this.#nextHeartbeatAt = state.clock.now + state.config.heartbeatMs;
+    this.#heartbeatAt = state.clock.now;
     this.#syncPeers();
     // Start the first round immediately, so that responses to the `noop` count toward it.
     this.rounds.begin(state.clock.now);
@@ -108,6 +110,10 @@ export class Leadership {
 
   get nextDeadline(): MonotonicMs {
     return Math.min(this.#nextHeartbeatAt, this.#commitNoticeAt, this.#batchedUntil);
+  }
+
+  get #nextHeartbeatAt(): MonotonicMs {
+    return this.#heartbeatAt + (this.quietIntervalMs ?? this.#state.config.heartbeatMs);
   }
 
   get peers(): readonly Progress[] {
@@ -278,7 +284,7 @@ export class Leadership {
     const state = this.#state;
     const { now, healthyMs } = state.clock;
     if (now < this.#nextHeartbeatAt) return;
-    this.#nextHeartbeatAt = now + state.config.heartbeatMs;
+    this.#heartbeatAt = now;
     if (!this.#hearsQuorum()) {
       // CheckQuorum, which tracks the last contact with each peer separately (raft.md 4.5).
       return becomeFollower(state, {

@@ -208,8 +208,11 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   }
 
   #enter(now: MonotonicMs, effects: RaftEffect[]): void {
-    this.#state.effects = effects;
-    this.#state.clock.advance(now);
+    const state = this.#state;
+    state.effects = effects;
+    // After a pause, about half an election timeout remains for the leader to make contact (raft.md 4.1).
+    if (state.role.kind === 'leader' || !state.mayCampaign || !state.clock.wasPaused(now)) state.clock.advance(now);
+    else state.clock.advance(now, this.#timerLeftMs() - state.config.electionMs / 2);
   }
 
   #leave(): void {
@@ -288,6 +291,9 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
         return;
       case 'loopDelay':
         state.timeoutFactor = Math.min(TIMEOUT_FACTOR_MAX, Math.max(1, input.p99Ms / state.config.heartbeatMs));
+        return;
+      case 'quiet':
+        if (role.kind === 'leader') role.quietIntervalMs = input.intervalMs;
         return;
       case 'timing':
         state.timing.adopt({ ...input.timing, index: input.index });
@@ -515,11 +521,15 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   #timerDeadline(): MonotonicMs {
     const state = this.#state;
     if (!state.mayCampaign) return Number.POSITIVE_INFINITY;
+    return state.clock.now + state.clock.sleepFor(this.#timerLeftMs());
+  }
+
+  #timerLeftMs(): number {
+    const state = this.#state;
     const guardLeftMs =
       this.#isTornWriteGuardActive() && !state.isOnlyVoter
         ? (this.#tornWriteGuard?.untilHealthyMs ?? 0) - state.clock.healthyMs
         : 0;
-    const leftMs = Math.max(state.timerLeftMs, guardLeftMs);
-    return state.clock.now + state.clock.sleepFor(Math.max(0, leftMs), state.config.electionMs / 2);
+    return Math.max(0, state.timerLeftMs, guardLeftMs);
   }
 }

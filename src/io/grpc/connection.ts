@@ -52,8 +52,6 @@ interface OpenBlock {
   size: number;
 }
 
-/** The interval at which timeouts other than call deadlines are checked. */
-const TICK_MS = 1_000;
 /**
  * The time between the first and the final GOAWAY if the client does not acknowledge the ping that is sent between
  * them.
@@ -115,7 +113,7 @@ export class Connection implements CallHost, FrameSink {
     this.#emptyFrames = new RateLimit(limits.emptyFrames);
     this.#openedAt = now;
     this.#idleSince = now;
-    this.nextTick = now + TICK_MS;
+    this.nextTick = now + limits.tickMs;
     this.#writeSettings();
     this.windows.openConnection();
   }
@@ -137,7 +135,7 @@ export class Connection implements CallHost, FrameSink {
   /** Enforces deadlines and timeouts. */
   tick(now: number): void {
     this.sender.now = now;
-    this.nextTick = now + TICK_MS;
+    this.nextTick = now + this.limits.tickMs;
     this.#guard(() => {
       const { headersMs, idleMs } = this.limits;
       const since = this.#hasSettings ? this.#block?.since : this.#openedAt;

@@ -43,6 +43,8 @@ export interface GrpcLimits {
   readonly congestedMs: number;
   /** The idle timeout for a connection without calls. */
   readonly idleMs: number;
+  /** The interval at which these timeouts are checked. Call deadlines do not depend on it. */
+  readonly tickMs: number;
 }
 
 const KIB = 1_024;
@@ -64,6 +66,7 @@ export const DEFAULT_LIMITS: GrpcLimits = {
   unreadMs: 30_000,
   congestedMs: 5_000,
   idleMs: 30 * 60_000,
+  tickMs: 1_000,
 };
 
 /** A token bucket that refills over time. */

@@ -65,6 +65,8 @@ const GATHERED_FRAME_BYTES_MAX = 4_096;
  * has closed.
  */
 const STREAMS_MAX = 16;
+/** The interval at which a connection's timeouts are checked. Every check wakes up an idle node. */
+const TICK_MS = 5_000;
 /** The echo of a receiver that can read unconfirmed batches. Versions before 0.3.0 send 1, and ignore the value. */
 const ECHO_VALUE = 2;
 const ECHO: Buffer = Buffer.from([ECHO_VALUE]);
@@ -173,6 +175,7 @@ export class PeerLinks implements AsyncDisposable {
         connections: LINKS_MAX,
         calls: STREAMS_MAX,
         requestBytes: PEER_FRAME_BYTES_MAX,
+        tickMs: TICK_MS,
       },
       onFault: () => this.#onMalformed(),
       reportFailure: (error, operation) => events.reportFailure?.(error, operation),

@@ -15,11 +15,19 @@ export const FIXED_TIMING: object = {
   raftInput: { kind: 'timing', timing: TIMING, index: NO_INDEX },
 };
 
+/** A router that sends nothing. */
+const SILENT_ROUTER: object = {
+  send: () => undefined,
+  sendToNode: () => undefined,
+  onAnswer: () => undefined,
+  periodicMode: () => undefined,
+};
+
 export function fakeContext(parts: { readonly [Part in keyof ClusterContext]?: object }): ClusterContext {
   let lastRequestId = 0;
   const context = {
     random: new SeededRandom(1),
-    router: { send: () => undefined, sendToNode: () => undefined },
+    router: SILENT_ROUTER,
     nextRequestId: () => {
       lastRequestId -= 1;
       return lastRequestId;
@@ -48,6 +56,7 @@ export function createReplica(
       renewThrough: () => undefined,
     },
     timing: FIXED_TIMING,
+    quietHeartbeats: { sendGrant: () => undefined },
     kv: { wantedResults: () => 'none' },
     features: { readsFor: () => 0, mayFollow: () => true, isWithheld: () => false, isKeptOut: () => false },
     ...ownMember,

@@ -153,15 +153,15 @@ describe('liveness: failure detection', () => {
     }
   });
 
-  it('a peer that sends other traffic is probed once a second, and is dead within 700 ms of going silent', () => {
-    for (let offset = 0; offset < 1_000; offset += 37) {
+  it('a peer that sends other traffic is probed every 4.5 s, and is dead within 700 ms of going silent', () => {
+    for (let offset = 0; offset < 4_500; offset += 167) {
       const bench = new Harness(funknode());
       bench.watch();
       bench.run(2_000);
       const received = bench.sent.length;
       bench.runWhileHeard(20_000 + offset);
-      assert.ok(bench.sent.length - received <= 22, `${bench.sent.length - received} probes in ${20_000 + offset} ms`);
-      assert.ok(bench.sent.length - received >= 19, 'this way too must be known to work');
+      assert.ok(bench.sent.length - received <= 6, `${bench.sent.length - received} probes in ${20_000 + offset} ms`);
+      assert.ok(bench.sent.length - received >= 4, 'UDP must still be verified');
       const silentAt = bench.now;
       bench.answer = () => undefined;
       bench.run(1_500);
@@ -176,7 +176,7 @@ describe('liveness: failure detection', () => {
     bench.watch();
     bench.run(2_000);
     bench.answer = () => undefined;
-    bench.runWhileHeard(2_000);
+    bench.runWhileHeard(5_500);
     assert.deepEqual(bench.kinds(), ['dead']);
   });
 

@@ -16,9 +16,15 @@ import type { ClusterEffect, ClusterInput } from '../messages.ts';
 import type { NodeProof } from '../../../model/identity.ts';
 import { checkSenderPermission } from './sender-permissions.ts';
 
+/** A peer's response proves for this many heartbeat intervals that the link to it works. */
+const PROOF_HEARTBEATS = 3;
+/** Only members of the Raft group respond, so more entries than this are left over from former members. */
+const ANSWERING_MAX = 64;
+
 export class PeerRouter {
   readonly #context: ClusterContext;
   readonly #codec: FrameCodec = new FrameCodec();
+  readonly #answeredAt: Map<MemberId, MonotonicMs> = new Map();
 
   constructor(context: ClusterContext) {
     this.#context = context;
@@ -37,6 +43,21 @@ export class PeerRouter {
       message,
     });
     effects.push({ kind: 'sendPeer', to, endpoint, bytes, when });
+  }
+
+  /** Records that a peer has responded to a heartbeat or to a lease renewal. */
+  onAnswer(from: MemberId, now: MonotonicMs): void {
+    if (this.#answeredAt.size > ANSWERING_MAX) this.#answeredAt.clear();
+    this.#answeredAt.set(from, now);
+  }
+
+  /**
+   * Returns how to send a heartbeat, a lease message or a response to either. While the peer responds, the link needs
+   * no echoes, which would wake up both nodes.
+   */
+  periodicMode(to: MemberId, now: MonotonicMs): 'routine' | undefined {
+    const ageMs = now - (this.#answeredAt.get(to) ?? Number.NEGATIVE_INFINITY);
+    return ageMs <= PROOF_HEARTBEATS * this.#context.timing.heartbeatMs ? 'routine' : undefined;
   }
 
   /** Sends a message to the node's current Raft member, according to gossip. */

@@ -183,6 +183,11 @@ export class Replica {
     return this.isLeader || !this.hasVoters || now - this.#leaderHeardAt <= leaderSilentMs(this.#context.timing);
   }
 
+  /** The time of the last Raft message from a leader. */
+  get leaderHeardAt(): MonotonicMs {
+    return this.#leaderHeardAt;
+  }
+
   get isLeader(): boolean {
     return this.#consensus?.role === 'leader';
   }
@@ -414,6 +419,7 @@ export class Replica {
       return;
     }
     this.messagesReceived += 1;
+    if (message.kind === 'heartbeatResp') this.#context.router.onAnswer(from, now);
     this.step({ kind: 'message', from, message }, now, effects);
     // Check the sender after the step, so that the first message from a new leader also updates the time.
     if (from === this.#consensus.leader) this.#leaderHeardAt = now;
@@ -430,15 +436,16 @@ export class Replica {
       case 'persist':
         effects.push({ kind: 'persist', batch: effect.batch });
         return;
-      case 'send':
+      case 'send': {
         this.messagesSent += 1;
-        this.#context.router.send(
-          effect.to,
-          { kind: 'raft', bytes: encodeRaftMessage(effect.message, this.#context.pool) },
-          effects,
-          effect.when,
-        );
+        const { router, pool } = this.#context;
+        const { to, message } = effect;
+        if (message.kind === 'heartbeat') ownMember.quietHeartbeats.sendGrant(to, now, effects);
+        const isPeriodic = message.kind === 'heartbeat' || message.kind === 'heartbeatResp';
+        const when = effect.when ?? (isPeriodic ? router.periodicMode(to, now) : undefined);
+        router.send(to, { kind: 'raft', bytes: encodeRaftMessage(message, pool) }, effects, when);
         return;
+      }
       case 'commit':
         this.#apply(effect.entries, now, effects);
         return;

@@ -77,7 +77,8 @@ export class LeaseRelay {
     const { ownMember, router } = this.#context;
     const node = nodeIdOf(to);
     const exchange = this.#exchanges.get(node);
-    router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects, exchange && 'routine');
+    const when = exchange === undefined ? router.periodicMode(to, now) : 'routine';
+    router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects, when);
     if (exchange === 'renewed') this.#exchanges.set(node, 'answered');
     else this.#exchanges.delete(node);
     if (typeof exchange === 'object') ownMember.replica.answerPoll(exchange.poller, 'routine', now, effects);

@@ -307,9 +307,10 @@ export class ShardingDriver {
       drop('peer', 'lease message', effects);
       return;
     }
-    const { config, peers, ownMember, livenessWatch } = this.#context;
+    const { config, peers, ownMember, livenessWatch, router } = this.#context;
     const holder = peers.peer(lease.node)?.member;
     if (lease.kind === 'grant' || lease.kind === 'refusal') {
+      router.onAnswer(from, now);
       if (lease.node === config.nodeId) this.step({ kind: 'received', message: lease }, now, effects);
       else if (holder !== undefined) this.relay.toHolder(holder, message.bytes, now, effects);
       return;
@@ -367,15 +368,17 @@ export class ShardingDriver {
         }
         const to = replica.raft?.leader;
         // The leader serves its shards under the leader lease, so it does not send lease messages to itself (O-3).
-        if (to !== undefined && to !== self) router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects);
+        if (to === undefined || to === self) return;
+        router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects, router.periodicMode(to, now));
         return;
       }
       case 'sendToHolder': {
         const to = this.#routes.get(effect.node) ?? peers.peer(effect.node)?.member;
         if (to === undefined) return;
         const bytes = encodeLeaseMessage(effect.message);
-        if (nodeIdOf(to) === effect.node) this.relay.toHolder(to, bytes, now, effects);
-        else router.send(to, { kind: 'lease', bytes, relayFor: effect.node }, effects);
+        if (nodeIdOf(to) !== effect.node) router.send(to, { kind: 'lease', bytes, relayFor: effect.node }, effects);
+        else if (effect.message.kind !== 'grant' || !ownMember.quietHeartbeats.holdGrant(to, bytes))
+          this.relay.toHolder(to, bytes, now, effects);
         return;
       }
       case 'append':

@@ -50,6 +50,7 @@ function rig(): {
     self: SELF,
     features: { isWithheld: () => false },
     timing: FIXED_TIMING,
+    quietHeartbeats: { sendGrant: () => undefined, holdGrant: () => false },
     kv: { wantedResults: () => 'none' },
     onRaftEvent: (...event: Parameters<OwnMember['onRaftEvent']>) => shardingDriver.onRaftEvent(...event),
     onRaftReply: () => undefined,

@@ -1,0 +1,83 @@
+/**
+ * Halves the heartbeat rate of an idle leader in an adaptive cluster, and sends the voters' lease grants with those
+ * heartbeats (docs/raft.md 12.6). This affects only availability: the leader lease then tolerates a shorter stall, so
+ * any work or delay restores the usual rate.
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { LogIndex, MemberId } from '../../../model/ids.ts';
+import { leaderLeaseMs } from '../../raft/config.ts';
+import type { ClusterContext } from '../context.ts';
+import type { ClusterEffect } from '../messages.ts';
+
+/** The longest quiet interval. Voters renew their leases at this interval, with their heartbeat responses. */
+export const QUIET_HEARTBEAT_MS = 100;
+/** A heartbeat round may complete this late without counting as a delay. */
+export const LATENESS_MS = 25;
+/** How long the leader must have been free of work and delays. */
+const QUIET_AFTER_MS = 10_000;
+
+export class QuietHeartbeats {
+  readonly #context: ClusterContext;
+  #quietFrom: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** The quiet interval, or undefined while the usual one is in use. */
+  #intervalMs: number | undefined;
+  #lastIndex: LogIndex | undefined;
+  /** The grant that waits for each voter's next heartbeat. */
+  readonly #grants: Map<MemberId, Uint8Array> = new Map();
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+  }
+
+  /** Runs in every turn, after the inputs and before Raft's tick. */
+  evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { replica, timing } = this.#context.ownMember;
+    const lastIndex = replica.isLeader ? replica.raft?.lastIndex : undefined;
+    if (lastIndex === undefined || lastIndex !== this.#lastIndex || this.#isDisturbed(now)) {
+      this.#quietFrom = now + QUIET_AFTER_MS;
+      this.#lastIndex = lastIndex;
+      this.#use(undefined, now, effects);
+    } else if (this.#intervalMs === undefined && now >= this.#quietFrom) {
+      const { heartbeatMs } = timing.current;
+      const isAllowed = timing.isAdaptive && replica.hasVoters && heartbeatMs < QUIET_HEARTBEAT_MS;
+      if (isAllowed) this.#use(Math.min(2 * heartbeatMs, QUIET_HEARTBEAT_MS), now, effects);
+      else this.#quietFrom = now + QUIET_AFTER_MS;
+    }
+  }
+
+  /**
+   * Holds an encoded grant for `to` until the next heartbeat, or returns false if it must be sent now. A voter that
+   * renews again before then needs its lease urgently. Delaying a grant is safe (ownership.md O-2).
+   */
+  holdGrant(to: MemberId, bytes: Uint8Array): boolean {
+    if (this.#intervalMs === undefined || this.#grants.delete(to)) return false;
+    if (this.#context.ownMember.replica.raft?.hears?.(to) !== true) return false;
+    this.#grants.set(to, bytes);
+    return true;
+  }
+
+  /** Sends the held grant for `to`. It must precede the heartbeat, so that the voter's next renewal echoes it. */
+  sendGrant(to: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const bytes = this.#grants.get(to);
+    if (bytes === undefined) return;
+    this.#grants.delete(to);
+    const { router } = this.#context;
+    router.send(to, { kind: 'lease', bytes, relayFor: undefined }, effects, router.periodicMode(to, now));
+  }
+
+  /** Returns true if there are requests, or if the last round that a quorum acknowledged is older than it should be. */
+  #isDisturbed(now: MonotonicMs): boolean {
+    const { ownMember, timing } = this.#context;
+    if (!ownMember.kv.isIdle) return true;
+    // The sharding core gets the leader lease at the end of a turn, so this turn's responses cannot hide a delay.
+    const roundAt = ownMember.shardingDriver.sharding.leaseUntil - leaderLeaseMs(timing);
+    return now - roundAt > (this.#intervalMs ?? timing.heartbeatMs) + LATENESS_MS;
+  }
+
+  #use(intervalMs: number | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (intervalMs === this.#intervalMs) return;
+    this.#intervalMs = intervalMs;
+    for (const to of this.#grants.keys()) this.sendGrant(to, now, effects);
+    this.#context.ownMember.replica.step({ kind: 'quiet', intervalMs }, now, effects);
+  }
+}

@@ -1,0 +1,48 @@
+/**
+ * Lets a voter's periodic timers run on the wake-up of the next heartbeat (docs/raft.md 12.6). Waking up costs an idle
+ * process more than the work itself, and Node.js wakes up even for a timer that has been postponed in the meantime.
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { ClusterContext } from '../context.ts';
+import { LATENESS_MS, QUIET_HEARTBEAT_MS } from './quiet-heartbeats.ts';
+
+/** Timers are exact for this long after a change, because the components are probably still reacting to it. */
+const EXACT_MS = 1_000;
+/** A timer that is due this soon is exact, because it usually continues work that is in progress. */
+const SOON_MS = 25;
+/** If the heartbeats stop, the deferred timers run at most this long after the last one. */
+const SILENCE_MS = 500;
+
+export class TimerCoalescing {
+  readonly #context: ClusterContext;
+  #exactUntil: MonotonicMs = Number.POSITIVE_INFINITY;
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+  }
+
+  /** Makes the timers exact until the node has been steady for a while. */
+  suspend(): void {
+    this.#exactUntil = Number.POSITIVE_INFINITY;
+  }
+
+  /** Called after the components have been updated. `isSteady` is true if nothing had changed. */
+  onUpdated(isSteady: boolean, now: MonotonicMs): void {
+    const { ownMember, timing } = this.#context;
+    const { replica } = ownMember;
+    const hasHeartbeats = replica.hasVoters && timing.heartbeatMs <= QUIET_HEARTBEAT_MS;
+    if (!isSteady || !hasHeartbeats) this.suspend();
+    else this.#exactUntil = Math.min(this.#exactUntil, now + EXACT_MS);
+  }
+
+  /** Returns when to wake up for a periodic timer that is due at `dueAt`, unless a heartbeat comes first. */
+  wakeAt(dueAt: MonotonicMs, now: MonotonicMs): MonotonicMs {
+    if (now < this.#exactUntil || dueAt <= now + SOON_MS) return dueAt;
+    const { replica, shardingDriver } = this.#context.ownMember;
+    const heartbeatAt = replica.isLeader ? now : replica.leaderHeardAt;
+    if (now - heartbeatAt > QUIET_HEARTBEAT_MS + LATENESS_MS) return dueAt;
+    // The end of the lease must be reported on time, and other nodes' leases depend on the relay.
+    const { sharding, relay } = shardingDriver;
+    return Math.max(dueAt, Math.min(heartbeatAt + SILENCE_MS, sharding.leaseUntil, relay.nextDeadline()));
+  }
+}
