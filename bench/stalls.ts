@@ -222,13 +222,14 @@ async function expireLeases({ cluster }: Store): Promise<string> {
 
 async function report(name: string, { cluster }: Store, run: () => Promise<Received | string>): Promise<void> {
   let [note, seconds] = ['', 0];
-  const { longestMs, elections, lostLeases } = await cluster.observe(async () => {
+  const { longestMs, longestGapMs, elections, lostLeases } = await cluster.observe(async () => {
     const from = performance.now();
     const result = await run().catch((error: Error) => `failed: ${error.message}`);
     seconds = (performance.now() - from) / 1_000;
     note = typeof result === 'string' ? result : `${(result.bytes / 2 ** 20).toFixed(1)} MiB`;
   });
-  const stall = `stall ${longestMs.toFixed(0).padStart(5)} ms  elections ${elections}  lost leases ${lostLeases}`;
+  const elapsed = `${longestGapMs.toFixed(0).padStart(4)} ms elapsed`;
+  const stall = `stall ${longestMs.toFixed(0).padStart(5)} ms (${elapsed})  elections ${elections}  lost leases ${lostLeases}`;
   print(`${name.padEnd(22)} ${stall}  took ${seconds.toFixed(2).padStart(6)} s  ${note}`);
 }
 

@@ -22,6 +22,8 @@ export interface Received {
 
 export interface Disruption {
   readonly longestMs: number;
+  /** The longest stall in elapsed time, which includes waiting for a core. */
+  readonly longestGapMs: number;
   readonly elections: number;
   readonly lostLeases: number;
 }
@@ -63,6 +65,7 @@ export class StallCluster {
     const after = await this.#counters();
     return {
       longestMs: Math.max(...stalls),
+      longestGapMs: Math.max(...this.nodes.flatMap((node) => reportsOf(node, from, 'longestGapMs'))),
       elections: after.term - before.term,
       lostLeases: after.lost - before.lost,
     };
@@ -115,7 +118,16 @@ export function callEtcd(
   message: Uint8Array,
   isDone?: (so: Received) => boolean,
 ): Promise<Received> {
-  const headers = { ':method': 'POST', ':path': `/etcdserverpb.${method}`, 'content-type': 'application/grpc' };
+  return callGrpc(session, `/etcdserverpb.${method}`, message, isDone);
+}
+
+export function callGrpc(
+  session: ClientHttp2Session,
+  path: string,
+  message: Uint8Array,
+  isDone?: (so: Received) => boolean,
+): Promise<Received> {
+  const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc' };
   const stream = session.request({ ...headers, te: 'trailers' });
   const prefix = Buffer.alloc(PREFIX_BYTES);
   prefix.writeUInt32BE(message.length, 1);
@@ -137,7 +149,7 @@ export function callEtcd(
   });
 }
 
-function reportsOf(node: Funknode, from: number, field: 'longestMs' | 'cpuMs'): number[] {
+export function reportsOf(node: Funknode, from: number, field: 'longestMs' | 'longestGapMs' | 'cpuMs'): number[] {
   return node.lines
     .filter(({ event, at }) => event === 'stallProbe' && at >= from)
     .map((line) => Number(line.fields[field]));

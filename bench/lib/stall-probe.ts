@@ -1,7 +1,8 @@
 /**
  * Preloaded into a node's process to report its stalls in CPU time, which other load on the machine does not inflate.
  * A timer fires every millisecond, and the CPU time that the thread has used between two of its calls is one stall. The
- * probe needs nothing from the node, so it also works with earlier releases.
+ * elapsed time between two calls is reported too, because that is what causes an election. The probe needs nothing
+ * from the node, so it also works with earlier releases.
  */
 import { openSync, readSync, writeSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
@@ -16,15 +17,19 @@ function startProbe(): void {
   let last = readCpuMs();
   let reported = last;
   let longestMs = 0;
+  let lastAt = performance.now();
+  let longestGapMs = 0;
   let reportAt = 0;
   setInterval(() => {
     const cpuMs = readCpuMs();
     longestMs = Math.max(longestMs, cpuMs - last);
     last = cpuMs;
     const now = performance.now();
+    longestGapMs = Math.max(longestGapMs, now - lastAt);
+    lastAt = now;
     if (now < reportAt) return;
-    writeSync(2, `${JSON.stringify({ event: 'stallProbe', longestMs, cpuMs: cpuMs - reported })}\n`);
-    [longestMs, reported, reportAt] = [0, cpuMs, now + REPORT_INTERVAL_MS];
+    writeSync(2, `${JSON.stringify({ event: 'stallProbe', longestMs, longestGapMs, cpuMs: cpuMs - reported })}\n`);
+    [longestMs, longestGapMs, reported, reportAt] = [0, 0, cpuMs, now + REPORT_INTERVAL_MS];
   }, 1).unref();
 }
 

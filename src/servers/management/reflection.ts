@@ -5,6 +5,7 @@
 import { type ServerDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
 import type { PackageDefinition } from '@grpc/proto-loader';
 import { assert } from '../../base/assert.ts';
+import { inOwnTurn } from '../../io/own-turn.ts';
 import type { ServiceHost } from './contained-service.ts';
 import { INTERNAL_ERROR } from '../../api/management/status.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
@@ -63,15 +64,14 @@ function bytesService(path: string): ServiceDefinition {
 }
 
 async function loadReflection(): Promise<Reflection> {
-  const [{ ReflectionService }, { fromJSON }, { FILE_DESCRIPTORS, REFLECTION_DEFINITIONS }] = await Promise.all([
-    import('@grpc/reflection'),
-    import('@grpc/proto-loader'),
-    import('../../gen/reflection-definitions.ts'),
-  ]);
+  const { fromJSON } = await inOwnTurn(() => import('@grpc/proto-loader'));
+  const { ReflectionService } = await inOwnTurn(() => import('@grpc/reflection'));
+  const { FILE_DESCRIPTORS, REFLECTION_DEFINITIONS } = await import('../../gen/reflection-definitions.ts');
   const fileDescriptorProtos = FILE_DESCRIPTORS.map((text) => Buffer.from(text, 'base64'));
   const described = { files: { fileDescriptorProtos } } as unknown as PackageDefinition;
-  const { v1 } = new ReflectionService(described) as unknown as ReflectionInternals;
-  const loaded = fromJSON(REFLECTION_DEFINITIONS, { longs: String, enums: String, defaults: true, oneofs: true });
+  const { v1 } = await inOwnTurn(() => new ReflectionService(described) as unknown as ReflectionInternals);
+  const options = { longs: String, enums: String, defaults: true, oneofs: true };
+  const loaded = await inOwnTurn(() => fromJSON(REFLECTION_DEFINITIONS, options));
   const method = (loaded[SERVICES[0]] as ServiceDefinition)[METHOD];
   assert(method !== undefined, `the service must have the method ${METHOD}`);
   return { method, respond: (request) => v1.handleServerReflectionRequest(request) };

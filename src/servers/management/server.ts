@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { inOwnTurn } from '../../io/own-turn.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
@@ -179,8 +180,12 @@ class LazyCallServer {
   }
 
   async #load(): Promise<void> {
-    const { CallServer } = await import('./call-server.ts');
-    if (!this.#isEnded) this.loaded = new CallServer(this.#options, this.#maps);
+    await inOwnTurn(() => import('protobufjs/light.js'));
+    await inOwnTurn(() => import('@grpc/grpc-js'));
+    const { CallServer } = await inOwnTurn(() => import('./call-server.ts'));
+    await inOwnTurn(() => {
+      if (!this.#isEnded) this.loaded = new CallServer(this.#options, this.#maps);
+    });
   }
 }
 

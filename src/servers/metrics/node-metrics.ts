@@ -4,6 +4,7 @@
  */
 import { present } from '../../base/assert.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { inOwnTurn } from '../../io/own-turn.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { EventTally } from './event-tally.ts';
@@ -61,11 +62,14 @@ export class NodeMetrics implements MetricsSource {
   }
 
   #loaded(): Promise<MetricPages> {
-    this.#pages ??= import('./metric-pages.ts').then(
-      ({ MetricPages }) =>
-        new MetricPages(() => present(this.#reading, "a scrape must start by reading the node's state")),
-    );
+    this.#pages ??= this.#load();
     return this.#pages;
+  }
+
+  async #load(): Promise<MetricPages> {
+    await inOwnTurn(() => import('prom-client'));
+    const { MetricPages } = await inOwnTurn(() => import('./metric-pages.ts'));
+    return new MetricPages(() => present(this.#reading, "a scrape must start by reading the node's state"));
   }
 
   #takeSnapshot(): void {
