@@ -155,10 +155,10 @@ export function offsetInPage(address: CellAddress): number {
 }
 
 /**
- * Returns the cell size for `bytes`. The size is rounded up to a multiple of 8, with a step of at most one sixteenth of
+ * Returns the cell size for `bytes`. The size is rounded up to a multiple of 8, with a step of at most 1/32 of
  * the size for larger cells.
  */
 function cellBytesFor(bytes: number): number {
-  const step = 1 << Math.max(3, 31 - Math.clz32(bytes) - 4);
+  const step = 1 << Math.max(3, 31 - Math.clz32(bytes) - 5);
   return Math.ceil(bytes / step) * step;
 }

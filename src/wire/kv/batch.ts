@@ -12,6 +12,7 @@ import type { AuthChange } from '../../model/auth.ts';
 import type {
   HistoryLimits,
   KvMutation,
+  KvOperation,
   Lease,
   LeaseId,
   Revision,
@@ -286,7 +287,15 @@ export function readLimits(reader: ByteReader): HistoryLimits {
 /** Estimates the encoded size, so that the writer rarely has to grow. */
 function estimateItemSize(item: KvItem): number {
   if (item.kind !== 'mutate' && item.kind !== 'store') return 24;
-  const mutation = item.kind === 'mutate' ? item.mutation : item.operation;
-  if (mutation.kind === 'put') return mutation.key.length + mutation.value.length + 48;
-  return mutation.kind === 'delete' ? mutation.key.length + mutation.rangeEnd.length + 48 : 512;
+  return 32 + estimateOperationSize(item.kind === 'mutate' ? item.mutation : item.operation);
+}
+
+function estimateOperationSize(operation: KvMutation | KvOperation | StoreOperation): number {
+  if (operation.kind === 'put') return operation.key.length + operation.value.length + 16;
+  if (operation.kind !== 'txn') return operation.key.length + operation.rangeEnd.length + 24;
+  let size = 0;
+  for (const { key } of operation.compares) size += key.length + 48;
+  for (const inner of operation.success) size += estimateOperationSize(inner);
+  for (const inner of operation.failure) size += estimateOperationSize(inner);
+  return size;
 }
