@@ -117,15 +117,17 @@ await inOwnNetwork(async () => {
   if (flags.only === 'secured') servers.push(await startFunknodes(new TestAuthority()));
   if (process.env['BESIDE'] !== undefined) servers.push(await startFunknodes(undefined, process.env['BESIDE']));
   const ops = OPS.filter(({ name }) => flags.ops === 'both' || flags.ops === name);
-  for (const server of flags.warm > 0 ? servers : [])
-    for (const op of ops)
-      for (const clients of [64, 1]) await measure(server, { op, clients, connections: clients }, flags.warm);
+  for (const op of flags.warm > 0 ? ops : [])
+    for (const clients of [64, 1])
+      for (const server of servers) await measure(server, { op, clients, connections: clients }, flags.warm);
   for (const op of ops)
     for (const [clients, connections] of SHAPES.filter(([count]) => count >= flags.least && count <= flags.most)) {
       const figures = servers.map((): Figures[] => []);
-      for (let round = 0; round < flags.rounds; round++)
-        for (const [at, server] of servers.entries())
-          figures[at]?.push(await measure(server, { op, clients, connections }));
+      for (let round = 0; round < flags.rounds; round++) {
+        // The order alternates, because a cluster's background work slows down the one that is measured next.
+        const inOrder = round % 2 === 0 ? [...servers.entries()] : [...servers.entries()].reverse();
+        for (const [at, server] of inOrder) figures[at]?.push(await measure(server, { op, clients, connections }));
+      }
       const than = median(figures[0] ?? [], (one) => one.perSecond);
       for (const [at, { name }] of servers.entries()) {
         const all = figures[at] as Figures[];
