@@ -23,9 +23,10 @@ const VALUE_LENGTH = 8;
 const HASH = 9;
 const LEASE = 10;
 const NO_LEASE_WORDS = [0, 0] as const;
-const SUPERSEDED = 0x8000_0000;
-const DELETION = 0x4000_0000;
-const LENGTH_MASK = 0x3fff_ffff;
+/** The top bit is unused, so that V8 can treat the word as a small integer. */
+const SUPERSEDED = 0x4000_0000;
+const DELETION = 0x2000_0000;
+const LENGTH_MASK = 0x1fff_ffff;
 const SHARED_COPIES_BYTES = 8 * 1024;
 /** The maximum number of records that are copied into one shared buffer. */
 const RECORDS_PER_COPY_BUFFER = 1_024;

@@ -41,8 +41,12 @@ interface PendingRequest {
   readonly reject: (error: Error) => void;
 }
 
-/** Snapshots of at least this size are transferred instead of copied (ports/log-store.ts). */
-const TRANSFER_BYTES_MIN: number = 1024 * 1024;
+/**
+ * Smaller buffers are copied to the log thread instead of transferred. When a thread first transfers a buffer, V8
+ * discards all optimized code that uses typed arrays, and its replacement is slower because it must check for detached
+ * buffers.
+ */
+const TRANSFER_BYTES_MIN: number = 8 * 1024 * 1024;
 
 export class DiskLog implements LogStore {
   recovered: RecoveredLog;
@@ -163,10 +167,8 @@ export class DiskLog implements LogStore {
 
   async snapshotPart(request: PartRequest): Promise<Uint8Array> {
     if (request.kind !== 'write') return this.#ask((id) => ({ kind: 'part', id, request }), []);
-    // A received part is a view of a network buffer, which must not be transferred.
-    const bytes =
-      request.draft === 'own' && request.bytes.length > 0 ? compactBytes(request.bytes) : new Uint8Array(request.bytes);
-    return this.#ask((id) => ({ kind: 'part', id, request: { ...request, bytes } }), [bytes]);
+    const bytes = compactBytes(request.bytes);
+    return this.#ask((id) => ({ kind: 'part', id, request: { ...request, bytes } }), []);
   }
 
   /** Completes all pending requests, seals the log, and stops the thread. */
@@ -204,7 +206,9 @@ export class DiskLog implements LogStore {
       this.#waiting.set(message.id, { resolve: resolve as PendingRequest['resolve'], reject });
       this.#link.post(
         message,
-        owned.map(({ buffer }) => buffer).filter((buffer) => buffer instanceof ArrayBuffer),
+        owned.flatMap(({ buffer, length }) =>
+          length >= TRANSFER_BYTES_MIN && buffer instanceof ArrayBuffer ? [buffer] : [],
+        ),
       );
     });
   }
@@ -285,8 +289,8 @@ function workerLink(opening: LogOpenOptions): LogLink {
 }
 
 /**
- * Returns bytes that can be transferred to the log thread. A large snapshot is not copied, because that would block the
- * node. A small one is copied, because it may share its buffer with other data.
+ * Returns bytes that can be posted to the log thread. A large snapshot is not copied, because that would block the
+ * node. A small one is copied, because it may share its buffer with other data, which would be posted with it.
  */
 function ownedBytes(bytes: Uint8Array | DraftName): Uint8Array | DraftName {
   // Avoid `slice`, which shares the underlying memory when called on a Buffer.

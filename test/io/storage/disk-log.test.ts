@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Term } from '../../../src/model/ids.ts';
 import type { SnapshotMeta } from '../../../src/model/log.ts';
+import { PART_BYTES } from '../../../src/model/snapshot-parts.ts';
 import { DiskLog, type LogLink } from '../../../src/io/storage/disk-log.ts';
 import type { LogReply, LogRequest } from '../../../src/io/storage/disk-log-messages.ts';
 
@@ -82,8 +83,7 @@ describe('the disk thread', () => {
   it('receives snapshots in their own memory, even if they arrived in a pooled Buffer', async () => {
     const link = new RecordingLink();
     const log = await DiskLog.openWith(link, undefined);
-    // A small Buffer is a slice of a pool that must not be transferred to another thread. Node.js 21 and later throw if
-    // it is.
+    // A small Buffer is a slice of a pool, which would be posted as a whole.
     const pooled = Buffer.from('the state of the cluster');
     assert.ok(pooled.buffer.byteLength > pooled.length);
     const meta = {} as SnapshotMeta;
@@ -92,10 +92,22 @@ describe('the disk thread', () => {
     assert.equal(link.posted.length, 2);
     for (const { request, transfer } of link.posted) {
       assert.ok('bytes' in request && typeof request.bytes !== 'string');
-      assert.deepEqual(transfer, [request.bytes.buffer]);
+      assert.deepEqual(transfer, []);
       assert.notEqual(request.bytes.buffer, pooled.buffer);
       assert.deepEqual([...request.bytes], [...pooled]);
       assert.equal(request.bytes.buffer.byteLength, pooled.length);
     }
+  });
+
+  it('gets copies of snapshot parts, and takes over only a large whole snapshot', async () => {
+    const link = new RecordingLink();
+    const log = await DiskLog.openWith(link, undefined);
+    const meta = {} as SnapshotMeta;
+    const large = new Uint8Array(8 * 1024 * 1024);
+    const bytes = new Uint8Array(PART_BYTES);
+    await log.snapshotPart({ kind: 'write', draft: 'own', meta, size: large.length, offset: 0, bytes });
+    await log.saveSnapshot(meta, large, 1);
+    assert.deepEqual(link.posted[0]?.transfer, []);
+    assert.equal(link.posted[1]?.transfer[0], large.buffer);
   });
 });
