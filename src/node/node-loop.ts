@@ -389,8 +389,13 @@ export class NodeLoop {
     this.#deliver(settle, answer);
   }
 
+  /** Like `#contain`, without allocating a closure for every request. */
   #deliver<Answer>(callback: ((answer: Answer) => void) | undefined, answer: NoInfer<Answer>): void {
-    this.#contain('other', 'answering a request', () => callback?.(answer));
+    try {
+      callback?.(answer);
+    } catch (error) {
+      this.#failures.reporter('other')(error, 'answering a request');
+    }
   }
 
   /** Runs code outside the core. The core's turn is complete, so an error here leaves its state intact. */

@@ -301,7 +301,12 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   #start(request: Uint8Array): void {
     this.#isStarted = true;
     const method = this.#method;
-    if (method.kind === 'unary') this.#run(() => method.handle(this, request));
+    // `#run` would allocate a closure for every call.
+    try {
+      if (method.kind === 'unary') method.handle(this, request);
+    } catch (error) {
+      this.fail(error);
+    }
   }
 
   #deliver(): void {
