@@ -27,6 +27,8 @@ const flags = parseOptions({
   nodes: { fallback: 3, least: 3, most: 7 },
   victim: { choices: ['leader', 'follower', 'non-voter'] },
   trials: { fallback: 10, least: 1, most: 1_000 },
+  /** The seconds to wait before each fault. After 10 s, an idle leader sends quiet heartbeats. */
+  idle: { fallback: 0, least: 0, most: 600 },
   signal: { choices: ['SIGKILL', 'SIGSTOP'] },
 });
 
@@ -59,7 +61,7 @@ async function run(main: string | undefined): Promise<void> {
       never += flags.trials - trial + 1;
       break;
     }
-    await sleep(Math.random() * JITTER_MS);
+    await sleep(flags.idle * 1_000 + Math.random() * JITTER_MS);
     const recovery = await failOver(nodes, leader, main);
     if (recovery === undefined) never += 1;
     else recoveries.push(recovery);

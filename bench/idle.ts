@@ -17,6 +17,9 @@ import { parseOptions } from './lib/options.ts';
 const MAX_VOTERS = 5;
 const FORM_MS = 30_000;
 
+/** The first scrape loads code, so the measurement starts once the nodes are idle again. */
+const AFTER_FIRST_SCRAPE_MS = 15_000;
+
 const flags = parseOptions({
   nodes: { fallback: 3, least: 1, most: 25 },
   seconds: { fallback: 30, least: 5, most: 3_600 },
@@ -64,6 +67,9 @@ async function main(): Promise<void> {
   print(
     `RSS before anybody has asked for metrics: ${nodes.map((node, index) => `${roleOf(index)} ${node.use().rssMiB.toFixed(1)}`).join(', ')} MiB`,
   );
+  for (const program of [...nodes, ...peers.flatMap(([, programs]) => programs)])
+    if (program instanceof Funknode) await program.metrics();
+  await sleep(AFTER_FIRST_SCRAPE_MS);
   const before = await Promise.all(nodes.map(sampleAfterMetrics));
   const trafficBefore = loopbackTraffic();
   const peerLines = await Promise.all([...peers].map(([name, programs]) => measurePeer(name, programs)));
