@@ -43,7 +43,7 @@ describe('an idle adaptive cluster', () => {
 
   for (const [cause, disturb] of [
     ['a write', (leader: LargeNode) => leader.put('key')],
-    ['a stall', (leader: LargeNode) => leader.pause(130)],
+    ['a stall', (leader: LargeNode) => leader.pause(160)],
   ] as const) {
     it(`returns to the usual rate for ten seconds after ${cause}`, () => {
       const { world, leader, voter } = formIdle();
@@ -54,6 +54,16 @@ describe('an idle adaptive cluster', () => {
       assert.equal(heartbeatsPerSecond(world, voter), 10);
     });
   }
+
+  it('stays quiet when the leader stalls for 40 ms', () => {
+    const { world, leader, voter } = formIdle();
+    for (const phaseMs of PHASES_MS) {
+      world.run(phaseMs);
+      leader.pause(40);
+      world.run(100);
+    }
+    assert.equal(heartbeatsPerSecond(world, voter), 10);
+  });
 
   it('keeps all leases when the leader stalls for 135 ms, or a voter for 600 ms', () => {
     const { world, leader, voter } = formIdle();

@@ -11,8 +11,8 @@ import type { ClusterEffect } from '../messages.ts';
 
 /** The longest quiet interval. Voters renew their leases at this interval, with their heartbeat responses. */
 export const QUIET_HEARTBEAT_MS = 100;
-/** A heartbeat round may complete this late without counting as a delay. */
-export const LATENESS_MS = 25;
+/** A heartbeat round may complete this late without counting as a delay. A metrics scrape takes less. */
+const LATENESS_MS = 50;
 /** How long the leader must have been free of work and delays. */
 const QUIET_AFTER_MS = 10_000;
 

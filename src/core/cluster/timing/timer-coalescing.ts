@@ -4,12 +4,14 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterContext } from '../context.ts';
-import { LATENESS_MS, QUIET_HEARTBEAT_MS } from './quiet-heartbeats.ts';
+import { QUIET_HEARTBEAT_MS } from './quiet-heartbeats.ts';
 
 /** Timers are exact for this long after a change, because the components are probably still reacting to it. */
 const EXACT_MS = 1_000;
 /** A timer that is due this soon is exact, because it usually continues work that is in progress. */
 const SOON_MS = 25;
+/** Nothing waits for a heartbeat that is overdue by more than this. */
+const OVERDUE_MS = 25;
 /** If the heartbeats stop, the deferred timers run at most this long after the last one. */
 const SILENCE_MS = 500;
 
@@ -40,7 +42,7 @@ export class TimerCoalescing {
     if (now < this.#exactUntil || dueAt <= now + SOON_MS) return dueAt;
     const { replica, shardingDriver } = this.#context.ownMember;
     const heartbeatAt = replica.isLeader ? now : replica.leaderHeardAt;
-    if (now - heartbeatAt > QUIET_HEARTBEAT_MS + LATENESS_MS) return dueAt;
+    if (now - heartbeatAt > QUIET_HEARTBEAT_MS + OVERDUE_MS) return dueAt;
     // The end of the lease must be reported on time, and other nodes' leases depend on the relay.
     const { sharding, relay } = shardingDriver;
     return Math.max(dueAt, Math.min(heartbeatAt + SILENCE_MS, sharding.leaseUntil, relay.nextDeadline()));
