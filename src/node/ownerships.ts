@@ -143,19 +143,19 @@ export class Ownerships {
     this.#hasLease = true;
   }
 
-  get #isIdle(): boolean {
+  #isIdle(): boolean {
     return this.#tenures.size + this.#nextTenures.size + this.#assigned.size === 0;
   }
 
   onLeaseEnded(): void {
-    if (this.#isIdle) this.#hasLease = false;
+    if (this.#isIdle()) this.#hasLease = false;
     else this.#endAll(this.#host?.isStopping() === true ? 'stopped' : 'leaseLost');
   }
 
   /** Resolves when the holds on a release's shards have ended, or the release is canceled or almost overdue. */
   async whenFree({ shards, deadlineMs, signal }: ReleaseCall): Promise<void> {
     const node = this.#host?.node;
-    if (this.#isIdle) return;
+    if (this.#isIdle()) return;
     const held = shards.flatMap(({ shard }) => this.#listHeld(shard));
     if (node === undefined || held.length === 0 || signal.aborted) return;
     const leftMs = deadlineMs - node.now();
@@ -181,7 +181,7 @@ export class Ownerships {
 
   /** Ends the ownership of shards that the application has finished releasing. */
   onReleased(shards: readonly LostShard[]): void {
-    if (!this.#isIdle) this.#end(shards, new OwnershipEndedError('released'));
+    if (!this.#isIdle()) this.#end(shards, new OwnershipEndedError('released'));
   }
 
   /** Returns a signal for `onAcquire` that, unlike the call's own signal, remains in effect after the hook resolves. */
@@ -215,7 +215,7 @@ export class Ownerships {
       acquisition.left -= 1;
       if (acquisition.left === 0) acquisition.controller.abort(new HookOverError('lost'));
     }
-    if (this.#hooks.onRelease !== undefined || this.#isIdle) return;
+    if (this.#hooks.onRelease !== undefined || this.#isIdle()) return;
     const shards = slots.map((shard, i) => ({ shard, epoch: epochs[i] as LogIndex }));
     this.onReleased(shards.filter(({ shard }) => this.#listHeld(shard).length === 0));
   }

@@ -19,7 +19,7 @@ export const STOP_BUGS: readonly PlantedBug[] = [
     by: 'node',
     overrides: { faults: ['leave'], voters: 3, votersWanted: 3, votersMin: 3, hasEtcd: false },
     file: 'src/core/cluster/voters/cluster-size.js',
-    rule: "return Math.max(this.#records.read('min-voters'), this.#highestDeclared());",
+    rule: "return Math.max(this.#records().read('min-voters'), this.#highestDeclared());",
     broken: 'return 0;',
     foundBy: /I-35: .* are declared/,
     seeds: 20,

@@ -170,7 +170,7 @@ export class Cluster {
   }
 
   #followDeadline(): MonotonicMs {
-    return this.#isFollowing ? this.#context.ownMember.replica.nextFollowDeadline() : Number.POSITIVE_INFINITY;
+    return this.#isFollowing() ? this.#context.ownMember.replica.nextFollowDeadline() : Number.POSITIVE_INFINITY;
   }
 
   #componentsDeadline(): MonotonicMs {
@@ -518,7 +518,7 @@ export class Cluster {
    * Whether the node fetches the replicated state from a voter. It does so if it belongs to a cluster but is not in the
    * Raft group, or is in the group but cannot find a leader.
    */
-  get #isFollowing(): boolean {
+  #isFollowing(): boolean {
     const { config, gracefulLeave, startCheck, nodeState, ownMember } = this.#context;
     const { replica, self } = ownMember;
     if (

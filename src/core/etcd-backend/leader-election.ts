@@ -86,7 +86,7 @@ export class LeaderElection {
   tick(now: MonotonicMs, effects: EtcdLogEffect[]): void {
     if (now >= this.#campaignAt) this.#campaign(now, effects);
     if (now >= this.#keepAliveAt) {
-      this.#keepAliveAt = now + this.#keepAliveIntervalMs;
+      this.#keepAliveAt = now + this.#keepAliveIntervalMs();
       this.#requestLease({ kind: 'keepAlive', lease: this.#lease }, now, effects);
     }
   }
@@ -118,7 +118,7 @@ export class LeaderElection {
     this.#campaignAt = from + randomBelow(this.#random, SPREAD_MS);
   }
 
-  get #keepAliveIntervalMs(): number {
+  #keepAliveIntervalMs(): number {
     return (this.#config.ttlSeconds * 1_000) / KEEP_ALIVES_PER_LEASE;
   }
 
@@ -162,7 +162,7 @@ export class LeaderElection {
 
   /** Tries to create the leadership key. The watch reports whether that succeeded. */
   #createKey(lease: number, now: MonotonicMs, effects: EtcdLogEffect[]): void {
-    this.#keepAliveAt = now + this.#keepAliveIntervalMs;
+    this.#keepAliveAt = now + this.#keepAliveIntervalMs();
     const { leader } = this.#layout;
     const request: EtcdRequest = {
       kind: 'txn',

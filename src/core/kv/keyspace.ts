@@ -289,14 +289,14 @@ export class Keyspace {
   get hasGarbage(): boolean {
     if (this.#revisionOfEvent(0) > this.#compacted) return false;
     const end = this.#freeingEnd();
-    return this.#canDeduct || this.#revisionOfEvent(0) < end || this.#canUnlink(end);
+    return this.#canDeduct() || this.#revisionOfEvent(0) < end || this.#canUnlink(end);
   }
 
   /** Frees compacted records until the work is used up. No write may be in progress. */
   free(work: Work): void {
     if (!this.hasGarbage) return;
     // This comes first, because it needs the records that are freed below.
-    for (; work.left > 0 && this.#canDeduct; work.left -= 1) {
+    for (; work.left > 0 && this.#canDeduct(); work.left -= 1) {
       this.#uncompactedBytes -= this.#historyAddedBy(this.#events.at(this.#deducted - this.#events.shifted));
       this.#deducted += 1;
     }
@@ -318,7 +318,7 @@ export class Keyspace {
     return end;
   }
 
-  get #canDeduct(): boolean {
+  #canDeduct(): boolean {
     return this.#revisionOfEvent(this.#deducted - this.#events.shifted) <= this.#compacted;
   }
 

@@ -351,7 +351,7 @@ export class Kv {
     const { trace, size: sessions } = this.#sessions;
     const out = new ByteWriter(64).varint(revision).varint(size).varint(bytes).u32(sum);
     out.varint(this.#timeMs).u32(trace).varint(sessions);
-    if (this.#isExtended) {
+    if (this.#isExtended()) {
       const { compacted, leases } = this.#keys;
       out.varint(compacted).varint(leases.size).u32(leases.sum);
       writeLimits(out, this.#retention.limits);
@@ -380,7 +380,7 @@ export class Kv {
 
   /** Captures the current state for an image. The result must be released. */
   capture(): CapturedKv {
-    const retention = this.#isExtended ? this.#retention : undefined;
+    const retention = this.#isExtended() ? this.#retention : undefined;
     const prefix = new ByteWriter();
     writeAlarmsPart(prefix, this.#alarms);
     if (this.#auth.isUsed) this.#auth.writePart(prefix);
@@ -504,7 +504,7 @@ export class Kv {
   }
 
   /** Whether the state contains anything that older versions do not support. */
-  get #isExtended(): boolean {
+  #isExtended(): boolean {
     return this.#retention.isOn || this.#keys.leases.size > 0;
   }
 

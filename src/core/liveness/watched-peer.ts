@@ -95,7 +95,7 @@ export class WatchedPeer {
     this.#probes.push({ bytes, sentAt: now, missAt: now + Math.max(this.#deadlineMs(), this.#periodMs / 2) });
     if (this.#probes.length > this.#config.probesKeptMax) this.#probes.shift();
     this.#probedAt = now;
-    this.#nextAt = now + Math.max(this.#intervalMs, this.#isAtLimit() ? this.#config.deadIntervalMs : 0);
+    this.#nextAt = now + Math.max(this.#intervalMs(), this.#isAtLimit() ? this.#config.deadIntervalMs : 0);
   }
 
   /**
@@ -111,7 +111,7 @@ export class WatchedPeer {
     return true;
   }
 
-  get #intervalMs(): number {
+  #intervalMs(): number {
     return Math.max(this.#config.intervalMs, this.#periodMs);
   }
 
@@ -158,7 +158,7 @@ export class WatchedPeer {
     const isLate = probe.missAt === Number.POSITIVE_INFINITY;
     this.#counter = Math.max(-this.#config.retries, this.#counter - (isLate ? 2 : 1));
     if (this.#alive) return 'unchanged';
-    this.#nextAt = Math.min(this.#nextAt, now + this.#intervalMs);
+    this.#nextAt = Math.min(this.#nextAt, now + this.#intervalMs());
     if (this.#counter > 0) return 'unchanged';
     this.#alive = true;
     return 'alive';
@@ -191,7 +191,7 @@ export class WatchedPeer {
     this.#hasMissed = true;
     if (this.#counter === retries) this.#nextAt = now + deadIntervalMs;
     // Probe faster after a miss, so that even a peer with full credit is declared dead after about `retries` intervals.
-    else this.#nextAt = Math.min(this.#nextAt, Math.max(now, probe.sentAt + this.#intervalMs / 2));
+    else this.#nextAt = Math.min(this.#nextAt, Math.max(now, probe.sentAt + this.#intervalMs() / 2));
     if (!this.#alive || this.#counter < retries) return false;
     this.#alive = false;
     return true;

@@ -39,7 +39,7 @@ export class CommitStall {
    * before this response.
    */
   onAcknowledged(peer: Progress, before: LogIndex): void {
-    if (peer.match > before && before < this.#nextCommit && isVoter(this.#state.configuration, peer.id))
+    if (peer.match > before && before < this.#nextCommit() && isVoter(this.#state.configuration, peer.id))
       this.onProgress();
   }
 
@@ -62,7 +62,7 @@ export class CommitStall {
   }
 
   /** The index that must be replicated to a quorum before anything more can be committed. */
-  get #nextCommit(): number {
+  #nextCommit(): number {
     return Math.max(this.#state.commitIndex + 1, this.#leadership.noopIndex);
   }
 
@@ -73,7 +73,7 @@ export class CommitStall {
     if (log.lastIndex === commitIndex || !hasQuorum(configuration, (member) => member !== self)) return false;
     return !hasQuorum(configuration, (member) => {
       const peer = this.#leadership.progressOf(member);
-      return member === self || (peer !== undefined && (peer.match >= this.#nextCommit || this.#isExcused(peer)));
+      return member === self || (peer !== undefined && (peer.match >= this.#nextCommit() || this.#isExcused(peer)));
     });
   }
 

@@ -109,10 +109,10 @@ export class Leadership {
   }
 
   get nextDeadline(): MonotonicMs {
-    return Math.min(this.#nextHeartbeatAt, this.#commitNoticeAt, this.#batchedUntil);
+    return Math.min(this.#nextHeartbeatAt(), this.#commitNoticeAt, this.#batchedUntil);
   }
 
-  get #nextHeartbeatAt(): MonotonicMs {
+  #nextHeartbeatAt(): MonotonicMs {
     return this.#heartbeatAt + (this.quietIntervalMs ?? this.#state.config.heartbeatMs);
   }
 
@@ -283,7 +283,7 @@ export class Leadership {
   tick(): void {
     const state = this.#state;
     const { now, healthyMs } = state.clock;
-    if (now < this.#nextHeartbeatAt) return;
+    if (now < this.#nextHeartbeatAt()) return;
     this.#heartbeatAt = now;
     if (!this.#hearsQuorum()) {
       // CheckQuorum, which tracks the last contact with each peer separately (raft.md 4.5).

@@ -134,7 +134,7 @@ export class RaftState {
     this.appliedIndex = this.commitIndex;
     this.timing = new LogTiming(config);
     for (const entry of recovered.entries) this.timing.onAppended(entry);
-    this.timing.onCommitted(this.#settledIndex);
+    this.timing.onCommitted(this.#settledIndex());
     this.config = { ...config, ...this.timing.effective };
     this.timeoutMs = this.randomElectionTimeout();
   }
@@ -207,20 +207,20 @@ export class RaftState {
     if (this.diskSpace === 'full' && !this.isOnlyVoter) return false;
     if (isVoter(this.configuration, this.self) || isVoter(this.settledConfiguration.configuration, this.self))
       return true;
-    const later = this.log.configurationsBetween(this.#settledIndex, this.log.lastIndex);
+    const later = this.log.configurationsBetween(this.#settledIndex(), this.log.lastIndex);
     return later.some(({ configuration }) => isVoter(configuration, this.self));
   }
 
   /** The latest configuration that is known to be committed, taking into account commits from before a restart. */
   get settledConfiguration(): Log['latest'] {
-    return this.log.configurationAt(this.#settledIndex);
+    return this.log.configurationAt(this.#settledIndex());
   }
 
   /**
    * The commit index, or the one from before a restart if that is higher. The old index is used only for
    * configurations, so that a removed voter does not campaign.
    */
-  get #settledIndex(): LogIndex {
+  #settledIndex(): LogIndex {
     return Math.max(this.commitIndex, Math.min(this.#commitHint, this.log.lastIndex)) as LogIndex;
   }
 

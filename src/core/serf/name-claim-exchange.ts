@@ -159,7 +159,7 @@ export class NameClaimExchange {
     claimant.hasOurData = claim.dataId === this.#host.ownClaim().dataId;
     const ours = this.#claimSentTo(claimant);
     // Ignore a claim that is addressed to an earlier run of this node when deciding the conflict.
-    if (to === '' || to === this.#ownRun) this.#judge(claimant, claim, now);
+    if (to === '' || to === this.#ownRun()) this.#judge(claimant, claim, now);
     return encodeNameClaim({ kind: 'nameClaimAnswer', claim: ours, to: claim.run });
   }
 
@@ -188,14 +188,14 @@ export class NameClaimExchange {
       assert(state !== 'mute' || this.#deadlines.has(key), 'a claimant that has not responded must have a deadline');
   }
 
-  get #ownRun(): string {
+  #ownRun(): string {
     // Generate the value lazily, because it is rarely needed.
     this.#run ??= randomBelow(this.#host.random, Number.MAX_SAFE_INTEGER).toString(16).padStart(14, '0');
     return this.#run;
   }
 
   #ownClaim(): NameClaim {
-    return { node: this.#host.name, run: this.#ownRun, address: this.#host.address(), ...this.#host.ownClaim() };
+    return { node: this.#host.name, run: this.#ownRun(), address: this.#host.address(), ...this.#host.ownClaim() };
   }
 
   /**
@@ -203,7 +203,7 @@ export class NameClaimExchange {
    * have been reused by another cluster, which has its own namespace.
    */
   #isRival({ node, clusterName, run }: NameClaim): boolean {
-    return node === this.#host.name && clusterName === this.#host.ownClaim().clusterName && run !== this.#ownRun;
+    return node === this.#host.name && clusterName === this.#host.ownClaim().clusterName && run !== this.#ownRun();
   }
 
   #claimantAt(theirs: Endpoint): Claimant | undefined {

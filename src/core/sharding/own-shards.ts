@@ -217,7 +217,7 @@ export class OwnShards {
       if (before === SERVING || before === LOADING) isWider = true;
       if (before === DRAINED && !byActive) hasMoved = true;
     }
-    const version = this.#version;
+    const version = this.#version();
     const continues =
       this.#slow !== undefined && toRelease.length > 0 && !isWider && !isLost && wasReleasing !== undefined;
     this.#hasPausedShards = takenCount + heldCount > 0;
@@ -253,7 +253,7 @@ export class OwnShards {
   }
 
   /** The version of the newest map. */
-  get #version(): LogIndex {
+  #version(): LogIndex {
     return this.#maps.pending?.version ?? this.#maps.active?.version ?? (0 as LogIndex);
   }
 
@@ -288,7 +288,7 @@ export class OwnShards {
     // already made a new proposal.
     if (now > releasing.deadline) return false;
     // The state has just been sent, but only that of this release, and only for the proposal that started it.
-    const isStateSent = version === this.#version && (releasing.isResend || !this.#hasState);
+    const isStateSent = version === this.#version() && (releasing.isResend || !this.#hasState);
     this.#hasState ||= hasState;
     const hasNews = isStateSent ? this.#acknowledge(version) : this.#resendOrAcknowledge(now, effects);
     return hasNews || this.#slow !== undefined;
@@ -336,7 +336,7 @@ export class OwnShards {
 
   /** Asks the application to release `shards`. */
   #requestRelease(shards: readonly ShardId[], now: number, effects: ShardingEffect[]): void {
-    const version = this.#version;
+    const version = this.#version();
     if (this.#releasing?.version === version && !this.#releasing.isResend) return;
     const { ackTimeoutMs, releaseTimeoutMs } = this.#config;
     const deadline = now + releaseTimeMs(this.#config);
@@ -351,7 +351,7 @@ export class OwnShards {
    * one proposal, so it is sent again first. Returns true if the leader must be notified.
    */
   #resendOrAcknowledge(now: number, effects: ShardingEffect[]): boolean {
-    const version = this.#version;
+    const version = this.#version();
     if (!this.#hasState || version <= this.#releasedVersion) return this.#acknowledge(version);
     const drained: ShardId[] = [];
     for (let shard = 0; shard < this.#status.length; shard++)

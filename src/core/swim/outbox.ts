@@ -28,7 +28,7 @@ export class Outbox {
   /** Sends `message`, followed by as many updates as fit in the packet. */
   sendWithUpdates(to: Endpoint, message: Uint8Array): void {
     const used = message.length + COMPOUND_PART_BYTES;
-    this.#sendAll(to, [message, ...this.#takeUpdates(this.#space - used)]);
+    this.#sendAll(to, [message, ...this.#takeUpdates(this.#space() - used)]);
   }
 
   /** Sends `messages` in one packet, without piggybacked updates. */
@@ -54,14 +54,14 @@ export class Outbox {
       return row.state !== 'dead' || now - row.changedAt <= config.gossipToTheDeadMs;
     };
     for (const row of table.pick(config.gossipNodes, isTarget)) {
-      const updates = this.#takeUpdates(this.#space);
+      const updates = this.#takeUpdates(this.#space());
       if (updates.length === 0) return;
       this.#sendAll(row.endpoint, updates);
     }
   }
 
   /** The space in a packet that is available for messages and their compound entries. */
-  get #space(): number {
+  #space(): number {
     const { config, guard } = this.#context;
     return config.packetBytesMax - guardOverheadBytes(guard) - CRC_BYTES - COMPOUND_HEADER_BYTES;
   }

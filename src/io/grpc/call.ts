@@ -230,13 +230,13 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     const { limits, windows } = this.#host;
     // A client that is blocked by flow control cannot send, so do not let it time out.
     if (windows.isWaiting(this)) this.#receivedAt = now;
-    if (this.#isStalled) return this.#host.resetCall(this, ERROR.cancel);
+    if (this.#isStalled()) return this.#host.resetCall(this, ERROR.cancel);
     if (this.isOver) return;
     if (now >= this.deadline) {
       // Reset the stream if the client has unread messages, because a status cannot follow a partial message.
       if (this.unsent !== undefined) this.#host.resetCall(this, ERROR.cancel);
       else this.cancel({ code: STATUS.deadlineExceeded, message: 'context deadline exceeded' });
-    } else if (this.#isAwaitingInput && now - this.#receivedAt >= limits.bodyMs) {
+    } else if (this.#isAwaitingInput() && now - this.#receivedAt >= limits.bodyMs) {
       this.cancel({ code: STATUS.deadlineExceeded, message: 'the rest of the request did not arrive' });
     }
   }
@@ -270,7 +270,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
    * Whether the client has stopped reading this call for too long. A stream may pause indefinitely, unless the
    * connection needs its memory.
    */
-  get #isStalled(): boolean {
+  #isStalled(): boolean {
     const { sender, limits } = this.#host;
     const stalledMs = sender.stalledMs(this);
     if (sender.isCongested && stalledMs >= limits.congestedMs) return true;
@@ -284,7 +284,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   }
 
   /** Whether a message is partially received, or a unary request has not arrived yet. */
-  get #isAwaitingInput(): boolean {
+  #isAwaitingInput(): boolean {
     if (this.isInputClosed || this.#isPaused) return false;
     return this.#method.kind === 'unary' || (this.#reader?.unread ?? 0) > 0;
   }

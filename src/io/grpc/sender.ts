@@ -188,7 +188,7 @@ export class Sender {
   pump(): void {
     // A call that is added again during the iteration is visited again, after the others.
     for (const to of this.#ready) {
-      if (this.#window <= 0 || this.#isSocketFull) return;
+      if (this.#window <= 0 || this.#isSocketFull()) return;
       this.#ready.delete(to);
       this.#sendFrame(to, to.unsent as Unsent);
     }
@@ -201,12 +201,12 @@ export class Sender {
     for (const to of waiting) to.onDrained();
   }
 
-  get #isSocketFull(): boolean {
+  #isSocketFull(): boolean {
     return this.output.size + this.socketBytes >= SOCKET_BYTES_MAX;
   }
 
   #hasSpace(to: Outgoing, size: number): boolean {
-    return to.unsent === undefined && size <= to.sendWindow && size <= this.#window && !this.#isSocketFull;
+    return to.unsent === undefined && size <= to.sendWindow && size <= this.#window && !this.#isSocketFull();
   }
 
   #makeReady(to: Outgoing): void {

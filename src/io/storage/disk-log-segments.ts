@@ -110,7 +110,7 @@ export class SegmentFiles {
 
   get room(): DiskSpace {
     if (!this.#isLowOnSpace) return 'enough';
-    return this.#left <= FULL_RESERVES * this.#reserve ? 'full' : 'low';
+    return this.#left() <= FULL_RESERVES * this.#reserve() ? 'full' : 'low';
   }
 
   /**
@@ -126,7 +126,7 @@ export class SegmentFiles {
    * batch allows older segments to be removed. Throws only fatal errors.
    */
   admits(size: number, importance: 'freeing' | 'essential' | 'other'): boolean {
-    const kept = this.#isLowOnSpace && importance === 'other' ? this.#reserve : 0;
+    const kept = this.#isLowOnSpace && importance === 'other' ? this.#reserve() : 0;
     return this.hasRoomFor(size + kept) || this.tryPrepareSpare(size, importance === 'freeing');
   }
 
@@ -137,7 +137,7 @@ export class SegmentFiles {
   tryPrepareSpare(size: number, isFreeing: boolean): boolean {
     if (this.#isLowOnSpace && !this.#mayTry && !isFreeing) return false;
     try {
-      this.prepareSpare(size, this.#fittingBytes, !isFreeing);
+      this.prepareSpare(size, this.#fittingBytes(), !isFreeing);
       return true;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
@@ -152,12 +152,12 @@ export class SegmentFiles {
    */
   recheckFreeSpace(cause: 'time' | 'freed'): void {
     if (cause === 'freed') this.#spaceBackoff.reset();
-    if (this.#isLowOnSpace && this.#mayGrowBy(this.#smallBytes) && this.#spaceBackoff.isDue()) this.#mayTry = true;
+    if (this.#isLowOnSpace && this.#mayGrowBy(this.#smallBytes()) && this.#spaceBackoff.isDue()) this.#mayTry = true;
   }
 
   /** Whether there is space for optional data that only adds redundancy, such as a second snapshot. */
   get mayKeepMore(): boolean {
-    return !this.#isLowOnSpace && this.#fitsWithHeadroom(this.#smallBytes);
+    return !this.#isLowOnSpace && this.#fitsWithHeadroom(this.#smallBytes());
   }
 
   /** Returns true if the device appears to have space for `size` bytes. */
@@ -176,7 +176,7 @@ export class SegmentFiles {
   }
 
   /** Creates a spare segment that can hold a batch of `size` bytes. The batch waits until the segment is ready. */
-  prepareSpare(size: number, spareBytes: number = this.#fittingBytes, isGrowth = false): void {
+  prepareSpare(size: number, spareBytes: number = this.#fittingBytes(), isGrowth = false): void {
     if (this.#spareJob !== undefined) this.#keepSpare(finishJob(this.#spareJob));
     const wanted = roundUp(SEGMENT_HEADER_BYTES + size + 2 * ALIGN_BYTES);
     if (this.#spare !== undefined && this.#spare.size < wanted) {
@@ -245,11 +245,11 @@ export class SegmentFiles {
     this.#spareJob = undefined;
   }
 
-  get #left(): number {
+  #left(): number {
     return (this.#active?.size ?? 0) - this.#offset;
   }
 
-  get #reserve(): number {
+  #reserve(): number {
     const size = this.#active?.size ?? 0;
     return Math.min(Math.max(size * RESERVE_FRACTION, RESERVE_BYTES_MIN), size * RESERVE_FRACTION_MAX);
   }
@@ -259,7 +259,7 @@ export class SegmentFiles {
   }
 
   #draftSlices(): Generator<void, SegmentDraft> {
-    const size = this.#fittingBytes;
+    const size = this.#fittingBytes();
     this.#requireFreeSpace(size, true);
     return draftSegment(this.#disk, this.#folder, this.segment + 1, { size, sync: 'slices' });
   }
@@ -290,12 +290,12 @@ export class SegmentFiles {
       throw new DiskFailedError('creating a segment', this.#folder, 'ENOSPC');
   }
 
-  get #smallBytes(): number {
+  #smallBytes(): number {
     return Math.min(SMALL_SEGMENT_BYTES, this.#segmentBytes);
   }
 
-  get #fittingBytes(): number {
-    return this.#fitsWithHeadroom(this.#segmentBytes) ? this.#segmentBytes : this.#smallBytes;
+  #fittingBytes(): number {
+    return this.#fitsWithHeadroom(this.#segmentBytes) ? this.#segmentBytes : this.#smallBytes();
   }
 
   /**

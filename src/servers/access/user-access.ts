@@ -99,8 +99,8 @@ export class UserAccess implements AccessControl, Logins {
   }
 
   refusal(caller: Caller, need: AccessRequirement): Refusal | undefined {
-    if (!this.#isEnabled) {
-      if (this.#isConfirmed) return undefined;
+    if (!this.#isEnabled()) {
+      if (this.#isConfirmed()) return undefined;
       void this.#refresh();
       return isServedWithoutLeader(need) ? undefined : UNREADY;
     }
@@ -117,7 +117,7 @@ export class UserAccess implements AccessControl, Logins {
       return isOwnKeyAccess && this.#options.followsStore ? undefined : authorizeNode(credential.identity, need);
     }
     // A node that does not replicate the store is not notified when a token is revoked or a user is deleted.
-    if (!this.#options.followsStore && !this.#isConfirmed) void this.#refresh();
+    if (!this.#options.followsStore && !this.#isConfirmed()) void this.#refresh();
     const rights = this.#rightsOf(credential.user);
     if (rights.may(need)) return undefined;
     return { kind: 'forbidden', reason: `user ${credential.user.name} ${describeMissingPermission(need)}` };
@@ -182,12 +182,12 @@ export class UserAccess implements AccessControl, Logins {
     return isCorrect && user !== undefined ? (await this.#currentSigner()).sign(user, this.#options.wall()) : undefined;
   }
 
-  get #isEnabled(): boolean {
+  #isEnabled(): boolean {
     if (this.#view.isEnabled || this.#options.isSecured) return true;
     return this.#wasEnforced && this.#confirmedAt === undefined;
   }
 
-  get #isConfirmed(): boolean {
+  #isConfirmed(): boolean {
     if (this.#confirmedAt === undefined) return false;
     return this.#options.followsStore || performance.now() - this.#confirmedAt < AUTH_CACHE_MS;
   }
@@ -204,7 +204,7 @@ export class UserAccess implements AccessControl, Logins {
   #adopt(view: AuthView): void {
     const hasChanged = view !== this.#view;
     this.#view = view;
-    this.isEnforced = this.#isEnabled || !this.#options.followsStore || !this.#isConfirmed;
+    this.isEnforced = this.#isEnabled() || !this.#options.followsStore || !this.#isConfirmed();
     const isKnown = view.isEnabled || this.#confirmedAt !== undefined;
     if (isKnown && view.isEnabled !== this.#wasEnforced) {
       this.#wasEnforced = view.isEnabled;

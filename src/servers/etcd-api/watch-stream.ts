@@ -98,14 +98,14 @@ export class WatchStream {
     if (this.#unreadBytes > 0) return;
     for (const open of this.#watches.values()) {
       if (!open.wantsProgress) continue;
-      const revision = this.#revision;
+      const revision = this.#revision();
       if (open.isQuiet && hasReached(open, revision))
         this.#guard(() => this.#reply({ watchId: open.watchId }, revision));
       open.isQuiet = true;
     }
   }
 
-  get #revision(): Revision {
+  #revision(): Revision {
     return this.#context.store.revision;
   }
 
@@ -163,7 +163,7 @@ export class WatchStream {
     let now = 0;
     const waiting = this.#wait(() => this.#open(request, now + 1), false);
     this.#context.store.ask(FRESH_READ, (answer) => {
-      now = answer.kind === 'done' ? answer.revision : this.#revision;
+      now = answer.kind === 'done' ? answer.revision : this.#revision();
       waiting.isReady = true;
       if (!this.#call.isOver) this.#guard(() => this.#processQueue());
     });
@@ -174,7 +174,7 @@ export class WatchStream {
     const { rangeEnd, prevKv, filters, progressNotify: wantsProgress, fragment: acceptsFragments } = request;
     const problem = this.#findProblem(key, request);
     if (problem !== undefined) {
-      this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason: problem }, this.#revision);
+      this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason: problem }, this.#revision());
       return;
     }
     const watchId = request.watchId === '0' ? this.#freeId() : request.watchId;
@@ -187,7 +187,7 @@ export class WatchStream {
     } catch (error) {
       if (!(error instanceof AccessError)) throw error;
       const cancelReason = asReason(error.message);
-      this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason }, this.#revision);
+      this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason }, this.#revision());
       return;
     }
     const idField = this.#replies.idField(watchId);
@@ -196,7 +196,7 @@ export class WatchStream {
     if (this.#isPaused) watch.pause();
     // As in etcd, report the store's revision even if the watch starts at an earlier one. If the request has no start
     // revision, report the revision just before the watch starts, even if this node has not reached it yet.
-    this.#reply({ watchId, created: true }, request.startRevision === 0 ? startRevision - 1 : this.#revision);
+    this.#reply({ watchId, created: true }, request.startRevision === 0 ? startRevision - 1 : this.#revision());
   }
 
   #findProblem(key: Uint8Array, { rangeEnd, watchId }: WatchCreateRequest): string | undefined {
@@ -217,7 +217,7 @@ export class WatchStream {
     if (open === undefined) return;
     this.#watches.delete(watchId);
     open.watch.close();
-    this.#reply({ watchId, canceled: true }, this.#revision);
+    this.#reply({ watchId, canceled: true }, this.#revision());
   }
 
   #onOutcome(open: OpenWatch, outcome: StoreWatchOutcome): void {
@@ -235,11 +235,11 @@ export class WatchStream {
     const { watchId } = open;
     this.#watches.delete(watchId);
     if (outcome.kind === 'refused') {
-      this.#reply({ watchId, canceled: true, cancelReason: asReason(outcome.reason) }, this.#revision);
+      this.#reply({ watchId, canceled: true, cancelReason: asReason(outcome.reason) }, this.#revision());
       return;
     }
     const compactRevision = outcome.compacted;
-    this.#reply({ watchId, canceled: true, compactRevision, cancelReason: STORE_ERRORS.compacted }, this.#revision);
+    this.#reply({ watchId, canceled: true, compactRevision, cancelReason: STORE_ERRORS.compacted }, this.#revision());
   }
 
   /**
@@ -247,7 +247,7 @@ export class WatchStream {
    * every watch.
    */
   #answerProgress(): void {
-    const revision = this.#revision;
+    const revision = this.#revision();
     // One response covers all progress requests that are pending.
     clearTimeout(this.#progressTimer);
     for (const open of this.#watches.values()) {

@@ -22,8 +22,9 @@ import { timersOf } from '../../api/timers-of.ts';
  */
 export interface NodeStreams {
   /**
-   * Emits all events from the time of subscription, in order. If more than 10,000 events are waiting for delivery, the
-   * oldest are dropped.
+   * Emits all events from the time of subscription, in order. The first subscription may start earlier, with the events
+   * since the last view that the application read. If more than 10,000 events are waiting for delivery, the oldest are
+   * dropped.
    */
   readonly events: Observable<NodeEvent>;
   /** Emits the current state, and then every new state. */

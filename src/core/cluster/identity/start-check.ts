@@ -60,7 +60,7 @@ export class StartCheck {
    * be using its name.
    */
   get isWaiting(): boolean {
-    return !this.#isOver || (this.#context.serf.isNameInDoubt && !this.#hasLeader);
+    return !this.#isOver || (this.#context.serf.isNameInDoubt && !this.#hasLeader());
   }
 
   /** Starts the check. The log is opened once it is clear that no other process is running from this data. */
@@ -91,13 +91,13 @@ export class StartCheck {
     return {
       clusterName: this.#context.config.clusterName,
       dataId: dataIdOf(self),
-      stage: this.#hasLeader ? 2 : isOpen ? 1 : 0,
+      stage: this.#hasLeader() ? 2 : isOpen ? 1 : 0,
       lastIndex: replica.raft?.lastIndex ?? recovered,
       term: replica.raft?.term ?? hardState.term,
     };
   }
 
-  get #hasLeader(): boolean {
+  #hasLeader(): boolean {
     const { leader, state } = this.#context.nodeState;
     return leader !== undefined || state === 'Operational';
   }

@@ -37,12 +37,12 @@ export class KvWatches {
   }
 
   nextDeadline(): MonotonicMs {
-    if (this.#watchers.hasOutput) return Number.NEGATIVE_INFINITY;
-    return this.#watchers.isBehind ? this.#stepAt : Number.POSITIVE_INFINITY;
+    if (this.#watchers().hasOutput) return Number.NEGATIVE_INFINITY;
+    return this.#watchers().isBehind ? this.#stepAt : Number.POSITIVE_INFINITY;
   }
 
   onChanges(changes: readonly WatchChange[], now: MonotonicMs): void {
-    const watchers = this.#watchers;
+    const watchers = this.#watchers();
     const wasBehind = watchers.isBehind;
     for (const change of changes) {
       switch (change.kind) {
@@ -69,7 +69,7 @@ export class KvWatches {
 
   /** Called at the end of a turn. */
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const watchers = this.#watchers;
+    const watchers = this.#watchers();
     const { replica, self } = this.#context.ownMember;
     if (watchers.size > 0 && replica.state.hasRemoved(self)) watchers.end(NODE_REMOVED);
     if (watchers.isBehind && now >= this.#stepAt) {
@@ -82,12 +82,12 @@ export class KvWatches {
 
   /** Returns the revision up to which the watch has received all events, or undefined if the watch does not exist. */
   progressOf(watch: WatchId): Revision | undefined {
-    return this.#watchers.progressOf(watch);
+    return this.#watchers().progressOf(watch);
   }
 
   /** Ends all watches when this node leaves the cluster. */
   end(reason: string, effects: ClusterEffect[]): void {
-    this.#watchers.end(reason);
+    this.#watchers().end(reason);
     this.#flush(effects);
   }
 
@@ -102,11 +102,11 @@ export class KvWatches {
     kv.beginHistory(now, effects);
   }
 
-  get #watchers(): Kv['watchers'] {
+  #watchers(): Kv['watchers'] {
     return this.#context.ownMember.replica.state.kv.watchers;
   }
 
   #flush(effects: ClusterEffect[]): void {
-    if (this.#watchers.hasOutput) effects.push({ kind: 'kvWatched', outputs: this.#watchers.take() });
+    if (this.#watchers().hasOutput) effects.push({ kind: 'kvWatched', outputs: this.#watchers().take() });
   }
 }

@@ -199,10 +199,10 @@ export class LeaseClock {
 
   /** The minimum TTL of a lease, in whole seconds. */
   get ttlMin(): number {
-    return Math.max(TTL_SECONDS_MIN, Math.ceil((TTL_ELECTION_TIMEOUTS_MIN * this.#electionMs) / 1_000));
+    return Math.max(TTL_SECONDS_MIN, Math.ceil((TTL_ELECTION_TIMEOUTS_MIN * this.#electionMs()) / 1_000));
   }
 
-  get #electionMs(): number {
+  #electionMs(): number {
     return this.#context.timing.electionMs;
   }
 
@@ -222,7 +222,7 @@ export class LeaseClock {
 
   #load({ id, ttlSeconds, remainingMs }: Lease, time: number): void {
     if (this.#held.has(id)) return;
-    const times = { ttlMs: ttlSeconds * 1_000, leftMs: remainingMs + this.#electionMs, writtenMs: remainingMs };
+    const times = { ttlMs: ttlSeconds * 1_000, leftMs: remainingMs + this.#electionMs(), writtenMs: remainingMs };
     // Stagger the first checks, which also staggers all later ones.
     this.#hold(id, times, time, (this.#held.size * STAGGER_MS) % CHECKPOINT_MS);
   }

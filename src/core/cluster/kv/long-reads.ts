@@ -74,7 +74,7 @@ export class LongReads {
   }
 
   nextDeadline(): MonotonicMs {
-    return Math.min(this.#sweepAt, this.#nextSliceAt);
+    return Math.min(this.#sweepAt, this.#nextSliceAt());
   }
 
   /**
@@ -98,7 +98,7 @@ export class LongReads {
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now >= this.#sweepAt) this.#sweep(now, effects);
-    if (now >= this.#nextSliceAt) this.#runSlice(now);
+    if (now >= this.#nextSliceAt()) this.#runSlice(now);
   }
 
   /** Fails the unfinished reads. Lists that are being sent remain valid. */
@@ -106,7 +106,7 @@ export class LongReads {
     for (const job of this.#jobs) this.#abandon(job, refused('NOT_A_MEMBER', reason));
   }
 
-  get #nextSliceAt(): MonotonicMs {
+  #nextSliceAt(): MonotonicMs {
     if (this.#jobs.size === 0) return Number.POSITIVE_INFINITY;
     if (this.#isBlocked) return this.#slicedAt + BLOCKED_RETRY_MS;
     const hasOtherRequests = this.#pending.open > this.#jobs.size || this.#pending.hasAnswers;

@@ -63,7 +63,7 @@ export class Features {
     const feature = FEATURES.find((one) => one.name === name) as Feature;
     const { number } = feature;
     const { replica } = this.#context.ownMember;
-    if (replica.state.features.has(number) || this.#pending === number) return undefined;
+    if (replica.state.features.has(number) || this.#pending() === number) return undefined;
     const laggards = this.#laggards(number);
     if (laggards.length > 0) return refusalText(feature, laggards);
     const requestId = this.#context.nextRequestId();
@@ -107,7 +107,7 @@ export class Features {
    * The feature level that a node must support to participate in the cluster, or 0 if every version can participate.
    */
   get needed(): number {
-    return Math.max(this.#pending ?? 0, this.#context.ownMember.replica.state.highestFeature);
+    return Math.max(this.#pending() ?? 0, this.#context.ownMember.replica.state.highestFeature);
   }
 
   /** Returns true if the log may contain entries that the member cannot read. */
@@ -220,7 +220,7 @@ export class Features {
     return this.#known[number - 1]?.since ?? '';
   }
 
-  get #pending(): number | undefined {
+  #pending(): number | undefined {
     const { raft, isLeader } = this.#context.ownMember.replica;
     return isLeader && this.#appended?.term === raft?.term ? this.#appended?.number : undefined;
   }

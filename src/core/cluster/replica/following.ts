@@ -228,16 +228,16 @@ export class FollowClient {
 
   /** Returns false if `from` is not the followed voter. The first voter to respond becomes the followed voter. */
   onHeard(from: MemberId, now: MonotonicMs): boolean {
-    if (this.#isSeeking) this.#followed = from;
+    if (this.#isSeeking()) this.#followed = from;
     if (from !== this.#followed) return false;
     // The retry is no longer needed. While seeking, the next poll stays due, because it may have to change the voter.
-    if (!this.#isSeeking && this.#nextPollAt > now)
+    if (!this.#isSeeking() && this.#nextPollAt > now)
       this.#nextPollAt = Math.max(this.#nextPollAt, this.#polledAt + this.pace.intervalMs);
     this.#heardAt = now;
     return true;
   }
 
-  get #isSeeking(): boolean {
+  #isSeeking(): boolean {
     return this.#heardAt === Number.NEGATIVE_INFINITY;
   }
 
@@ -282,11 +282,11 @@ export class FollowClient {
     if (now < this.#nextPollAt) return undefined;
     const rounds = Math.floor(this.#misses / (2 * Math.max(1, possible.length)));
     const seekMs = Math.min(SEEK_INTERVAL_MAX_MS, SEEK_INTERVAL_MS * 2 ** rounds);
-    this.#nextPollAt = now + (this.#isSeeking ? seekMs : this.pace.retryMs);
+    this.#nextPollAt = now + (this.#isSeeking() ? seekMs : this.pace.retryMs);
     this.#polledAt = now;
     if (
       this.#followed === undefined ||
-      this.#isSeeking ||
+      this.#isSeeking() ||
       this.#isCutOff ||
       this.#isSilent(answeredAt, now) ||
       !possible.includes(this.#followed)

@@ -138,7 +138,7 @@ export class Replica {
    */
   get configuration(): Configuration {
     const own = this.#consensus?.configuration;
-    return own === undefined || own.voters.length === 0 || this.#isStateAheadOfLog ? this.state.configuration : own;
+    return own === undefined || own.voters.length === 0 || this.#isStateAheadOfLog() ? this.state.configuration : own;
   }
 
   /** Returns true if this node reads the log itself instead of following a voter. */
@@ -158,7 +158,7 @@ export class Replica {
    */
   forgetMembership(self: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     const isDropped =
-      this.#isStateAheadOfLog && !isInConfiguration(this.state.configuration, self) && this.wouldReturnToGroup(self);
+      this.#isStateAheadOfLog() && !isInConfiguration(this.state.configuration, self) && this.wouldReturnToGroup(self);
     if (!isDropped || (this.#consensus?.lastIndex ?? 0) > this.state.appliedIndex) return;
     this.shutDownRaft('this member was removed from the Raft group', now, effects);
     this.backlog.finish(now, effects);
@@ -169,7 +169,7 @@ export class Replica {
    * Whether the state was received from a voter and is ahead of the log, and this node is not hearing from a leader. If
    * so, the group may have removed this member.
    */
-  get #isStateAheadOfLog(): boolean {
+  #isStateAheadOfLog(): boolean {
     const raft = this.#consensus;
     return raft !== undefined && !this.#hasLiveLeader && this.state.appliedIndex > raft.commitIndex;
   }

@@ -22,17 +22,17 @@ export class ClusterSize {
    * declared minimum takes effect even before it is committed.
    */
   get votersMin(): number {
-    return Math.max(this.#records.read('min-voters'), this.#highestDeclared());
+    return Math.max(this.#records().read('min-voters'), this.#highestDeclared());
   }
 
   /** The minimum that is recorded in the log, or 0 if none was declared. */
   get agreedVotersMin(): number {
-    return this.#records.read('min-voters');
+    return this.#records().read('min-voters');
   }
 
   /** The number of voters before the cluster shrank, or 0 if it has not shrunk or has grown back. */
   get shrunkFrom(): number {
-    const before = this.#records.read('shrunk-from');
+    const before = this.#records().read('shrunk-from');
     return before > this.#context.ownMember.replica.configuration.voters.length ? before : 0;
   }
 
@@ -41,16 +41,16 @@ export class ClusterSize {
     const declared = this.#highestDeclared();
     const agreed = this.agreedVotersMin;
     if (declared > agreed || (declared < agreed && this.#haveAllVotersDeclared()))
-      this.#records.write('min-voters', declared, now, effects);
-    if (this.shrunkFrom === 0 && this.#records.read('shrunk-from') > 0)
-      this.#records.write('shrunk-from', 0, now, effects);
+      this.#records().write('min-voters', declared, now, effects);
+    if (this.shrunkFrom === 0 && this.#records().read('shrunk-from') > 0)
+      this.#records().write('shrunk-from', 0, now, effects);
   }
 
   /** Records the current size. The leader calls this before it removes a voter to preserve the quorum. */
   recordShrink(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { voters } = this.#context.ownMember.replica.state.configuration;
-    if (voters.length > this.#records.read('shrunk-from'))
-      this.#records.write('shrunk-from', voters.length, now, effects);
+    if (voters.length > this.#records().read('shrunk-from'))
+      this.#records().write('shrunk-from', voters.length, now, effects);
   }
 
   /**
@@ -58,7 +58,7 @@ export class ClusterSize {
    * of exclusions is bounded and drops its oldest entry.
    */
   refreshRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.agreedVotersMin > 0) this.#records.write('min-voters', this.agreedVotersMin, now, effects);
+    if (this.agreedVotersMin > 0) this.#records().write('min-voters', this.agreedVotersMin, now, effects);
   }
 
   /** Warns once each time that the cluster shrinks, after the change is complete. */
@@ -99,7 +99,7 @@ export class ClusterSize {
     });
   }
 
-  get #records(): NumberRecords {
+  #records(): NumberRecords {
     return this.#context.ownMember.records;
   }
 }
