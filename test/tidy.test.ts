@@ -79,7 +79,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   '@grpc/reflection': ['src/servers/management'],
   '@opentelemetry/api': ['src/api/routing'],
   croner: ['src/recipes'],
-  protobufjs: ['src/api/management'],
+  protobufjs: ['src/api/management', 'src/servers/management'],
   'multicast-dns': ['src/servers/discovery'],
   preact: ['src/servers/console/page'],
   'prom-client': ['src/servers/metrics'],

@@ -180,6 +180,7 @@ class LazyCallServer {
   }
 
   async #load(): Promise<void> {
+    await inOwnTurn(() => import('protobufjs/light.js'));
     await inOwnTurn(() => import('../../api/management/protos.ts'));
     await inOwnTurn(() => import('@grpc/grpc-js'));
     const { CallServer } = await inOwnTurn(() => import('./call-server.ts'));
