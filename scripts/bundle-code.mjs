@@ -70,8 +70,7 @@ export async function bundleCode(esbuild, root, entries) {
     );
   const external = (...parts) => parts.flatMap((part) => PACKAGE_PARTS[part]);
   const alone = (name, options) => bundle('', { stdin: undefined, entryPoints: [name], ...options });
-  const walWorker = alone(WAL_WORKER);
-  const packedWalWorker = walWorker.then((code) => packedWorker('wal', code));
+  const packedWalWorker = alone(WAL_WORKER, SHORT_NAMES).then((code) => packedWorker('wal', code));
   const pending = {
     client: library('client', []),
     node: library('node', ['client']),
@@ -83,7 +82,7 @@ export async function bundleCode(esbuild, root, entries) {
     funkctl: bundle(moduleTable(['cmd/funkctl/main.js']), { external: external('grpc'), ...SHORT_NAMES }),
     runtime: alone('src/io/runtime.js', { target: 'node12' }),
     'node-worker': `require('./node.cjs')['${NODE_WORKER}']();\n`,
-    'wal-worker': walWorker,
+    'wal-worker': alone(WAL_WORKER),
     'wal-worker-packed': packedWalWorker,
     'node-worker-packed': Promise.all([alone(NODE_WORKER, SHORT_NAMES), packedWalWorker]).then(([code, wal]) =>
       packedWorker('node', withPackedWalWorker(code, wal)),
