@@ -57,17 +57,17 @@ export class ClientConnection {
     return client;
   }
 
-  /**
-   * Returns the result of the call. If it failed because of the credentials, throws an error that explains the cause.
-   */
-  async withCredentialDiagnosis<Response>(call: Promise<Response>): Promise<Response> {
+  /** Makes a call. If it fails because of the credentials, throws an error that explains the cause. */
+  async withCredentialDiagnosis<Response>(call: (client: Client) => Promise<Response>): Promise<Response> {
+    // The credentials may be replaced during the call, and the new ones would not explain its failure.
+    const { credentials, client } = this;
     try {
-      const answer = await call;
+      const answer = await call(client);
       this.#credentials.onUse(this.#at);
       return answer;
     } catch (error) {
       const isTlsError = error instanceof Error && /certificate|issuer/i.test(error.message);
-      throw (isTlsError ? await credentialProblem(this.#at, this.credentials) : undefined) ?? error;
+      throw (isTlsError ? await credentialProblem(this.#at, credentials) : undefined) ?? error;
     }
   }
 

@@ -553,6 +553,6 @@ export class ManagementClient implements Disposable {
       metadata: this.#metadata,
       errorOf: (error: ServiceError) => toClientError(error, this.address),
     };
-    return this.#connection.withCredentialDiagnosis(callUnary(this.#connection.client, method, request, callOptions));
+    return this.#connection.withCredentialDiagnosis((client) => callUnary(client, method, request, callOptions));
   }
 }

@@ -9,7 +9,7 @@ import type { Endpoint } from '../model/endpoint.ts';
 import type { ClusterCredentials } from './client-options.ts';
 
 /** The minimum intervals between checks of the file and between renewal attempts. */
-const FILE_CHECK_INTERVAL_MS = 100;
+export const FILE_CHECK_INTERVAL_MS = 100;
 const RENEW_EVERY_MS = 600_000;
 const RENEWAL_TIMEOUT_MS = 10_000;
 

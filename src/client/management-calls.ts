@@ -23,13 +23,14 @@ export async function openConnection(endpoint: Endpoint, options: ConnectOptions
   const deadline = earlierDeadline(deadlineIn(timeoutMs), deadlineIn(options.connectTimeoutMs ?? 3_000));
   const onAbort = (): void => connection.close();
   options.signal?.addEventListener('abort', onAbort, { once: true });
+  const { credentials: presented, client } = connection;
   try {
-    await connected(connection.client, deadline);
+    await connected(client, deadline);
   } catch (error) {
     connection.close();
     options.signal?.throwIfAborted();
     const hasFailed = error instanceof ConnectionFailedError;
-    const problem = hasFailed ? await credentialProblem(endpoint, connection.credentials) : undefined;
+    const problem = hasFailed ? await credentialProblem(endpoint, presented) : undefined;
     throw problem ?? new UnreachableError(`cannot connect to ${connection.address}`, { cause: error });
   } finally {
     options.signal?.removeEventListener('abort', onAbort);

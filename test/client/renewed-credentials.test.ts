@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { CallRefusedError, connectKv, connectManagement, openClusterReader, readCredential } from '../../src/client.ts';
+import { FILE_CHECK_INTERVAL_MS } from '../../src/client/current-credentials.ts';
 import { credentialExpiry } from '../../src/client/login.ts';
 import { signerOf } from '../../src/io/tls/authority-exchange.ts';
 import { writeCredential } from '../../src/io/tls/credential-file.ts';
@@ -98,7 +99,11 @@ describe('the credentials of a long-running client', { timeout: 120_000 }, () =>
     await assert.rejects(kv.get('a', { timeoutMs: 100_000 }), isClear);
     await assert.rejects(client.status(), isClear);
     await assert.rejects(connectManagement(node.address, { ...LONG_TIMEOUTS, credentials }), isClear);
+    // A call that began with the old credential still gets the explanation after the client has read the new one.
+    const overtaken = client.status();
     keep(next.user('root').material);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * FILE_CHECK_INTERVAL_MS);
+    await assert.rejects(overtaken, isClear);
     await untilDone(() => kv.get('a'));
     await untilDone(() => client.status());
   });
