@@ -1,7 +1,9 @@
 /** Tests the lifecycle of a node in its process, and which calls are allowed in each phase. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { FunkNode, type NodeEvent, NotRunningError } from '../../src/index.ts';
+import { LocalNode } from '../../src/node/local-node.ts';
 
 describe('a node', () => {
   it('cannot be started after it was stopped, because nothing would ever close it', async () => {
@@ -10,6 +12,22 @@ describe('a node', () => {
     await assert.rejects(node.start(), NotRunningError);
     assert.equal(node.state, 'Invalid');
     assert.throws(() => node.events, NotRunningError);
+  });
+
+  it('keeps the tags that are set while it is still opening its servers', async (t) => {
+    let early: Promise<void> | undefined;
+    const config = resolveNodeConfig({ bootstrap: true, inMemory: true, interface: '127.0.0.1', tag: ['old=yes'] });
+    const node = new LocalNode(config, {
+      onEvent: () => undefined,
+      onRunning: (handle) => {
+        early = handle.setTags(new Map(Object.entries({ 'ep.app': '127.0.0.1:80', old: undefined })));
+      },
+    });
+    t.after(() => node.stop());
+    await node.start();
+    await early;
+    const tags = node.handle?.view().members[0]?.tags;
+    assert.deepEqual([tags?.get('ep.app'), tags?.has('old')], ['127.0.0.1:80', false]);
   });
 
   for (const thread of ['own', 'caller'] as const) {

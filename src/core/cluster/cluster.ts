@@ -61,6 +61,11 @@ export class Cluster {
   readonly #isLogMissing: boolean;
   readonly #coalescing: TimerCoalescing;
   #isStarted = false;
+  /**
+   * The requests that arrived before `start`, which they wait for. Callers can reach the node while its servers are
+   * still opening, but gossip is not running yet, and `start` would overwrite the tags that a request had set.
+   */
+  readonly #earlyRequests: ClusterInput[] = [];
   /** The earliest deadline among the components that `#updateComponents` drives, as of its last run. */
   #componentsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Until this time, routine turns skip `#updateComponents`. */
@@ -359,7 +364,8 @@ export class Cluster {
         shardingDriver.step({ kind: 'confirmed', node: input.node, version: input.version }, now, effects);
         return;
       case 'request':
-        this.#context.requests.onRequest(input.requestId, input.request, now, effects);
+        if (this.#isStarted) this.#context.requests.onRequest(input.requestId, input.request, now, effects);
+        else this.#earlyRequests.push(input);
         return;
       case 'etcd':
         replica.onEtcd(input.answer, now, effects);
@@ -472,6 +478,7 @@ export class Cluster {
     if (config.etcd !== undefined || (clusterIdentity.isBound && config.kind === 'voter')) startCheck.begin(now);
     if (this.#isLogMissing) clusterJoin.startOver(effects);
     clusterIdentity.hasten(now);
+    for (const request of this.#earlyRequests.splice(0)) this.#onInput(request, now, effects);
   }
 
   /** Lets each component react to changes in the others. */

@@ -69,6 +69,9 @@ function start(at: number): void {
   const words = ['netns', 'exec', namespaceOf(trial.prefix, at), process.execPath, PROGRAM, JSON.stringify(settings)];
   const env = { ...process.env, XDG_CONFIG_HOME: folder };
   children.set(at, spawn('ip', words, { env, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] }));
+  child(at).once('exit', (code) => {
+    if (code !== 0 && code !== null) throw new Error(`node ${at} exited with code ${code}`);
+  });
   send(at, { keys });
 }
 
@@ -156,6 +159,11 @@ async function judge(): Promise<Verdict> {
   };
 }
 
+function killAll(): void {
+  for (const one of children.values()) one.kill('SIGKILL');
+}
+
+process.once('exit', killAll);
 try {
   for (const at of ALL) writeFileSync(historyFile(at), '');
   start(1);
@@ -181,5 +189,5 @@ try {
   }
   process.stdout.write(`${JSON.stringify(verdict)}\n`);
 } finally {
-  for (const one of children.values()) one.kill('SIGKILL');
+  killAll();
 }
