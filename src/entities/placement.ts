@@ -1,4 +1,5 @@
 /** Tracks where entities live, from the node's shard map and the endpoints that other nodes publish. */
+import { publishedEndpoints } from '../model/cluster-source.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { shardOfString } from '../model/shard-functions.ts';
 import type { ShardMap } from '../model/shard-map.ts';
@@ -35,11 +36,11 @@ export class Placement {
 
   /** Rereads the node's view. The view is not read for each call, because the node may run in another thread. */
   refresh(): void {
-    const { id, clusterId, shardMap } = this.#runtime.node.view();
+    const { id, clusterId, members, shardMap } = this.#runtime.node.view();
     this.self = id;
     this.cluster = String(clusterId ?? '');
     this.map = shardMap;
-    this.endpoints = this.#runtime.node.endpoints(this.#runtime.settings.name);
+    this.endpoints = publishedEndpoints(members, this.#runtime.settings.name);
   }
 
   placeOf(entity: string): Place | undefined {

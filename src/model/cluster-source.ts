@@ -5,7 +5,7 @@
  */
 import { type Endpoint, parseEndpoint } from './endpoint.ts';
 import type { ClusterId, NodeId } from './ids.ts';
-import type { Member } from './member.ts';
+import { isPresent, type Member } from './member.ts';
 import type { Timers } from './ports/timers.ts';
 import type { ShardMap } from './shard-map.ts';
 import { ENDPOINT_ALIASES } from './tags.ts';
@@ -54,10 +54,20 @@ export function endpointTag(name: string): string {
  * prefix is optional.
  */
 export function liveEndpoints(members: readonly SeenMember[], name: string): Map<string, Endpoint> {
+  return publishedEndpoints(
+    members.filter(({ status }) => status === 'alive'),
+    name,
+  );
+}
+
+/**
+ * Like {@link liveEndpoints}, but includes members that are leaving, as `endpointChanged` events do. A cache that those
+ * events update must start from this, because no such event follows when a member refutes a leave.
+ */
+export function publishedEndpoints(members: readonly SeenMember[], name: string): Map<string, Endpoint> {
   const tag = endpointTag(name);
   const found = new Map<string, Endpoint>();
-  for (const { name: node, status, tags } of members) {
-    if (status !== 'alive') continue;
+  for (const { name: node, tags } of members.filter(isPresent)) {
     const endpoint = parseEndpoint(tags.get(tag) ?? tags.get(ENDPOINT_ALIASES[tag] ?? '') ?? '');
     if (endpoint !== undefined && endpoint.port !== 0) found.set(node, endpoint);
   }

@@ -4,6 +4,7 @@
  */
 import type { SeenMember } from './cluster-source.ts';
 import { parseEndpoint, sameEndpoint, type Endpoint } from './endpoint.ts';
+import { isPresent } from './member.ts';
 import type { NodeEvent } from './node-event.ts';
 
 export interface EndpointChange {
@@ -16,11 +17,11 @@ export interface EndpointChange {
   readonly endpoint: Endpoint;
 }
 
-/** Returns the `ep.*` tags of all live members as additions, sorted by member and name. */
+/** Returns the `ep.*` tags of all running members as additions, sorted by member and name. */
 export function currentEndpoints(members: readonly SeenMember[]): EndpointChange[] {
   const found: EndpointChange[] = [];
   for (const member of members) {
-    if (member.status !== 'alive') continue;
+    if (!isPresent(member)) continue;
     for (const [name, value] of [...member.tags].sort(([a], [b]) => (a < b ? -1 : 1))) {
       const endpoint = name.startsWith('ep.') ? parseEndpoint(value) : undefined;
       if (endpoint !== undefined) found.push({ change: 'added', node: member.name, name, endpoint });

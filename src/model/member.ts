@@ -20,3 +20,8 @@ export interface Member {
    */
   readonly versions: readonly number[];
 }
+
+/** Returns true if the member is running. A `leaving` member still is, and may refute the leave. */
+export function isPresent({ status }: Pick<Member, 'status'>): boolean {
+  return status === 'alive' || status === 'leaving';
+}

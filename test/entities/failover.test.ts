@@ -42,6 +42,14 @@ describe('entities in a failover', () => {
       assert.ok((await counter.token()) > token);
     });
 
+  it('stay reachable on an owner that is wrongly reported to be leaving', async (t) => {
+    const { cluster, on, awayFrom } = await startEntities(t, { Counter });
+    const [owner, caller] = [cluster.ownerOf('a'), awayFrom('a')];
+    // The new endpoint makes the caller reread the members before the owner has refuted the leave.
+    await Promise.all([caller.gossip.forceLeave(owner.id), caller.setEndpoint('other', { host: 'a', port: 1 })]);
+    assert.equal(await on(caller).get(Counter, 'a').add(), 1);
+  });
+
   it('reject the delayed save of a previous owner, even if the new owner has only read', async (t) => {
     const { cluster, on, awayFrom, interceptSave } = await startEntities(t, { Counter });
     const [old, other] = [cluster.ownerOf('a'), awayFrom('a')];

@@ -193,8 +193,10 @@ export class MemberRecords {
     if (lamportTime <= record.statusTime) return false;
     record.statusTime = lamportTime;
     if (record.status === 'leaving') {
-      this.#setStatus(record, 'alive');
+      record.status = 'alive';
       record.isPruneRequested = false;
+      // Serf emits no event here, but an observer that has cached `leaving` would never learn of the change.
+      this.#report('memberUpdated', record);
     }
     record.isReturning = !isPresent(record);
     return true;

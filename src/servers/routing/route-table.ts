@@ -2,7 +2,7 @@
  * Caches the shard map and a service's endpoints, and updates them from the node's events. Routing a request therefore
  * needs no call to the node, which may run in another thread.
  */
-import { liveEndpoints } from '../../model/cluster-source.ts';
+import { publishedEndpoints } from '../../model/cluster-source.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
@@ -94,7 +94,7 @@ export class RouteTable implements Disposable {
   #read(): void {
     const view = this.#handle.view();
     this.#map = view.shardMap;
-    this.#replaceEndpoints(liveEndpoints(view.members, this.#tag));
+    this.#replaceEndpoints(publishedEndpoints(view.members, this.#tag));
   }
 
   #replaceEndpoints(next: Map<string, Endpoint>): void {

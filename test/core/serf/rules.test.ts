@@ -107,8 +107,10 @@ describe('Serf member states', () => {
     node.leaveIntent('n2', 6);
     node.joinIntent('n2', 5);
     assert.equal(node.statusOf('n2'), 'leaving');
+    assert.ok(!node.kinds().includes('memberUpdated n2'));
     node.joinIntent('n2', 7);
     assert.equal(node.statusOf('n2'), 'alive');
+    assert.ok(node.kinds().includes('memberUpdated n2'));
   });
 
   it('14.4: a leave intent marks a failed member as left, and is rebroadcast once', () => {

@@ -1,6 +1,6 @@
 /** Derives endpoint change events from changes in members' tags. */
 import { type Endpoint, parseEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
-import type { Member } from '../../../model/member.ts';
+import { isPresent, type Member } from '../../../model/member.ts';
 import type { NodeEvent } from '../../../model/node-event.ts';
 
 type EndpointChanged = Extract<NodeEvent, { kind: 'endpointChanged' }>;
@@ -17,7 +17,7 @@ export class EndpointChanges {
    */
   onMember(member: Member): EndpointChanged[] {
     const before = this.#published.get(member.name);
-    const after = member.status === 'alive' || member.status === 'leaving' ? member.tags : undefined;
+    const after = isPresent(member) ? member.tags : undefined;
     if (after === undefined) this.#published.delete(member.name);
     else this.#published.set(member.name, after);
     return differences(member.name, endpointsOf(before), endpointsOf(after));

@@ -9,7 +9,7 @@ import { formatEndpoint, parseEndpoint, sameEndpoint } from '../../../model/endp
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { isClusterId, isNodeId, isDataId, memberId, nodeIdOf } from '../../../model/ids.ts';
 import type { JoinName } from '../../../model/join-name.ts';
-import type { Member } from '../../../model/member.ts';
+import { isPresent, type Member } from '../../../model/member.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
 import {
   APPLICATION_STATES,
@@ -486,10 +486,6 @@ export function mergeFilterFor(clusterName: string): (tags: ReadonlyMap<string, 
     if (!tags.has(TAG_EP_RAFT) || name === undefined || name === clusterName) return undefined;
     return `it belongs to cluster "${name}", not "${clusterName}"`;
   };
-}
-
-function isPresent(member: Member): boolean {
-  return member.status === 'alive' || member.status === 'leaving';
 }
 
 function parseClusterIdTag(text: string | undefined): ClusterId | undefined {
