@@ -36,7 +36,7 @@ describe('entities through rolling restarts, kills, pauses and partitions', { sk
   });
 
   it('fail the check when fencing is removed', async (t) => {
-    const { violations } = await run(t, { rounds: 20, isUnfenced: true });
-    assert.match(violations.join('\n'), /is lost|second owner|stale/);
+    const { violations } = await run(t, { rounds: 1, isUnfenced: true });
+    assert.match(violations.join('\n'), /is lost/);
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Runs three processes that call each other's entities through rolling restarts, kills, pauses and partitions. It runs
- * in the bridge's namespace (network-namespaces.ts), takes a {@link Trial} as JSON, and prints a {@link Verdict}.
+ * Runs three processes that call each other's entities through restarts, kills, pauses, partitions and late writes. It
+ * runs in the bridge's namespace (network-namespaces.ts), takes a {@link Trial} as JSON, and prints a {@link Verdict}.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,9 +11,9 @@ import { connectManagement, readCredential } from '../../../src/client.ts';
 import type { NodeOptions } from '../../../src/index.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
-import { checkHistory, type Entry, type Operation } from '../entity-history.ts';
+import { checkHistory, type Operation } from '../entity-history.ts';
 import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
-import type { ClientSettings, Command } from './entity-client.ts';
+import type { Activity, ClientSettings, Command, FinalState } from './entity-client.ts';
 
 export interface Trial {
   readonly prefix: string;
@@ -45,6 +45,11 @@ const now = (): number => Number(process.hrtime.bigint()) / 1e6;
 const child = (at: number): ChildProcess => children.get(at) as ChildProcess;
 const send = (at: number, command: Command): boolean => child(at).send(command);
 const historyFile = (at: number): string => join(folder, `history-${at}`);
+
+async function ask<Answer>(at: number, command: Command): Promise<Answer> {
+  send(at, command);
+  return (await once(child(at), 'message'))[0];
+}
 
 function historyOf(at: number): Operation[] {
   const lines = readFileSync(historyFile(at), 'utf8').split('\n').slice(0, -1);
@@ -108,13 +113,35 @@ async function restart(at: number, signal: NodeJS.Signals): Promise<void> {
   start(at);
 }
 
+async function pause(at: number): Promise<void> {
+  child(at).kill('SIGSTOP');
+  await progressOn(ALL.filter((other) => other !== at));
+  child(at).kill('SIGCONT');
+}
+
+/**
+ * Delivers an owner's write after the next owner has saved changes. The calls are stopped first, so that no later write
+ * can repair the row.
+ */
+async function lateWrite(): Promise<void> {
+  const activities = (): Promise<Activity[]> => Promise.all(ALL.map((at) => ask<Activity>(at, { activity: true })));
+  const holders = async (): Promise<number[]> =>
+    (await activities()).flatMap(({ isHolding }, at) => (isHolding ? [at + 1] : []));
+  for (const at of ALL) send(at, { hold: true });
+  await until('a write is held back', async () => (await holders()).length > 0, WAIT_MS);
+  const [holder = 1] = await holders();
+  for (const at of ALL) if (at !== holder) send(at, { hold: false });
+  await pause(holder);
+  for (const at of ALL) send(at, { keys: [] });
+  await until('the calls have ended', async () => (await activities()).every(({ calls }) => calls === 0), WAIT_MS);
+  await until('there are three voters', () => hasThreeVoters().catch(String), WAIT_MS);
+  send(holder, { hold: false });
+  await until('the write has ended', async () => (await holders()).length === 0, WAIT_MS);
+}
+
 const FAULTS: Readonly<Record<string, (at: number) => Promise<void>>> = {
   kill: (at) => restart(at, 'SIGKILL'),
-  pause: async (at) => {
-    child(at).kill('SIGSTOP');
-    await progressOn(ALL.filter((other) => other !== at));
-    child(at).kill('SIGCONT');
-  },
+  pause,
   partition: async (at) => {
     split([at]);
     await progressOn(ALL.filter((other) => other !== at));
@@ -141,19 +168,18 @@ async function judge(): Promise<Verdict> {
     return alarms.every((key) => rang.has(key)) || alarms.filter((key) => !rang.has(key)).join();
   };
   if (trial.isUnfenced !== true) await until('every alarm has rung', silent, WAIT_MS);
-  const ask = async (): Promise<{ ledgers: [string, Entry[]][]; rings: [string, number][] }> => {
-    send(1, { ledgers, alarms });
-    return (await once(child(1), 'message'))[0];
-  };
+  const read = (): Promise<FinalState> => ask(1, { ledgers, alarms });
   // A ring whose save was fenced is repeated by the next owner.
-  const isSaved = async (): Promise<boolean> => (await ask()).rings.every(([, count]) => count > 0);
+  const isSaved = async (): Promise<boolean> => (await read()).rings.every(([, count]) => count > 0);
   if (trial.isUnfenced !== true) await until('every ring is saved', isSaved, WAIT_MS);
-  const final = await ask();
+  const final = await read();
   const counts: Record<string, number> = {};
   for (const { kind } of operations) counts[kind] = (counts[kind] ?? 0) + 1;
   const calls = operations.filter(({ kind }) => trial.isUnfenced !== true || kind !== 'armed');
   return {
-    violations: checkHistory(calls, new Map(final.ledgers), new Map(final.rings)).slice(0, 20),
+    violations: [final.ledgers, final.stored]
+      .flatMap((entries) => checkHistory(calls, new Map(entries), new Map(final.rings)))
+      .slice(0, 20),
     counts,
     moves: final.ledgers.reduce((sum, [, entries]) => sum + new Set(entries.map((entry) => entry[2])).size - 1, 0),
   };
@@ -173,21 +199,20 @@ try {
   };
   if (trial.isSecured === true) await until('a token is issued', () => createToken().catch(String), WAIT_MS);
   for (const at of [2, 3]) start(at);
-  const faults = Object.entries(FAULTS).filter(([name]) => trial.isUnfenced !== true || name === 'pause');
-  let verdict: Verdict | undefined;
-  for (let round = 0; round < trial.rounds && !verdict?.violations.length; round++) {
+  const faults = trial.isUnfenced === true ? [] : Object.values(FAULTS);
+  for (let round = 0; round < trial.rounds; round++) {
     // New keys keep the ledgers small.
     keys = Array.from({ length: 16 }, (_, at) => `ledger-${round}-${at}`);
     ledgers.push(...keys);
     for (const at of ALL) send(at, { keys });
     await recovery();
-    for (const [, fault] of faults) {
+    for (const fault of faults) {
       await fault(1 + Math.floor(Math.random() * ALL.length));
       await recovery();
     }
-    if (trial.isUnfenced === true || round === trial.rounds - 1) verdict = await judge();
+    await lateWrite();
   }
-  process.stdout.write(`${JSON.stringify(verdict)}\n`);
+  process.stdout.write(`${JSON.stringify(await judge())}\n`);
 } finally {
   killAll();
 }

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Entity } from '../../../src/entities.ts';
 import { EntityRuntime } from '../../../src/entities/entities.ts';
 import type { Store } from '../../../src/entities/store.ts';
+import { decodeValue } from '../../../src/entities/values.ts';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 import type { Entry, Operation } from '../entity-history.ts';
 
@@ -18,8 +19,29 @@ export interface ClientSettings {
   readonly isUnfenced: boolean;
 }
 
-/** The parent sends the keys to use, or asks for the final state. */
-export type Command = { readonly keys: readonly string[] } | { readonly ledgers: string[]; readonly alarms: string[] };
+export type Command =
+  | { readonly keys: readonly string[] }
+  /** Whether to hold back the next write to a ledger. False releases it. */
+  | { readonly hold: boolean }
+  /** Asks for the {@link Activity}. */
+  | { readonly activity: true }
+  /** Asks for the {@link FinalState}. */
+  | { readonly ledgers: string[]; readonly alarms: string[] };
+
+export interface Activity {
+  /** The number of unfinished calls. */
+  readonly calls: number;
+  /** Whether a write has been held back and has not finished yet. */
+  readonly isHolding: boolean;
+}
+
+export interface FinalState {
+  /** The ledgers as their owners return them. */
+  readonly ledgers: [string, Entry[]][];
+  /** The ledgers as the next owners would load them. */
+  readonly stored: [string, Entry[]][];
+  readonly rings: [string, number][];
+}
 
 const settings = JSON.parse(process.argv[2] ?? '') as ClientSettings;
 const history = openSync(settings.history, 'a');
@@ -64,17 +86,28 @@ class Bell extends Entity {
   }
 }
 
+let mustHold = false;
+let isHolding = false;
+let unfinishedCalls = 0;
+
 /** Delays writes and their responses, so that faults often find one in flight. */
 const slowStore = (store: Store): Store => ({
   read: (entity) => store.read(entity),
   due: (before, after, limit) => store.due(before, after, limit),
   close: () => store.close(),
   write: async (changes) => {
-    await sleep(Math.random() * 20);
-    const current = settings.isUnfenced ? await Promise.all(changes.map(({ entity }) => store.read(entity))) : [];
-    const versions = await store.write(changes.map((change, at) => ({ ...change, from: current[at] ?? change.from })));
-    await sleep(Math.random() * 10);
-    return versions;
+    const isHeld = mustHold && !isHolding && changes.some(({ entity }) => entity.startsWith('Ledger/'));
+    isHolding ||= isHeld;
+    try {
+      do await sleep(Math.random() * 20);
+      while (isHeld && mustHold);
+      const rows = settings.isUnfenced ? await Promise.all(changes.map(({ entity }) => store.read(entity))) : [];
+      const versions = await store.write(changes.map((change, at) => ({ ...change, from: rows[at] ?? change.from })));
+      await sleep(Math.random() * 10);
+      return versions;
+    } finally {
+      if (isHeld) isHolding = false;
+    }
   },
 });
 
@@ -107,19 +140,33 @@ async function callOnce(key: string): Promise<void> {
 async function callForever(): Promise<void> {
   for (;;) {
     await sleep(10);
-    if (keys.length > 0) await callOnce(keys[Math.floor(Math.random() * keys.length)] as string);
+    if (keys.length === 0) continue;
+    unfinishedCalls += 1;
+    await callOnce(keys[Math.floor(Math.random() * keys.length)] as string);
+    unfinishedCalls -= 1;
   }
 }
 
-async function obey(command: Command): Promise<void> {
-  if ('keys' in command) {
-    keys = command.keys;
-    return;
-  }
+async function readFinalState(ledgers: readonly string[], alarms: readonly string[]): Promise<FinalState> {
   const patient = { timeoutMs: 60_000 };
-  const ledgers = command.ledgers.map(async (key) => [key, await app.get(Ledger, key, patient).entries()]);
-  const rings = command.alarms.map(async (key) => [key, await app.get(Bell, key, patient).rings()]);
-  process.send?.({ ledgers: await Promise.all(ledgers), rings: await Promise.all(rings) });
+  const readAll = <T>(names: readonly string[], read: (key: string) => Promise<T>): Promise<[string, T][]> =>
+    Promise.all(names.map(async (key): Promise<[string, T]> => [key, await read(key)]));
+  const load = async (key: string): Promise<Entry[]> => {
+    const row = await app.store.read(`Ledger/${key}`);
+    return row?.state ? (decodeValue(row.state) as Entry[]) : [];
+  };
+  return {
+    ledgers: await readAll(ledgers, (key) => app.get(Ledger, key, patient).entries()),
+    stored: await readAll(ledgers, load),
+    rings: await readAll(alarms, (key) => app.get(Bell, key, patient).rings()),
+  };
+}
+
+async function obey(command: Command): Promise<void> {
+  if ('keys' in command) keys = command.keys;
+  else if ('hold' in command) mustHold = command.hold;
+  else if ('activity' in command) process.send?.({ calls: unfinishedCalls, isHolding } satisfies Activity);
+  else process.send?.(await readFinalState(command.ledgers, command.alarms));
 }
 
 process.on('message', (command: Command) => void obey(command));
