@@ -286,7 +286,7 @@ export class LocalNode implements NodeRunner {
       nodeId,
       dataDir: this.dataDir ?? identityHome(this.#config),
       clusterId: log.clusterId,
-      isOnlyVoter: latestConfiguration(log.recovered)?.voters.length === 1,
+      configuration: latestConfiguration(log.recovered),
       peers,
       logger: this.#logger('security'),
       isSilent: this.#hooks.logger === undefined,

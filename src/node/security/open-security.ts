@@ -22,7 +22,8 @@ import { readUserFile, SECRET_BYTES_MAX } from '../../io/user-file.ts';
 import type { GossipChecks } from '../../core/swim/swim.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, allowsRole } from '../../model/identity.ts';
-import type { ClusterId, NodeId } from '../../model/ids.ts';
+import { type ClusterId, type NodeId, nodeIdOf } from '../../model/ids.ts';
+import type { Configuration } from '../../model/log.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { clockText } from '../clock-check.ts';
 import { saveRound, readSavedRound, laterRound } from './secure-rounds.ts';
@@ -48,8 +49,8 @@ export interface SecurityStart {
   readonly dataDir: string | undefined;
   /** The cluster that the node's data belongs to. */
   readonly clusterId: ClusterId | undefined;
-  /** Whether this node is the only voter according to its data. */
-  readonly isOnlyVoter: boolean;
+  /** The latest Raft configuration in the node's data. */
+  readonly configuration: Configuration | undefined;
   /** The gossip addresses that the node saved in a previous run. */
   readonly peers: readonly Endpoint[];
   readonly logger: Logger;
@@ -95,7 +96,7 @@ export interface NodeSecurity {
  * `IdentityFolderError` if the identity's files cannot be used.
  */
 export async function openSecurity(start: SecurityStart): Promise<NodeSecurity | undefined> {
-  const { config, dataDir, clusterId, isOnlyVoter, logger } = start;
+  const { config, dataDir, clusterId, logger } = start;
   const { caFile, certFile, keyFile } = config;
   if (caFile !== undefined && certFile !== undefined && keyFile !== undefined)
     return await own({ caFile, certFile, keyFile }, start);
@@ -137,7 +138,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     if (config.zeroconf) await checkNoExistingCluster(start);
   }
   // In a running cluster, the other nodes have no certificates yet.
-  const isRunning = clusterId !== undefined && (!isOnlyVoter || start.peers.length > 0);
+  const isRunning = clusterId !== undefined && !isAlone(start);
   const plain = isRunning ? 'sent' : 'refused';
   const create = (): NodeSecurity => {
     saveRound(dataDir, plain);
@@ -150,6 +151,16 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     await checkNoSecuredSibling(config, siblings);
     return create();
   });
+}
+
+/**
+ * Returns true if the node's data mentions no other node. A node that stops may pass its vote on, so the only voter can
+ * be another node, and the saved addresses can be a few seconds old.
+ */
+function isAlone({ nodeId, configuration, peers }: SecurityStart): boolean {
+  if (configuration === undefined || peers.length > 0) return false;
+  const { voters, votersOutgoing, learners } = configuration;
+  return [...voters, ...votersOutgoing, ...learners].every((member) => nodeIdOf(member) === nodeId);
 }
 
 /**

@@ -22,7 +22,7 @@ describe('a voter’s certificate', () => {
       nodeId: 'n1' as NodeId,
       dataDir,
       clusterId: undefined,
-      isOnlyVoter: false,
+      configuration: undefined,
       peers: [],
       signal,
       ...clock,

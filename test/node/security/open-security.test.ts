@@ -8,9 +8,11 @@ import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import { certificatesIn, IdentityFolder, IdentityFolderError } from '../../../src/io/tls/identity-folder.ts';
 import { newToken } from '../../../src/io/tls/token-text.ts';
 import type { ClusterId, NodeId } from '../../../src/model/ids.ts';
+import { type Configuration, EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { openSecurity, type SecurityStart } from '../../../src/node/security/open-security.ts';
 import { saveRound } from '../../../src/node/security/secure-rounds.ts';
+import { fakeMemberId } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { tempDir } from '../../support/temp-dir.ts';
@@ -30,10 +32,14 @@ function securityStartFor(name: string, change: Partial<SecurityStart> = {}): Se
     logger: log,
     now: Date.now,
     signal: new AbortController().signal,
-    isOnlyVoter: false,
+    configuration: undefined,
     peers: [],
     ...change,
   };
+}
+
+function only(voter: string): Configuration {
+  return { ...EMPTY_CONFIGURATION, voters: [fakeMemberId(voter)] };
 }
 
 async function refused(start: SecurityStart, text: RegExp): Promise<void> {
@@ -68,9 +74,19 @@ describe('a node’s identity', () => {
     assert.match(JSON.stringify(log.lines), /other users of this machine could read or write it/);
   });
 
+  it('still accepts plaintext if the Raft group has another node whose address has not been saved yet', async () => {
+    const clusterId = 'c'.repeat(22) as ClusterId;
+    const others = [fakeMemberId('n2')];
+    const groups = [only('n2'), { ...only('n1'), learners: others }, { ...only('n1'), votersOutgoing: others }];
+    for (const [at, configuration] of groups.entries()) {
+      const security = await openSecurity(securityStartFor(`pair-${at}`, { clusterId, configuration }));
+      assert.equal(security?.identity.plain, 'sent');
+    }
+  });
+
   it('is created for the cluster that the node already has data for, and waits for the other nodes', async () => {
     const clusterId = 'c'.repeat(22) as ClusterId;
-    const alone = await openSecurity(securityStartFor('alone', { clusterId, isOnlyVoter: true }));
+    const alone = await openSecurity(securityStartFor('alone', { clusterId, configuration: only('n1') }));
     assert.deepEqual([alone?.config.bootstrap, alone?.isUnfinished, alone?.identity.plain], [false, true, 'refused']);
     // These are the options that the node is normally started with.
     const config = { ...settings, secure: true, join: ['127.0.0.1:1'], bootstrapExpect: 3 };

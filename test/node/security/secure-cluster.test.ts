@@ -32,7 +32,7 @@ async function secured(name: string, store: FakeAuthStore, leader: string | unde
     nodeId: 'n1' as NodeId,
     dataDir,
     clusterId: undefined,
-    isOnlyVoter: false,
+    configuration: undefined,
     peers: [],
     signal,
     ...clock,
