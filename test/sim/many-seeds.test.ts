@@ -8,10 +8,9 @@ import { availableParallelism } from 'node:os';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
 import { replayCommand } from './main.ts';
-import { runParallel } from './parallel.ts';
+import { runParallel, type SeedReport } from './parallel.ts';
 import { firstSeedOfTests } from './seeds-for.ts';
-import type { RunReport } from './swarm.ts';
-import { distribution, Tally } from './tally.ts';
+import { distribution, Tally, unrepeatedText } from './tally.ts';
 
 const SEEDS_MIN = budget({ full: 60, long: 10_000 });
 const SIMULATED_MS_MIN: number = SEEDS_MIN * 72_000;
@@ -29,8 +28,10 @@ describe('simulated clusters: many seeds', () => {
     const tally = new Tally();
     const from = firstSeedOfTests();
     const startedAt = performance.now();
-    const onReport = (report: RunReport): void => {
+    const onReport = (report: SeedReport): void => {
       tally.add(report);
+      const unrepeated = unrepeatedText(report);
+      if (unrepeated !== undefined) t.diagnostic(unrepeated);
       if (report.failure !== undefined)
         t.diagnostic(`to see it again: ${replayCommand(report.seed, { longer: String(LONGER), with: '{}' })}`);
     };

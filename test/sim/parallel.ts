@@ -1,15 +1,12 @@
-/** Runs seeds on several cores. Each worker is a separate process that receives a few seeds at a time. */
-import { fork, type ChildProcess } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+/**
+ * Runs seeds on several cores. Each worker is a separate process that receives one seed at a time. A seed that fails
+ * is run again in a new process, because the fault may lie in the worker's V8 heap (testing.md 10). The simulator is
+ * deterministic, so a failure that belongs to the seed happens again.
+ */
 import type { ScriptCoverage } from './marks/block-coverage.ts';
 import type { SimulationOptions } from './options.ts';
+import { SeedProcess } from './seed-process.ts';
 import type { RunReport } from './swarm.ts';
-
-/** The batch size, which is small so that all workers finish at about the same time. */
-const SEEDS_AT_A_TIME = 4;
-
-/** `--max-semi-space-size` is deliberately not set. See testing.md 10. */
-const WORKER_FLAGS: string[] = ['--enable-source-maps'];
 
 export interface SeedSettings {
   readonly longer: number;
@@ -17,7 +14,7 @@ export interface SeedSettings {
 }
 
 export interface SeedJob extends SeedSettings {
-  readonly seeds: readonly number[];
+  readonly seed: number;
 }
 
 /**
@@ -26,6 +23,13 @@ export interface SeedJob extends SeedSettings {
 export interface SeedReport extends RunReport {
   readonly loaded?: readonly ScriptCoverage[] | undefined;
   readonly ran?: readonly ScriptCoverage[];
+  /** The failure of the first run, if the seed then passed in a new process. */
+  readonly unrepeatedFailure?: string;
+}
+
+export interface SeedWorker {
+  run(job: SeedJob): Promise<SeedReport>;
+  stop(): void;
 }
 
 export interface ParallelRun {
@@ -40,39 +44,30 @@ export interface ParallelRun {
 }
 
 /** Runs consecutive seeds starting at `from` until enough have run. Rejects if a worker crashes. */
-export async function runParallel(run: ParallelRun): Promise<void> {
+export async function runParallel(
+  run: ParallelRun,
+  startWorker: () => SeedWorker = () => new SeedProcess(run.hasMarks === true),
+): Promise<void> {
   let next = run.from;
-  const nextSeeds = (): number[] => {
-    const seeds: number[] = [];
-    while (seeds.length < SEEDS_AT_A_TIME && !run.isEnough(next - run.from)) seeds.push(next++);
-    return seeds;
+  let isOver = false;
+  const workers = Array.from({ length: run.workers }, startWorker);
+  const runConfirmed = async (place: number, job: SeedJob): Promise<SeedReport> => {
+    const worker = workers[place] as SeedWorker;
+    const first = await worker.run(job);
+    if (first.failure === undefined || isOver) return first;
+    worker.stop();
+    const replacement = startWorker();
+    workers[place] = replacement;
+    const second = await replacement.run(job);
+    return second.failure === undefined ? { ...second, unrepeatedFailure: first.failure } : second;
   };
-  const path = fileURLToPath(new URL('seed-worker.js', import.meta.url));
-  const workers = Array.from({ length: run.workers }, () =>
-    fork(path, run.hasMarks === true ? ['--marks'] : [], { serialization: 'advanced', execArgv: WORKER_FLAGS }),
-  );
+  const drive = async (place: number): Promise<void> => {
+    while (!run.isEnough(next - run.from)) run.onReport(await runConfirmed(place, { seed: next++, ...run.settings }));
+  };
   try {
-    await Promise.all(workers.map((worker) => driveWorker(worker, run, nextSeeds)));
+    await Promise.all(workers.map((_, place) => drive(place)));
   } finally {
-    for (const worker of workers) worker.kill();
+    isOver = true;
+    for (const worker of workers) worker.stop();
   }
-}
-
-function driveWorker(worker: ChildProcess, run: ParallelRun, nextSeeds: () => readonly number[]): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let seeds: readonly number[] = [];
-    const giveMore = (): void => {
-      seeds = nextSeeds();
-      if (seeds.length === 0) resolve();
-      else worker.send({ seeds, ...run.settings } satisfies SeedJob);
-    };
-    worker.on('error', reject);
-    worker.on('exit', (code) =>
-      reject(new Error(`a worker exited with ${code} while running the seeds ${seeds.join(' ')}`)),
-    );
-    worker.on('message', (message: SeedReport | 'done') => {
-      if (message === 'done') giveMore();
-      else run.onReport(message);
-    });
-  });
 }

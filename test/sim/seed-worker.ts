@@ -1,4 +1,4 @@
-/** A worker process for parallel.ts. It runs the seeds that it receives, and reports each result. */
+/** The program that seed-process.ts starts. It runs the seeds that it receives, and reports each result. */
 import { getPriority, setPriority } from 'node:os';
 import { BlockCoverage } from './marks/block-coverage.ts';
 import { extendFaultPeriod } from './options.ts';
@@ -12,19 +12,15 @@ const coverage: BlockCoverage | undefined = process.argv.includes('--marks') ? n
 await coverage?.begin();
 const { runSeed } = await import('./swarm.ts');
 let loaded = await coverage?.take();
-const tell = (report: SeedReport): boolean | undefined => process.send?.(report);
 
-process.on('message', (job: SeedJob) => void runAll(job));
+process.on('message', (job: SeedJob) => void run(job));
 
-// Messages sent before a listener exists are lost, so the worker requests its first seeds in the same way as later
-// ones.
-process.send?.('done');
+// Messages sent before a listener exists are lost, so the parent waits for this one.
+process.send?.('ready');
 
-async function runAll({ seeds, longer, overrides }: SeedJob): Promise<void> {
-  for (const seed of seeds) {
-    const report = runSeed(seed, { overrides: { ...extendFaultPeriod(seed, longer), ...overrides } });
-    tell(coverage === undefined ? report : { ...report, loaded, ran: await coverage.take() });
-    loaded = undefined;
-  }
-  process.send?.('done');
+async function run({ seed, longer, overrides }: SeedJob): Promise<void> {
+  const report = runSeed(seed, { overrides: { ...extendFaultPeriod(seed, longer), ...overrides } });
+  const marked: SeedReport = coverage === undefined ? report : { ...report, loaded, ran: await coverage.take() };
+  loaded = undefined;
+  process.send?.(marked);
 }

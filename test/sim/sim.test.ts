@@ -10,7 +10,7 @@ import { runCommandLine } from './main.ts';
 import { ETCD_STORIES } from './etcd-stories.ts';
 import { LEASE_STORIES } from './lease-stories.ts';
 import { OWNERSHIP_STORIES } from './ownership-stories.ts';
-import type { SimulationOptions } from './options.ts';
+import { extendFaultPeriod, type SimulationOptions } from './options.ts';
 import { playScenario, SCENARIOS } from './scenarios.ts';
 import { violatedInvariant, shrink } from './shrink.ts';
 import { type RunReport, runSeed } from './swarm.ts';
@@ -18,7 +18,7 @@ import { distribution, Tally } from './tally.ts';
 
 const SCENARIO_SEEDS = budget({ full: 3, long: 100 });
 /** Seeds that once violated an invariant. */
-const CORPUS: readonly number[] = [7038, 7218, 100198, 100578, 101597, 101955, 102024];
+const CORPUS: readonly number[] = [7038, 7218, 100198, 100578, 101597, 101955, 102024, 1502686150];
 
 describe('simulated clusters: scenarios', () => {
   for (const scenario of [...SCENARIOS, ...LEASE_STORIES, ...OWNERSHIP_STORIES, ...ETCD_STORIES]) {
@@ -70,5 +70,10 @@ describe('the swarm simulator', () => {
     const tally = new Tally();
     for (const seed of CORPUS) tally.add(runSeed(seed));
     assert.deepEqual(tally.violations, []);
+  });
+
+  it('O-27: allows for the delayed failover of an adaptive cluster when it waits for recovery', () => {
+    const seed = 1502689049;
+    assert.equal(runSeed(seed, { overrides: extendFaultPeriod(seed, 3.7) }).failure, undefined);
   });
 });

@@ -159,7 +159,8 @@ function live(simulation: Simulation, progress: Progress): void {
     () => (nemesis.areAllReadmitted ? undefined : 'not all nodes have joined'),
     ADMITTED_MS,
   );
-  progress.healedMs = mustBecome(simulation, 'healing', () => missing(simulation, 'gossip may lag'), HEALED_MS);
+  const healedMs = HEALED_MS + massFailureMs(simulation);
+  progress.healedMs = mustBecome(simulation, 'healing', () => missing(simulation, 'gossip may lag'), healedMs);
   clients.end();
   let isAllRead = false;
   clients.readAll(() => {
@@ -183,6 +184,11 @@ function live(simulation: Simulation, progress: Progress): void {
   stopAndStart(simulation);
 }
 
+/** Returns the additional time that this cluster may take to replace owners that fell silent together. */
+function massFailureMs(simulation: Simulation): number {
+  return simulation.running().some((machine) => simulation.view(machine)?.timing?.isAdaptive) ? MASS_FAILURE_MS : 0;
+}
+
 /** Describes a node that is down, stopping or paused, if there is one. */
 function stillAway(simulation: Simulation): string | undefined {
   const away = simulation.machines.find(({ process, hasLeft }) => process === undefined || hasLeft || process.isPaused);
@@ -195,7 +201,7 @@ function stillAway(simulation: Simulation): string | undefined {
  */
 export function stopAndStart(simulation: Simulation): void {
   const clusterId = simulation.running()[0]?.process?.cluster.clusterId;
-  const isAdaptive = simulation.running().some((machine) => simulation.view(machine)?.timing?.isAdaptive);
+  const aloneMs = ALONE_MS + massFailureMs(simulation);
   const order = simulation.chance.shuffled(simulation.running());
   // The last node must be a voter, because a non-voter cannot run alone.
   const sorted = [...order.filter(({ kind }) => kind !== 'voter'), ...order.filter(({ kind }) => kind === 'voter')];
@@ -215,7 +221,7 @@ export function stopAndStart(simulation: Simulation): void {
     simulation,
     `${first.map(({ nodeId }) => nodeId).join(' and ')} alone`,
     () => missing(simulation),
-    ALONE_MS + (isAdaptive ? MASS_FAILURE_MS : 0),
+    aloneMs,
   );
   for (const machine of sorted) if (machine.process === undefined) simulation.start(machine);
   mustBecome(simulation, 'all again', () => missing(simulation), AGAIN_MS);
