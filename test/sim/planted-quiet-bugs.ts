@@ -9,7 +9,7 @@ export const QUIET_BUGS: readonly PlantedBug[] = [
     by: 'story',
     play: 'I-28, I-20',
     file: 'src/core/raft/candidate.js',
-    rule: "state.setRole({ kind: 'preCandidate', votes });",
+    rule: "state.setRole({ kind: 'preCandidate', request, votes, mayAskAgain: new Set(voters) });",
     broken: 'return startCampaign(state, 0);',
     foundBy: /I-28/,
     seeds: 3,

@@ -8,7 +8,7 @@ import { becomeFollower } from './follower.ts';
 import { becomeLeader } from './leader.ts';
 import type { RaftMessage } from './messages.ts';
 import { voteOutcome, votersOf } from './quorum.ts';
-import type { RaftState } from './state.ts';
+import type { Ballot, RaftState } from './state.ts';
 
 /**
  * After a split vote, the retry timeout is shorter than a follower's election timeout, so that the election still
@@ -24,11 +24,11 @@ export function startPreVote(state: RaftState): void {
   state.counters.electionsStarted += 1;
   // A pre-candidate must forget its leader, or pre-vote and leader stickiness could deadlock (P-12).
   const votes = new Map<MemberId, boolean>([[state.self, true]]);
-  state.setRole({ kind: 'preCandidate', votes });
   const nextTerm = (state.term + 1) as Term;
-  for (const voter of otherVoters(state)) {
-    state.send(voter, { kind: 'preVoteReq', term: state.term, nextTerm, lastLog: state.log.lastLog });
-  }
+  const request = { kind: 'preVoteReq', term: state.term, nextTerm, lastLog: state.log.lastLog } as const;
+  const voters = otherVoters(state);
+  state.setRole({ kind: 'preCandidate', request, votes, mayAskAgain: new Set(voters) });
+  for (const voter of voters) state.send(voter, request);
   tallyVotes(state);
 }
 
@@ -37,13 +37,21 @@ export function startCampaign(state: RaftState, transferSeq: number): void {
   randomizeRetryTimeout(state);
   if (transferSeq > 0) state.counters.electionsStarted += 1;
   state.adoptTerm((state.term + 1) as Term, state.self);
-  state.setRole({ kind: 'candidate', votes: new Map() });
+  const request = { kind: 'voteReq', term: state.term, lastLog: state.log.lastLog, transferSeq } as const;
+  const voters = otherVoters(state);
+  state.setRole({ kind: 'candidate', request, votes: new Map(), mayAskAgain: new Set(voters) });
   // Hold the requests until the term and the log are durable. Otherwise, the node could win votes based on entries that
   // would be lost in a crash (P-4).
-  for (const voter of otherVoters(state)) {
-    state.sendDurably(voter, { kind: 'voteReq', term: state.term, lastLog: state.log.lastLog, transferSeq });
-  }
+  for (const voter of voters) state.sendDurably(voter, request);
   state.outbox.hold({ kind: 'selfVote', term: state.term });
+}
+
+/**
+ * Repeats the request once if the connection to a voter broke before it responded. Followers rarely talk to each other,
+ * so the request may have been the first message on a connection to a process that has since been replaced.
+ */
+export function onVoterUnreachable(state: RaftState, ballot: Ballot, voter: MemberId): void {
+  if (ballot.mayAskAgain.delete(voter) && !ballot.votes.has(voter)) state.sendDurably(voter, ballot.request);
 }
 
 export function onPreVoteResp(

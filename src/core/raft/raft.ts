@@ -26,7 +26,7 @@ import type { Random } from '../../base/random.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
 import type { Configuration, RecoveredLog } from '../../model/log.ts';
 import type { RaftStats } from '../../model/node-stats.ts';
-import { onPreVoteResp, onVote, startCampaign, startPreVote } from './candidate.ts';
+import { onPreVoteResp, onVote, onVoterUnreachable, startCampaign, startPreVote } from './candidate.ts';
 import type { RaftConfig } from './config.ts';
 import { becomeFollower, onAppend, onHeartbeat } from './follower.ts';
 import type { RaftEffect, RaftInput, RaftMessage, RaftStatusView, RaftRole } from './messages.ts';
@@ -285,6 +285,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
         return;
       case 'peerUnreachable':
         if (role.kind === 'leader') role.onUnreachable(input.peer);
+        else if (role.kind !== 'follower') onVoterUnreachable(state, role, input.peer);
         return;
       case 'snapshotStatus':
         if (role.kind === 'leader') role.onSnapshotStatus(input.peer, input.ok);

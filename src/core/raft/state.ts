@@ -25,10 +25,18 @@ import type { Handover } from './transfer.ts';
  */
 const LOW_SPACE_FACTOR = 4;
 
+/** One round of pre-votes or votes. */
+export interface Ballot {
+  readonly request: RaftMessage;
+  readonly votes: Map<MemberId, boolean>;
+  /** The voters to which the request may be sent a second time. */
+  readonly mayAskAgain: Set<MemberId>;
+}
+
 export type Role =
   | { readonly kind: 'follower'; readonly leader: MemberId | undefined }
-  | { readonly kind: 'preCandidate'; readonly votes: Map<MemberId, boolean> }
-  | { readonly kind: 'candidate'; readonly votes: Map<MemberId, boolean> }
+  | ({ readonly kind: 'preCandidate' } & Ballot)
+  | ({ readonly kind: 'candidate' } & Ballot)
   | Leadership;
 
 export interface Counters {
