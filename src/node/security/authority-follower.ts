@@ -217,7 +217,10 @@ export class AuthorityFollower implements Disposable {
     const { handle, peers, security, logger } = this.#deps;
     const { id, members } = handle.view();
     const gossip = [...peerGossipAddresses(members, id), ...peers];
-    const text = await findRejectionCause(gossip, security.identity.material, this.#stop.signal);
+    const { material } = security.identity;
+    const text = await findRejectionCause(gossip, material, this.#stop.signal);
+    // The result does not apply if the certificate or the trusted CAs were replaced in the meantime.
+    if (material !== security.identity.material) return;
     if (text !== undefined && text !== this.#cause) logger.log('error', 'security', { text });
     this.#cause = text;
     if (text !== undefined) this.#deps.onRefused?.(text);
