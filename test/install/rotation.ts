@@ -1,14 +1,20 @@
 /**
- * The slow tests for other platforms, runtimes, tools and etcd clients run in rotation. A full test run includes one
- * group, which the commit selects so that the run can be reproduced. `npm run test:long` includes all groups, and
- * `FUNKNODE_ROTATION=wine,pm2` selects specific environments.
+ * The slow tests for other platforms, runtimes, tools, databases and etcd clients run in rotation. A full test run
+ * includes one group, which the commit selects so that the run can be reproduced. `npm run test:long` includes all
+ * groups, and `FUNKNODE_ROTATION=wine,pm2` selects specific environments.
  */
 import { execFileSync } from 'node:child_process';
 import { budget } from '../budget.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 /** Each group takes no more than about three minutes. */
-const GROUPS = [['wine'], ['pm2', 'bun', 'deno', 'go'], ['jest', 'vitest', 'nestjs', 'webpack', 'patroni']] as const;
+const GROUPS = [
+  ['wine'],
+  ['pm2', 'bun', 'deno'],
+  ['jest', 'vitest', 'nestjs', 'webpack'],
+  ['go', 'git'],
+  ['patroni', 'arm64', 'postgres'],
+] as const;
 
 export type Environment = (typeof GROUPS)[number][number];
 
@@ -19,4 +25,9 @@ export function isInRotation(environment: Environment): boolean {
   const commit = execFileSync('git', ['rev-parse', 'HEAD'], { cwd: ROOT, encoding: 'utf8' });
   const group: readonly Environment[] = GROUPS[Number.parseInt(commit.slice(8, 16), 16) % GROUPS.length] ?? [];
   return group.includes(environment);
+}
+
+/** Returns a value for a test's `skip` option. */
+export function skipOutsideRotation(environment: Environment): string | false {
+  return !isInRotation(environment) && `${environment} is not in this run's rotation`;
 }

@@ -1,7 +1,7 @@
 /** Decides whether the tests that run third-party programs against the etcd API can run on this machine. */
 import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import { type Environment, isInRotation } from '../install/rotation.ts';
+import { type Environment, skipOutsideRotation } from '../install/rotation.ts';
 import { programPath, skipWithout } from './peer.ts';
 
 export interface Requirements {
@@ -15,7 +15,8 @@ export interface Requirements {
 
 /** Returns a value for a test's `skip` option. With `FUNKNODE_PEERS=required`, a missing program is an error. */
 export function skipUnlessAvailable({ rotation, files = [], conda }: Requirements): string | false {
-  if (rotation !== undefined && !isInRotation(rotation)) return `${rotation} is not in this run's rotation`;
+  const outside = rotation !== undefined && skipOutsideRotation(rotation);
+  if (outside !== false) return outside;
   if (!hasOnlyLoopback()) return 'third-party programs run only in a network namespace that has nothing but loopback';
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined && process.env['FUNKNODE_PEERS'] === 'required')

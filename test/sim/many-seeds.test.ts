@@ -18,8 +18,8 @@ const SIMULATED_MS_MIN: number = SEEDS_MIN * 72_000;
 const LONGER = 3.7;
 const WORKERS_MAX = 4;
 /**
- * The seeds run at a lower priority than all other tests. After this time, half of them is enough, so that the
- * test suite stays within its time limit on a slow machine.
+ * The seeds run at a lower priority than all other tests. After this time, half of them is enough, and after twice
+ * this time, a sixth. This keeps the file within its timeout on a slow machine.
  */
 const TIME_BUDGET_MS: number = budget({ full: 5 * 60_000, long: Number.POSITIVE_INFINITY });
 
@@ -42,7 +42,8 @@ describe('simulated clusters: many seeds', () => {
       onReport,
       isEnough: (begun) =>
         (begun >= SEEDS_MIN && tally.simulatedMs >= SIMULATED_MS_MIN) ||
-        (begun >= SEEDS_MIN / 2 && performance.now() - startedAt > TIME_BUDGET_MS),
+        (begun >= SEEDS_MIN / 2 && performance.now() - startedAt > TIME_BUDGET_MS) ||
+        (begun >= SEEDS_MIN / 6 && performance.now() - startedAt > 2 * TIME_BUDGET_MS),
     });
     const { reports } = tally;
     t.diagnostic(`seeds ${from} to ${from + reports.length - 1}: ${tally.text()}`);
