@@ -66,6 +66,8 @@ export class Replica {
   #leaderHeardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** Whether, as of the last tick, this node is the leader or is receiving messages from one. */
   #hasLiveLeader = false;
+  /** The last time that the followed voter sent a part of a snapshot. */
+  #followedChunkAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The cluster that this node belongs to. It is set by {@link OwnMember}. */
   clusterId: ClusterId | undefined;
   /** The cluster that this cluster has yielded to. While it is set, nothing new is written. */
@@ -307,9 +309,12 @@ export class Replica {
   /** Polls a voter for new entries, if a poll is due. */
   follow(choice: FollowChoice, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { followed, isAnswered } = this.#client;
-    const voter = this.#client.poll(choice, now);
-    if (voter === undefined) return;
     const { ownMember, router } = this.#context;
+    // A member that was removed from the group while it was down gets no lease until a snapshot tells it so. Switching
+    // voters for that reason would restart the transfer indefinitely.
+    const isCatchingUp = this.#followedChunkAt > choice.answeredAt && this.isInGroup(ownMember.self);
+    const voter = this.#client.poll(isCatchingUp ? { ...choice, answeredAt: this.#followedChunkAt } : choice, now);
+    if (voter === undefined) return;
     if (voter !== followed) this.#context.hasChanged = true;
     ownMember.shardingDriver.renewThrough(voter, now, effects);
     const poll = {
@@ -354,7 +359,11 @@ export class Replica {
         this.#onFollowEntries(from, message, now, effects);
         return;
       case 'snapshotChunk':
-        if (message.forRaft || this.#isFollowAnswer(from, now)) this.snapshots.onChunk(from, message, now, effects);
+        if (!message.forRaft) {
+          if (!this.#isFollowAnswer(from, now)) return;
+          this.#followedChunkAt = now;
+        }
+        this.snapshots.onChunk(from, message, now, effects);
         return;
       case 'snapshotAck':
         this.snapshots.onAck(from, message, now, effects);

@@ -8,6 +8,7 @@ import { inOneTurn } from '../../../../src/base/steps.ts';
 import type { ClusterOutcome } from '../../../../src/core/cluster/messages.ts';
 import { ImageDecoder, ImageStream } from '../../../../src/core/cluster/replica/image-stream.ts';
 import { ReplicatedState } from '../../../../src/core/cluster/replica/replicated-state.ts';
+import { missing, missingVoters } from '../../../sim/health.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { askStore, cluster, getOperation, leaderOf, one, putOperation, store, valueIn } from '../kv/kv-calls.ts';
@@ -55,6 +56,28 @@ describe('a large snapshot', () => {
     assert.deepEqual([keysWhileReading, values], [0, ['b'.repeat(700)]]);
     write(simulation, 10, 'c');
     assert.equal(valueIn(askStore(simulation, stale, store(getOperation('k9')))), 'c'.repeat(700));
+  });
+
+  it('reaches a voter that was replaced while it was down, even if the transfer takes seconds', () => {
+    // With room for more voters, the leader would add it as a learner and send the snapshot itself.
+    const settings = { votersWanted: 3, snapshots: { ...SETTINGS.snapshots, partBytes: 32 } };
+    const simulation = cluster(53, { voters: 4, settings: [settings, settings, settings, settings] });
+    const replaced = simulation.machines.find((machine) => simulation.view(machine)?.role === 'Follower') as Machine;
+    simulation.crash(replaced, 'killed');
+    mustBecome(simulation, 'its replacement', () => missingVoters(simulation), 180_000);
+    write(simulation, 200, 'a');
+    // After a restart, the other nodes can no longer send the entries that it missed.
+    const others = simulation.running();
+    simulation.run(1_000);
+    for (const machine of others) simulation.crash(machine, 'killed');
+    for (const machine of others) simulation.start(machine);
+    mustBecome(simulation, 'the restart', () => missing(simulation, 'gossip may lag'), 30_000);
+    simulation.start(replaced);
+    const isBack = (): string | undefined =>
+      simulation.view(replaced)?.state === 'Operational' ? undefined : 'it is not Operational';
+    const tookMs = mustBecome(simulation, 'its return', isBack, 20_000);
+    assert.ok(tookMs > 2_000, `the transfer was too short for this test: ${tookMs} ms`);
+    assert.equal(valueIn(askStore(simulation, replaced, store(getOperation('k199'), 'stale'))), 'a'.repeat(700));
   });
 
   it('has the same bytes in parts as in one piece, even if the store changes while it is read', () => {
