@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { CELLS, CI_CELLS, cellOfCommit } from './examples/cells.ts';
+import { CELLS, type Cell, SOAK_CELLS } from './examples/cells.ts';
 import { readPrograms } from './examples/example-programs.ts';
 import { type Block, parseBlocks, readBlocks } from './examples/manual-blocks.ts';
 import { EXCLUDED_BLOCKS, EXCLUDED_FILES, findBlocks, SESSIONS } from './examples/sessions.ts';
@@ -67,8 +67,8 @@ describe('the examples in the manual', () => {
       assert.equal(findUnaccounted(parseBlocks('docs/new.md', markdown)).length, 1, markdown);
   });
 
-  it('reach every cell of the CI rotation as commits change', () => {
-    const commits = CELLS.map((_, index) => index.toString(16).padStart(8, '0'));
-    assert.deepEqual(new Set(commits.map(cellOfCommit)), new Set(CI_CELLS));
+  it('run in the soak on every Node.js release, and with every combination of security and placement', () => {
+    const aspects = ({ node, security, placement }: Cell): string[] => [node, `${security} ${placement}`];
+    assert.deepEqual(new Set(SOAK_CELLS.flatMap(aspects)), new Set(CELLS.flatMap(aspects)));
   });
 });

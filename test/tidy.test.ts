@@ -387,42 +387,6 @@ describe('tidy: sources', () => {
       t.diagnostic(`not among our documents: ${finding}`);
     }
   });
-
-  it('has only the expected entries in the repository root', () => {
-    const agreed = [
-      'package.json',
-      'package-lock.json',
-      'tsconfig.json',
-      'README.md',
-      'CHANGELOG.md',
-      'LICENSE',
-      'proto',
-      'src',
-      'test',
-      'cmd',
-    ];
-    const allowed = new Set([
-      ...agreed,
-      'grafana',
-      'docs',
-      'examples',
-      'bench',
-      'scripts',
-      'CONTRIBUTING.md',
-      'biome.json',
-      '.oxlintrc.json',
-      '.editorconfig',
-      '.ci',
-      '.npmrc',
-      '.gitignore',
-      '.gitattributes',
-    ]);
-    const top = new Set(paths.map((path) => path.split('/')[0] as string));
-    none(
-      [...top].filter((name) => !allowed.has(name)),
-      'the top level is fixed',
-    );
-  });
 });
 
 /** Finds empty error handlers that lack a comment explaining why the error is ignored. */

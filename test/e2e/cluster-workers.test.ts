@@ -10,7 +10,6 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
 import { createPackedProject } from '../install/packed-project.ts';
-import { isInRotation } from '../install/rotation.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
@@ -91,7 +90,7 @@ class Primary implements AsyncDisposable {
 
 describe('node:cluster workers', () => {
   it('run each tick once while they are scaled down, killed and restarted with fewer workers', async (t) => {
-    await using primary = new Primary({}, isInRotation('pm2') ? 'tarball' : 'checkout');
+    await using primary = new Primary({}, 'tarball');
     const count = budget({ full: 4, long: 16 });
     primary.start(count);
     await primary.settled(count < 5 ? 3 : 5);

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { budget } from '../budget.ts';
-import { skipOutsideRotation } from '../install/rotation.ts';
 import { runProgram } from '../peers/peer.ts';
 import { skipWithoutPostgres, startPostgres } from '../peers/postgres.ts';
 import { Namespaces, skipWithoutNamespaces } from './network-namespaces.ts';
@@ -30,7 +29,7 @@ describe('entities through rolling restarts, kills, pauses and partitions', { sk
     assertSound(await run(t, { rounds: ROUNDS, isSecured: true }));
   });
 
-  it('do the same in PostgreSQL', { skip: skipOutsideRotation('postgres') || skipWithoutPostgres() }, async (t) => {
+  it('do the same in PostgreSQL', { skip: skipWithoutPostgres() }, async (t) => {
     const postgres = await startPostgres();
     t.after(postgres.stop);
     assertSound(await run(t, { rounds: ROUNDS, postgres: postgres.url }));

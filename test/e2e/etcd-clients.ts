@@ -14,6 +14,9 @@ import { toKeyValue, rangeRequest, toKvResult, txnRequest } from '../../src/reci
 import { EtcdStore } from '../../src/recipes/etcd-store.ts';
 import { putting, reading } from '../../src/recipes/store.ts';
 import type { LoadClient } from './kv-load.ts';
+import { testRandom } from './test-random.ts';
+
+const random = testRandom('etcd-clients');
 
 const CHANNEL = { 'grpc.initial_reconnect_backoff_ms': 100, 'grpc.max_reconnect_backoff_ms': 300 } as const;
 /** The timeout after which a read is retried on another node. */
@@ -212,7 +215,7 @@ export class RenewedKey {
       try {
         if (this.#lease === '') {
           made += 1;
-          const lease = String(1 + Math.floor(Math.random() * 2 ** 48));
+          const lease = String(1 + Math.floor(random.next() * 2 ** 48));
           await this.#store.grant(lease, this.#ttlMs / 1_000);
           const put = putting(this.name, utf8(`${made}`), lease);
           await this.#store.txn({ kind: 'txn', compares: [], success: [put], failure: [] }, this.#ttlMs);

@@ -1,7 +1,7 @@
 /**
  * Fuzzes both transports on the etcd port of a running cluster. No node may exit or count an internal error, and a
  * follower and a non-voter must return the same responses as the leader. For a long run, use `FUNKNODE_FUZZ_SECONDS=600
- * FUNKNODE_FUZZ_SEED=1000 npm run test:long -- etcd-fuzz`.
+ * npm run test:long -- etcd-fuzz`.
  */
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';

@@ -1,6 +1,6 @@
 /**
  * Runs seeded fuzzers against running nodes, covering the management API, HTTP and the console, Serf RPC, mDNS, gossip
- * and peer links. For a long run, use `FUNKNODE_FUZZ_SECONDS=600 FUNKNODE_FUZZ_SEED=1000 npm run test:long --
+ * and peer links. For a long run, use `FUNKNODE_FUZZ_SECONDS=600 npm run test:long --
  * fuzzed-services`. Set `FUNKNODE_FUZZ_ONLY=gossip,peers` to select fuzzers.
  */
 import assert from 'node:assert/strict';

@@ -10,10 +10,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { randomBelow, SeededRandom } from '../../src/base/random.ts';
 import { type Endpoint, parseEndpoint } from '../../src/model/endpoint.ts';
-import { budget } from '../budget.ts';
+import { budget, TEST_SEED } from '../budget.ts';
 import { type NodeProcess, settled } from './node-process.ts';
 
-const SEED = budget({ full: 20_261, long: Date.now() % 2 ** 31 });
 const DATAGRAMS = budget({ full: 400, long: 5_000 });
 const STREAMS = budget({ full: 25, long: 300 });
 const CALLS = budget({ full: 25, long: 300 });
@@ -42,7 +41,7 @@ const HTTP_STARTS: readonly string[] = [
 ];
 const HTTP2_START = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 
-const random = new SeededRandom(SEED);
+const random = new SeededRandom(TEST_SEED);
 
 function randomBytes(max: number, start: readonly number[] = []): Buffer {
   const bytes = Buffer.alloc(start.length + randomBelow(random, max));
@@ -156,7 +155,7 @@ export async function checkGarbageTolerance(t: TestContext, nodes: readonly Node
   const before = await settled(nodes, { voters: 3 });
   const counted = await Promise.all(nodes.map(counters));
   const marks = nodes.map((node) => node.lines.length);
-  t.diagnostic(`seed ${SEED}`);
+  t.diagnostic(`seed ${TEST_SEED}`);
 
   await Promise.all(nodes.map(sendGarbage));
 

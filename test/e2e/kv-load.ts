@@ -14,6 +14,9 @@ import {
   type RegisterInput,
   type RegisterOperation,
 } from '../sim/history/register.ts';
+import { testRandom } from './test-random.ts';
+
+const random = testRandom('kv-load');
 
 /** The limit on operations per key. Each operation makes the history slower to check. */
 const OPERATIONS_PER_KEY = 250;
@@ -132,7 +135,7 @@ export class KvLoad {
   async #run(kv: LoadClient, client: number): Promise<void> {
     while (!this.#isOver) {
       await this.#once(kv, client);
-      await sleep(THINK_MS * (0.5 + Math.random()));
+      await sleep(THINK_MS * (0.5 + random.next()));
     }
   }
 
@@ -192,11 +195,11 @@ export class KvLoad {
       this.#keys.push(made);
       return made;
     }
-    return open[Math.floor(Math.random() * open.length)] as Key;
+    return open[Math.floor(random.next() * open.length)] as Key;
   }
 
   #inputFor({ name: key }: Key): RegisterInput {
-    const draw = Math.random();
+    const draw = random.next();
     if (draw < 0.45) return { kind: 'read', key };
     this.#lastValue += 1;
     const value = this.#lastValue;

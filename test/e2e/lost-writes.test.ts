@@ -6,8 +6,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { connectKv } from '../../src/client.ts';
-import { budget } from '../budget.ts';
-import { isPlantedNow } from '../sim/seeds-for.ts';
+import { budget, IS_SOAK } from '../budget.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { kill } from './program-runs.ts';
 import { skipWithoutPreload, UnsyncedFolder } from './unsynced.ts';
@@ -56,7 +55,7 @@ function killAll(nodes: readonly NodeProcess[]): void {
   for (const node of nodes) node.signal('SIGKILL');
 }
 
-const skip = skipWithoutPreload() || (isPlantedNow(0) ? false : 'another commit does');
+const skip = skipWithoutPreload();
 
 describe('power failures that discard unsynced writes', { skip }, () => {
   it('lose no acknowledged write on three voters, and a voter whose sync fails exits with 74 without syncing again while the others continue', async (t) => {
@@ -93,7 +92,7 @@ describe('power failures that discard unsynced writes', { skip }, () => {
   });
 
   it('lose writes on a node whose disk only pretends to sync, which proves that the test detects losses', {
-    skip: budget({ full: true, long: false }),
+    skip: !IS_SOAK && 'runs in the soak',
   }, async (t) => {
     await using scratch = new Scratch();
     const folder = new UnsyncedFolder(join(scratch.folder, 'n1'), scratch.folder);

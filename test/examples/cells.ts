@@ -27,10 +27,8 @@ export function appliesTo({ security, placement }: Cell, only: Restriction | und
   return (only?.security ?? security) === security && (only?.placement ?? placement) === placement;
 }
 
-/**
- * The cells that CI rotates through. They cover every Node.js release and every combination of security and placement.
- */
-export const CI_CELLS: readonly Cell[] = [
+/** The cells of the soak cover every Node.js release and every combination of security and placement. */
+export const SOAK_CELLS: readonly Cell[] = [
   { node: '20.9.0', security: 'plain', placement: 'embedded' },
   { node: '20.19.5', security: 'secured', placement: 'embedded' },
   { node: '22.24.0', security: 'plain', placement: 'remote' },
@@ -38,10 +36,7 @@ export const CI_CELLS: readonly Cell[] = [
   { node: '26.15.1', security: 'secured', placement: 'remote' },
 ];
 
-/** Maps each commit to one cell, so that a run can be reproduced. */
-export function cellOfCommit(commit: string): Cell {
-  return CI_CELLS[Number.parseInt(commit.slice(0, 8), 16) % CI_CELLS.length] as Cell;
-}
+export const GATE_CELL: Cell = { node: '20.19.5', security: 'secured', placement: 'embedded' };
 
 /**
  * Returns whether `word` selects the cell by its security, its placement, or a prefix of its Node.js version such as

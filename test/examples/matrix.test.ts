@@ -1,20 +1,18 @@
 /**
- * Runs the examples in the manual and in examples/ against the packed tarball. As part of a full test run, it uses only
- * the cell that the commit selects.
+ * Runs the examples in the manual and in examples/ against the packed tarball. The gate uses one cell, and the soak
+ * uses five.
  *
  * `npm run test:examples` uses all cells. Its arguments narrow the selection, and can be `secured`, `plain`,
- * `embedded`, `remote`, a Node.js version, or part of an example's name. `--ci` restricts it to the cells that CI
- * rotates through.
+ * `embedded`, `remote`, a Node.js version, or part of an example's name.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { before, describe, it } from 'node:test';
-import { budget } from '../budget.ts';
+import { budget, IS_SOAK } from '../budget.ts';
 import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
-import { appliesTo, CELLS, CI_CELLS, type Cell, cellOfCommit, isNamed, type Restriction } from './cells.ts';
+import { appliesTo, CELLS, type Cell, GATE_CELL, isNamed, type Restriction, SOAK_CELLS } from './cells.ts';
 import { readPrograms, runProgram } from './example-programs.ts';
 import { createExampleProject } from './example-project.ts';
 import { readBlocks } from './manual-blocks.ts';
@@ -30,16 +28,14 @@ interface Example {
   run(cell: Cell): Promise<void>;
 }
 
-const words: readonly string[] = process.argv.slice(2).filter((word) => word !== '--all' && word !== '--ci');
+const words: readonly string[] = process.argv.slice(2).filter((word) => word !== '--all');
 const cellWords: readonly string[] = words.filter((word) => CELLS.some((cell) => isNamed(cell, word)));
 const nameParts: readonly string[] = words.filter((word) => !cellWords.includes(word));
 
 function selectCells(): readonly Cell[] {
   if (process.argv.includes('--all') || budget({ full: false, long: true }))
-    return (process.argv.includes('--ci') ? CI_CELLS : CELLS).filter((cell) =>
-      cellWords.every((word) => isNamed(cell, word)),
-    );
-  return [cellOfCommit(execFileSync('git', ['rev-parse', 'HEAD'], { cwd: ROOT, encoding: 'utf8' }))];
+    return CELLS.filter((cell) => cellWords.every((word) => isNamed(cell, word)));
+  return IS_SOAK ? SOAK_CELLS : [GATE_CELL];
 }
 
 const skip =

@@ -1,6 +1,6 @@
 /** Seeded generators of legal edge-case values, shared by the fuzzers for running nodes and routers. */
 import { randomBelow, SeededRandom } from '../../src/base/random.ts';
-import { budget } from '../budget.ts';
+import { budget, TEST_SEED } from '../budget.ts';
 
 /** Names that every JavaScript object inherits, or that have a special meaning on one. */
 export const PROPERTY_NAMES: readonly string[] = [
@@ -218,13 +218,13 @@ export function nested(open: string, inner: string, close: string, depth: number
 }
 
 /**
- * Yields the seeds for a fuzzer. The real-process tests use `fixed`. A long run uses consecutive seeds from
- * FUNKNODE_FUZZ_SEED (default 1,000) until FUNKNODE_FUZZ_SECONDS (default 60) have passed.
+ * Yields the seeds for a fuzzer: `fixed`, and the seed of the test run. A long run continues with consecutive seeds
+ * until FUNKNODE_FUZZ_SECONDS (default 60) have passed.
  */
 export function* fuzzSeeds(fixed: readonly number[]): Generator<number> {
-  if (!budget({ full: false, long: true })) return yield* fixed;
+  yield* new Set([...fixed, TEST_SEED]);
   const endsAt = performance.now() + fuzzSeconds() * 1_000;
-  for (let seed = Number(process.env['FUNKNODE_FUZZ_SEED'] ?? 1_000); performance.now() < endsAt; seed++) yield seed;
+  for (let seed = TEST_SEED + 1; performance.now() < endsAt; seed++) yield seed;
 }
 
 /** Returns the duration of a long run in seconds, for use in test timeouts. */

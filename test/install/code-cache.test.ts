@@ -28,7 +28,6 @@ import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { nodeBinary } from '../tools/node-releases.ts';
 import { createPackedProject } from './packed-project.ts';
-import { skipOutsideRotation } from './rotation.ts';
 
 /** These releases have nearly the same V8 version, so each accepts a cache that another one wrote. */
 const RELEASES = ['20.9.0', '20.18.3', '20.19.5', '20.20.1'] as const;
@@ -168,7 +167,7 @@ describe('the programs in the tarball', () => {
   for (const release of RELEASES) it(`start on Node.js ${release}`, () => assertStarts([nodeBinary(release)]));
 
   const isArm = process.arch === 'arm64';
-  it('start on arm64', { skip: !isArm && (skipOutsideRotation('arm64') || skipWithout('qemu-aarch64')) }, () => {
+  it('start on arm64', { skip: !isArm && skipWithout('qemu-aarch64') }, () => {
     const emulator = isArm ? [] : ['qemu-aarch64', '-L', '/usr/aarch64-linux-gnu'];
     return assertStarts([...emulator, nodeBinary(ARM_RELEASE, 'arm64')]);
   });

@@ -1,6 +1,6 @@
 /**
  * Runs the README's example from the installed tarball with third-party test runners, frameworks, bundlers and
- * runtimes. They are tested in rotation (see `rotation.ts`).
+ * runtimes.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -15,7 +15,6 @@ import {
   writeFiles,
 } from './example-application.ts';
 import { createPackedProject } from './packed-project.ts';
-import { isInRotation } from './rotation.ts';
 
 const NODE: string = process.execPath;
 const scratch: string = scratchDirectory();
@@ -30,54 +29,50 @@ function createProject(name: string, packages: readonly string[], files: Readonl
 const AS_TEST = `test('the example', example, 300_000);`;
 
 describe('the example', () => {
-  if (isInRotation('jest'))
-    it('runs in Jest without configuration', async () => {
-      const files = { 'package.json': '{}', 'example.test.js': exampleScript('cjs', AS_TEST) };
-      const project = createProject('jest', ['jest@30.5.2'], files);
-      const jest = [NODE, 'node_modules/jest/bin/jest.js', '--no-watchman', '--cacheDirectory=.cache'];
-      for (const node of [{}, { thread: 'caller', secure: true }] as const)
-        assert.doesNotMatch(await assertExampleRuns(project, jest, { node }), /did not exit/);
-    });
+  it('runs in Jest without configuration', async () => {
+    const files = { 'package.json': '{}', 'example.test.js': exampleScript('cjs', AS_TEST) };
+    const project = createProject('jest', ['jest@30.5.2'], files);
+    const jest = [NODE, 'node_modules/jest/bin/jest.js', '--no-watchman', '--cacheDirectory=.cache'];
+    for (const node of [{}, { thread: 'caller', secure: true }] as const)
+      assert.doesNotMatch(await assertExampleRuns(project, jest, { node }), /did not exit/);
+  });
 
-  if (isInRotation('vitest'))
-    it('runs in Vitest without configuration', async () => {
-      const files = { 'example.test.ts': exampleSource(`import { test } from 'vitest';\n${AS_TEST}`) };
-      const project = createProject('vitest', ['vitest@3.2.4', 'vite@6.4.6'], files);
-      await assertExampleRuns(project, [NODE, 'node_modules/vitest/vitest.mjs', 'run']);
-    });
+  it('runs in Vitest without configuration', async () => {
+    const files = { 'example.test.ts': exampleSource(`import { test } from 'vitest';\n${AS_TEST}`) };
+    const project = createProject('vitest', ['vitest@3.2.4', 'vite@6.4.6'], files);
+    await assertExampleRuns(project, [NODE, 'node_modules/vitest/vitest.mjs', 'run']);
+  });
 
-  if (isInRotation('nestjs'))
-    it('runs in a NestJS 10 project created by `nest new`', async () => {
-      const nestjs = ['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@10.4.15`);
-      const others = ['@nestjs/cli@10.4.9', 'reflect-metadata@0.2.2', '@types/node@20.19.43'];
-      const parent = createProject('nestjs', [...nestjs, ...others], {});
-      const nest = [NODE, join(parent, 'node_modules/@nestjs/cli/bin/nest.js')];
-      await run(parent, [...nest, 'new', 'shop', '--skip-install', '--skip-git', '--package-manager', 'npm']);
-      const project = join(parent, 'shop');
-      const main = readFileSync(join(project, 'src/main.ts'), 'utf8');
-      const steps = `await app.listen(0, '127.0.0.1');\nawait example();\nawait app.close();`;
-      writeFiles(project, {
-        'src/example.ts': exampleSource(''),
-        'src/main.ts': `import { example } from './example';\n${main.replace(/await app\.listen.*/, steps)}`,
-      });
-      await run(project, [...nest, 'build']);
-      await assertExampleRuns(project, [NODE, 'dist/main.js']);
+  it('runs in a NestJS 10 project created by `nest new`', async () => {
+    const nestjs = ['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@10.4.15`);
+    const others = ['@nestjs/cli@10.4.9', 'reflect-metadata@0.2.2', '@types/node@20.19.43'];
+    const parent = createProject('nestjs', [...nestjs, ...others], {});
+    const nest = [NODE, join(parent, 'node_modules/@nestjs/cli/bin/nest.js')];
+    await run(parent, [...nest, 'new', 'shop', '--skip-install', '--skip-git', '--package-manager', 'npm']);
+    const project = join(parent, 'shop');
+    const main = readFileSync(join(project, 'src/main.ts'), 'utf8');
+    const steps = `await app.listen(0, '127.0.0.1');\nawait example();\nawait app.close();`;
+    writeFiles(project, {
+      'src/example.ts': exampleSource(''),
+      'src/main.ts': `import { example } from './example';\n${main.replace(/await app\.listen.*/, steps)}`,
     });
+    await run(project, [...nest, 'build']);
+    await assertExampleRuns(project, [NODE, 'dist/main.js']);
+  });
 
-  if (isInRotation('webpack'))
-    it('runs from a single-file webpack production build', async () => {
-      const output = { path: join(scratch, 'webpack-output') };
-      const config = { mode: 'production', target: 'node', entry: './example.mjs', output };
-      const build = `require('webpack')(${JSON.stringify(config)}, (error, stats) => console.log(error ?? stats.toString('errors-warnings')));`;
-      const files = { 'example.mjs': exampleScript('esm'), 'build.cjs': build };
-      const project = createProject('webpack', ['webpack@5.114.3'], files);
-      assert.equal((await run(project, [NODE, 'build.cjs'])).trim(), 'webpack compiled successfully');
-      assert.deepEqual(
-        readdirSync(output.path).filter((name) => !name.endsWith('.txt')),
-        ['main.js'],
-      );
-      await assertExampleRuns(output.path, [NODE, 'main.js']);
-    });
+  it('runs from a single-file webpack production build', async () => {
+    const output = { path: join(scratch, 'webpack-output') };
+    const config = { mode: 'production', target: 'node', entry: './example.mjs', output };
+    const build = `require('webpack')(${JSON.stringify(config)}, (error, stats) => console.log(error ?? stats.toString('errors-warnings')));`;
+    const files = { 'example.mjs': exampleScript('esm'), 'build.cjs': build };
+    const project = createProject('webpack', ['webpack@5.114.3'], files);
+    assert.equal((await run(project, [NODE, 'build.cjs'])).trim(), 'webpack compiled successfully');
+    assert.deepEqual(
+      readdirSync(output.path).filter((name) => !name.endsWith('.txt')),
+      ['main.js'],
+    );
+    await assertExampleRuns(output.path, [NODE, 'main.js']);
+  });
 
   // These are the vendors' binary-only packages.
   const bun = `@oven/bun-linux-${process.arch === 'arm64' ? 'aarch64' : 'x64'}`;
@@ -86,7 +81,7 @@ describe('the example', () => {
     { name: 'bun', release: `${bun}@1.5.0`, command: [`node_modules/${bun}/bin/bun`, '--no-install'] },
     { name: 'deno', release: `${deno}@2.9.6`, command: [`node_modules/${deno}/deno`, 'run', '-A', '--cached-only'] },
   ] as const;
-  for (const { name, release, command } of runtimes.filter(({ name }) => isInRotation(name)))
+  for (const { name, release, command } of runtimes)
     it(`runs in ${name} as a plain node, as a secured node, and in the caller's thread`, async () => {
       const project = createProject(name, [release], { 'example.ts': exampleSource() });
       for (const node of [{}, { secure: true }, { thread: 'caller' }] as const)

@@ -14,7 +14,6 @@ import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT, trackedPaths } from '../tools/source-tree.ts';
-import { skipOutsideRotation } from './rotation.ts';
 
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
 const folder: string = tempDir('install');
@@ -122,7 +121,7 @@ describe('installing the package', () => {
     await assertUsable(project);
   });
 
-  it('works from a git URL', { skip: skipOutsideRotation('git') }, async () => {
+  it('works from a git URL', async () => {
     const repository = join(folder, 'repository');
     for (const path of trackedPaths()) cpSync(join(ROOT, path), join(repository, path));
     const git = (...args: readonly string[]): string =>

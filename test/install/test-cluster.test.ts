@@ -10,7 +10,6 @@ import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import { tempDir } from '../support/temp-dir.ts';
 import { createPackedProject } from './packed-project.ts';
-import { isInRotation } from './rotation.ts';
 
 /** The points at which the fake timers are installed. */
 const MOMENTS = ['never', 'beforeImport', 'beforeStart', 'afterStart'] as const;
@@ -158,6 +157,6 @@ async function run(name: string, { packages, extension, head, args, summary }: R
 
 describe('funknode/testing from the tarball', () => {
   it('works with node:test and its mock timers', () => run('node-test', NODE_TEST));
-  if (isInRotation('jest')) it('works with Jest and its fake timers', () => run('jest', JEST));
-  if (isInRotation('vitest')) it('works with Vitest and its fake timers', () => run('vitest', VITEST));
+  it('works with Jest and its fake timers', () => run('jest', JEST));
+  it('works with Vitest and its fake timers', () => run('vitest', VITEST));
 });

@@ -7,7 +7,7 @@ import { inspect } from 'node:util';
 import { SeededRandom } from '../../src/base/random.ts';
 import type { WatchRequest } from '../../src/model/store-request.ts';
 import { NO_LEASE, type StoreOperation } from '../../src/model/kv.ts';
-import { budget } from '../budget.ts';
+import { budget, TEST_SEED } from '../budget.ts';
 import { DrivenStore, type SeenWatch } from '../core/kv/driven-store.ts';
 import { type StoreStep, StoreSteps } from '../core/kv/store-steps.ts';
 import { Scratch } from '../e2e/node-process.ts';
@@ -17,7 +17,6 @@ import { EtcdMembers } from './etcd-members.ts';
 import { pause, peerOrSkip } from './peer.ts';
 
 const SEEDS: number = budget({ full: 20, long: 200 });
-const FIRST_SEED = Number(process.env['FUNKNODE_SEED'] ?? 1);
 const STEPS = 200;
 const DELETE_ALL: StoreOperation = {
   kind: 'delete',
@@ -206,5 +205,5 @@ it('the store responds to every request as etcd does, and delivers the same watc
   const sides = new StorePair(etcd.urls[0] as string);
   // A new etcd allows one compaction to its first revision.
   await sides.etcd('kv/compaction', { revision: 1 });
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) await compareHistory(sides, seed);
+  for (let seed = TEST_SEED; seed < TEST_SEED + SEEDS; seed++) await compareHistory(sides, seed);
 });

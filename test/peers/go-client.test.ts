@@ -12,7 +12,7 @@ import { skipUnlessAvailable } from './third-party.ts';
 
 const GOPATH = '/usr/share/gocode';
 const TIMEOUT_MS = 600_000;
-const skip = skipUnlessAvailable({ rotation: 'go', files: ['/usr/bin/go', `${GOPATH}/src/go.etcd.io/etcd/clientv3`] });
+const skip = skipUnlessAvailable({ files: ['/usr/bin/go', `${GOPATH}/src/go.etcd.io/etcd/clientv3`] });
 
 describe("Go's clientv3", { skip }, () => {
   const program = join(tempDir('go'), 'go-client');

@@ -14,7 +14,7 @@ import { skipUnlessAvailable } from './third-party.ts';
 const POSTGRES = '/usr/lib/postgresql';
 /** PostgreSQL refuses to run as root. */
 const NOBODY = 65_534;
-const skip = skipUnlessAvailable({ rotation: 'patroni', files: ['/usr/bin/patroni', POSTGRES] });
+const skip = skipUnlessAvailable({ files: ['/usr/bin/patroni', POSTGRES] });
 
 class Patroni implements AsyncDisposable {
   readonly #folder: string = tempDir('patroni');

@@ -1,22 +1,17 @@
 /** Decides whether the tests that run third-party programs against the etcd API can run on this machine. */
 import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import { type Environment, skipOutsideRotation } from '../install/rotation.ts';
 import { programPath, skipWithout } from './peer.ts';
 
 export interface Requirements {
-  /** The test's entry in the rotation, if it is too slow to run every time. */
-  readonly rotation?: Environment;
   /** Files from Debian packages. */
   readonly files?: readonly string[];
-  /** A program from conda-forge. `.ci/run` installs it and adds it to `PATH` if `micromamba` is available. */
+  /** A program from conda-forge. `.ci/soak` installs it and adds it to `PATH` if `micromamba` is available. */
   readonly conda?: string;
 }
 
 /** Returns a value for a test's `skip` option. With `FUNKNODE_PEERS=required`, a missing program is an error. */
-export function skipUnlessAvailable({ rotation, files = [], conda }: Requirements): string | false {
-  const outside = rotation !== undefined && skipOutsideRotation(rotation);
-  if (outside !== false) return outside;
+export function skipUnlessAvailable({ files = [], conda }: Requirements): string | false {
   if (!hasOnlyLoopback()) return 'third-party programs run only in a network namespace that has nothing but loopback';
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined && process.env['FUNKNODE_PEERS'] === 'required')

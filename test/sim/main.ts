@@ -15,14 +15,14 @@ import { reportMarks } from './marks/report.ts';
 import { extendFaultPeriod, type SimulationOptions } from './options.ts';
 import { runParallel, type SeedReport } from './parallel.ts';
 import { toOverrides, parseSchedule, type Schedule, ScheduleError, toSchedule, formatSchedule } from './schedule.ts';
-import { firstSeed } from './seeds-for.ts';
+import { firstSeed } from './seed-ranges.ts';
 import { shrink } from './shrink.ts';
 import { type RunReport, runSeed } from './swarm.ts';
 import { faultsText, Tally, unrepeatedText } from './tally.ts';
 
 const OPTIONS = {
   seeds: { type: 'string', default: '50' },
-  /** The first seed. `commit` or `now` selects seeds that have not been run before (seeds-for.ts). */
+  /** The first seed. `now` selects seeds that have not been run before (seed-ranges.ts). */
   from: { type: 'string', default: '1' },
   /** The number of worker processes. */
   workers: { type: 'string', default: '1' },

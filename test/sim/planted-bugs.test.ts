@@ -6,13 +6,12 @@ import { budget } from '../budget.ts';
 import { hunt, loadTrial } from './hunt.ts';
 import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts';
 import { removePlanted } from './planting.ts';
-import { isPlantedNow } from './seeds-for.ts';
 
 /** The number of starting seeds from which each bug is searched for. */
 const HUNTS = budget({ full: 1, long: 9 });
 const SEEDS_APART = 100_000;
-function isHunted({ isRare }: PlantedBug, place: number): boolean {
-  return budget({ full: isRare !== true && isPlantedNow(place), long: true });
+function isHunted({ isRare }: PlantedBug): boolean {
+  return budget({ full: isRare !== true, long: true });
 }
 
 describe('planted bugs', () => {

@@ -1,42 +1,85 @@
 /**
- * Determines which command runs each test file. Files in the directories listed below start processes, and belong to
+ * Determines which files each command runs. Files in the directories listed below start processes, and belong to
  * `npm run test:real`. All other files belong to `npm test`. A file can override this with the line
- * `// Command: npm run test:proofs` (or `test:real`, or `npm test`). Files in `npm test` that take their iteration
- * counts from `test/budget.ts` are run again in full by `npm run test:proofs`.
+ * `// Command: npm run test:proofs` (or `test:real`, or `npm test`). The gate consists of `npm test` and the files in
+ * `test/gate.ts`, and the soak runs every file.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Selection } from '../budget.ts';
+import { GATE_PROCESSES, GATE_SIMULATIONS } from '../gate.ts';
 import { ROOT } from './source-tree.ts';
 
-const REAL_FOLDERS = /^test\/(?:compat|e2e|examples|install|integration|peers)\//;
+const REAL_DIRECTORIES = /^test\/(?:compat|e2e|examples|install|integration|peers)\//;
 const COMMAND_LINE = /^\/\/ Command: npm (?:run )?test(?::(proofs|real))?$/m;
 const IMPORTS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
+/** These files start first in their stage, so that shorter ones fill the remaining time. */
+const SLOW = /^test\/(?:sim\/(?:fixed-seeds|many-seeds|planted-bugs)|io\/transport\/etcd-link|examples\/matrix)/;
 
 export interface TestFile {
   /** The path of the file, such as `test/core/raft/log.test.ts`. */
   readonly name: string;
   readonly part: 'quick' | 'proofs' | 'real';
-  /** Whether `npm test` runs this quick file with smaller counts than `npm run test:proofs` does. */
+  /** Whether `npm test` runs this quick file with smaller counts than the other commands do. */
   readonly isSampled: boolean;
 }
 
-export function testFiles(folder = 'test'): TestFile[] {
-  return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
-    const name = `${folder}/${entry.name}`;
+/** Stages run one after another, so that simulations never take CPU time away from real processes. */
+export interface Stage {
+  readonly title: string;
+  readonly concurrency: number;
+  readonly files: readonly string[];
+}
+
+export function testFiles(directory = 'test'): TestFile[] {
+  return readdirSync(join(ROOT, directory), { withFileTypes: true }).flatMap((entry) => {
+    const name = `${directory}/${entry.name}`;
     if (entry.isDirectory()) return testFiles(name);
     return entry.name.endsWith('.test.ts') ? [testFile(name, readFileSync(join(ROOT, name), 'utf8'))] : [];
   });
 }
 
-export function testFile(name: string, text: string): TestFile {
+function testFile(name: string, text: string): TestFile {
   const line = COMMAND_LINE.exec(text);
   const part =
-    line === null ? (REAL_FOLDERS.test(name) ? 'real' : 'quick') : ((line[1] ?? 'quick') as TestFile['part']);
+    line === null ? (REAL_DIRECTORIES.test(name) ? 'real' : 'quick') : ((line[1] ?? 'quick') as TestFile['part']);
   return { name, part, isSampled: part === 'quick' && IMPORTS_BUDGET.test(text) };
 }
 
-export function isSelected({ part, isSampled }: TestFile, selection: Selection): boolean {
-  if (selection === 'all' || selection === 'long') return true;
-  return part === selection || (selection === 'proofs' && isSampled);
+/** Returns the stages of a selection. If there are `filters`, a file's path must contain one of them. */
+export function stagesOf(selection: Selection, filters: readonly string[] = []): Stage[] {
+  const parts = filters.map((filter) => filter.replaceAll('\\', '/').replace(/\.js$/, '.ts'));
+  const matches = (name: string): boolean => parts.length === 0 || parts.some((part) => name.includes(part));
+  return unfilteredStages(selection)
+    .map((stage) => ({ ...stage, files: stage.files.filter(matches) }))
+    .filter(({ files }) => files.length > 0);
+}
+
+function unfilteredStages(selection: Selection): Stage[] {
+  const all = testFiles();
+  const where = (isWanted: (file: TestFile) => boolean): string[] =>
+    all
+      .filter(isWanted)
+      .map(({ name }) => name)
+      .sort((a, b) => Number(SLOW.test(b)) - Number(SLOW.test(a)) || (a < b ? -1 : 1));
+  const paths = (names: readonly string[]): string[] => names.map((name) => `test/${name}.test.ts`);
+  const quick = { title: 'quick tests', concurrency: 3, files: where(({ part }) => part === 'quick') };
+  const simulations = { title: 'simulations', concurrency: 2, files: where(({ part }) => part === 'proofs') };
+  const processes = { title: 'real processes', concurrency: 3, files: where(({ part }) => part === 'real') };
+  switch (selection) {
+    case 'quick':
+      return [quick];
+    case 'gate':
+      return [
+        { ...simulations, files: paths(GATE_SIMULATIONS) },
+        { ...processes, concurrency: 2, files: paths(GATE_PROCESSES) },
+      ];
+    case 'proofs':
+      return [simulations, { ...quick, files: where(({ isSampled }) => isSampled) }];
+    case 'real':
+      return [processes];
+    case 'all':
+    case 'long':
+      return [simulations, processes, quick];
+  }
 }

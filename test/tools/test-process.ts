@@ -1,24 +1,26 @@
 /**
  * The runner preloads this module in the process of each test file. The process's last output is its CPU time, which
- * includes child processes that it waited for if the system reports them. In `npm test`, the module also makes
- * fast-check generate the same cases in every run.
+ * includes child processes that it waited for if the system reports them. The module also gives the file its own log
+ * directory, and passes the run's seed to fast-check.
  */
 import { readFileSync, writeSync } from 'node:fs';
-import { getPriority, setPriority } from 'node:os';
 import { join, relative } from 'node:path';
 import { isMainThread } from 'node:worker_threads';
-import { SELECTION } from '../budget.ts';
+import { TEST_SEED } from '../budget.ts';
 import { ROOT } from './source-tree.ts';
-import { testFile } from './test-files.ts';
 
 /** The Node.js option that loads this file. */
 export const PRELOAD: string = `--import=${import.meta.url}`;
-export const PROCESSOR_TIME: RegExp = /^processor_ms (\d+)$/m;
+export const CPU_TIME: RegExp = /^cpu_ms (\d+)$/m;
 /** The duration of a clock tick, which is the unit of times in `/proc`. */
 const TICK_MS = 10;
-const QUICK_SEED = 1;
-/** The nice value for proofs that run alongside real-process tests, which are timing-sensitive and have priority. */
-const NICE = 10;
+/** Names the directory in which tests save the output of the processes that they start. */
+export const LOGS_VARIABLE = 'FUNK_TEST_LOGS';
+
+/** Returns the log directory for a source or compiled test file, such as `test/e2e/backup.test.ts`. */
+export function logDirectoryOf(parent: string, name: string): string {
+  return join(parent, name.replace(/^test.|\.test\.[jt]s$/g, '').replace(/[\\/]/g, '.'));
+}
 
 function childrenMs(): number {
   try {
@@ -34,18 +36,13 @@ function childrenMs(): number {
 async function prepare(file: string): Promise<void> {
   process.once('exit', () => {
     const { user, system } = process.cpuUsage();
-    writeSync(process.stdout.fd, `processor_ms ${Math.round((user + system) / 1_000) + childrenMs()}\n`);
+    writeSync(process.stdout.fd, `cpu_ms ${Math.round((user + system) / 1_000) + childrenMs()}\n`);
   });
-  if (SELECTION === 'all' || SELECTION === 'long') {
-    const name = relative(ROOT, file)
-      .replaceAll('\\', '/')
-      .replace(/^dist\/(.*)\.js$/, '$1.ts');
-    if (testFile(name, readFileSync(join(ROOT, name), 'utf8')).part === 'proofs')
-      setPriority(Math.max(NICE, getPriority()));
-  }
-  if (SELECTION !== 'quick' || !readFileSync(file, 'utf8').includes("from 'fast-check'")) return;
+  const logs = process.env[LOGS_VARIABLE];
+  if (logs !== undefined) process.env[LOGS_VARIABLE] = logDirectoryOf(logs, relative(join(ROOT, 'dist'), file));
+  if (!readFileSync(file, 'utf8').includes("from 'fast-check'")) return;
   const { default: fc } = await import('fast-check');
-  fc.configureGlobal({ seed: QUICK_SEED });
+  fc.configureGlobal({ seed: TEST_SEED });
 }
 
 const options: string = process.env['NODE_OPTIONS'] ?? '';

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { budget } from '../../budget.ts';
-import { seedsFor } from '../../sim/seeds-for.ts';
+import { budget, TEST_SEED } from '../../budget.ts';
+import { seedRangeStart } from '../../sim/seed-ranges.ts';
 import { playSchedule, SCHEDULES } from './schedules.ts';
 import { runSeed } from './simulation.ts';
 
-/** Every run uses these fixed seeds, and then tries new ones for `SEED_SECONDS` of CPU time. */
+/** Every run uses these fixed seeds, followed by `NEW_SEEDS` that depend on the seed of the test run. */
 const KNOWN_SEEDS: number = budget({ quick: 20, full: 100, long: 10_000 });
-const SEED_SECONDS: number = budget({ quick: 0, full: 8, long: 300 });
+const NEW_SEEDS: number = budget({ quick: 0, full: 250, long: 10_000 });
 const SCHEDULE_SEEDS: number = budget({ quick: 5, full: 20, long: 1_000 });
 const FAULT_MS = 3_000;
 
 function* seeds(): Generator<number> {
   for (let seed = 1; seed <= KNOWN_SEEDS; seed++) yield seed;
-  yield* seedsFor(SEED_SECONDS);
+  for (let offset = 0; offset < NEW_SEEDS; offset++) yield seedRangeStart(TEST_SEED) + offset;
 }
 
 describe('raft simulation', () => {

@@ -8,7 +8,6 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { breakRule, type Change, copyBuilt, removePlanted } from '../../sim/planting.ts';
 import { findFailingTests } from '../../sim/planted-tests.ts';
-import { isPlantedNow } from '../../sim/seeds-for.ts';
 
 interface Break {
   readonly id: string;
@@ -257,7 +256,7 @@ describe('sharding: one planted bug per rule', () => {
   });
   after(removePlanted);
 
-  for (const { id, mistake, change, tests } of BREAKS.filter((_, place) => isPlantedNow(place))) {
+  for (const { id, mistake, change, tests } of BREAKS) {
     it(`${id}: ${mistake}`, async (t) => {
       const restoreRule = breakRule(folder, change);
       const failed = await findFailingTests(folder, tests ?? STEP_TESTS, `${id}:`);

@@ -13,6 +13,7 @@ import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { checkHistory, type Operation } from '../entity-history.ts';
 import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
+import { testRandom } from '../test-random.ts';
 import type { Activity, ClientSettings, Command, FinalState } from './entity-client.ts';
 
 export interface Trial {
@@ -35,6 +36,7 @@ const PROGRAM = fileURLToPath(new URL('entity-client.js', import.meta.url));
 const ALL = [1, 2, 3] as const;
 const WAIT_MS = 90_000;
 const trial = JSON.parse(process.argv[2] ?? '') as Trial;
+const random = testRandom('entities-under-faults');
 const folder = tempDir('entities');
 const children: Map<number, ChildProcess> = new Map();
 const ledgers: string[] = [];
@@ -207,7 +209,7 @@ try {
     for (const at of ALL) send(at, { keys });
     await recovery();
     for (const fault of faults) {
-      await fault(1 + Math.floor(Math.random() * ALL.length));
+      await fault(1 + Math.floor(random.next() * ALL.length));
       await recovery();
     }
     await lateWrite();

@@ -3,6 +3,7 @@
  * {@link ClientSettings} as JSON. SIGTERM stops it gracefully.
  */
 import { openSync, writeSync } from 'node:fs';
+import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Entity } from '../../../src/entities.ts';
 import { EntityRuntime } from '../../../src/entities/entities.ts';
@@ -10,6 +11,7 @@ import type { Store } from '../../../src/entities/store.ts';
 import { decodeValue } from '../../../src/entities/values.ts';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 import type { Entry, Operation } from '../entity-history.ts';
+import { testRandom } from '../test-random.ts';
 
 export interface ClientSettings {
   readonly node: NodeOptions;
@@ -44,6 +46,7 @@ export interface FinalState {
 }
 
 const settings = JSON.parse(process.argv[2] ?? '') as ClientSettings;
+const random = testRandom(basename(settings.history));
 const history = openSync(settings.history, 'a');
 const now = (): number => Number(process.hrtime.bigint()) / 1e6;
 const record = (operation: Operation): void => void writeSync(history, `${JSON.stringify(operation)}\n`);
@@ -99,11 +102,11 @@ const slowStore = (store: Store): Store => ({
     const isHeld = mustHold && !isHolding && changes.some(({ entity }) => entity.startsWith('Ledger/'));
     isHolding ||= isHeld;
     try {
-      do await sleep(Math.random() * 20);
+      do await sleep(random.next() * 20);
       while (isHeld && mustHold);
       const rows = settings.isUnfenced ? await Promise.all(changes.map(({ entity }) => store.read(entity))) : [];
       const versions = await store.write(changes.map((change, at) => ({ ...change, from: rows[at] ?? change.from })));
-      await sleep(Math.random() * 10);
+      await sleep(random.next() * 10);
       return versions;
     } finally {
       if (isHeld) isHolding = false;
@@ -119,7 +122,7 @@ let keys: readonly string[] = [];
 let calls = 0;
 
 async function callOnce(key: string): Promise<void> {
-  const [id, start, dice] = [`${process.pid}.${calls++}`, now(), Math.random()];
+  const [id, start, dice] = [`${process.pid}.${calls++}`, now(), random.next()];
   const ledger = app.get(Ledger, key);
   try {
     if (dice < 0.05) {
@@ -142,7 +145,7 @@ async function callForever(): Promise<void> {
     await sleep(10);
     if (keys.length === 0) continue;
     unfinishedCalls += 1;
-    await callOnce(keys[Math.floor(Math.random() * keys.length)] as string);
+    await callOnce(keys[Math.floor(random.next() * keys.length)] as string);
     unfinishedCalls -= 1;
   }
 }

@@ -18,6 +18,7 @@ import { LockContenders } from '../lock-contenders.ts';
 import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
 import { freshClusterName, type LogLine, type NodeProcess, E2E_TIMEOUT_MS, Scratch, settled } from '../node-process.ts';
 import { SmallDisk } from '../small-disk.ts';
+import { testRandom } from '../test-random.ts';
 
 const CLIENTS = 4;
 const TTL_SECONDS = 3;
@@ -30,6 +31,7 @@ const ALL: readonly number[] = [1, 2, 3];
 const FAULT_KINDS = ['kill', 'pause', 'split', 'fill'] as const;
 
 const [, , prefix = '', faultsMs] = process.argv;
+const random = testRandom('etcd-under-faults');
 await using scratch = new Scratch();
 await using disk = await SmallDisk.mount(join(scratch.folder, 'n1'), DISK_MIB);
 const cluster = freshClusterName();
@@ -55,7 +57,7 @@ for (const end = performance.now() + Number(faultsMs); performance.now() < end |
   const harm = FAULT_KINDS[count % FAULT_KINDS.length] as (typeof FAULT_KINDS)[number];
   faults[harm] += 1;
   await injectFault(harm, ALL[Math.floor(count / FAULT_KINDS.length) % ALL.length] as number);
-  await sleep(1_000 + Math.random() * 1_000);
+  await sleep(1_000 + random.next() * 1_000);
 }
 
 await rivals.end();
@@ -111,13 +113,13 @@ async function injectFault(harm: (typeof FAULT_KINDS)[number], at: number): Prom
     }
     case 'pause':
       node.signal('SIGSTOP');
-      await sleep(200 + Math.random() * 2_000);
+      await sleep(200 + random.next() * 2_000);
       node.signal('SIGCONT');
       return;
     case 'split':
       // Clients can still reach the node.
       split([at]);
-      await sleep(500 + Math.random() * 2_000);
+      await sleep(500 + random.next() * 2_000);
       heal([at]);
       return;
     default: {
@@ -125,7 +127,7 @@ async function injectFault(harm: (typeof FAULT_KINDS)[number], at: number): Prom
       const from = first.lines.length;
       disk.fill();
       await first.waitFor('a full disk', hasRoom('full'), E2E_TIMEOUT_MS, from);
-      await sleep(500 + Math.random() * 1_000);
+      await sleep(500 + random.next() * 1_000);
       disk.free();
       await first.waitFor('room again', hasRoom('enough'), E2E_TIMEOUT_MS, from);
     }

@@ -9,8 +9,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KvLoad } from '../kv-load.ts';
 import { addressOf, cutOff, reconnect, namespaceOf } from '../network-namespaces.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from '../node-process.ts';
+import { testRandom } from '../test-random.ts';
 
 const [prefix = '', ...kinds] = process.argv.slice(2);
+const random = testRandom('kv-under-faults');
 const ALL: readonly number[] = [1, 2, 3];
 const CLIENTS = 6;
 const HEALED_MS = 60_000;
@@ -70,21 +72,21 @@ async function injectFault(harm: string, time: number): Promise<void> {
 async function kill(): Promise<void> {
   const first = pick(ALL);
   const second = pick(ALL.filter((at) => at !== first));
-  const victims = Math.random() < 0.15 ? [first, second] : [first];
+  const victims = random.next() < 0.15 ? [first, second] : [first];
   for (const at of victims) nodes.get(at)?.signal('SIGKILL');
   await Promise.all(victims.map(async (at) => await nodes.get(at)?.ended));
-  await sleep(300 + Math.random() * 1_200);
+  await sleep(300 + random.next() * 1_200);
   for (const at of victims) nodes.set(at, start(at));
-  await sleep(1_500 + Math.random() * 2_000);
+  await sleep(1_500 + random.next() * 2_000);
 }
 
 async function pause(): Promise<void> {
-  const at = Math.random() < 0.5 ? await leaderAt() : pick(ALL);
+  const at = random.next() < 0.5 ? await leaderAt() : pick(ALL);
   const node = nodes.get(at);
   node?.signal('SIGSTOP');
-  await sleep(200 + Math.random() * 2_000);
+  await sleep(200 + random.next() * 2_000);
   node?.signal('SIGCONT');
-  await sleep(300 + Math.random() * 1_000);
+  await sleep(300 + random.next() * 1_000);
 }
 
 /** Blocks one direction of the leader's traffic, so that it can receive but not send, or the reverse. */
@@ -117,5 +119,5 @@ async function leaderAt(): Promise<number> {
 }
 
 function pick(from: readonly number[]): number {
-  return from[Math.floor(Math.random() * from.length)] as number;
+  return from[Math.floor(random.next() * from.length)] as number;
 }

@@ -9,6 +9,7 @@
 import { createSocket } from 'node:dgram';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode, type NodeOptions, parseEndpoint } from '../../../src/index.ts';
+import { testRandom } from '../test-random.ts';
 import { type OwnedSpan, WRITTEN_SHARDS } from '../writer-register.ts';
 
 /**
@@ -20,10 +21,11 @@ const wallNow = Date.now.bind(Date);
 let steppedMs = 0;
 Date.now = () => wallNow() + steppedMs;
 process.on('SIGUSR2', () => {
-  steppedMs += Math.round((Math.random() * 2 - 1) * STEP_MS_MAX);
+  steppedMs += Math.round((random.next() * 2 - 1) * STEP_MS_MAX);
 });
 
 const [name = '', cluster = '', address = '', dataDir = '-', join = '', register = ''] = process.argv.slice(2);
+const random = testRandom(name);
 const SAMPLE: readonly number[] = Array.from(
   { length: WRITTEN_SHARDS },
   (_, i) => i * Math.floor(10_000 / WRITTEN_SHARDS),
@@ -72,7 +74,7 @@ function look(): void {
 function write(): void {
   if (spans.size === 0) return;
   const message = JSON.stringify([...spans.values()]);
-  setTimeout(() => socket.send(message, at?.port, at?.host), Math.random() * UNDER_WAY_MS);
+  setTimeout(() => socket.send(message, at?.port, at?.host), random.next() * UNDER_WAY_MS);
 }
 
 await node.start();

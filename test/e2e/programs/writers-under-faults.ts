@@ -17,9 +17,11 @@ import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
 import { addressOf, cutOff, MIDDLE, reconnect, namespaceOf } from '../network-namespaces.ts';
 import { freshClusterName } from '../node-process.ts';
+import { testRandom } from '../test-random.ts';
 import { type OwnedSpan, WriterRegister, WRITTEN_SHARDS } from '../writer-register.ts';
 
 const [prefix = '', lastsMs = '12000', pauseMsMax = '4000'] = process.argv.slice(2);
+const random = testRandom('writers-under-faults');
 const PROGRAM = fileURLToPath(new URL('shard-writer.js', import.meta.url));
 const ALL: readonly number[] = [1, 2, 3, 4];
 const NON_VOTER = 4;
@@ -86,14 +88,14 @@ async function injectFault(): Promise<void> {
   const [kind, harm] = pick(Object.entries(kinds));
   harms[kind] = (harms[kind] ?? 0) + 1;
   await harm(pick(ALL));
-  await sleep(500 + Math.random() * 2_000);
+  await sleep(500 + random.next() * 2_000);
 }
 
 async function kill(at: number): Promise<void> {
   const writer = writers.get(at);
   writer?.kill('SIGKILL');
   if (writer !== undefined) await once(writer, 'exit');
-  await sleep(300 + Math.random() * 1_500);
+  await sleep(300 + random.next() * 1_500);
   start(at);
 }
 
@@ -101,22 +103,22 @@ async function kill(at: number): Promise<void> {
 async function pause(at: number): Promise<void> {
   const writer = writers.get(at);
   writer?.kill('SIGSTOP');
-  await sleep(100 + Math.random() ** 2 * Number(pauseMsMax));
+  await sleep(100 + random.next() ** 2 * Number(pauseMsMax));
   writer?.kill('SIGCONT');
 }
 
 async function oneWay(at: number): Promise<void> {
-  cutOff({ prefix, at, hook: Math.random() < 0.5 ? 'input' : 'output', others: others(at) });
-  await sleep(500 + Math.random() * 2_000);
+  cutOff({ prefix, at, hook: random.next() < 0.5 ? 'input' : 'output', others: others(at) });
+  await sleep(500 + random.next() * 2_000);
   reconnect(prefix, at);
 }
 
 async function flap(at: number): Promise<void> {
   for (let time = 0; time < 4; time++) {
     cutOff({ prefix, at, hook: 'output', others: others(at) });
-    await sleep(200 + Math.random() * 700);
+    await sleep(200 + random.next() * 700);
     reconnect(prefix, at);
-    await sleep(200 + Math.random() * 400);
+    await sleep(200 + random.next() * 400);
   }
 }
 
@@ -124,7 +126,7 @@ async function flap(at: number): Promise<void> {
 async function alone(at: number): Promise<void> {
   for (const other of others(at)) cutOff({ prefix, at: other, hook: 'output', others: [at] });
   cutOff({ prefix, at, hook: 'output', others: others(at) });
-  await sleep(500 + Math.random() * 2_500);
+  await sleep(500 + random.next() * 2_500);
   for (const each of ALL) reconnect(prefix, each);
 }
 
@@ -138,7 +140,7 @@ async function clockStep(at: number): Promise<void> {
   );
   if (!isReady) return;
   writers.get(at)?.kill('SIGUSR2');
-  await sleep(Math.random() * 200);
+  await sleep(random.next() * 200);
   writers.get(at)?.kill('SIGUSR2');
 }
 
@@ -147,5 +149,5 @@ function others(at: number): number[] {
 }
 
 function pick<T>(from: readonly T[]): T {
-  return from[Math.floor(Math.random() * from.length)] as T;
+  return from[Math.floor(random.next() * from.length)] as T;
 }

@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { DirectoryLock, runningProcess } from '../../../src/io/storage/directory-lock.ts';
-import { budget } from '../../budget.ts';
+import { budget, TEST_SEED } from '../../budget.ts';
 import { releasedBuildOrSkip } from '../../compat/released-build.ts';
 import { skipWithoutNamespaces } from '../../e2e/network-namespaces.ts';
 import { programPath } from '../../peers/peer.ts';
@@ -165,7 +165,9 @@ describe('the data directory lock on Linux', { skip: process.platform !== 'linux
       const directory = newDirectory();
       const rounds = String(budget({ full: 60, long: 1_000 }));
       const args = [RIVAL, join(directory, 'LOCK'), rounds];
-      const runs = paths.map((PATH) => promisify(execFile)(process.execPath, args, { env: { PATH } }));
+      const runs = paths.map((PATH, at) =>
+        promisify(execFile)(process.execPath, [...args, `rival ${at} of run ${TEST_SEED}`], { env: { PATH } }),
+      );
       for (const { stdout } of await Promise.all(runs)) assert.equal(stdout.trim(), rounds);
       assert.deepEqual(
         readdirSync(directory).filter((entry) => entry !== 'LOCK'),

@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import type { LogIndex } from '../../../src/model/ids.ts';
 import type { StoreBrokenError } from '../../../src/io/storage/disk-errors.ts';
 import { DiskFailedError, StorageFullError } from '../../../src/io/storage/disk-errors.ts';
-import { budget } from '../../budget.ts';
+import { budget, TEST_SEED } from '../../budget.ts';
 import {
   after,
   assertState,
@@ -190,10 +190,10 @@ describe('the log after a power failure', () => {
       runSteps(steps, seed);
     };
     let taken = 0;
-    for (let seed = 1; taken < MODEL_STEPS; seed++)
+    for (let seed = TEST_SEED; taken < MODEL_STEPS; seed++)
       fc.assert(fc.property(fc.array(step, { minLength: 1, maxLength: 40, size: 'max' }), fc.nat(), run), {
         numRuns: MODEL_RUNS,
-        seed: budget({ full: Date.now(), long: seed }),
+        seed,
       });
     t.diagnostic(`${taken} steps`);
   });

@@ -6,7 +6,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { findFailingTests } from '../../sim/planted-tests.ts';
-import { isPlantedNow } from '../../sim/seeds-for.ts';
 import { breakRule, copyBuilt, removePlanted } from '../../sim/planting.ts';
 import { STORAGE_BUGS } from './storage-bugs.ts';
 
@@ -19,7 +18,7 @@ describe('a planted storage bug', () => {
   });
   after(removePlanted);
 
-  for (const [name, pattern, change] of STORAGE_BUGS.filter((_, place) => isPlantedNow(place))) {
+  for (const [name, pattern, change] of STORAGE_BUGS) {
     it(`is detected: ${name}`, async (t) => {
       const mend = breakRule(folder, change);
       const failed = await findFailingTests(folder, TESTS, pattern);

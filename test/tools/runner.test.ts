@@ -1,0 +1,118 @@
+/** Runs the test runner and the soak on a small project whose test files record each run. */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describe, it } from 'node:test';
+import { tempDir } from '../support/temp-dir.ts';
+import { ROOT } from './source-tree.ts';
+import { LOGS_VARIABLE } from './test-process.ts';
+
+const FAILS = "throw new Error('a planned failure')";
+
+interface Outcome {
+  readonly status: number | null;
+  readonly output: string;
+  /** The name and the seed of each file that ran, sorted. */
+  readonly runs: readonly string[];
+}
+
+/** Creates a project from the names and bodies of its tests. Returns a function that runs a command in it. */
+function createProject(tests: Readonly<Record<string, string>>): (program: string, args?: string) => Outcome {
+  const root = tempDir('runner');
+  const write = (path: string, text: string): void => {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text);
+  };
+  for (const path of ['run.js', 'soak.js', 'budget.js', 'support', 'tools'])
+    cpSync(join(ROOT, 'dist/test', path), join(root, 'dist/test', path), { recursive: true });
+  cpSync(join(ROOT, 'test/tools/isolated-node.sh'), join(root, 'test/tools/isolated-node.sh'));
+  write('package.json', '{ "type": "module" }');
+  write('tsconfig.json', '{}');
+  write('dist/test/gate.js', "export const GATE_SIMULATIONS = [], GATE_PROCESSES = ['e2e/a'];");
+  for (const [name, body] of Object.entries(tests)) {
+    const program = `
+      import { appendFileSync } from 'node:fs';
+      import { it } from 'node:test';
+      import { TEST_SEED } from '../budget.js';
+      it('${name}', async () => {
+        appendFileSync('runs', '${name} ' + TEST_SEED + '\\n');
+        appendFileSync(process.env.${LOGS_VARIABLE} + '/node.log', 'output of ${name}');
+        ${body};
+      });`;
+    write(`test/${name}.test.ts`, program);
+    write(`dist/test/${name}.test.js`, program);
+  }
+  return (program, args) => {
+    write('runs', '');
+    const command = [`dist/test/${program}.js`, ...(args?.split(' ') ?? [])];
+    const env = { PATH: process.env['PATH'], TMPDIR: root };
+    const { status, stdout, stderr } = spawnSync(process.execPath, command, { cwd: root, env, encoding: 'utf8' });
+    const runs = readFileSync(join(root, 'runs'), 'utf8').split('\n').filter(Boolean).sort();
+    return { status, output: stdout + stderr, runs };
+  };
+}
+
+function assertOutcome({ output, ...actual }: Outcome, status: number, runs: readonly string[]): void {
+  assert.deepEqual(actual, { status, runs }, output);
+}
+
+describe('the test runner', () => {
+  it('runs the quick files and the listed files of the gate with the fixed seed', () => {
+    const run = createProject({ 'unit/a': '', 'e2e/a': '', 'e2e/b': FAILS });
+    assertOutcome(run('run'), 0, ['unit/a 1']);
+    assertOutcome(run('run', '--tests=gate'), 0, ['e2e/a 1']);
+  });
+
+  it('fails the gate if a listed file does not exist', () => {
+    assertOutcome(createProject({ 'e2e/b': '' })('run', '--tests=gate'), 1, []);
+  });
+
+  it('does not retry a failed file, and keeps only its logs', () => {
+    const outcome = createProject({ 'unit/a': FAILS, 'unit/b': '' })('run');
+    assertOutcome(outcome, 1, ['unit/a 1', 'unit/b 1']);
+    const logs = /logs: +(.*)/.exec(outcome.output)?.[1] ?? '';
+    assert.equal(readFileSync(join(logs, 'node.log'), 'utf8'), 'output of unit/a');
+    assert.match(readFileSync(join(logs, 'report.txt'), 'utf8'), /a planned failure/);
+    assert.equal(readdirSync(dirname(logs)).length, 1);
+  });
+});
+
+describe('the soak', () => {
+  it('continues after a failure, and prints a command that replays it', () => {
+    const run = createProject({ 'e2e/a': '', 'e2e/b': `if (TEST_SEED === 77) ${FAILS}`, 'unit/a': '' });
+    const outcome = run('soak', '--seed 77');
+    assertOutcome(outcome, 1, ['e2e/a 77', 'e2e/b 77', 'unit/a 77']);
+    assertOutcome(run('run', /replay: npm test -- (.*)/.exec(outcome.output)?.[1]), 1, ['e2e/b 77']);
+  });
+
+  it('chooses a new seed each time', () => {
+    const run = createProject({ 'unit/a': '' });
+    assert.notDeepEqual(run('soak').runs, run('soak').runs);
+  });
+
+  it('stops when its time is up, and resumes with the remaining files and the earlier failures', () => {
+    const run = createProject({ 'e2e/a': `await new Promise((r) => setTimeout(r, 1_300)); ${FAILS}`, 'unit/a': '' });
+    assertOutcome(run('soak', '--seed 5 --minutes 0.02'), 1, ['e2e/a 5']);
+    const resumed = run('soak', '--resume');
+    assertOutcome(resumed, 1, ['unit/a 5']);
+    assert.match(resumed.output, /replay: .* --seed=5 test\/e2e\/a\.test\.ts/);
+    assertOutcome(run('soak', '--resume --minutes 0.02'), 1, ['e2e/a 6']);
+  });
+
+  it('rejects invalid arguments before it runs anything', () => {
+    const run = createProject({ 'unit/a': '' });
+    for (const [args, message] of [
+      ['--seed abc', /the seed must be an integer/],
+      ['--minutes 0', /--minutes must be a positive number/],
+      ['--resume', /there is no soak to resume/],
+      ['--resume --seed 3', /accepts only --minutes/],
+      ['missing', /no test file has missing in its path/],
+    ] as const) {
+      const outcome = run('soak', args);
+      assertOutcome(outcome, 2, []);
+      assert.match(outcome.output, message);
+    }
+  });
+});
