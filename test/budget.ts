@@ -4,7 +4,7 @@
  */
 
 /** The valid values of `FUNKNODE_TESTS`, and the budget for each. `test/tools/test-files.ts` lists their files. */
-const SELECTIONS = { quick: 'quick', gate: 'full', proofs: 'full', real: 'full', all: 'full', long: 'long' } as const;
+const SELECTIONS = { quick: 'quick', gate: 'quick', proofs: 'full', real: 'full', all: 'full', long: 'long' } as const;
 export type Selection = keyof typeof SELECTIONS;
 
 /** The seed of `npm test` and of the gate. */

@@ -1,9 +1,62 @@
 /**
- * Lists the files that `.ci/run` runs after `npm test`, with the `full` budget and a fixed seed. Files start in the
- * order given here, so slow ones come first. Tests with latency limits or long waits belong only in the soak.
+ * Lists the files that `.ci/run` runs after `npm test`, with the same budget and seed. Files start in the order given
+ * here, so slow ones come first. Tests with latency limits or long waits belong only in the soak.
  */
 
-/** Simulations and storage crash tests. They should take about three minutes on two cores. */
+/** Files that would belong to `npm test`, but would make it take more than two minutes. */
+export const GATE_SLOW_TESTS: readonly string[] = [
+  'sim/fixed-seeds',
+  'entities/failover',
+  'io/transport/etcd-link',
+  'core/serf/cluster',
+  'core/cluster/identity/abandoned-cluster',
+  'core/cluster/identity/two-clusters',
+  'sim/marks/marks',
+  'sim/gossip/sleeper',
+  'testing/test-cluster',
+  'core/serf/tag-sets',
+  'core/sharding/model',
+  'entities/calls',
+  'core/cluster/kv/lease-clock',
+  'core/cluster/kv/kv-service',
+  'node/security/secured-node',
+  'servers/console/token-login',
+  'core/raft/simulation',
+  'core/serf/coordinates',
+  'core/cluster/kv/store-requests',
+  'core/liveness/liveness',
+  'core/cluster/replica/state-checksums',
+  'core/sharding/wire',
+  'core/cluster/replica/snapshots',
+  'entities/values',
+  'core/serf/key-query-handler',
+  'core/cluster/identity/cluster-join',
+  'core/swim/hostile',
+  'core/cluster/kv/own-writes',
+  'deprecated-names',
+  'client/renewed-credentials',
+  'core/cluster/kv/etcd-35-requests',
+  'core/sharding/spread',
+  'core/cluster/health/nodes-without-shards',
+  'io/storage/small-disk',
+  'io/storage/refused-directory',
+  'core/cluster/identity/replaced-voter',
+  'core/swim/replay',
+  'core/kv/sliced-writes',
+  'core/cluster/kv/kv-watches',
+  'core/kv/awkward-entries',
+  'core/serf/replay',
+  'sim/addresses',
+  'sim/history/witness',
+  'sim/parallel',
+  'testing/recipes',
+  'testing/ownership-signals',
+  'testing/slow-release',
+  'wire/memberlist-stream',
+  'servers/routing/tls',
+];
+
+/** Fixed simulator seeds, saved schedules and storage crash tests. */
 export const GATE_SIMULATIONS: readonly string[] = [
   'sim/sim',
   'sim/schedule',

@@ -25,8 +25,8 @@ const failures: Failure[] = [];
 
 function onResult({ name, cpuSeconds }: FileResult, failure: Failure | undefined): void {
   if (failure !== undefined) failures.push(failure);
-  if (selection === 'quick' && cpuSeconds > QUICK_FILE_SECONDS)
-    console.log(`! ${name} used over ${QUICK_FILE_SECONDS} s of CPU time: consider moving cases to test/gate.ts`);
+  if (selection === 'quick' && filters.length === 0 && cpuSeconds > QUICK_FILE_SECONDS)
+    console.log(`! ${name} used over ${QUICK_FILE_SECONDS} s of CPU time: consider moving it to test/gate.ts`);
 }
 
 prepareEnvironment();

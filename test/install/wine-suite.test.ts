@@ -42,7 +42,8 @@ if (budget({ full: false, long: true }))
     execFileSync('git', ['clone', '--quiet', ROOT, checkout]);
     execFileSync('npm', ['ci', '--os=win32', '--cpu=x64', '--ignore-scripts', '--no-audit'], { cwd: checkout });
     await wine.run(['node', 'scripts/build.mjs'], checkout);
-    const runner = wine.start(['node', '--enable-source-maps', PRELOAD, 'dist/test/run.js'], checkout);
+    // The filter adds the slow files that `npm test` leaves to the gate.
+    const runner = wine.start(['node', '--enable-source-maps', PRELOAD, 'dist/test/run.js', 'test/'], checkout);
     assert.equal(await runner.exits(TIMEOUT_MS), 0, runner.output);
     assert.match(runner.output, /^ℹ pass [1-9]/m);
     for (const line of runner.output.match(/(?<=^ℹ ).*|(?<=^✔ ).* skipped .*/gm) ?? []) t.diagnostic(line);

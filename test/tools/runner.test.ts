@@ -30,7 +30,7 @@ function createProject(tests: Readonly<Record<string, string>>): (program: strin
   cpSync(join(ROOT, 'test/tools/isolated-node.sh'), join(root, 'test/tools/isolated-node.sh'));
   write('package.json', '{ "type": "module" }');
   write('tsconfig.json', '{}');
-  write('dist/test/gate.js', "export const GATE_SIMULATIONS = [], GATE_PROCESSES = ['e2e/a'];");
+  write('dist/test/gate.js', "export const GATE_SLOW_TESTS = [], GATE_SIMULATIONS = [], GATE_PROCESSES = ['e2e/a'];");
   for (const [name, body] of Object.entries(tests)) {
     const program = `
       import { appendFileSync } from 'node:fs';

@@ -7,14 +7,14 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Selection } from '../budget.ts';
-import { GATE_PROCESSES, GATE_SIMULATIONS } from '../gate.ts';
+import { GATE_PROCESSES, GATE_SIMULATIONS, GATE_SLOW_TESTS } from '../gate.ts';
 import { ROOT } from './source-tree.ts';
 
 const REAL_DIRECTORIES = /^test\/(?:compat|e2e|examples|install|integration|peers)\//;
 const COMMAND_LINE = /^\/\/ Command: npm (?:run )?test(?::(proofs|real))?$/m;
 const IMPORTS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
 /** These files start first in their stage, so that shorter ones fill the remaining time. */
-const SLOW = /^test\/(?:sim\/(?:fixed-seeds|many-seeds|planted-bugs)|io\/transport\/etcd-link|examples\/matrix)/;
+const SLOW = /^test\/(?:sim\/(?:many-seeds|planted-bugs)|examples\/matrix|tidy|smoke)/;
 
 export interface TestFile {
   /** The path of the file, such as `test/core/raft/log.test.ts`. */
@@ -46,16 +46,19 @@ function testFile(name: string, text: string): TestFile {
   return { name, part, isSampled: part === 'quick' && IMPORTS_BUDGET.test(text) };
 }
 
-/** Returns the stages of a selection. If there are `filters`, a file's path must contain one of them. */
+/**
+ * Returns the stages of a selection. If there are `filters`, a file's path must contain one of them, and `npm test`
+ * also runs the matching files that it otherwise leaves to the gate.
+ */
 export function stagesOf(selection: Selection, filters: readonly string[] = []): Stage[] {
   const parts = filters.map((filter) => filter.replaceAll('\\', '/').replace(/\.js$/, '.ts'));
   const matches = (name: string): boolean => parts.length === 0 || parts.some((part) => name.includes(part));
-  return unfilteredStages(selection)
+  return unfilteredStages(selection, parts.length > 0)
     .map((stage) => ({ ...stage, files: stage.files.filter(matches) }))
     .filter(({ files }) => files.length > 0);
 }
 
-function unfilteredStages(selection: Selection): Stage[] {
+function unfilteredStages(selection: Selection, includesSlowTests: boolean): Stage[] {
   const all = testFiles();
   const where = (isWanted: (file: TestFile) => boolean): string[] =>
     all
@@ -66,12 +69,18 @@ function unfilteredStages(selection: Selection): Stage[] {
   const quick = { title: 'quick tests', concurrency: 3, files: where(({ part }) => part === 'quick') };
   const simulations = { title: 'simulations', concurrency: 2, files: where(({ part }) => part === 'proofs') };
   const processes = { title: 'real processes', concurrency: 3, files: where(({ part }) => part === 'real') };
+  const slow = paths(GATE_SLOW_TESTS);
   switch (selection) {
     case 'quick':
-      return [quick];
+      return [{ ...quick, files: quick.files.filter((name) => includesSlowTests || !slow.includes(name)) }];
     case 'gate':
       return [
-        { ...simulations, files: paths(GATE_SIMULATIONS) },
+        {
+          ...simulations,
+          title: 'simulations and slow tests',
+          concurrency: 3,
+          files: [...paths(GATE_SIMULATIONS), ...slow],
+        },
         { ...processes, concurrency: 2, files: paths(GATE_PROCESSES) },
       ];
     case 'proofs':
