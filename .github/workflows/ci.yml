@@ -1,0 +1,32 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  gate:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    # The tests use Debian 12's packages as peers, and create network and mount namespaces.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # test/compat builds released versions from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      # Git refuses to work in a checkout that belongs to another user.
+      - run: chown -R root:root . "$HOME"
+      - run: .ci/run
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: test-logs
+          path: /tmp/funknode-test-logs-*
