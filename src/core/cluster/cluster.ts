@@ -70,10 +70,6 @@ export class Cluster {
   #componentsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Until this time, routine turns skip `#updateComponents`. */
   #steadyUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** Until this time, routine turns skip the store's components, unless a request or a log entry arrives. */
-  #storeIdleUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** The applied index as of the last turn, if the store had reached it. */
-  #storeIndex: LogIndex | undefined;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, clusterId: ClusterId | undefined, random: Random) {
     this.#context = new ClusterContext(config, recovered, random);
@@ -113,16 +109,10 @@ export class Cluster {
     if (livenessWatch.liveness.suspectedAt === now) this.#coalescing.suspend();
     const { kv, watches, replica, shardingDriver, quietHeartbeats } = this.#context.ownMember;
     quietHeartbeats.evaluate(now, effects);
-    if (!this.#isStoreIdle(now)) {
-      this.#storeIdleUntil = Number.NEGATIVE_INFINITY;
-      kv.flush(now, effects);
-    }
+    kv.flush(now, effects);
     replica.tick(now, effects);
-    if (!this.#isStoreIdle(now)) {
-      this.#storeIdleUntil = Number.NEGATIVE_INFINITY;
-      kv.flushAnswers(effects);
-      watches.tick(now, effects);
-    }
+    kv.flushAnswers(effects);
+    watches.tick(now, effects);
     this.#context.requests.planReports.tick(now, effects);
     if (!this.#isSteady(now) || now >= shardingDriver.nextDeadline()) shardingDriver.tick(now, effects);
     if (this.#isSteady(now)) shardingDriver.refresh(now, effects);
@@ -136,29 +126,9 @@ export class Cluster {
     return !hasChanged && now < this.#steadyUntil && ownMember.replica.stopReason === undefined;
   }
 
-  #isStoreIdle(now: MonotonicMs): boolean {
-    const { kv, replica } = this.#context.ownMember;
-    return (
-      now < this.#storeIdleUntil && this.#isSteady(now) && kv.isIdle && replica.state.appliedIndex === this.#storeIndex
-    );
-  }
-
-  /** Returns the store's next deadline, and decides whether later turns may skip the store until then. */
-  #storeDeadline(now: MonotonicMs): MonotonicMs {
-    if (this.#isStoreIdle(now)) return this.#storeIdleUntil;
-    const { kv, watches, replica } = this.#context.ownMember;
-    const dueAt = Math.min(kv.nextDeadline(), watches.nextDeadline());
-    const { appliedIndex } = replica.state;
-    // The store needs one more turn after an entry or a change, to react to it.
-    const isIdle = kv.isIdle && !replica.backlog.isBusy && appliedIndex === this.#storeIndex && this.#isSteady(now);
-    this.#storeIndex = replica.backlog.isBusy ? undefined : appliedIndex;
-    this.#storeIdleUntil = isIdle ? dueAt : Number.NEGATIVE_INFINITY;
-    return dueAt;
-  }
-
   #nextDeadline(now: MonotonicMs): MonotonicMs {
     const { ownMember, livenessWatch, gossip } = this.#context;
-    const { replica, shardingDriver } = ownMember;
+    const { kv, watches, replica, shardingDriver } = ownMember;
     const periodicAt = Math.min(
       shardingDriver.nextDeadline(),
       livenessWatch.liveness.nextDeadline(),
@@ -166,7 +136,8 @@ export class Cluster {
       this.#componentsDueAt,
     );
     return Math.min(
-      this.#storeDeadline(now),
+      kv.nextDeadline(),
+      watches.nextDeadline(),
       replica.nextDeadline(),
       this.#context.requests.planReports.nextDeadline(),
       this.#coalescing.wakeAt(periodicAt, now),
