@@ -47,7 +47,7 @@ export class OutgoingCall {
     const attempt = { epoch: place.epoch, cancel: (): void => undefined };
     this.#attempt = attempt;
     const headers: Record<string, string> | undefined = trace && {};
-    trace?.isSentTo(placement.endpoints.get(place.owner) ?? { host: place.owner, port: 0 }, place);
+    trace?.recordAttempt(placement.endpoints.get(place.owner) ?? { host: place.owner, port: 0 }, place);
     trace?.writeTo((name, value) => Object.assign(headers ?? {}, { [name]: value }));
     const { kind, entity, method, payload, caller, slot, seq, floor, deadline, chain } = request;
     const timeoutMs = Math.ceil(until - timers.now());
@@ -82,7 +82,7 @@ export class OutgoingCall {
     if (kind === 'refused') return this.fail(this.#orUnknown(decodeError(payload)));
     this.#isUncertain ||= kind === 'unknown';
     this.#reason = payload;
-    this.#spec.trace?.isRefused(payload, {});
+    this.#spec.trace?.recordRefusal(payload, {});
     this.#runtime.counts.retries += 1;
     const delayMs = backoffMs(this.#retries++, RETRY_MS_MIN, RETRY_MS_MAX);
     this.#retryTimer = this.#runtime.timers.after(delayMs, () => this.advance());

@@ -136,13 +136,13 @@ export class RequestTrace {
   }
 
   /** Records that the request is served in this process. */
-  isHere(owner: TracedOwner): void {
+  recordServedLocally(owner: TracedOwner): void {
     this.#endWait(owner, undefined);
     this.ends({ error: undefined });
   }
 
   /** Records the start of an attempt. */
-  isSentTo({ host, port }: Endpoint, owner: TracedOwner): void {
+  recordAttempt({ host, port }: Endpoint, owner: TracedOwner): void {
     this.#attempts += 1;
     this.#span ??= this.#startClientSpan();
     this.#span.setAttributes({ 'server.address': host, 'server.port': port, ...ownerAttributes(owner) });
@@ -155,12 +155,12 @@ export class RequestTrace {
   }
 
   /** Records the owner that served the request, according to the response. */
-  isAnsweredBy(owner: TracedOwner): void {
+  recordResponse(owner: TracedOwner): void {
     this.#span?.setAttributes(ownerAttributes(owner));
   }
 
   /** Records that the last attempt failed. The request may be retried. */
-  isRefused(reason: string, asked: TracedOwner): void {
+  recordRefusal(reason: string, asked: TracedOwner): void {
     this.#span?.addEvent('retry', { 'funknode.reason': reason, ...ownerAttributes(asked) });
   }
 

@@ -300,7 +300,7 @@ export class ShardCall implements Call {
 
   #send(target: Target, channel: ChannelInterface): void {
     this.#endWait = () => undefined;
-    this.#trace?.isSentTo(target.endpoint, { shard: target.shard, owner: target.node });
+    this.#trace?.recordAttempt(target.endpoint, { shard: target.shard, owner: target.node });
     this.#endAttempt = this.#host.owners.begin(target);
     const inner = this.#request.start(channel);
     this.#inner = inner;
@@ -361,7 +361,7 @@ export class ShardCall implements Call {
       onReceiveMetadata: (metadata) => {
         const answer = readRouteMetadata(metadata);
         this.#host.owners.learn(target, answer);
-        this.#trace?.isAnsweredBy(answer);
+        this.#trace?.recordResponse(answer);
         deliver(() => this.#listener?.onReceiveMetadata(metadata));
       },
       onReceiveMessage: (message: unknown) => {
@@ -377,7 +377,7 @@ export class ShardCall implements Call {
         const hasNewOwner = this.#host.owners.learn(target, answer);
         const why = this.#retryReason(status, answer);
         if (why !== undefined && !hasDelivered && this.#messages !== undefined) {
-          this.#trace?.isRefused(why, { owner: target.node });
+          this.#trace?.recordRefusal(why, { owner: target.node });
           this.#host.owners.deprioritizeTarget(target);
           return this.#retry(why, hasNewOwner);
         }

@@ -180,7 +180,7 @@ export class ShardFetch {
       return this.#markUnreachable(target);
     }
     init.signal?.throwIfAborted();
-    trace?.isSentTo(target.endpoint, { shard: target.shard, owner: target.node });
+    trace?.recordAttempt(target.endpoint, { shard: target.shard, owner: target.node });
     const headers = this.#headersFor(target, init.headers, trace);
     const send = (): Promise<Response> => (this.#options.fetch ?? fetch)(url, { ...init, headers });
     const end = this.#owners.begin(target);
@@ -192,7 +192,7 @@ export class ShardFetch {
       const isUnsent = NEVER_SENT.includes(systemErrorCode(error));
       if (!how.canRepeat || !(isUnsent || how.isIdempotent)) throw error;
       if (!isUnsent && (INVALID.includes(systemErrorCode(error)) || isInvalid(url, init))) throw error;
-      trace?.isRefused('unreachable', { owner: target.node });
+      trace?.recordRefusal('unreachable', { owner: target.node });
       return this.#markUnreachable(target);
     } finally {
       end();
@@ -205,10 +205,10 @@ export class ShardFetch {
     const reason = response.status >= 400 ? answer.reason : undefined;
     const isLost = reason === 'broken' && how.isIdempotent;
     if (!how.canRepeat || !(isRetryableReason(reason) || isLost)) {
-      trace?.isAnsweredBy(answer);
+      trace?.recordResponse(answer);
       return response;
     }
-    trace?.isRefused(reason, { owner: target.node });
+    trace?.recordRefusal(reason, { owner: target.node });
     this.#owners.deprioritizeTarget(target);
     // Discard the body, because an unread body would block the connection. Ignore errors, so that a truncated body does
     // not fail the request.

@@ -209,7 +209,7 @@ export class HttpRouting implements Disposable {
     for (let repeats = 0; ; repeats++) {
       const placed = await router.place(ask);
       if (placed.kind === 'here') return placed;
-      trace?.isSentTo(placed.endpoint, placed);
+      trace?.recordAttempt(placed.endpoint, placed);
       try {
         const send = (): Promise<OwnerAnswer> =>
           askOwner(router, this.#agents, placed, this.#forwarded(head, placed, trace));
@@ -224,12 +224,12 @@ export class HttpRouting implements Disposable {
         }
         answer.message.resume();
         router.counts.onRetried(placed.owner);
-        trace?.isRefused(reason, placed);
+        trace?.recordRefusal(reason, placed);
         ask = forRetry(ask, map);
         await router.pause(ask, placed, retryBackoffMs(repeats), reason);
       } catch (error) {
         if (!(error instanceof OwnerUnreachableError)) throw error;
-        trace?.isRefused('unreachable', placed);
+        trace?.recordRefusal('unreachable', placed);
         await router.pause(ask, placed, Math.max(error.retryInMs, retryBackoffMs(repeats)));
       }
     }

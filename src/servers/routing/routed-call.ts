@@ -336,7 +336,7 @@ export class RoutedCall extends ServerInterceptingCall {
 
   #callOwner(ask: RouteAsk, away: Away, { session, release }: CallSlot): OwnerCall {
     const { router, messageBytesMax } = this.#host;
-    this.#trace?.isSentTo(away.endpoint, away);
+    this.#trace?.recordAttempt(away.endpoint, away);
     const request = {
       path: this.#route.path,
       // As with `Host` in HTTP, the handler sees the name that the caller used.
@@ -394,7 +394,7 @@ export class RoutedCall extends ServerInterceptingCall {
     const isElsewhere = isBare && isForAnotherNode(answer.reason);
     if ((how === 'unsent' || isElsewhere) && this.#isRetryable && !this.#hasSentMetadata) {
       this.#host.router.counts.onRetried(away.owner);
-      this.#trace?.isRefused(answer.reason ?? 'unreachable', away);
+      this.#trace?.recordRefusal(answer.reason ?? 'unreachable', away);
       void this.#dispatch(forRetry(ask, answer.map), away, answer.reason);
       return;
     }

@@ -209,7 +209,7 @@ export class ShardRouter implements Disposable {
             endRequest();
           };
           this.counts.onRouted(this.#facts.self, ask.method);
-          ask.trace?.isHere({ ...decision.ownership, owner: this.self });
+          ask.trace?.recordServedLocally({ ...decision.ownership, owner: this.self });
           return { kind: 'here', ownership: decision.ownership, end, endHold };
         }
         case 'away':
