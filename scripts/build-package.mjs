@@ -39,9 +39,6 @@ export async function buildPackage(root) {
   const lib = Object.assign({}, ESM_BUNDLE_SUPPORT, types, ...entries.map(entryFiles));
   writeDirectory(join(root, 'dist/lib'), lib);
   writeDirectory(join(root, 'dist/bundle'), files);
-  // `cmd/bundle.ts` uses this file's modification time to detect whether the compiler has run since the bundle was
-  // built.
-  writeFileSync(join(root, 'dist/.bundled'), '');
   return true;
 }
 

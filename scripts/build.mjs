@@ -3,6 +3,9 @@
  * would write the same files, so a second build waits for the first and then has nothing to do. In a checkout,
  * `npx` runs this script every time, so the script checks modification times before it starts the compiler.
  *
+ * With `--package`, it builds only what is needed to run the programs and the library, and does not check types.
+ * Installation and `npm start` use this flag.
+ *
  * With `--if-possible`, the build is skipped if TypeScript is not installed. This flag is passed by the `prepare`
  * script, which npm runs in a checkout and when installing from a git URL.
  */
@@ -16,32 +19,28 @@ import { buildPage } from './build-page.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
-/** A marker file whose modification time is the start time of the last successful build. */
-const marker = join(dist, '.built');
-const SOURCES = [
-  'src',
-  'cmd',
-  'test',
-  'examples',
-  'bench',
-  'scripts',
-  'tsconfig.json',
-  'package.json',
-  'package-lock.json',
-];
+const PACKAGE_SOURCES = ['src', 'cmd', 'scripts', 'tsconfig.json', 'package.json', 'package-lock.json'];
+const ALL_SOURCES = [...PACKAGE_SOURCES, 'test', 'examples', 'bench'];
+/** The modification time of each marker file is the start time of the last successful build of that kind. */
+const PACKAGE_MARKER = join(dist, '.package-built');
+const FULL_MARKER = join(dist, '.built');
 
 /**
- * Returns true if no source file has been changed, added or deleted since the last build. Adding or deleting a file
- * updates its directory's modification time.
+ * Returns true if none of the sources has been changed, added or deleted since the marker's build. Adding or deleting a
+ * file updates its directory's modification time.
  */
-function isBuilt() {
+function isCurrent(marker, sources) {
   const builtMs = statSync(marker, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const isOlder = (path) => statSync(path).mtimeMs < builtMs;
-  return SOURCES.map((name) => join(root, name)).every((path) => {
-    if (!existsSync(path)) return true;
-    if (!isOlder(path)) return false;
-    return statSync(path).isFile() || readdirSync(path, { recursive: true }).every((name) => isOlder(join(path, name)));
-  });
+  return sources
+    .map((name) => join(root, name))
+    .every((path) => {
+      if (!existsSync(path)) return true;
+      if (!isOlder(path)) return false;
+      return (
+        statSync(path).isFile() || readdirSync(path, { recursive: true }).every((name) => isOlder(join(path, name)))
+      );
+    });
 }
 
 function findCompiler() {
@@ -52,6 +51,7 @@ function findCompiler() {
   }
 }
 
+/** Returns true if the compiler succeeded. */
 function compile(tsc, project) {
   const options = { cwd: root, stdio: 'inherit' };
   const command = [tsc, '-p', project];
@@ -60,7 +60,7 @@ function compile(tsc, project) {
   // Without `flock`, builds run unlocked, which is a problem only if they run concurrently.
   const { status, error } = locked.error?.code === 'ENOENT' ? spawnSync(process.execPath, command, options) : locked;
   if (error !== undefined) console.error(`failed to start the compiler: ${error.message}`);
-  return status ?? 1;
+  return status === 0;
 }
 
 /** Removes output whose source no longer exists. Otherwise, a renamed test would run under both names. */
@@ -71,21 +71,37 @@ function removeOrphans() {
   }
 }
 
-async function build(tsc) {
-  const began = new Date();
-  process.exitCode = compile(tsc, '.');
-  if (process.exitCode !== 0) return;
-  removeOrphans();
-  if (await buildPage(root)) process.exitCode = compile(tsc, 'src/servers/console/page');
-  if (process.exitCode !== 0) return;
-  await buildPackage(root);
+function mark(marker, time) {
   writeFileSync(marker, '');
-  utimesSync(marker, began, began);
+  utimesSync(marker, time, time);
+}
+
+function isPackageCurrent() {
+  return isCurrent(PACKAGE_MARKER, PACKAGE_SOURCES);
+}
+
+/** Resolves with true if the build succeeded. */
+async function build(tsc, isFull) {
+  if (isPackageCurrent() && (!isFull || isCurrent(FULL_MARKER, ALL_SOURCES))) return true;
+  const startedAt = new Date();
+  if (!compile(tsc, isFull ? '.' : 'scripts/tsconfig.package.json')) return false;
+  removeOrphans();
+  if (!isPackageCurrent()) {
+    await buildPage(root);
+    if (!(await buildPackage(root))) return true;
+    mark(PACKAGE_MARKER, startedAt);
+  }
+  // `cmd/bundle.ts` runs the bundle only if the compiler has not run since this file was written.
+  writeFileSync(join(dist, '.bundled'), '');
+  if (!isFull) return true;
+  if (!isCurrent(FULL_MARKER, PACKAGE_SOURCES) && !compile(tsc, 'src/servers/console/page')) return false;
+  mark(FULL_MARKER, startedAt);
+  return true;
 }
 
 const tsc = findCompiler();
 if (tsc !== undefined) {
-  if (!isBuilt()) await build(tsc);
+  if (!(await build(tsc, !process.argv.includes('--package')))) process.exitCode = 1;
 } else if (process.argv.includes('--if-possible')) {
   console.error('funknode was not built, because TypeScript is not installed. Run npm ci, then npm run build.');
 } else {

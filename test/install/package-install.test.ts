@@ -6,9 +6,19 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
+import { writeFiles } from './example-application.ts';
 import { programPath, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
@@ -151,22 +161,58 @@ describe('installing the package', () => {
 
 /** Copies the build scripts, but stubs out the console and the bundles, which need the whole project. */
 function copyBuild(checkout: string): void {
-  const tools = join(checkout, 'scripts');
-  cpSync(join(ROOT, 'scripts/build.mjs'), join(tools, 'build.mjs'));
-  writeFileSync(join(tools, 'build-page.mjs'), 'export const buildPage = () => false;\n');
-  writeFileSync(join(tools, 'build-package.mjs'), 'export const buildPackage = () => false;\n');
+  for (const path of ['scripts/build.mjs', 'scripts/tsconfig.package.json', 'package.json', 'tsconfig.json'])
+    cpSync(join(ROOT, path), join(checkout, path));
+  writeFiles(checkout, {
+    'scripts/build-page.mjs': 'export const buildPage = () => [];\n',
+    'scripts/build-package.mjs': `export const buildPackage = () => { console.log('bundled'); return true; };\n`,
+  });
+}
+
+function createCheckout(name: string, files: Readonly<Record<string, string>>): string {
+  const checkout = join(folder, name);
+  copyBuild(checkout);
+  symlinkSync(join(ROOT, 'node_modules'), join(checkout, 'node_modules'));
+  writeFiles(checkout, {
+    'src/one.ts': 'export const one = 1;\n',
+    'src/servers/console/page/tsconfig.json': '{ "compilerOptions": { "noEmit": true, "lib": ["es5"] } }',
+    'src/servers/console/page/main.ts': '',
+    ...files,
+  });
+  return checkout;
+}
+
+function runScript(checkout: string, name: string): string {
+  return run(checkout, 'npm', ['run', '--silent', name]);
 }
 
 describe('building a checkout', () => {
-  it('waits for a build in progress, and removes output whose source is gone', async () => {
-    const checkout = join(folder, 'checkout');
-    copyBuild(checkout);
-    for (const path of ['package.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(checkout, path));
-    symlinkSync(join(ROOT, 'node_modules'), join(checkout, 'node_modules'));
-    for (const name of ['src', 'dist/src']) mkdirSync(join(checkout, name), { recursive: true });
-    writeFileSync(join(checkout, 'src', 'one.ts'), 'export const one = 1;\n');
-    writeFileSync(join(checkout, 'dist', 'src', 'gone.js'), '');
+  it('builds only the package on installation, and does not build it again for the tests', () => {
+    const checkout = createCheckout('stages', { 'test/one.test.ts': "import 'esbuild';\nimport 'express';\n" });
+    assert.equal(runScript(checkout, 'prepare'), 'bundled\n');
+    assert.equal(runScript(checkout, 'prestart'), '');
+    assert.ok(!existsSync(join(checkout, 'dist/test')));
+    const emittedMs = statSync(join(checkout, 'dist/src/one.js')).mtimeMs;
+    assert.equal(runScript(checkout, 'build'), '');
+    assert.equal(statSync(join(checkout, 'dist/src/one.js')).mtimeMs, emittedMs);
 
+    writeFiles(checkout, { 'test/two.test.ts': 'export const two = 2;\n' });
+    assert.equal(runScript(checkout, 'build'), '');
+    assert.match(readFileSync(join(checkout, 'dist/test/two.test.js'), 'utf8'), /two = 2/);
+    writeFiles(checkout, { 'src/one.ts': 'export const one = 3;\n' });
+    assert.equal(runScript(checkout, 'build'), 'bundled\n');
+  });
+
+  it('reports the type errors that installation ignored', () => {
+    for (const [index, path] of ['src/one.ts', 'src/servers/console/page/main.ts'].entries()) {
+      const checkout = createCheckout(`type-error-${index}`, { [path]: 'export const one: string = 1;\n' });
+      runScript(checkout, 'prepare');
+      assert.throws(() => runScript(checkout, 'build'), { stdout: new RegExp(`${path}.*TS2322`) });
+    }
+  });
+
+  it('waits for a build in progress, and removes output whose source is gone', async () => {
+    const checkout = createCheckout('checkout', { 'dist/src/gone.js': '' });
     const other = spawn('flock', [join(checkout, 'dist', '.lock'), 'cat'], { stdio: ['pipe', 'pipe', 'inherit'] });
     // Once the process echoes the input, it holds the lock.
     other.stdin.write('building');
