@@ -5,7 +5,6 @@ import { TAG_EP_SERF, TAG_PLAIN } from '../../../src/model/tags.ts';
 import { errorMessage, errorStack } from '../../../src/model/text/error-text.ts';
 import { bannerFields, bannerText } from '../banner.ts';
 import { EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
-import { optimizeEarlyWhenBusy } from '../early-optimization.ts';
 import { growHeapWhenBusy } from '../heap-growth.ts';
 import { interceptSecuredEvent, printJoinCommand } from '../join-command.ts';
 import { type Log, openLog } from '../logging.ts';
@@ -46,7 +45,6 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
   );
   exitOnUncaughtErrors(log);
   growHeapWhenBusy();
-  optimizeEarlyWhenBusy();
   for (const warning of warnings) log.say('warn', 'setting', warning);
   // Nothing else runs in this process, so a separate thread for the node would only waste memory.
   const logger = interceptSecuredEvent(log, (credential) => {
