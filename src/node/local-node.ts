@@ -9,7 +9,7 @@ import type { Discovery } from '../servers/discovery/discovery.ts';
 import type { UserAccess } from '../servers/access/user-access.ts';
 import { effectiveRequestBytesMax } from '../config/options/client.ts';
 import { EtcdServer } from '../servers/etcd-api/etcd-server.ts';
-import { createManagementServer, type ManagementServer } from '../servers/management/server.ts';
+import type { ManagementServer } from '../servers/management/server.ts';
 import type { HttpServer } from '../servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import { ContainedFailures } from '../model/contained-failures.ts';
@@ -55,6 +55,7 @@ import { openHttp } from './open-http.ts';
 import { identityHome, storedNodeId } from './security/open-security.ts';
 import { openHistory } from './open-history.ts';
 import { ownTags } from './own-tags.ts';
+import { preloadPackages } from './preload-packages.ts';
 import { reloadNode } from './reload.ts';
 import { applyPendingRootPassword } from './security/root-password.ts';
 import { SecuredNode } from './security/secured-node.ts';
@@ -202,6 +203,7 @@ export class LocalNode implements NodeRunner {
     const secured = await this.#openSecurity(storage, remembered, clock);
     const config = this.#config;
 
+    await preloadPackages(config, secured !== undefined);
     const loaded = await loadLargeSnapshot(storage.log);
     const sockets = await openSockets({
       config: () => this.#config,
@@ -364,6 +366,7 @@ export class LocalNode implements NodeRunner {
 
   async #serveManagement(handle: LocalNodeHandle): Promise<ManagementServer> {
     const loop = present(this.#loop, 'a running node must have a loop');
+    const { createManagementServer } = await import('../servers/management/server.ts');
     const plain = await managementTls(this.#config, this.#logger('security'), this.#closers, this.#onReloadFailed);
     const management = await bindAny('management-endpoint', this.#config.endpoints.management, (endpoint) =>
       createManagementServer({

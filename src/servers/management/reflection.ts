@@ -3,7 +3,8 @@
  * takes longer than the rest of the server's startup and most servers never need them.
  */
 import { type ServerDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
-import type { PackageDefinition } from '@grpc/proto-loader';
+import { fromJSON, type PackageDefinition } from '@grpc/proto-loader';
+import { ReflectionService } from '@grpc/reflection';
 import { assert } from '../../base/assert.ts';
 import { inOwnTurn } from '../../io/own-turn.ts';
 import type { ServiceHost } from './contained-service.ts';
@@ -64,8 +65,6 @@ function bytesService(path: string): ServiceDefinition {
 }
 
 async function loadReflection(): Promise<Reflection> {
-  const { fromJSON } = await inOwnTurn(() => import('@grpc/proto-loader'));
-  const { ReflectionService } = await inOwnTurn(() => import('@grpc/reflection'));
   const { FILE_DESCRIPTORS, REFLECTION_DEFINITIONS } = await import('../../gen/reflection-definitions.ts');
   const fileDescriptorProtos = FILE_DESCRIPTORS.map((text) => Buffer.from(text, 'base64'));
   const described = { files: { fileDescriptorProtos } } as unknown as PackageDefinition;

@@ -1,12 +1,8 @@
-/**
- * The management port. Its gRPC server (`call-server.ts`) is loaded on the first connection, because loading it eagerly
- * would account for a third of an idle node's startup time and a quarter of its memory.
- */
+/** The management port, which accepts connections and passes them to the gRPC server in `call-server.ts`. */
 import type { Socket } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { inOwnTurn } from '../../io/own-turn.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
@@ -16,7 +12,7 @@ import type { StoreAccess } from '../../api/store-access.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { CallCount } from './call-counts.ts';
-import type { CallServer } from './call-server.ts';
+import { CallServer } from './call-server.ts';
 import type { Reload } from './rpc.ts';
 import type { WatchLimits } from './handlers/node/watch.ts';
 import { MapHistory } from './map-history.ts';
@@ -95,7 +91,7 @@ export interface ManagementServer extends AsyncDisposable {
  */
 export async function createManagementServer(options: ManagementServerOptions): Promise<ManagementServer> {
   const maps = new MapHistory(options.handle);
-  const calls = new LazyCallServer(options, maps);
+  const calls = new CallServer(options, maps);
   try {
     const { endpoint, logger, identity, admit } = options;
     const malformed = new MalformedConnections(logger);
@@ -111,89 +107,17 @@ export async function createManagementServer(options: ManagementServerOptions): 
     await listener.listen(endpoint);
     return new RunningServer({ options, maps, calls, listener, malformed });
   } catch (error) {
+    calls.end();
+    calls[Symbol.dispose]();
     maps[Symbol.dispose]();
     throw error;
-  }
-}
-
-/** The gRPC status code for an unavailable service. */
-const UNAVAILABLE = 14;
-
-/** Loads the call server lazily, when the first connection arrives. */
-class LazyCallServer {
-  readonly #options: ManagementServerOptions;
-  readonly #maps: MapHistory;
-  #loading: Promise<void> | undefined;
-  #isEnded = false;
-  loaded: CallServer | undefined;
-
-  constructor(options: ManagementServerOptions, maps: MapHistory) {
-    this.#options = options;
-    this.#maps = maps;
-  }
-
-  async ask(call: LocalCall): Promise<LocalAnswer> {
-    try {
-      if (this.loaded === undefined) await this.#loadOnce();
-    } catch (error) {
-      this.#onFailure(error);
-    }
-    const gone = { kind: 'refused', status: UNAVAILABLE, text: "this node's management port is closed" } as const;
-    return (await this.loaded?.local.ask(call)) ?? gone;
-  }
-
-  accept(socket: Socket): void {
-    if (this.loaded !== undefined) {
-      this.loaded.accept(socket);
-      return;
-    }
-    this.#loadOnce().then(
-      () => {
-        if (this.loaded === undefined) socket.destroy();
-        else if (!socket.destroyed) this.loaded.accept(socket);
-      },
-      (error: unknown) => {
-        this.#onFailure(error);
-        socket.destroy();
-      },
-    );
-  }
-
-  #loadOnce(): Promise<void> {
-    this.#loading ??= this.#load();
-    return this.#loading;
-  }
-
-  /**
-   * Logs a load failure and lets the next connection try again, because the cause may be temporary, such as too many
-   * open files.
-   */
-  #onFailure(error: unknown): void {
-    this.#loading = undefined;
-    this.#options.logger?.log('error', 'management', { text: `it cannot be loaded: ${String(error)}` });
-  }
-
-  /** Ends the call server. Connections that are still waiting for it to load are closed. */
-  end(): void {
-    this.#isEnded = true;
-    this.loaded?.end();
-  }
-
-  async #load(): Promise<void> {
-    await inOwnTurn(() => import('protobufjs/light.js'));
-    await inOwnTurn(() => import('../../api/management/protos.ts'));
-    await inOwnTurn(() => import('@grpc/grpc-js'));
-    const { CallServer } = await inOwnTurn(() => import('./call-server.ts'));
-    await inOwnTurn(() => {
-      if (!this.#isEnded) this.loaded = new CallServer(this.#options, this.#maps);
-    });
   }
 }
 
 interface RunningServerDependencies {
   readonly options: ManagementServerOptions;
   readonly maps: MapHistory;
-  readonly calls: LazyCallServer;
+  readonly calls: CallServer;
   readonly listener: TcpListener;
   readonly malformed: MalformedConnections;
 }
@@ -219,15 +143,15 @@ class RunningServer implements ManagementServer {
   }
 
   ask(call: LocalCall): Promise<LocalAnswer> {
-    return this.#dependencies.calls.ask(call);
+    return this.#dependencies.calls.local.ask(call);
   }
 
   stats(): ManagementStats {
     const { calls, listener, malformed } = this.#dependencies;
     return {
-      requests: calls.loaded?.requests() ?? [],
-      forwarded: calls.loaded?.forwarded ?? 0,
-      streams: calls.loaded?.streams ?? 0,
+      requests: calls.requests(),
+      forwarded: calls.forwarded,
+      streams: calls.streams,
       connections: listener.connections,
       connectionsAccepted: listener.accepted,
       connectionsRefused: listener.refused,
@@ -252,11 +176,11 @@ class RunningServer implements ManagementServer {
     const isGraceful = await settledWithin(connectionsEnded, graceMs);
     if (!isGraceful) {
       options.logger?.log('warn', 'callsCut', { afterMs: graceMs });
-      calls.loaded?.cut();
+      calls.cut();
     }
     listener.destroyAll();
     await connectionsEnded;
-    calls.loaded?.[Symbol.dispose]();
+    calls[Symbol.dispose]();
     maps[Symbol.dispose]();
   }
 }

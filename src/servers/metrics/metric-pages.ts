@@ -1,4 +1,4 @@
-/** Renders the metrics pages with prom-client. This module is loaded on the first scrape. */
+/** Renders the metrics pages with prom-client. Only a node that serves metrics loads this module. */
 import { Registry, type RegistryContentType } from 'prom-client';
 import { registerClusterfunk } from './clusterfunk.ts';
 import { Families, type Reading } from './families.ts';

@@ -4,7 +4,6 @@
  */
 import { present } from '../../base/assert.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { inOwnTurn } from '../../io/own-turn.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { EventTally } from './event-tally.ts';
@@ -67,8 +66,7 @@ export class NodeMetrics implements MetricsSource {
   }
 
   async #load(): Promise<MetricPages> {
-    await inOwnTurn(() => import('prom-client'));
-    const { MetricPages } = await inOwnTurn(() => import('./metric-pages.ts'));
+    const { MetricPages } = await import('./metric-pages.ts');
     return new MetricPages(() => present(this.#reading, "a scrape must start by reading the node's state"));
   }
 
