@@ -4,16 +4,10 @@ import type { Script } from 'node:vm';
 import { CodeCache } from './code-cache.ts';
 
 /**
- * Maps bundle parts to the packages they contain. Each part is loaded only on first use, because all loaded source text
- * stays in memory.
+ * The packages that `funkctl` loads from a part of their own, because not every command needs them. `funknode` serves
+ * the network, so it loads all packages from node_modules, where they can be updated.
  */
-export const PACKAGE_PARTS: Readonly<Record<string, readonly string[]>> = {
-  common: ['pino', 'multicast-dns'],
-  grpc: ['@grpc/grpc-js', '@grpc/proto-loader', '@grpc/reflection', 'protobufjs/light.js'],
-  metrics: ['prom-client'],
-  'text-log': ['pino-pretty'],
-  yaml: ['yaml'],
-};
+export const FUNKCTL_GRPC_PACKAGES: readonly string[] = ['@grpc/grpc-js', 'protobufjs/light.js'];
 
 /** The `dist/` directory of the compiled package. */
 const BASE: URL = new URL('../', import.meta.url);
@@ -29,7 +23,7 @@ const vm = requireInstalled('node:vm') as typeof import('node:vm');
  * The minimum size of the scratch buffer, which is enough for the largest part or its cache. A buffer of tens of
  * megabytes would trigger a full garbage collection during startup.
  */
-const SCRATCH_BYTES_MIN: number = 3 * 1024 * 1024;
+const SCRATCH_BYTES_MIN: number = 4 * 1024 * 1024;
 const WRAPPER_START = '(function (exports, require, module, __dirname) {';
 const WRAPPER_END = '\n})';
 
@@ -57,7 +51,7 @@ export function startBundle(name: string): boolean {
   if (compiledAt !== undefined && (isInstrumented || (modifiedAt('.bundled') ?? 0) < compiledAt)) return false;
   const runtime = requireInstalled('../bundle/runtime.cjs') as typeof import('../src/io/runtime.ts');
   runtime.assertSupportedRuntime(name === 'funknode' ? 'node' : 'client');
-  partLoader(isInstrumented ? {} : PACKAGE_PARTS)(name)[`cmd/${name}/main.js`]?.();
+  partLoader(name === 'funkctl' && !isInstrumented ? FUNKCTL_GRPC_PACKAGES : [])(name)[`cmd/${name}/main.js`]?.();
   return true;
 }
 
@@ -65,17 +59,13 @@ function modifiedAt(path: string): number | undefined {
   return statSync(new URL(path, BASE), { throwIfNoEntry: false })?.mtimeMs;
 }
 
-/**
- * Returns a function that loads bundle parts. Packages that are not listed in `packageParts` are loaded from
- * node_modules.
- */
-function partLoader(packageParts: typeof PACKAGE_PARTS): (name: string) => Part {
+/** Returns a function that loads bundle parts. Packages that are not in `embedded` are loaded from node_modules. */
+function partLoader(embedded: readonly string[]): (name: string) => Part {
   const parts = new Map<string, Part>();
   const scratchBuffer = scratchAllocator();
   const require = (path: string): unknown => {
     if (path.startsWith('./')) return load(path.slice('./'.length, -'.cjs'.length));
-    const part = Object.keys(packageParts).find((name) => packageParts[name]?.includes(path));
-    return part === undefined ? requireInstalled(path) : load(part)[path]?.();
+    return embedded.includes(path) ? load('grpc-for-funkctl')[path]?.() : requireInstalled(path);
   };
   const load = (name: string): Part => {
     const known = parts.get(name);

@@ -34,7 +34,7 @@ const SAVE_AFTER_MS = 3_000;
 const COMMANDS_MAX = 64;
 /**
  * The maximum number of cache files, beyond which the oldest are deleted. Each combination of installation and Node.js
- * binary uses up to nine files.
+ * binary uses up to five files.
  */
 const FILES_MAX = 48;
 const FILE_BYTES_MAX = 32 * 1024 * 1024;

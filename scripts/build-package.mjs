@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, s
 import { dirname, join, posix } from 'node:path';
 import { bundleCode } from './bundle-code.mjs';
 import { bundleTypes } from './bundle-types.mjs';
+import { thirdPartyNotices } from './third-party-notices.mjs';
 
 const ESM_BUNDLE_SUPPORT = {
   'has-require.cjs': `try {
@@ -23,15 +24,18 @@ if (!hasRequire) globalThis.require = Reflect.get(modules, 'createRequire')(proc
 `,
 };
 
-/** Builds the package. Resolves with false, without writing anything, if esbuild is not installed. */
-export async function buildPackage(root) {
+/**
+ * Builds the package. `pageInputs` lists the files that were bundled into the console. Resolves with false, without
+ * writing anything, if esbuild is not installed.
+ */
+export async function buildPackage(root, pageInputs) {
   const esbuild = await import('esbuild').catch(() => undefined);
   if (esbuild === undefined) return false;
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const names = Object.keys(exports)
     .filter((path) => !path.endsWith('.json'))
     .map((path) => `src/${path === '.' ? 'index' : path.slice(2)}.js`);
-  const { files, entries } = await bundleCode(esbuild, root, names);
+  const { files, entries, inputs } = await bundleCode(esbuild, root, names);
   const types = bundleTypes(
     join(root, 'dist'),
     names.map((name) => name.slice(0, -'.js'.length)),
@@ -39,6 +43,7 @@ export async function buildPackage(root) {
   const lib = Object.assign({}, ESM_BUNDLE_SUPPORT, types, ...entries.map(entryFiles));
   writeDirectory(join(root, 'dist/lib'), lib);
   writeDirectory(join(root, 'dist/bundle'), files);
+  writeFileSync(join(root, 'THIRD-PARTY-NOTICES'), thirdPartyNotices(root, [...inputs, ...pageInputs]));
   return true;
 }
 

@@ -3,28 +3,28 @@
  * `build.mjs`.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
 /**
- * Resolves with false if the required development packages are missing, in which case the node serves its plain page.
+ * Resolves with the absolute paths of the bundled files. Without esbuild, nothing is built, and the node serves its
+ * plain page.
  */
 export async function buildPage(root) {
   const esbuild = await import('esbuild').catch(() => undefined);
   if (esbuild === undefined) {
     console.error('the console was not built, because esbuild is not installed: run npm ci');
-    return false;
+    return [];
   }
   const [source, target] = ['src', 'dist/src'].map((folder) => join(root, folder, 'servers', 'console', 'page'));
-  const { outputFiles } = await esbuild.build({
+  const { outputFiles, metafile } = await esbuild.build({
     absWorkingDir: root,
     entryPoints: { page: join(source, 'main.tsx'), style: join(source, 'style.css') },
     bundle: true,
-    minify: true,
+    metafile: true,
     write: false,
     format: 'esm',
     target: ['chrome111', 'firefox114', 'safari16.4'],
-    legalComments: 'none',
     tsconfig: join(source, 'tsconfig.json'),
     outdir: target,
   });
@@ -34,5 +34,5 @@ export async function buildPage(root) {
     ...['index.html', 'icon.svg'].map((name) => [name, readFileSync(join(source, name))]),
   ];
   for (const [name, contents] of files) writeFileSync(join(target, `${name}.gz`), gzipSync(contents, { level: 9 }));
-  return true;
+  return Object.keys(metafile.inputs).map((path) => resolve(root, path));
 }

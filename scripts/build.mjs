@@ -77,7 +77,7 @@ function mark(marker, time) {
 }
 
 function isPackageCurrent() {
-  return isCurrent(PACKAGE_MARKER, PACKAGE_SOURCES);
+  return existsSync(join(root, 'THIRD-PARTY-NOTICES')) && isCurrent(PACKAGE_MARKER, PACKAGE_SOURCES);
 }
 
 /** Resolves with true if the build succeeded. */
@@ -87,8 +87,8 @@ async function build(tsc, isFull) {
   if (!compile(tsc, isFull ? '.' : 'scripts/tsconfig.package.json')) return false;
   removeOrphans();
   if (!isPackageCurrent()) {
-    await buildPage(root);
-    if (!(await buildPackage(root))) return true;
+    const pageInputs = await buildPage(root);
+    if (!(await buildPackage(root, pageInputs))) return true;
     mark(PACKAGE_MARKER, startedAt);
   }
   // `cmd/bundle.ts` runs the bundle only if the compiler has not run since this file was written.

@@ -5,7 +5,6 @@
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { brotliCompressSync, constants } from 'node:zlib';
@@ -27,107 +26,70 @@ const OPTIONS = {
   target: 'node20.9',
   // Jest supports `import()` only with a flag.
   supported: { 'dynamic-import': false },
-  minifyWhitespace: true,
-  minifySyntax: true,
-  lineLimit: 200,
-  legalComments: 'none',
+  metafile: true,
   logLevel: 'warning',
 };
 
 /**
- * Minifies identifiers in duplicated modules and third-party packages. The library and the node keep their function
- * names for stack traces.
- */
-const SHORT_NAMES = { minifyIdentifiers: true };
-/** The input format that `shortenLocalNames` needs. */
-const UNCOMPRESSED = { minifyWhitespace: false, lineLimit: 0 };
-
-/**
  * Bundles the code. Modules are named by their paths relative to `dist/`, and `entries` lists the library's entry
- * points. Returns the text of each file by name, and the part and exported names of each entry point.
+ * points. Returns the text of each file by name, the part and exported names of each entry point, and the absolute
+ * paths of all files that were bundled.
  */
 export async function bundleCode(esbuild, root, entries) {
   const dist = join(root, 'dist');
-  const { PACKAGE_PARTS } = await import(pathToFileURL(join(dist, 'cmd/bundle.js')).href);
+  const { FUNKCTL_GRPC_PACKAGES } = await import(pathToFileURL(join(dist, 'cmd/bundle.js')).href);
   const { partOf, shared } = await assignParts(esbuild, dist, entries);
   const exported = await readExports(esbuild, dist, shared);
   const publicNames = new Set(entries.flatMap((name) => exported.get(name)));
-  const replacements = replacementModules(root, await bundleBcryptWorker(esbuild, root));
+  const replacements = replacementModules(root);
+  const inputs = [];
   const bundle = async (contents, { from = [], ...options } = {}) => {
     const plugin = { name: 'modules', setup: (build) => loadModules(build, dist, substitute, publicNames) };
     const substitute = (name) =>
       from.includes(partOf(name)) ? reexport(name, partOf(name), exported.get(name)) : replacements[name];
     const input = { stdin: { contents, resolveDir: dist }, absWorkingDir: dist, plugins: [plugin] };
-    const { outputFiles } = await esbuild.build({ ...OPTIONS, ...input, ...options });
-    return outputFiles[0].text;
+    const { outputFiles, metafile } = await esbuild.build({ ...OPTIONS, ...input, ...options });
+    inputs.push(...Object.keys(metafile.inputs).map((path) => resolve(dist, path)));
+    return toAscii(outputFiles[0].text);
   };
-  const named = async (modules, options) =>
-    await shortenLocalNames(esbuild, await bundle(moduleTable(modules), { ...options, ...UNCOMPRESSED }));
-  const library = (part, from) =>
-    named(
-      shared.filter((name) => partOf(name) === part),
-      { from, packages: 'external' },
-    );
-  const external = (...parts) => parts.flatMap((part) => PACKAGE_PARTS[part]);
+  const withoutPackages = (modules, from) => bundle(moduleTable(modules), { from, packages: 'external' });
+  const modulesOf = (part) => shared.filter((name) => partOf(name) === part);
   const alone = (name, options) => bundle('', { stdin: undefined, entryPoints: [name], ...options });
-  const packedWalWorker = alone(WAL_WORKER, SHORT_NAMES).then((code) => packedWorker('wal', code));
+  const [wal, bcrypt] = await Promise.all([alone(WAL_WORKER), alone(BCRYPT_WORKER)]);
+  const innerWorkers = {
+    'wal-worker-packed': packedWorker('wal', wal),
+    'bcrypt-worker-packed': packedWorker('bcrypt', bcrypt),
+  };
   const pending = {
-    client: library('client', []),
-    node: library('node', ['client']),
-    funknode: named(['cmd/funknode/main.js'], {
-      from: ['client', 'node'],
-      external: external(...Object.keys(PACKAGE_PARTS)),
-    }),
-    // funkctl has its own copy of the few modules that it needs, so it starts without loading the library.
-    funkctl: bundle(moduleTable(['cmd/funkctl/main.js']), { external: external('grpc'), ...SHORT_NAMES }),
+    client: withoutPackages(modulesOf('client'), []),
+    node: withoutPackages(modulesOf('node'), ['client']),
+    funknode: withoutPackages(['cmd/funknode/main.js'], ['client', 'node']),
+    // funkctl has its own copy of the modules and packages that it needs, so that it starts quickly.
+    funkctl: bundle(moduleTable(['cmd/funkctl/main.js']), { external: FUNKCTL_GRPC_PACKAGES }),
+    'grpc-for-funkctl': bundle(table(FUNKCTL_GRPC_PACKAGES, '')),
     runtime: alone('src/io/runtime.js', { target: 'node12' }),
     'node-worker': `require('./node.cjs')['${NODE_WORKER}']();\n`,
-    'wal-worker': alone(WAL_WORKER),
-    'wal-worker-packed': packedWalWorker,
-    'node-worker-packed': Promise.all([alone(NODE_WORKER, SHORT_NAMES), packedWalWorker]).then(([code, wal]) =>
-      packedWorker('node', withPackedWalWorker(code, wal)),
-    ),
+    'wal-worker': alone(WAL_WORKER, { packages: 'external' }),
+    'bcrypt-worker': alone(BCRYPT_WORKER, { packages: 'external' }),
+    'node-worker-packed': alone(NODE_WORKER).then((code) => packedWorker('node', withParts(code, innerWorkers))),
+    ...innerWorkers,
   };
-  for (const [part, packages] of Object.entries(PACKAGE_PARTS))
-    pending[part] = bundle(table(packages, ''), SHORT_NAMES);
   const files = await Promise.all(
-    Object.entries(pending).map(async ([name, code]) => [`${name}.cjs`, withDigest(name, await code)]),
+    Object.entries(pending).map(async ([name, code]) => [`${name}.cjs`, withDigest(await code)]),
   );
   return {
     files: Object.fromEntries(files),
     entries: entries.map((name) => ({ name, part: partOf(name), exports: exported.get(name) })),
+    inputs,
   };
 }
 
 /**
- * Shortens local variables and private fields, but keeps the names that appear in stack traces. When esbuild transforms
- * a script, it keeps top-level names and properties, so private methods are disguised as properties in the meantime.
+ * Escapes the non-ASCII characters that esbuild leaves in comments and regular expressions. A single one would make V8
+ * store the whole file with two bytes per character, and `cmd/bundle.ts` reads the files as Latin-1.
  */
-async function shortenLocalNames(esbuild, code) {
-  const disguise = '$private$';
-  const methods = new Set([...code.matchAll(/^ *(?:static |async |\*)*#(\w+)\(/gm)].map(([, name]) => name));
-  // Names of one or two letters are not kept, because a shortened field could get the same name.
-  const disguised = withoutInnerClassNames(code).replace(/#(\w+)/g, (whole, name) =>
-    methods.has(name) && name.length > 2 ? disguise + name : whole,
-  );
-  const { target, minifyWhitespace, legalComments } = OPTIONS;
-  const result = await esbuild.transform(disguised, { target, minifyWhitespace, legalComments, ...SHORT_NAMES });
-  // Lines are wrapped in a separate step, because wrapping can split the disguise in a string.
-  const restored = result.code.replaceAll(disguise, '#');
-  return (await esbuild.transform(restored, { target, minifyWhitespace, lineLimit: OPTIONS.lineLimit })).code;
-}
-
-/**
- * esbuild writes a class that refers to itself as `Name = class _Name`. The inner name is local and would be shortened,
- * so the class is made to use its top-level name instead.
- */
-function withoutInnerClassNames(code) {
-  return code.replace(
-    /^( *)(.*?)(\w+) = class (_\w+)([^{\n]*)\{\n([\s\S]*?)(?=^\1\})/gm,
-    (_whole, indent, before, name, inner, heritage, body) =>
-      `${indent}${before}${name} = class${heritage}{ static { ${name} = this; }\n` +
-      body.replaceAll(new RegExp(`(?<![\\w$.])${inner}(?![\\w$])`, 'g'), name),
-  );
+function toAscii(code) {
+  return code.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 function nameOf(dist, path) {
@@ -140,7 +102,7 @@ async function assignParts(esbuild, dist, entries) {
   const contents = moduleTable([...roots, 'cmd/funknode/main.js']);
   const plugins = [{ name: 'modules', setup: (build) => loadModules(build, dist, () => undefined) }];
   const input = { stdin: { contents, resolveDir: dist }, absWorkingDir: dist, plugins, logLevel: 'error' };
-  const { metafile } = await esbuild.build({ ...OPTIONS, ...input, packages: 'external', metafile: true });
+  const { metafile } = await esbuild.build({ ...OPTIONS, ...input, packages: 'external' });
   const importsOf = (name) => metafile.inputs[name].imports.filter((one) => !one.external).map(({ path }) => path);
   const reachable = (starts) => {
     const found = new Set(starts);
@@ -178,7 +140,7 @@ function reexport(name, part, exports) {
  * Returns replacements for the modules that read files from the checkout. An application's bundle does not have those
  * files, so the package embeds their contents.
  */
-function replacementModules(root, bcryptWorker) {
+function replacementModules(root) {
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const folder = join(root, 'dist/src/servers/console/page');
   const page = readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'base64')]);
@@ -191,29 +153,14 @@ function replacementModules(root, bcryptWorker) {
       import { existsSync } from 'node:fs';
       import { isAbsolute } from 'node:path';
       export function workerSource(name) {
-        if (name === 'bcrypt') return { code: ${JSON.stringify(bcryptWorker)} };
         // Bundlers give a module no file name, or the name of the application's bundle.
         const own = /^(.*[\\\\/]bundle[\\\\/])(?:node|funknode)\\.cjs$/.exec(module.filename ?? '');
         const file = own && own[1] + name + '-worker.cjs';
         if (file && isAbsolute(file) && existsSync(file)) return { file };
+        if (name === 'bcrypt') return { code: require('./bcrypt-worker-packed.cjs') };
         return { code: name === 'node' ? require('./node-worker-packed.cjs') : require('./wal-worker-packed.cjs') };
       }`,
   };
-}
-
-/** Returns the bcrypt thread's script. It is small and rarely used, so it always starts from a compressed string. */
-async function bundleBcryptWorker(esbuild, root) {
-  const dist = join(root, 'dist');
-  const plugins = [{ name: 'modules', setup: (build) => loadModules(build, dist, () => undefined) }];
-  const input = { entryPoints: [BCRYPT_WORKER], absWorkingDir: dist, plugins };
-  const { outputFiles } = await esbuild.build({ ...OPTIONS, ...SHORT_NAMES, ...input });
-  const license = readFileSync(
-    createRequire(import.meta.url)
-      .resolve('bcryptjs')
-      .replace(/umd.index\.js$/, 'LICENSE'),
-    'utf8',
-  );
-  return `/* ${license} */${packedScript('bcrypt', outputFiles[0].text)}`;
 }
 
 function loadModules(build, dist, substitute, publicNames = new Set()) {
@@ -259,7 +206,7 @@ function withoutTopLevelAwait(code) {
 
 /** Returns a script for a worker thread that decompresses `code` and runs it. */
 function packedScript(name, code) {
-  const params = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 22 };
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 22 };
   const packed = brotliCompressSync(`(function (require, module) {${code}\n})`, { params }).toString('base64');
   const text = `require('node:zlib').brotliDecompressSync(Buffer.from('${packed}', 'base64')).toString()`;
   return `require('node:vm').runInThisContext(${text}, { filename: 'funknode-${name}-worker.cjs' })(require, {});`;
@@ -272,14 +219,16 @@ function packedWorker(name, code) {
   return `${comment}\nmodule.exports = ${JSON.stringify(script)};\n`;
 }
 
-/** Embeds the packed WAL worker in the node worker's code, because the node thread starts the WAL thread. */
-function withPackedWalWorker(code, packedWalWorker) {
-  const own = `(path) => path === './wal-worker-packed.cjs' ? wal.exports : require(path)`;
-  return `const wal = {}; ((module) => {${packedWalWorker}})(wal); ((require) => {${code}\n})(${own});`;
+/** Embeds other parts in a worker's code, because the node thread starts the other threads. */
+function withParts(code, parts) {
+  const entries = Object.entries(parts).map(
+    ([name, text]) => `'./${name}.cjs': (module) => {${text}return module.exports; }`,
+  );
+  const own = `(path) => parts[path]?.({}) ?? require(path)`;
+  return `const parts = {${entries.join(',\n')}};\n((require) => {${code}\n})(${own});`;
 }
 
 /** Prepends a digest, which `cmd/bundle.ts` reads from the first line. */
-function withDigest(name, code) {
-  if (/[^\x00-\x7f]/.test(code)) throw new Error(`${name}.cjs: V8 would store two bytes per character`);
-  return `// ${createHash('sha256').update(code).digest('hex')}\n'use strict';${code}`;
+function withDigest(code) {
+  return `// ${createHash('sha256').update(code).digest('hex')}\n'use strict';\n${code}`;
 }

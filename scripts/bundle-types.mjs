@@ -29,18 +29,13 @@ export function bundleTypes(dist, entries) {
     }
   };
   for (const entry of entries) for (const { name } of read(entry)) keep(entry, name);
-  const print = (statements) => statements.flatMap(({ isKept, text }) => (isKept ? [indentWithTabs(text)] : []));
+  const print = (statements) => statements.flatMap(({ isKept, text }) => (isKept ? [text] : []));
   return Object.fromEntries(
     [...modules].map(([module, statements]) => [
       `${module}.d.cts`,
       `${[...print(statements), 'export {};'].join('\n')}\n`,
     ]),
   );
-}
-
-/** The compiler indents by four spaces; tabs make the package smaller. */
-function indentWithTabs(text) {
-  return text.replace(/^(?: {4})+/gm, (spaces) => '\t'.repeat(spaces.length / 4));
 }
 
 /** Reads a module's statements, splitting each import or export list into one statement per name. */

@@ -97,7 +97,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   funknode: ['examples'],
 };
 
-/** The packages that are loaded lazily, on the first call to or from another program. */
+/** The packages that a node loads only if it runs the servers that need them (`src/node/preload-packages.ts`). */
 const LATE_PACKAGES = ['@grpc/grpc-js', '@grpc/proto-loader', 'protobufjs', 'prom-client'];
 
 /** Patterns for code through which a pure directory could access the clock, the network or the process. */
@@ -258,7 +258,7 @@ describe('tidy: directories', () => {
     none(findings, 'name the package and its folder in the table here');
   });
 
-  it('starts a node without the packages that only its callers need', () => {
+  it('starts a node without the packages that only its optional servers need', () => {
     const seen = new Set(['cmd/funknode/main.ts', 'cmd/funknode/commands/run.ts', 'src/node/local-node.ts']);
     const findings: string[] = [];
     for (const path of seen) {
@@ -270,7 +270,7 @@ describe('tidy: directories', () => {
       }
     }
     assert.ok(seen.size > 100);
-    none(findings, 'they cost a third of the start and 20 MiB: load what needs them by import() where it is called');
+    none(findings, 'they cost a third of the start and 20 MiB: load what needs them by import() in preloadPackages');
   });
 
   it('uses no randomness or wall clock outside io/', () => {

@@ -6,7 +6,9 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { before, describe, it } from 'node:test';
+import { brotliDecompressSync, gunzipSync } from 'node:zlib';
 import { buildSync } from 'esbuild';
+import { IS_SOAK } from '../budget.ts';
 import { nodeBinary } from '../tools/node-releases.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import {
@@ -17,9 +19,11 @@ import {
   scratchDirectory,
   writeFiles,
 } from './example-application.ts';
+import { assertNoLatePackages, latePackageProbe } from './late-packages.ts';
 import { createPackedProject } from './packed-project.ts';
 
-const UNPACKED_BYTES_MAX = 6_000_000;
+/** A loose limit, which detects files that are published by mistake. */
+const UNPACKED_BYTES_MAX = 15_000_000;
 
 const scratch: string = scratchDirectory();
 const project: string = join(scratch, 'project');
@@ -30,7 +34,8 @@ const entries: readonly string[] = Object.keys(exports)
   .map((path) => `funknode${path.slice(1)}`);
 
 // TypeScript 5 is needed because TypeScript 7 does not support the module resolution that `module: commonjs` implies.
-before(() => createPackedProject(project, ['typescript@5.9.3', '@types/node@20.19.43']));
+// It is slow, so only the soak runs it.
+before(() => createPackedProject(project, [...(IS_SOAK ? ['typescript@5.9.3'] : []), '@types/node@20.19.43']));
 
 function installedFiles(): string[] {
   return readdirSync(installed, { recursive: true, encoding: 'utf8' }).filter(
@@ -38,8 +43,79 @@ function installedFiles(): string[] {
   );
 }
 
+/** Returns the code, followed by the compressed worker scripts and console files that it contains. */
+function unpack(code: string): string[] {
+  const find = (pattern: RegExp): Buffer[] =>
+    [...code.matchAll(pattern)].map(([, text = '']) => Buffer.from(text, 'base64'));
+  const workers = find(/brotliDecompressSync\(Buffer\.from\('([^']+)'/g).map((bytes) => brotliDecompressSync(bytes));
+  const pages = find(/\.gz": "([^"]+)"/g).map((bytes) => gunzipSync(bytes));
+  return [code, ...[...workers, ...pages].flatMap((bytes) => unpack(bytes.toString()))];
+}
+
+function bundledCode(part: string): string {
+  return readFileSync(join(installed, 'dist/bundle', part), 'utf8');
+}
+
+/** Returns the directories of the packages in the code. esbuild starts each module with a comment that has its path. */
+function embeddedPackages(code: string): string[] {
+  return [...code.matchAll(/^\/\/ \S*?((?:node_modules\/(?:@[^/]+\/)?[^/]+\/)+)/gm)].map(([, path = '']) => path);
+}
+
+const BCRYPT_LOGIN: string = readFileSync(new URL('programs/bcrypt-login.js', import.meta.url), 'utf8');
+
+describe('the shipped code', () => {
+  it('has a notice with the version and license text of every embedded package', () => {
+    const code = readdirSync(join(installed, 'dist/bundle')).flatMap((part) => unpack(bundledCode(part)));
+    const directories = new Set(code.flatMap(embeddedPackages));
+    // These are in the console, the packed workers and funkctl.
+    for (const name of ['preact', 'bcryptjs', 'prom-client', 'cli-table3'])
+      assert.ok(directories.has(`node_modules/${name}/`), name);
+    const notices = readFileSync(join(installed, 'THIRD-PARTY-NOTICES'), 'utf8').split(/^={80}\n(?=.+\n={80}$)/m);
+    for (const directory of directories) {
+      const read = (file: string): string => readFileSync(join(ROOT, directory, file), 'utf8').replaceAll('\r', '');
+      const { name, version } = JSON.parse(read('package.json')) as Record<string, string>;
+      const notice = notices.find((text) => text.startsWith(`${name} ${version}`));
+      const files = readdirSync(join(ROOT, directory)).filter((file) => /licen[cs]e|copying|notice/i.test(file));
+      assert.ok(files.length > 0 && files.every((file) => notice?.includes(read(file).trim())), directory);
+    }
+  });
+
+  it('embeds packages only in funkctl and in the compressed scripts', () => {
+    const parts = readdirSync(join(installed, 'dist/bundle')).sort();
+    const embedding = parts.filter((part) => embeddedPackages(bundledCode(part)).length > 0);
+    assert.deepEqual(embedding, ['funkctl.cjs', 'grpc-for-funkctl.cjs']);
+  });
+
+  it('is not minified, including the workers and the console', () => {
+    for (const part of readdirSync(join(installed, 'dist/bundle'))) {
+      for (const code of unpack(bundledCode(part))) {
+        const text = code.replace(/[\w+/]{200,}/g, '');
+        assert.ok(text.length < 2_000 || text.length / text.split('\n').length < 60, `${part}: ${text.slice(0, 200)}`);
+      }
+    }
+  });
+
+  it('has stack traces that point to readable source', async () => {
+    const script = "new (require('funknode').FunkNode)({ shards: -1 })";
+    const output = await run(project, [process.execPath, '-e', script]).catch(String);
+    const [, file = '', line] = /at resolveNodeConfig \((.*):(\d+):\d+\)\n +at new FunkNode /.exec(output) ?? [];
+    assert.ok(file.includes('node_modules'), output);
+    const lines = readFileSync(file, 'utf8').split('\n').slice(0, Number(line));
+    const statement = lines.at(-1)?.trim() ?? '';
+    assert.match(statement, /^throw new ConfigError\(/);
+    assert.ok(output.includes(statement), output);
+    const module = lines.findLast((text) => text.startsWith('// src/'))?.slice('// '.length, -'.js'.length);
+    assert.ok(readFileSync(join(ROOT, `${module}.ts`), 'utf8').includes(statement), `${module}: ${statement}`);
+  });
+
+  it('starts the bcrypt thread', async () => {
+    writeFiles(project, { 'bcrypt.mjs': BCRYPT_LOGIN });
+    assert.match(await run(project, [process.execPath, 'bcrypt.mjs']), /"token":/);
+  });
+});
+
 describe('the package', () => {
-  it('is at most 6 MB', (t) => {
+  it('is at most 15 MB', (t) => {
     const files = installedFiles();
     const bytes = files.reduce((sum, name) => sum + statSync(join(installed, name)).size, 0);
     t.diagnostic(`${bytes} bytes in ${files.length} files`);
@@ -87,19 +163,21 @@ console.log(seen.size, typeof globalThis.require);`;
     assert.match(await run(project, [nodeBinary('20.9.0'), 'both.mjs']), /^\d{2,} undefined\n$/);
   });
 
-  it('run the example from CommonJS on Node.js 20.9', async () => {
+  it('run the example from CommonJS on Node.js 20.9, with no package loaded by a running node', async () => {
     writeFiles(project, { 'example.cjs': exampleScript('cjs') });
-    await assertExampleRuns(project, [nodeBinary('20.9.0'), 'example.cjs']);
+    const command = ['env', `NODE_OPTIONS=${latePackageProbe(project)}`, nodeBinary('20.9.0'), 'example.cjs'];
+    assertNoLatePackages(await assertExampleRuns(project, command));
   });
 
-  it('report the required version on Node.js 18', async () => {
-    const message = /requires at least Node\.js 20\.9\.0, .* this runtime is Node\.js 18\.20\.8/;
-    for (const args of [
-      ['-e', "require('funknode')"],
-      ['node_modules/.bin/funknode', '--version'],
-    ])
-      await assert.rejects(run(project, [nodeBinary('18.20.8'), ...args]), message);
-  });
+  if (IS_SOAK)
+    it('report the required version on Node.js 18', async () => {
+      const message = /requires at least Node\.js 20\.9\.0, .* this runtime is Node\.js 18\.20\.8/;
+      for (const args of [
+        ['-e', "require('funknode')"],
+        ['node_modules/.bin/funknode', '--version'],
+      ])
+        await assert.rejects(run(project, [nodeBinary('18.20.8'), ...args]), message);
+    });
 });
 
 describe('TypeScript', { concurrency: 2 }, () => {
@@ -113,7 +191,7 @@ describe('TypeScript', { concurrency: 2 }, () => {
   const everyEntry = entries.map((entry, index) => `export type * as entry${index} from '${entry}';`).join('\n');
   const wrongOption = `// @ts-expect-error the types are there\nexport const wrong: NodeOptions = { zeroconf: 'perhaps' };`;
 
-  for (const { version, type, ...mode } of modes) {
+  for (const { version, type, ...mode } of modes.filter(({ version }) => IS_SOAK || version === 7)) {
     it(`${version} checks the types and compiles the example with ${Object.values(mode).join(' and ')}`, async () => {
       const directory = join(project, mode.module);
       const skipLibCheck = mode.module === 'node16';
@@ -171,6 +249,11 @@ describe('a single-file esbuild bundle', { concurrency: 2 }, () => {
   it("runs the example in the caller's thread", async () => {
     const file = bundle('caller.cjs', exampleScript('esm'));
     await assertExampleRuns(dirname(file), [process.execPath, file], { node: { thread: 'caller' }, checks: 'recipe' });
+  });
+
+  it('starts the bcrypt thread', async () => {
+    const file = bundle('bcrypt.mjs', BCRYPT_LOGIN);
+    assert.match(await run(dirname(file), [process.execPath, file]), /"token":/);
   });
 
   it('omits the node when the application imports only the recipes', () => {
