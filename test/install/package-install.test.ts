@@ -18,12 +18,13 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { writeFiles } from './example-application.ts';
 import { programPath, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT, trackedPaths } from '../tools/source-tree.ts';
+import { writeFiles } from './example-application.ts';
+import { assertClusterWorks } from './installed-cluster.ts';
 
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
 const folder: string = tempDir('install');
@@ -84,7 +85,9 @@ async function assertUsable(project: string): Promise<void> {
   ];
   run(project, process.execPath, [join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'), ...strict, 'shop.ts']);
   assert.equal(run(project, process.execPath, ['shop.js']), 'Invalid 4 6\n');
+  assert.ok(existsSync(join(project, 'node_modules', 'funknode', 'THIRD-PARTY-NOTICES')));
   await assertRuns(project, PATH);
+  for (const isSecured of [false, true]) await assertClusterWorks(project, { isSecured });
 }
 
 /** Asserts that a node with a data directory starts, responds to `funkctl`, and stops gracefully. */
@@ -164,6 +167,7 @@ function copyBuild(checkout: string): void {
   for (const path of ['scripts/build.mjs', 'scripts/tsconfig.package.json', 'package.json', 'tsconfig.json'])
     cpSync(join(ROOT, path), join(checkout, path));
   writeFiles(checkout, {
+    'THIRD-PARTY-NOTICES': '',
     'scripts/build-page.mjs': 'export const buildPage = () => [];\n',
     'scripts/build-package.mjs': `export const buildPackage = () => { console.log('bundled'); return true; };\n`,
   });
