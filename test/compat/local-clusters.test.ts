@@ -4,12 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { FunkNode } from '../../src/index.ts';
 import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/node-process.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { connectKvWithBuild } from './build.ts';
@@ -22,18 +21,11 @@ describe('three killed nodes on one machine', { concurrency: true }, () => {
       if (released === undefined) return;
       const [dataRoot, clusterName] = [tempDir('local'), freshClusterName()];
       const args = ['--zeroconf', '--interface', '127.0.0.1', '--cluster-name', clusterName, '--log-format', 'json'];
-      const old = [1, 2, 3].map(() => {
-        const child = spawn(process.execPath, [released.funknode, ...args], {
-          env: { ...process.env, XDG_STATE_HOME: dataRoot },
-        });
-        const started = { child, exited: once(child, 'exit'), output: '' };
-        for (const stream of [child.stdout, child.stderr])
-          stream.setEncoding('utf8').on('data', (text: string) => (started.output += text));
-        return started;
-      });
+      const env = { ...process.env, XDG_STATE_HOME: dataRoot };
+      const old = [1, 2, 3].map(() => new SpawnedProcess(process.execPath, [released.funknode, ...args], { env }));
       const killAll = async (): Promise<void> => {
-        for (const { child } of old) child.kill('SIGKILL');
-        await Promise.all(old.map(({ exited }) => exited));
+        for (const node of old) node.kill();
+        await Promise.all(old.map(({ ended }) => ended));
       };
       t.after(async () => {
         await killAll();

@@ -2,19 +2,16 @@
  * Runs a build's programs as child processes, either to completion or as long-running nodes that keep their loopback
  * ports across restarts.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { freePort } from '../support/ports.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { HostedProgram } from '../tools/hosted-program.ts';
 import type { Build } from './build.ts';
 
-const running: Set<ChildProcess> = new Set();
-process.on('exit', () => {
-  for (const child of running) child.kill('SIGKILL');
-});
+// Exiting kills the child processes, which the default action of these signals does not.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
 /** Creates a directory that is deleted when this process exits. */
@@ -62,31 +59,14 @@ export function runHosted(
 const DEFAULT_TIMEOUT_MS = 180_000;
 
 /** Runs a Node.js script to completion in a child process. */
-export function run(
+export async function run(
   file: string,
   args: readonly string[],
   { env = {}, timeoutMs = DEFAULT_TIMEOUT_MS }: RunOptions = {},
 ): Promise<RunResult> {
-  return new Promise((resolve) => {
-    const child = spawn(process.execPath, [file, ...args], {
-      env: { ...environment, ...env },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
-    running.add(child);
-    const printed = { out: '', err: '' };
-    child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      printed.out += text;
-    });
-    child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      printed.err += text;
-    });
-    const timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
-    child.once('close', (code, signal) => {
-      clearTimeout(timer);
-      running.delete(child);
-      resolve({ code: code ?? signal, ...printed });
-    });
-  });
+  const child = new SpawnedProcess(process.execPath, [file, ...args], { env: { ...environment, ...env } });
+  const { code, signal } = await child.endedOrKilled(timeoutMs);
+  return { code: code ?? signal, out: child.out, err: child.err };
 }
 
 export interface NodePorts {
@@ -103,14 +83,12 @@ export class NodeRun {
   build: Build;
   readonly args: readonly string[];
   readonly ports: NodePorts;
-  log = '';
   /** Whether the node's HTTP port uses TLS. */
   isSecured = false;
   /** Environment variables for the node and for `ctl`. */
   env: Readonly<Record<string, string>> = {};
-  exitCode: number | NodeJS.Signals | null | undefined;
-  #child: ChildProcess | undefined;
-  #ended: Promise<void> = Promise.resolve();
+  #process: SpawnedProcess | undefined;
+  #earlierLog = '';
 
   constructor(build: Build, name: string, args: readonly string[], ports: NodePorts) {
     this.build = build;
@@ -128,6 +106,16 @@ export class NodeRun {
       http: await freePort(),
     };
     return new NodeRun(build, name, args, ports);
+  }
+
+  /** The most recent output, including that of earlier runs. */
+  get log(): string {
+    return (this.#earlierLog + (this.#process?.output ?? '')).slice(-50_000);
+  }
+
+  /** The exit code or the terminating signal, or undefined if the node has not exited. */
+  get exitCode(): number | NodeJS.Signals | null | undefined {
+    return this.#process?.exit?.code ?? this.#process?.exit?.signal;
   }
 
   get management(): string {
@@ -150,24 +138,10 @@ export class NodeRun {
   }
 
   start(extra: readonly string[] = []): void {
-    const child = spawn(process.execPath, this.command(extra), {
+    this.#earlierLog = this.log;
+    this.#process = new SpawnedProcess(process.execPath, this.command(extra), {
+      name: `${this.name}-${this.build.manifest.version}`,
       env: { ...environment, ...this.env },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
-    running.add(child);
-    this.#child = child;
-    this.exitCode = undefined;
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding('utf8').on('data', (text: string) => {
-        this.log = (this.log + text).slice(-50_000);
-      });
-    }
-    this.#ended = new Promise((resolve) => {
-      child.once('close', (code, signal) => {
-        running.delete(child);
-        this.exitCode = code ?? signal;
-        resolve();
-      });
     });
   }
 
@@ -188,7 +162,7 @@ export class NodeRun {
   }
 
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | NodeJS.Signals | null> {
-    if (this.exitCode === undefined) this.#child?.kill(signal);
+    this.#process?.signal(signal);
     return this.ended();
   }
 
@@ -196,9 +170,7 @@ export class NodeRun {
    * Resolves with the exit code or the terminating signal. A process that does not exit in time is killed with SIGKILL.
    */
   async ended(): Promise<number | NodeJS.Signals | null> {
-    const timer = setTimeout(() => this.#child?.kill('SIGKILL'), DEFAULT_TIMEOUT_MS);
-    await this.#ended;
-    clearTimeout(timer);
+    await this.#process?.endedOrKilled(DEFAULT_TIMEOUT_MS);
     return this.exitCode ?? null;
   }
 

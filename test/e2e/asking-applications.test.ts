@@ -4,13 +4,12 @@
  * even if applications are busy, paused or dead.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
-import { createInterface } from 'node:readline';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../src/index.ts';
 import { budget } from '../budget.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { freshClusterName, Scratch, settled } from './node-process.ts';
 import type { OwnershipRecord } from './programs/asking-application.ts';
 
@@ -19,14 +18,10 @@ const PROGRAM: string = fileURLToPath(new URL('./programs/asking-application.js'
 const ASKED_SHARDS: readonly number[] = Array.from({ length: 30 }, (_, i) => i * 333);
 const ROUNDS = budget({ full: 1, long: 40 });
 
-class Application implements AsyncDisposable {
+class Application extends SpawnedProcess {
   readonly id: string;
-  readonly #child: ChildProcess;
-  readonly #lines: AsyncIterator<string>;
-  readonly #ended: Promise<void>;
 
   constructor(id: string, clusterName: string) {
-    this.id = id;
     const settings: NodeOptions = {
       clusterName,
       nodeId: id,
@@ -36,40 +31,29 @@ class Application implements AsyncDisposable {
       thread: 'own',
     };
     const args = [PROGRAM, JSON.stringify(settings), JSON.stringify(ASKED_SHARDS)];
-    this.#child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] });
-    assert.ok(this.#child.stdout !== null);
-    this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]();
-    this.#ended = new Promise((resolve) => {
-      this.#child.once('exit', () => resolve());
-    });
+    super(process.execPath, args, { name: id, stdin: 'pipe', showsErrors: true });
+    this.id = id;
   }
 
   async says(word: 'started' | 'serves'): Promise<void> {
-    assert.equal((await this.#lines.next()).value, word);
+    assert.equal(await this.nextLine(), word);
   }
 
   block(ms: number): void {
-    this.#child.stdin?.write(`block ${ms}\n`);
+    this.write(`block ${ms}\n`);
   }
 
   /** Suspends the application and its node with SIGSTOP for `ms`. */
   async pause(ms: number): Promise<void> {
-    this.#child.kill('SIGSTOP');
+    this.signal('SIGSTOP');
     await sleep(ms);
-    this.#child.kill('SIGCONT');
+    this.signal('SIGCONT');
   }
 
   /** Stops the node gracefully and returns the results that the application recorded. */
   async end(): Promise<OwnershipRecord[]> {
-    this.#child.stdin?.write('end\n');
-    const { value, done } = await this.#lines.next();
-    assert.ok(done !== true, `${this.id} ended without a word`);
-    return JSON.parse(value) as OwnershipRecord[];
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill('SIGKILL');
-    await this.#ended;
+    this.write('end\n');
+    return JSON.parse(await this.nextLine()) as OwnershipRecord[];
   }
 }
 

@@ -3,14 +3,13 @@
  * and the peers notice nothing. They do notice if the node runs in the application's thread.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
-import { createInterface } from 'node:readline';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { connectManagement, type ManagementClient } from '../../src/client.ts';
 import type { NodeOptions } from '../../src/index.ts';
 import { budget } from '../budget.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from './node-process.ts';
 import type { Blocked, Ready } from './programs/busy-application.ts';
 
@@ -24,36 +23,18 @@ const ANSWER_MS = 2_000;
 /** The margin for other threads that run between the last ownership check and the end of the block. */
 const NOISE_MS = 250;
 
-class Application implements AsyncDisposable {
-  readonly #child: ChildProcess;
-  readonly #lines: AsyncIterator<string>;
-  readonly #ended: Promise<void>;
-
+class Application extends SpawnedProcess {
   constructor(settings: NodeOptions) {
-    this.#child = spawn(process.execPath, [PROGRAM, JSON.stringify(settings)], {
-      stdio: ['pipe', 'pipe', 'inherit'],
-    });
-    assert.ok(this.#child.stdout !== null);
-    this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]();
-    this.#ended = new Promise((resolve) => {
-      this.#child.once('exit', () => resolve());
-    });
+    super(process.execPath, [PROGRAM, JSON.stringify(settings)], { stdin: 'pipe', showsErrors: true });
   }
 
   async next<T>(): Promise<T> {
-    const { value, done } = await this.#lines.next();
-    assert.ok(done !== true, 'the program ended');
-    return JSON.parse(value) as T;
+    return JSON.parse(await this.nextLine()) as T;
   }
 
   block(ms: number): Promise<Blocked> {
-    this.#child.stdin?.write(`block ${ms}\n`);
+    this.write(`block ${ms}\n`);
     return this.next<Blocked>();
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill('SIGKILL');
-    await this.#ended;
   }
 }
 

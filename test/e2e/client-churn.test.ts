@@ -3,11 +3,8 @@
  * turn. The test runs for half a minute, or ten minutes in `npm run test:long`.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { after, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -25,6 +22,7 @@ import {
 } from '../../src/client.ts';
 import { budget } from '../budget.ts';
 import { type EchoClient, echoClient, say } from '../client/routing/echo-server.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 const DURATION_MS = budget({ full: 25_000, long: 600_000 });
@@ -41,17 +39,13 @@ interface Addresses {
 class Nodes {
   readonly #folder = tempDir('churn');
   readonly #cluster = `churn-${process.pid}`;
-  readonly #running: Map<string, { readonly child: ChildProcess; readonly at: Addresses }> = new Map();
+  readonly #running: Map<string, { readonly child: SpawnedProcess; readonly at: Addresses }> = new Map();
 
   async start(name: string): Promise<Addresses> {
     const others = [...this.#running.values()].map(({ at }) => at.serf);
     const args = [name, join(this.#folder, name), this.#cluster, others.join(',') || 'create'];
-    const child = spawn(process.execPath, [PROGRAM, ...args], { stdio: ['pipe', 'pipe', 'inherit'] });
-    const lines = createInterface({ input: child.stdout });
-    const [line] = (await once(lines, 'line')) as [string];
-    lines.close();
-    child.stdout.resume();
-    const at = JSON.parse(line) as Addresses;
+    const child = new SpawnedProcess(process.execPath, [PROGRAM, ...args], { name, stdin: 'pipe', showsErrors: true });
+    const at = JSON.parse(await child.nextLine()) as Addresses;
     this.#running.set(name, { child, at });
     return at;
   }
@@ -59,9 +53,8 @@ class Nodes {
   async kill(name: string): Promise<void> {
     const child = this.#running.get(name)?.child;
     this.#running.delete(name);
-    if (child === undefined) return;
-    child.kill('SIGKILL');
-    await once(child, 'exit');
+    child?.kill();
+    await child?.ended;
   }
 
   async end(): Promise<void> {

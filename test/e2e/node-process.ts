@@ -2,13 +2,13 @@
  * Runs real `funknode` processes for the end-to-end tests, which observe them through their logs, query them over gRPC
  * and kill them by PID.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type ClusterCredentials, connectManagement, type ManagementClient } from '../../src/client.ts';
 import { budget } from '../budget.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 export const MAIN: string = fileURLToPath(new URL('../../cmd/funknode/main.js', import.meta.url));
@@ -77,94 +77,45 @@ export class Scratch implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     for (const node of this.#nodes) node.signal('SIGKILL');
     await Promise.all(this.#nodes.map((node) => node.ended));
-    this.#keepLogs();
     rmSync(this.folder, { recursive: true, force: true });
-  }
-
-  /** If FUNKNODE_E2E_LOGS is set, saves the output of every node in that directory for investigating failures. */
-  #keepLogs(): void {
-    const folder = process.env['FUNKNODE_E2E_LOGS'];
-    if (folder === undefined) return;
-    mkdirSync(folder, { recursive: true });
-    for (const [at, { id, output }] of this.#nodes.entries())
-      writeFileSync(join(folder, `${basename(this.folder)}-${at}-${id}.log`), output);
   }
 }
 
-export class NodeProcess {
+export class NodeProcess extends SpawnedProcess {
   readonly id: string;
   readonly lines: LogLine[] = [];
-  /** Everything that the process has printed, for use in failure messages. */
-  output = '';
   /** The credentials that {@link client} presents to a secured node. */
   credentials: ClusterCredentials | undefined;
-  readonly ended: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>;
-  readonly #child: ChildProcess;
-  #partial = '';
   #client: ManagementClient | undefined;
-  #wake: (() => void)[] = [];
-  #hasEnded = false;
 
   constructor(options: StartOptions) {
-    this.id = options.id;
     const args = [START, '--log-format', 'json', '--node-id', options.id, '--cluster-name', options.cluster];
     if (options.interface !== null) args.push('--interface', options.interface ?? '127.0.0.1');
     if (options.dataDir !== null && options.dataDir !== undefined) args.push('--data-dir', options.dataDir);
     args.push(...(options.args ?? ['--zeroconf']));
     const inside = options.netns === undefined ? (options.wrap ?? []) : ['ip', 'netns', 'exec', options.netns];
     const [command, ...rest] = [...inside, process.execPath, ...args];
-    this.#child = spawn(command as string, rest, {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...process.env, ...options.env },
+    super(command as string, rest, { name: options.id, env: { ...process.env, ...options.env }, endsOn: 'exit' });
+    this.id = options.id;
+    this.onLine((line) => {
+      if (!line.startsWith('{')) return;
+      const fields = JSON.parse(line) as Record<string, unknown>;
+      this.lines.push({ at: performance.now(), event: String(fields['event']), fields });
     });
-    this.#child.stdout?.on('data', (bytes: Buffer) => this.#onOutput(bytes.toString()));
-    this.#child.stderr?.on('data', (bytes: Buffer) => this.#onOutput(bytes.toString()));
-    this.ended = new Promise((resolve) => {
-      this.#child.once('exit', (code, signal) => {
-        this.#hasEnded = true;
-        this.#client?.close();
-        for (const wake of this.#wake.splice(0)) wake();
-        resolve({ code, signal });
-      });
-    });
-  }
-
-  get pid(): number {
-    return this.#child.pid ?? -1;
-  }
-
-  get isRunning(): boolean {
-    return !this.#hasEnded;
-  }
-
-  signal(name: NodeJS.Signals): void {
-    if (!this.#hasEnded) this.#child.kill(name);
+    this.child.once('exit', () => this.#client?.close());
   }
 
   /**
    * Resolves with the first matching line at or after index `from`. Rejects after `ms`, or if the process exits without
    * logging such a line.
    */
-  async waitFor(
-    what: string,
-    fits: (line: LogLine) => boolean,
-    ms: number = E2E_TIMEOUT_MS,
-    from = 0,
-  ): Promise<LogLine> {
-    const deadline = performance.now() + ms;
-    for (let next = from; ; ) {
-      for (; next < this.lines.length; next++) {
-        const line = this.lines[next] as LogLine;
-        if (fits(line)) return line;
-      }
-      if (this.#hasEnded) throw new Error(`${this.id} ended before "${what}":\n${this.output}`);
-      const left = deadline - performance.now();
-      if (left <= 0) throw new Error(`${this.id}: no "${what}" within ${ms} ms:\n${this.output.slice(-6_000)}`);
-      await Promise.race([
-        new Promise<void>((resolve) => this.#wake.push(resolve)),
-        sleep(left, undefined, { ref: false }),
-      ]);
-    }
+  waitFor(what: string, fits: (line: LogLine) => boolean, ms: number = E2E_TIMEOUT_MS, from = 0): Promise<LogLine> {
+    let next = from;
+    const find = (): LogLine | undefined => {
+      while (next < this.lines.length && !fits(this.lines[next] as LogLine)) next += 1;
+      return this.lines[next];
+    };
+    return this.waitUntil(what, find, ms);
   }
 
   waitForState(state: string, ms: number = E2E_TIMEOUT_MS, from = 0): Promise<LogLine> {
@@ -212,19 +163,6 @@ export class NodeProcess {
       ...(this.credentials && { credentials: this.credentials }),
     });
     return this.#client;
-  }
-
-  #onOutput(text: string): void {
-    this.output += text;
-    const at = performance.now();
-    const lines = (this.#partial + text).split('\n');
-    this.#partial = lines.pop() ?? '';
-    for (const line of lines) {
-      if (!line.startsWith('{')) continue;
-      const fields = JSON.parse(line) as Record<string, unknown>;
-      this.lines.push({ at, event: String(fields['event']), fields });
-    }
-    for (const wake of this.#wake.splice(0)) wake();
   }
 }
 

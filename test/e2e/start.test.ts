@@ -3,12 +3,11 @@
  * three.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connectManagement } from '../../src/client.ts';
 import { skipWithout } from '../peers/peer.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { freshClusterName } from './node-process.ts';
@@ -41,19 +40,10 @@ function everything(): string {
 }
 
 /** An `npm start` process in its own process group, as if it ran in a separate terminal. */
-class NpmStart {
-  readonly child: ChildProcess;
-  output = '';
-  readonly ended: Promise<{ readonly code: number | null; readonly signal: string | null }>;
-
+class NpmStart extends SpawnedProcess {
   constructor(command: string, args: readonly string[], folder = state) {
     const env = { ...process.env, XDG_STATE_HOME: folder, NO_COLOR: '1' };
-    this.child = spawn(command, [...args], { cwd: ROOT, env, detached: true, stdio: ['pipe', 'pipe', 'pipe'] });
-    for (const stream of [this.child.stdout, this.child.stderr])
-      stream?.setEncoding('utf8').on('data', (text: string) => {
-        this.output += text;
-      });
-    this.ended = new Promise((resolve) => this.child.once('close', (code, signal) => resolve({ code, signal })));
+    super(command, args, { cwd: ROOT, env, detached: true, stdin: 'pipe' });
     started.push(this);
   }
 
@@ -62,22 +52,15 @@ class NpmStart {
   }
 
   /** Resolves with the match when the output matches the pattern. */
-  async says(pattern: RegExp): Promise<RegExpExecArray> {
-    for (const end = performance.now() + OUTPUT_TIMEOUT_MS; ; await sleep(20)) {
-      const found = pattern.exec(this.output);
-      if (found !== null) return found;
-      const isOver = this.child.exitCode !== null || performance.now() > end;
-      if (isOver) assert.fail(`never said ${String(pattern)}:\n${this.output}\n\nAll have said:\n${everything()}`);
-    }
-  }
-
-  get isRunning(): boolean {
-    return this.child.exitCode === null && this.child.signalCode === null;
+  says(pattern: RegExp): Promise<RegExpExecArray> {
+    return this.waitUntil(String(pattern), () => pattern.exec(this.output) ?? undefined, OUTPUT_TIMEOUT_MS).catch(
+      (error: Error) => assert.fail(`${error.message}\n\nThe output of all processes:\n${everything()}`),
+    );
   }
 
   /** Simulates Ctrl-C in a terminal, which sends SIGINT to every process in the foreground group. */
   interrupt(): void {
-    process.kill(-(this.child.pid as number), 'SIGINT');
+    this.signalGroup('SIGINT');
   }
 
   async stopGracefully(): Promise<void> {
@@ -100,7 +83,7 @@ class NpmStart {
 
 describe('npm start', () => {
   after(async () => {
-    for (const { child, isRunning } of started) if (isRunning) process.kill(-(child.pid as number), 'SIGKILL');
+    for (const each of started) each.kill();
     await Promise.all(started.map(({ ended }) => ended));
   });
 
@@ -147,7 +130,7 @@ describe('npm start', () => {
       const three = [1, 2, 3].map(() => NpmStart.piped(cluster));
       for (const node of three) await node.says(/"msg":"voters \w+ \w+ \w+"/);
       const { clusterId } = await (three[0] as NpmStart).identity();
-      for (const { child } of three) process.kill(-(child.pid as number), signal);
+      for (const each of three) each.signalGroup(signal);
       await Promise.all(three.map(({ ended }) => ended));
       const alone = NpmStart.piped(cluster);
       assert.equal((await alone.identity()).clusterId, clusterId);
@@ -167,7 +150,7 @@ describe('npm start', () => {
     assert.match(terminal.output, /^funknode \d+\.\d+\.\d+/m);
     for (const name of ['node', 'cluster', 'interface', 'gossip', 'raft', 'management', 'liveness', 'data', 'try'])
       assert.match(terminal.output, new RegExp(`^ {2}${name} `, 'm'));
-    terminal.child.stdin?.write(CTRL_C);
+    terminal.write(CTRL_C);
     assert.deepEqual(await terminal.ended, { code: 0, signal: null }, terminal.output);
     assert.match(terminal.output, /stopped: left gracefully/);
   });

@@ -1,62 +1,29 @@
 /** Runs the compiled programs in `examples/` as a reader would, in separate processes on the loopback interface. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { filter, firstValueFrom } from 'rxjs';
 import { FunkNode, formatEndpoint } from '../../src/index.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 
 const ENDS_WITHIN_MS = 300_000;
 
-class Program implements AsyncDisposable {
-  readonly ended: Promise<number | null>;
-  out = '';
-  err = '';
-  readonly #child: ReturnType<typeof spawn>;
-  #wake: () => void = () => undefined;
-
+class Program extends SpawnedProcess {
   constructor(name: string, args: readonly string[] = []) {
     const path = fileURLToPath(new URL(`../../examples/${name}.js`, import.meta.url));
-    const child = spawn(process.execPath, [path, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
-    this.#child = child;
-    child.stdout.on('data', (bytes: Buffer) => {
-      this.out += bytes.toString();
-      this.#wake();
-    });
-    child.stderr.on('data', (bytes: Buffer) => {
-      this.err += bytes.toString();
-    });
-    this.ended = once(child, 'close').then(([code]) => code as number | null);
+    super(process.execPath, [path, ...args]);
   }
 
   /** Resolves when `text` has been printed, and rejects if the program exits first. */
   async printed(text: string): Promise<void> {
-    const hasEnded = this.ended.then(() => true);
-    while (!this.out.includes(text)) {
-      const more = new Promise<false>((resolve) => {
-        this.#wake = () => resolve(false);
-      });
-      if (this.out.includes(text)) return;
-      const isOver = await Promise.race([more, hasEnded]);
-      if (isOver && !this.out.includes(text)) assert.fail(`never printed "${text}":\n${this.out}\n${this.err}`);
-    }
-  }
-
-  interrupt(): void {
-    this.#child.kill('SIGINT');
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill('SIGKILL');
-    await this.ended;
+    await this.waitUntil(text, () => this.out.includes(text) || undefined, ENDS_WITHIN_MS);
   }
 }
 
 describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
   it('embed: two nodes in one process share the shards, and one continues alone', async () => {
     await using program = new Program('embed');
-    const code = await program.ended;
+    const { code } = await program.ended;
     const report = `${program.out}\n${program.err}`;
     assert.equal(code, 0, report);
     assert.equal(program.err, '', report);
@@ -75,7 +42,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
 
   it('hand-over: counters move with their shards, and no count is lost', async () => {
     await using program = new Program('hand-over');
-    const code = await program.ended;
+    const { code } = await program.ended;
     const report = `${program.out}\n${program.err}`;
     assert.deepEqual([code, program.err], [0, ''], report);
     const counted = [...program.out.matchAll(/^counters: (.*)$/gm)].map((match) => match[1]);
@@ -94,7 +61,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
 
   it('routing: any node accepts any request, and the owner responds', async () => {
     await using program = new Program('routing');
-    const code = await program.ended;
+    const { code } = await program.ended;
     const report = `${program.out}\n${program.err}`;
     assert.equal(code, 0, report);
     assert.equal(program.err, '', report);
@@ -132,16 +99,16 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.match(patient.out, /^status: watched is \w+, role: \w+, leader: /m);
     assert.match(patient.out, /^member: watched alive, \w+$/m);
 
-    brief.interrupt();
-    assert.equal(await brief.ended, 0, brief.err);
+    brief.signal('SIGINT');
+    assert.equal(await brief.exitCode(), 0, brief.err);
     await node.stop();
-    assert.equal(await patient.ended, 3, patient.out);
+    assert.equal(await patient.exitCode(), 3, patient.out);
     assert.match(patient.err, /^FUNK_UNREACHABLE: .*left gracefully/);
   });
 
   it('clients: a client watches a service, calls the owner of each key, and continues when a node stops', async () => {
     await using program = new Program('clients');
-    const code = await program.ended;
+    const { code } = await program.ended;
     const report = `${program.out}\n${program.err}`;
     assert.equal(code, 0, report);
     assert.equal(program.err, '', report);
@@ -156,7 +123,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
   it('client: reports an unreachable node', async () => {
     // Nothing listens on port 9 (discard) on a machine without inetd.
     await using program = new Program('client', ['127.0.0.1:9']);
-    assert.equal(await program.ended, 3, program.out);
+    assert.equal(await program.exitCode(), 3, program.out);
     assert.match(program.err, /^FUNK_UNREACHABLE: cannot connect to 127\.0\.0\.1:9\n$/);
   });
 });

@@ -3,12 +3,12 @@
  * package and the cell's Node.js version.
  */
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { readCredential } from '../../src/client.ts';
 import { programPath } from '../peers/peer.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { nodeBinary } from '../tools/node-releases.ts';
 import { ROOT } from '../tools/source-tree.ts';
@@ -78,21 +78,18 @@ export class Machine implements Disposable {
 
   /** Runs a shell script in the home directory. The script stops at the first command that fails. */
   async run(script: string): Promise<Outcome> {
-    const child = spawn('ip', ['netns', 'exec', this.#namespace, 'bash', '-ec', script], {
+    const child = new SpawnedProcess('ip', ['netns', 'exec', this.#namespace, 'bash', '-ec', script], {
       cwd: this.home,
       env: this.env,
-      stdio: ['ignore', 'pipe', 'pipe'],
+      name: 'script',
     });
-    let [out, errors] = ['', ''];
-    child.stdout.on('data', (bytes: Buffer) => (out += bytes.toString()));
-    child.stderr.on('data', (bytes: Buffer) => (errors += bytes.toString()));
     const timer = setTimeout(() => {
-      errors += `\nkilled after ${TIMEOUT_MS / 1_000} s`;
+      child.err += `\nkilled after ${TIMEOUT_MS / 1_000} s`;
       this.#killAll();
     }, TIMEOUT_MS);
-    const [code] = (await once(child, 'close')) as [number | null];
+    const { code } = await child.ended;
     clearTimeout(timer);
-    return { code, out, errors };
+    return { code, out: child.out, errors: child.err };
   }
 
   /** Like `run`, but fails unless the script succeeds. Returns its output. */

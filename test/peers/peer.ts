@@ -2,11 +2,12 @@
  * Helpers for running real third-party programs as peers in tests. If a program is missing, its tests are skipped with
  * a message. With FUNKNODE_PEERS=required, they fail instead.
  */
-import { type ChildProcess, execFile, spawn, type SpawnOptions } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
+import { type ProcessOptions, SpawnedProcess } from '../support/spawned-process.ts';
 
 const execFileAsync = promisify(execFile);
 
@@ -45,59 +46,25 @@ export async function runProgram(name: string, args: readonly string[], timeoutM
 }
 
 /** A program that runs alongside the test. Its output is collected line by line. */
-export class PeerProcess {
+export class PeerProcess extends SpawnedProcess {
   readonly lines: string[] = [];
-  readonly #child: ChildProcess;
-  readonly #ended: Promise<void>;
-  #hasEnded = false;
 
-  constructor(name: string, args: readonly string[], options: Pick<SpawnOptions, 'cwd' | 'env' | 'uid' | 'gid'> = {}) {
-    const child = spawn(programPath(name) ?? name, [...args], { stdio: ['ignore', 'pipe', 'pipe'], ...options });
-    this.#child = child;
-    this.#ended = new Promise((resolve) => {
-      const end = (): void => {
-        this.#hasEnded = true;
-        resolve();
-      };
-      child.once('close', end);
-      child.once('error', (error) => {
-        this.lines.push(`could not be started: ${error.message}`);
-        end();
-      });
-    });
-    for (const stream of [child.stdout, child.stderr]) {
-      let rest = '';
-      stream?.setEncoding('utf8').on('data', (text: string) => {
-        const parts = (rest + text).split('\n');
-        rest = parts.pop() ?? '';
-        this.lines.push(...parts);
-      });
-    }
-  }
-
-  get pid(): number | undefined {
-    return this.#child.pid;
+  constructor(name: string, args: readonly string[], options: ProcessOptions = {}) {
+    super(programPath(name) ?? name, args, options);
+    this.onLine((line) => this.lines.push(line));
   }
 
   /** Whether the program has exited. Once this is true, `lines` contains all of its output. */
   get hasEnded(): boolean {
-    return this.#hasEnded;
+    return !this.isRunning;
   }
 
   /**
    * Sends the signal and waits for the program to exit. The program is killed if it has not exited within five seconds.
    */
   async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    if (this.hasEnded) return;
-    this.#child.kill(signal);
-    const killer = setTimeout(() => this.#child.kill('SIGKILL'), 5_000);
-    await this.#ended;
-    clearTimeout(killer);
-  }
-
-  /** Suspends or resumes the whole process with SIGSTOP or SIGCONT. */
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#child.kill(signal);
+    this.signal(signal);
+    await this.endedOrKilled(5_000);
   }
 }
 

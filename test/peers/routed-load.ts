@@ -1,10 +1,8 @@
 /** Runs three nodes that serve a sharded counter, and a client that sends requests continuously. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../src/index.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { until } from '../support/until.ts';
 
 const PROGRAM = fileURLToPath(new URL('./programs/routed-counter.js', import.meta.url));
@@ -34,8 +32,7 @@ export interface Span {
 
 export class RoutedLoad implements AsyncDisposable {
   readonly told: PrintedEvent[] = [];
-  readonly #children: readonly ChildProcess[];
-  readonly #ends: readonly Promise<unknown>[];
+  readonly #children: readonly SpawnedProcess[];
   readonly #under: Set<Promise<void>> = new Set();
   readonly #took: { readonly at: number; readonly ms: number; readonly failure?: string }[] = [];
   #isOver = false;
@@ -43,15 +40,17 @@ export class RoutedLoad implements AsyncDisposable {
 
   constructor(ids: readonly string[], options: NodeOptions) {
     this.#children = ids.map((nodeId) => {
-      const child = spawn(process.execPath, [PROGRAM, JSON.stringify({ ...options, nodeId })], {
-        stdio: ['pipe', 'pipe', 'inherit'],
+      const child = new SpawnedProcess(process.execPath, [PROGRAM, JSON.stringify({ ...options, nodeId })], {
+        name: nodeId,
+        stdin: 'pipe',
+        showsErrors: true,
       });
-      createInterface({ input: child.stdout }).on('line', (line) => {
+      child.onLine((line, stream) => {
+        if (stream === 'err') return;
         this.told.push({ ...(JSON.parse(line) as Omit<PrintedEvent, 'at'>), at: performance.now() });
       });
       return child;
     });
-    this.#ends = this.#children.map((child) => once(child, 'exit'));
   }
 
   get leader(): string | undefined {
@@ -111,7 +110,7 @@ export class RoutedLoad implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isOver = true;
     await this.#asking;
-    for (const child of this.#children) child.kill('SIGKILL');
-    await Promise.all(this.#ends);
+    for (const child of this.#children) child.kill();
+    await Promise.all(this.#children.map(({ ended }) => ended));
   }
 }

@@ -2,8 +2,10 @@
  * Runs one of our programs repeatedly in a shared process. Tests can check each run's effects, output and exit code
  * without the second of CPU time that a new process costs. Use real processes to test signals, pipes and process exit.
  */
-import { type ChildProcess, fork } from 'node:child_process';
+import type { Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
+import { formatCommand } from '../support/process-log.ts';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 
 const HOST: string = fileURLToPath(new URL('../programs/program-host.js', import.meta.url));
 const RUN_TIMEOUT_MS = 60_000;
@@ -22,7 +24,7 @@ export interface Ended {
 export class HostedProgram {
   readonly #program: string;
   readonly #environment: NodeJS.ProcessEnv;
-  #host: ChildProcess | undefined;
+  #host: SpawnedProcess | undefined;
   #last: Promise<unknown> = Promise.resolve();
 
   /** The host process starts on the first run, and does not keep the test process alive. */
@@ -39,34 +41,37 @@ export class HostedProgram {
   }
 
   async #runNow(run: Run): Promise<Ended> {
-    this.#host ??= fork(HOST, [this.#program], {
+    this.#host ??= new SpawnedProcess(process.execPath, [HOST, this.#program], {
       env: this.#environment,
-      execArgv: [],
-      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+      ipc: true,
+      showsErrors: true,
     });
     const host = this.#host;
-    host.ref();
-    host.channel?.ref();
+    const { child } = host;
+    const command = formatCommand([this.#program, ...run.args]);
+    const handles = [child, child.channel, child.stdout as Socket, child.stderr as Socket];
+    for (const handle of handles) handle?.ref();
+    host.appendToLog(`$ ${command}\n`);
     let timer: NodeJS.Timeout | undefined;
     try {
-      return await new Promise<Ended>((resolve, reject) => {
-        const fails = (what: string) => (): void =>
-          reject(new Error(`${what}: ${this.#program} ${run.args.join(' ')}`));
+      const ended = await new Promise<Ended>((resolve, reject) => {
+        const fails = (what: string) => (): void => reject(new Error(`${what}: ${command}`));
         timer = setTimeout(fails('no end'), RUN_TIMEOUT_MS);
-        host.once('message', resolve);
-        host.once('exit', fails('its host process has exited'));
-        host.send(run);
+        child.once('message', resolve);
+        child.once('exit', fails('its host process has exited'));
+        child.send(run);
       });
+      host.appendToLog(`${ended.out}${ended.err}[ended with ${ended.code}]\n`);
+      return ended;
     } catch (error) {
       // Replace the host, so that a late response is not mistaken for the result of the next run.
       this.#host = undefined;
-      host.kill('SIGKILL');
+      host.kill();
       throw error;
     } finally {
       clearTimeout(timer);
-      host.removeAllListeners();
-      host.unref();
-      host.channel?.unref();
+      child.removeAllListeners('message').removeAllListeners('exit');
+      for (const handle of handles) handle?.unref();
     }
   }
 }
