@@ -4,18 +4,21 @@
  * - `single`: one node with services, keys and settings, stopped gracefully.
  * - `killed`: one node that was killed during a write.
  * - `voters`: three voters with encrypted gossip.
+ * - `application`: one killed node with entities and recipes, and a dump of its PostgreSQL table. Since 0.3.0.
  */
 import { createHash } from 'node:crypto';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { KvClient, KvReadOptions } from '../../src/client.ts';
 import { ROOT } from '../tools/source-tree.ts';
+import type { StorageLocation, WrittenFacts } from './application.ts';
 import type { Build } from './build.ts';
+import type { Findings } from './findings.ts';
 import { NodeRun } from './program-runs.ts';
 
 export const DATA: string = join(ROOT, 'test', 'compat', 'data');
 export const VOTERS: readonly string[] = ['n1', 'n2', 'n3'];
-export type SetName = 'single' | 'killed' | 'voters';
+export type SetName = 'single' | 'killed' | 'voters' | 'application';
 
 /** The properties of a cluster that never change, as reported by `funkctl`. */
 export interface ClusterFacts {
@@ -42,6 +45,9 @@ export interface ExpectedSet extends StoreSummary {
   readonly keyring?: readonly string[];
   /** The gossip ports at the time the data set was recorded. */
   readonly ports?: Readonly<Record<string, number>>;
+  /** The output of `funkctl timing`, since 0.3.0. */
+  readonly timing?: Readonly<Record<string, unknown>>;
+  readonly written?: Readonly<Record<StorageLocation, WrittenFacts>>;
 }
 
 export interface ExpectedSets {
@@ -49,6 +55,16 @@ export interface ExpectedSets {
   single?: ExpectedSet;
   killed?: ExpectedSet;
   voters?: ExpectedSet;
+  application?: ExpectedSet;
+}
+
+/** An unpacked data set from one release. */
+export interface OpenedDataSet {
+  readonly build: Build;
+  readonly findings: Findings;
+  readonly what: string;
+  readonly folder: string;
+  readonly expected: ExpectedSet;
 }
 
 export interface NodeStatusJson {
@@ -63,6 +79,7 @@ export interface NodeStatusJson {
   readonly pendingVersion: number;
   readonly voterCount: number;
   readonly shardsOwned: number;
+  readonly timing: Readonly<Record<string, unknown>>;
 }
 
 /** Creates a node for a data set, with its data in `folder`. */
@@ -73,6 +90,7 @@ export function nodeOfSet(
   const own: Readonly<Record<SetName, readonly string[]>> = {
     single: ['--config', join(folder, 'node.yaml')],
     killed: [],
+    application: [],
     voters: ['--voters', '3', '--auto-join=false', '--keyring-file', join(folder, `${name}.keyring`)],
   };
   const files = ['--data-dir', join(folder, name), '--snapshot', join(folder, `${name}.snap`)];
@@ -108,11 +126,13 @@ function sha256(bytes: Uint8Array | string): string {
 
 /**
  * Summarizes a store. Individual keys are listed separately, and each series of numbered keys is reduced to one digest.
+ * Keys with the prefix `unsure` are omitted.
  */
-export function summarizeStore({ lines, revision }: Pick<Store, 'lines' | 'revision'>): StoreSummary {
+export function summarizeStore({ lines, revision }: Pick<Store, 'lines' | 'revision'>, unsure?: string): StoreSummary {
   const keys: Record<string, string> = {};
   const numbered = new Map<string, string[]>();
   for (const [key, line] of lines) {
+    if (unsure !== undefined && key.startsWith(unsure)) continue;
     const name = /^(.*\/)\d+$/su.exec(key)?.[1];
     if (name === undefined) keys[key] = line;
     else numbered.set(name, [...(numbered.get(name) ?? []), `${key} ${line}`]);

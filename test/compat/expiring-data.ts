@@ -12,8 +12,17 @@ import { EtcdGateway } from './etcd-gateway.ts';
 import { Findings } from './findings.ts';
 import { NodeRun, type RunResult, run, scratchFolder } from './program-runs.ts';
 import { freePort } from '../support/ports.ts';
+import type { Release } from './released-build.ts';
 
 export type Security = 'plain' | 'secured';
+
+/** Version 0.1.0 has none of this data. */
+export const EXPIRING_CASES: readonly (readonly [Release, Security])[] = [
+  ['0.2.0', 'plain'],
+  ['0.2.0', 'secured'],
+  ['0.3.0', 'plain'],
+  ['0.3.0', 'secured'],
+];
 
 const ROOT_PASSWORD = 'root-secret';
 const EXIT_UNREACHABLE = 3;

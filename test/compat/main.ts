@@ -7,9 +7,9 @@ import { parseArgs } from 'node:util';
 import { ROOT } from '../tools/source-tree.ts';
 import { type Build, openBuild } from './build.ts';
 import { checkDocumentedCalls } from './documented-calls.ts';
-import { checkExpiringData, type Security } from './expiring-data.ts';
+import { checkExpiringData, EXPIRING_CASES, type Security } from './expiring-data.ts';
 import { Findings } from './findings.ts';
-import { openDataSets } from './open-data-sets.ts';
+import { openDataSets, openPostgresData } from './open-data-sets.ts';
 import { type Release, releasedBuild } from './released-build.ts';
 import { checkRollingUpgrade, UPGRADES } from './rolling-upgrade.ts';
 import { checkSurface } from './surface/surface.ts';
@@ -17,12 +17,9 @@ import { checkSurface } from './surface/surface.ts';
 const CHECKS: Readonly<Record<string, (build: Build) => Promise<Findings>>> = {
   surface: checkSurface,
   data: openDataSets,
+  postgres: openPostgresData,
   calls: checkDocumentedCalls,
-  expiring: (build) =>
-    checkEach(build, checkExpiringData, [
-      ['0.2.0', 'plain'],
-      ['0.2.0', 'secured'],
-    ]),
+  expiring: (build) => checkEach(build, checkExpiringData, EXPIRING_CASES),
   upgrade: (build) => checkEach(build, checkRollingUpgrade, UPGRADES),
 };
 

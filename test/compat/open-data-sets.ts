@@ -1,9 +1,13 @@
 /** Opens copies of all data sets with a build and reads everything back. */
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { runProgram } from '../peers/peer.ts';
+import { startPostgres } from '../peers/postgres.ts';
 import { until } from '../support/until.ts';
+import { NODE_ID } from './application.ts';
 import type { Build } from './build.ts';
 import { connectKvWithBuild } from './build.ts';
+import { continueApplication, continuePostgresEntities } from './continue-application.ts';
 import {
   type ClusterFacts,
   DATA,
@@ -12,6 +16,7 @@ import {
   readClusterFacts,
   type NodeStatusJson,
   nodeOfSet,
+  type OpenedDataSet,
   readStore,
   type SetName,
   type Store,
@@ -22,37 +27,79 @@ import {
 import { Findings } from './findings.ts';
 import { NodeRun, type RunResult, runHosted, scratchFolder } from './program-runs.ts';
 
-/** An unpacked data set from one release. */
-interface OpenedDataSet {
-  readonly build: Build;
-  readonly findings: Findings;
-  readonly what: string;
-  readonly folder: string;
-  readonly expected: ExpectedSet;
+type SetCheck = (opened: OpenedDataSet) => Promise<void>;
+
+export async function openDataSets(build: Build): Promise<Findings> {
+  const findings = new Findings('data');
+  const open = (set: SetName, check: SetCheck): Promise<void> => checkEachRelease(build, findings, set, check);
+  await Promise.all([open('single', checkSingle), open('killed', checkKilled)]);
+  await Promise.all([open('voters', checkVoters), open('application', checkApplication)]);
+  return findings;
 }
 
-/**
- * `from` is the `data/` directory. It contains the first release's data sets directly, and those of later releases in
- * `data/VERSION`.
- */
-export async function openDataSets(build: Build, from: string = DATA): Promise<Findings> {
-  const findings = new Findings('data');
-  const later = readdirSync(from, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  for (const release of [from, ...later.map(({ name }) => join(from, name))]) {
-    const expected = JSON.parse(readFileSync(join(release, 'expected.json'), 'utf8')) as ExpectedSets;
-    const open = (set: SetName, check: (opened: OpenedDataSet) => Promise<void>): Promise<void> => {
-      const what = release === from ? set : `${expected.version} ${set}`;
-      return findings.part(what, async () => {
-        const folder = join(scratchFolder(), set);
-        mkdirSync(folder);
-        unpack(join(release, `${set}.tar.gz`), folder);
-        await check({ build, findings, what, folder, expected: expected[set] as ExpectedSet });
-      });
-    };
-    await Promise.all([open('single', checkSingle), open('killed', checkKilled)]);
-    await open('voters', checkVoters);
-  }
+/** Requires PostgreSQL, unlike the other data sets. */
+export async function openPostgresData(build: Build): Promise<Findings> {
+  const findings = new Findings('PostgreSQL data');
+  await checkEachRelease(build, findings, 'application', async (opened) => {
+    const postgres = await startPostgres();
+    try {
+      await runProgram('psql', [
+        '-X',
+        '-v',
+        'ON_ERROR_STOP=1',
+        '-f',
+        join(opened.folder, 'entities.sql'),
+        postgres.url,
+      ]);
+      await continuePostgresEntities(opened, postgres.url);
+    } finally {
+      await postgres.stop();
+    }
+  });
   return findings;
+}
+
+/** `data/` contains the first release's data sets directly, and those of later releases in `data/VERSION`. */
+async function checkEachRelease(build: Build, findings: Findings, set: SetName, check: SetCheck): Promise<void> {
+  const later = readdirSync(DATA, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+  for (const release of [DATA, ...later.map(({ name }) => join(DATA, name))]) {
+    const { version, [set]: expected } = JSON.parse(
+      readFileSync(join(release, 'expected.json'), 'utf8'),
+    ) as ExpectedSets;
+    const archive = join(release, `${set}.tar.gz`);
+    if (set === 'application' && expected === undefined) continue;
+    const what = `${version} ${set}`;
+    await findings.part(what, async () => {
+      const folder = join(scratchFolder(), set);
+      mkdirSync(folder);
+      unpack(archive, folder);
+      await check({ build, findings, what, folder, expected: expected as ExpectedSet });
+    });
+  }
+}
+
+async function checkApplication(opened: OpenedDataSet): Promise<void> {
+  const { build, findings, what, folder, expected } = opened;
+  // The comparison uses a copy, so that the application starts from the data exactly as the release left it.
+  const copy = scratchFolder();
+  cpSync(folder, copy, { recursive: true });
+  const node = await nodeOfSet(build, { set: 'application', name: NODE_ID, folder: copy });
+  node.start();
+  await node.ready();
+  compareStore(findings, what, await storeOf(build, [node]), expected);
+  compareFacts(findings, what, await readClusterFacts(node), expected.facts);
+  await compareStatus(findings, what, [node], expected);
+  const changed = await node.json<Record<string, unknown>>(['timing', '--lease', '5s']);
+  const durations = [changed['leaseMs'], changed['heartbeatMs']];
+  findings.same(`${what}: timing after a change of the lease`, durations, [5_000, expected.timing?.['heartbeatMs']]);
+  await node.stop('SIGKILL');
+  await continueApplication(opened);
+
+  const restored = { ...opened, what: `${what}, restored from a backup`, folder: scratchFolder() };
+  await runOffline(restored, [
+    ['restore', join(folder, 'running.backup'), '--data-dir', join(restored.folder, NODE_ID), '--node-id', NODE_ID],
+  ]);
+  await continueApplication(restored);
 }
 
 async function checkSingle({ build, findings, what, folder, expected }: OpenedDataSet): Promise<void> {
@@ -67,7 +114,7 @@ async function checkSingle({ build, findings, what, folder, expected }: OpenedDa
   await node.ready();
   compareStore(findings, what, await storeOf(build, [node]), expected);
   compareFacts(findings, what, await readClusterFacts(node), expected.facts);
-  await compareIdentity(findings, what, [node], expected);
+  await compareStatus(findings, what, [node], expected);
   const { members } = await node.json<{ members: readonly { readonly tags: Record<string, string> }[] }>([
     'members',
     '--tags',
@@ -107,7 +154,7 @@ async function checkKilled({ build, findings, what, folder, expected }: OpenedDa
   await node.ready();
   compareStore(findings, what, await storeOf(build, [node]), expected);
   compareFacts(findings, what, await readClusterFacts(node), expected.facts);
-  await compareIdentity(findings, what, [node], expected);
+  await compareStatus(findings, what, [node], expected);
   await node.stop();
 }
 
@@ -122,7 +169,7 @@ async function checkVoters(opened: OpenedDataSet): Promise<void> {
   for (const node of nodes) await node.ready();
   compareStore(findings, what, await storeOf(build, nodes), expected);
   compareFacts(findings, what, await readClusterFacts(nodes[0] as NodeRun), expected.facts);
-  await compareIdentity(findings, what, nodes, expected);
+  await compareStatus(findings, what, nodes, expected);
   const { voterCount } = await (nodes[0] as NodeRun).json<NodeStatusJson>(['status']);
   findings.same(`${what}: voters`, voterCount, 3);
   await compareKeys(opened, nodes);
@@ -231,8 +278,7 @@ export function compareStore(
   { hasOwnRevisions = false }: { hasOwnRevisions?: boolean } = {},
 ): void {
   const { unsure } = expected;
-  const lines = new Map([...store.lines].filter(([key]) => unsure === undefined || !key.startsWith(unsure)));
-  const came = summarizeStore({ ...store, lines });
+  const came = summarizeStore(store, unsure);
   findings.holds(`${what}: the store is read whole`, store.isWhole, 'a part');
   const isRevisionRight =
     hasOwnRevisions || unsure !== undefined ? came.revision >= expected.revision : came.revision === expected.revision;
@@ -259,16 +305,18 @@ export function compareFacts(
     findings.same(`${what}: shards settings: ${name}`, came.settings[name], value);
 }
 
-async function compareIdentity(
+async function compareStatus(
   findings: Findings,
   what: string,
   nodes: readonly NodeRun[],
   expected: ExpectedSet,
 ): Promise<void> {
   for (const node of nodes) {
-    const { stamp, mapVersion } = await node.json<NodeStatusJson>(['status']);
+    const { stamp, mapVersion, timing } = await node.json<NodeStatusJson>(['status']);
     findings.same(`${what}: stamp of ${node.name}`, stamp, expected.stamps[node.name]);
     const hasRisen = mapVersion >= expected.mapVersion;
     findings.holds(`${what}: the shard map's version never falls below ${expected.mapVersion}`, hasRisen, mapVersion);
+    for (const [name, value] of Object.entries(expected.timing ?? {}))
+      findings.same(`${what}: timing of ${node.name}: ${name}`, timing[name], value);
   }
 }

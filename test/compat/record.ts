@@ -1,6 +1,6 @@
 /**
  * Records this build's API surface in `surface/VERSION.json` and its on-disk data in `data/VERSION/`, as the baseline
- * for later versions. Run it for each release. It takes a minute or two.
+ * for later versions. Run it for each release. It takes a minute or two, and requires PostgreSQL.
  *
  * Usage: `node dist/test/compat/record.js VERSION`, where VERSION is the release commit. To record a different built
  * checkout, pass its path as a second argument.
@@ -8,6 +8,7 @@
 import {
   closeSync,
   copyFileSync,
+  cpSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -16,9 +17,13 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { KvClient } from '../../src/client.ts';
+import { runProgram } from '../peers/peer.ts';
+import { startPostgres } from '../peers/postgres.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
+import { LEASED, NODE_ID } from './application.ts';
 import { type Build, connectKvWithBuild, openBuild } from './build.ts';
 import {
   DATA,
@@ -63,10 +68,14 @@ async function putSeries(kv: KvClient, name: string, count: number): Promise<voi
   }
 }
 
-async function expectedOf(kv: KvClient, nodes: readonly NodeRun[]): Promise<ExpectedSet> {
+async function expectedOf(kv: KvClient, nodes: readonly NodeRun[], unsure?: string): Promise<ExpectedSet> {
   const statuses = await Promise.all(nodes.map((node) => node.json<NodeStatusJson>(['status'])));
+  const { timing } = statuses[0] as NodeStatusJson;
   return {
-    ...summarizeStore(await readStore(kv)),
+    ...summarizeStore(await readStore(kv), unsure),
+    ...(unsure !== undefined && { unsure }),
+    // An adaptive cluster may change its durations on a busy machine.
+    timing: timing['isAdaptive'] === true ? { isAdaptive: true } : timing,
     facts: await readClusterFacts(nodes[0] as NodeRun),
     stamps: Object.fromEntries(statuses.map(({ nodeId, stamp }) => [nodeId, stamp])),
     mapVersion: Math.max(...statuses.map(({ mapVersion }) => mapVersion)),
@@ -191,6 +200,8 @@ async function recordVoters(folder: string): Promise<ExpectedSet> {
   await ctl(n1, 'keys', 'use', second);
   await ctl(n2, 'shards', 'set', '--weight', 'n2=2', '--replicas', '1');
   await ctl(n1, 'event', 'deploy', 'v2');
+  // This timing is only in the log. The application's timing is in a snapshot.
+  await ctl(n1, 'timing', '--lease', '2100ms', '--heartbeat', '70ms', '--election-timeout', '420ms');
   await until('no map is pending', async () => (await n2.json<NodeStatusJson>(['status'])).pendingVersion === 0);
 
   await ctl(n2, 'backup', join(folder, 'running.backup'));
@@ -206,8 +217,34 @@ async function recordVoters(folder: string): Promise<ExpectedSet> {
   return { ...expected, keyring: [second, first], ports };
 }
 
+async function recordApplication(folder: string): Promise<ExpectedSet> {
+  const postgres = await startPostgres();
+  const writer = fileURLToPath(new URL('programs/write-application-data.js', import.meta.url));
+  const { code, out, err } = await run(writer, [build.root, folder, postgres.url]);
+  if (code !== 'SIGKILL' || out === '') throw new Error(`the application ended with ${code}: ${err}`);
+  // Comments, settings and psql commands depend on the version of PostgreSQL.
+  const dump = await runProgram('pg_dump', ['--no-owner', '--inserts', postgres.url]);
+  writeFileSync(join(folder, 'entities.sql'), dump.replace(/^(?:--.*|SET (?!client_encoding).*|\\.*)?\n/gmu, ''));
+  await postgres.stop();
+
+  // The release reads a copy, so that the recorded directory remains that of a killed process.
+  const copy = scratchFolder();
+  cpSync(folder, copy, { recursive: true });
+  const node = await nodeOfSet(build, { set: 'application', name: NODE_ID, folder: copy });
+  node.start();
+  await node.ready();
+  await ctl(node, 'backup', join(folder, 'running.backup'));
+  const kv = await connectKvWithBuild(build, node.management);
+  const expected = await expectedOf(kv, [node], `${LEASED}/`);
+  await kv.close();
+  await node.stop();
+  // The copy's revision may be higher, because its leases expire.
+  return { ...expected, ...(JSON.parse(out) as Pick<ExpectedSet, 'revision' | 'written'>) };
+}
+
+const RECORDERS = { application: recordApplication, single: recordSingle, killed: recordKilled, voters: recordVoters };
 const expected: Record<string, ExpectedSet | string> = { version };
-for (const [set, record] of Object.entries({ single: recordSingle, killed: recordKilled, voters: recordVoters })) {
+for (const [set, record] of Object.entries(RECORDERS)) {
   const folder = scratchFolder();
   expected[set] = await record(folder);
   pack(folder, join(target, `${set}.tar.gz`));

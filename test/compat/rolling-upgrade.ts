@@ -6,12 +6,15 @@
  * When upgrading from 0.2.0, plain or secured, etcd clients are served throughout and all replicas agree. Version 0.1.0
  * cannot read their requests in the log, so these are rejected until the last node has been upgraded, and a 0.1.0 node
  * that tries to join later is refused but keeps running. The long test then also secures that cluster.
+ *
+ * From 0.3.0 on, entities are also called through every node, and each call must take effect exactly once.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { type Random, randomBelow, SeededRandom } from '../../src/base/random.ts';
 import { type Credential, connectKv, openClusterReader, readCredential, shardFetch } from '../../src/client.ts';
 import type { NodeOptions } from '../../src/index.ts';
-import { budget } from '../budget.ts';
+import { budget, TEST_SEED } from '../budget.ts';
 import { KvLoad } from '../e2e/kv-load.ts';
 import { type Answer, conflicts } from '../e2e/ownership-poll.ts';
 import { until } from '../support/until.ts';
@@ -30,10 +33,13 @@ export const UPGRADES: readonly (readonly [Release, Security])[] = [
   ['0.1.0', 'plain'],
   ['0.2.0', 'plain'],
   ['0.2.0', 'secured'],
+  ['0.3.0', 'plain'],
+  ['0.3.0', 'secured'],
 ];
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
 const SHARDS = 60;
+const JOURNALS = 12;
 const NAMES = ['a', 'b', 'c'];
 /** The delay between two requests from the same client. */
 const PAUSE_MS = 25;
@@ -84,6 +90,7 @@ class ShardRequests {
   readonly answers: Answer[] = [];
   readonly failures: string[] = [];
   readonly #nodes: readonly RoutedNode[];
+  readonly #random: Random = new SeededRandom(TEST_SEED);
   readonly #lanes: Promise<void>[];
   /** The node that is currently restarting. Only cluster-aware clients send requests to it. */
   away: RoutedNode | undefined;
@@ -111,13 +118,13 @@ class ShardRequests {
   async #askAnyNode(): Promise<void> {
     while (!this.#isOver) {
       const up = this.#nodes.filter((node) => node !== this.away);
-      const node = up[Math.floor(Math.random() * up.length)] as RoutedNode;
+      const node = up[randomBelow(this.#random, up.length)] as RoutedNode;
       await this.#ask(`through ${node.name}`, (path) => fetch(`http://127.0.0.1:${node.servicePort}${path}`));
     }
   }
 
   async #ask(how: string, request: (path: string, shard: number) => Promise<Response>): Promise<void> {
-    const shard = Math.floor(Math.random() * SHARDS);
+    const shard = randomBelow(this.#random, SHARDS);
     const sentAt = performance.now();
     try {
       const answer = await request(`/shards/${shard}`, shard);
@@ -133,6 +140,52 @@ class ShardRequests {
   }
 }
 
+/** Appends to entities, one call at a time, through any running node. */
+class EntityCalls {
+  readonly failures: string[] = [];
+  count = 0;
+  readonly #random: Random = new SeededRandom(TEST_SEED + 1);
+  readonly #lengths: Map<number, number> = new Map();
+  readonly #loop: Promise<void>;
+  #nodes: readonly RoutedNode[];
+  #call: Promise<void> | undefined;
+
+  constructor(nodes: readonly RoutedNode[]) {
+    this.#nodes = nodes;
+    this.#loop = this.#run();
+  }
+
+  /** Resolves when no other node has a call in progress, because a node that stops rejects its own calls. */
+  async callThrough(nodes: readonly RoutedNode[]): Promise<void> {
+    this.#nodes = nodes;
+    await this.#call;
+  }
+
+  async end(): Promise<void> {
+    this.#nodes = [];
+    await this.#loop;
+  }
+
+  async #run(): Promise<void> {
+    while (this.#nodes.length > 0) {
+      this.#call = this.#append(this.#nodes[randomBelow(this.#random, this.#nodes.length)] as RoutedNode);
+      await this.#call;
+      await sleep(PAUSE_MS);
+    }
+  }
+
+  async #append({ name, servicePort }: RoutedNode): Promise<void> {
+    const key = randomBelow(this.#random, JOURNALS);
+    const length = (this.#lengths.get(key) ?? 0) + 1;
+    this.#lengths.set(key, length);
+    const text = await fetch(`http://127.0.0.1:${servicePort}/journals/${key}`)
+      .then((response) => response.text())
+      .catch(String);
+    if (text !== String(length)) this.failures.push(`call ${length} of entity ${key} through ${name}: ${text}`);
+    this.count += 1;
+  }
+}
+
 /** Restarts a node with a different build or with changed options. */
 type Restart = (node: RoutedNode, to: Build) => Promise<void>;
 
@@ -145,6 +198,7 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
   const load = new KvLoad(endpoints, 'upgrade', (at) => connectKv(at, credentials && { credentials }));
   load.begin(2);
   const requests = new ShardRequests(nodes, credentials);
+  const calls = './entities' in released.manifest.exports ? new EntityCalls(nodes) : undefined;
   const [first, second, third] = nodes as [RoutedNode, RoutedNode, RoutedNode];
   const gateways = nodes.map(({ clientPort }) => new EtcdGateway(clientPort, { credential: credentials }));
   const hasEtcdApi = released.manifest.version !== '0.1.0';
@@ -156,11 +210,13 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
     for (const { name, exitCode, log } of nodes)
       findings.holds(`${name} runs`, exitCode === undefined, `exit code ${exitCode}: ${log.slice(-200)}`);
     requests.away = node;
+    await calls?.callThrough(nodes.filter((other) => other !== node));
     findings.same(`${node.name} stops gracefully`, await node.stop(), 0);
     node.build = to;
     node.start();
     await allVote(nodes);
     requests.away = undefined;
+    await calls?.callThrough(nodes);
     restarts += 1;
     if (hasEtcdApi) await checkReplicasAgree(findings, gateways, `restart-${restarts}`);
   };
@@ -185,6 +241,11 @@ export async function checkRollingUpgrade(build: Build, released: Build, securit
     await findings.part('a node of 0.1.0 that comes later is kept out', () => joinLate(findings, nodes, released));
   if (isSecuredLater) await findings.part('every node gets a certificate', () => issueCertificates(nodes, restart));
 
+  if (calls !== undefined) {
+    await calls.end();
+    findings.same('entity calls that did not take effect exactly once', calls.failures.slice(0, 5), []);
+    findings.holds('entities were called', calls.count > 2 * JOURNALS, calls.count);
+  }
   await requests.end();
   const fault = conflicts(requests.answers);
   findings.same('shards with two owners', fault, []);

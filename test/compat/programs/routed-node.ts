@@ -1,11 +1,12 @@
 /**
  * An application that runs on a node of any build. It responds to each request with the node that serves the shard and
  * its fencing token, and also accepts requests for other nodes' shards. The arguments are the root of the build, the
- * node options and the service port.
+ * node options and the service port. If the build has entities, `/journals/KEY` appends to one and returns its length.
  */
 import { createServer } from 'node:http';
 import type * as library from '../../../src/index.ts';
 import type * as routingLibrary from '../../../src/routing.ts';
+import { openJournals } from '../application.ts';
 import { importEntry, openBuild } from '../build.ts';
 
 const [root = '', options = '{}', port = ''] = process.argv.slice(2);
@@ -18,18 +19,26 @@ const node = new FunkNode(JSON.parse(options) as library.NodeOptions, {
   onRelease: async (shards) => router?.whenIdle(shards),
 });
 node.subscribe((event) => process.stdout.write(`${JSON.stringify(event)}\n`));
+const journals = './entities' in build.manifest.exports ? await openJournals(build, node) : undefined;
 await node.start();
 router = new ShardRouter(node, { service: 'shop', waitMsMax: 60_000 });
 const routing = new HttpRouting(router);
 /** Extracts the shard from a path such as `/shards/17`. */
 const shardOf = (url = ''): number => Number(url.slice(url.lastIndexOf('/') + 1));
-const server = createServer(
-  routing.handler(
-    ({ url }) => shardOf(url),
-    ({ url }, response, ownership) =>
-      response.end(JSON.stringify({ node: node.id, shard: shardOf(url), epoch: ownership?.epoch })),
-  ),
+const serveShard = routing.handler(
+  ({ url }) => shardOf(url),
+  ({ url }, response, ownership) =>
+    response.end(JSON.stringify({ node: node.id, shard: shardOf(url), epoch: ownership?.epoch })),
 );
+const server = createServer((request, response) => {
+  const key = /^\/journals\/(.+)/u.exec(request.url ?? '')?.[1];
+  if (key === undefined || journals === undefined) return serveShard(request, response);
+  void journals
+    .get(key)
+    .append(node.id)
+    .then(String, String)
+    .then((text) => response.end(text));
+});
 server.listen(
   Number(port),
   '127.0.0.1',

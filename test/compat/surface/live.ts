@@ -105,7 +105,7 @@ const COMMANDS = [
   ...['event deploy v1', 'query load --wait 300ms', 'reachability', 'keygen', 'backup FOLDER/some.backup'],
   ...['node add b', 'join GOSSIP', 'drain b', 'undrain b', 'rtt b a'],
   ...['pause --holder compat --reason test --for 1h', 'pause', 'resume --holder compat'],
-  ...['role add shop', 'role grant shop readwrite shop/ --prefix', 'role list', 'user list', 'step-down'],
+  ...['role add shop', 'role grant shop readwrite shop/ --prefix', 'role list', 'user list', 'timing', 'step-down'],
 ];
 
 /** This command succeeds or fails depending on whether the other node has become a voter yet. */
@@ -222,6 +222,9 @@ async function addGateway(port: number, surface: Listing): Promise<void> {
     const response = await fetch(`http://127.0.0.1:${port}${route}`);
     addShape(await response.json(), `etcd ${route} json `, surface);
   }
+  const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+  for (const [, name, type = ''] of metrics.matchAll(/^# TYPE ((?:etcd|grpc)_\S+) (\S+)$/gmu))
+    surface[`etcd metric ${name}`] = type;
 }
 
 export function readErrorCodes({ root }: Build): Surface {
