@@ -108,7 +108,7 @@ const COMMANDS = [
   ...['role add shop', 'role grant shop readwrite shop/ --prefix', 'role list', 'user list', 'timing', 'step-down'],
 ];
 
-/** This command succeeds or fails depending on whether the other node has become a voter yet. */
+/** This command's result is not recorded, because it depends on whether the other node is a voter at that moment. */
 const STEP_DOWN = 'step-down';
 
 async function addAnswers(node: NodeRun, folder: string, surface: Listing): Promise<void> {
@@ -122,8 +122,9 @@ async function addAnswers(node: NodeRun, folder: string, surface: Listing): Prom
       await sleep(500);
       ({ code, out } = await node.ctl(['--json', ...words]));
     }
+    if (command === STEP_DOWN) continue;
     const name = command.replace('FOLDER', '');
-    if (command !== STEP_DOWN) surface[`exit funkctl ${name}`] = String(code);
+    surface[`exit funkctl ${name}`] = String(code);
     for (const value of valuesIn(out.trim())) addShape(value, `json funkctl ${name} `, surface);
   }
 }
