@@ -18,7 +18,7 @@ import { toOverrides, parseSchedule, type Schedule, ScheduleError, toSchedule, f
 import { firstSeed } from './seed-ranges.ts';
 import { shrink } from './shrink.ts';
 import { type RunReport, runSeed } from './swarm.ts';
-import { faultsText, Tally, unrepeatedText } from './tally.ts';
+import { faultsText, Tally } from './tally.ts';
 
 const OPTIONS = {
   seeds: { type: 'string', default: '50' },
@@ -143,8 +143,6 @@ async function run(args: readonly string[], print: (text: string) => void): Prom
     if (values.hashes) print(`${report.seed} ${report.hash}`);
     else if (!values.quiet) print(line(report));
     if (seed !== undefined && !values.hashes) for (const text of report.standings) print(text);
-    const unrepeated = unrepeatedText(report);
-    if (unrepeated !== undefined) print(`  ${unrepeated}`);
     if (report.failure !== undefined) print(`  FAILED seed ${report.seed}: ${report.failure}`);
     if (report.failure !== undefined) print(`  ${replayCommand(report.seed, values)}`);
     if (seed !== undefined && values.to !== undefined) keep(report, values.to);

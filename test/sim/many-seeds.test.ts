@@ -7,7 +7,7 @@ import { budget, TEST_SEED } from '../budget.ts';
 import { replayCommand } from './main.ts';
 import { runParallel, type SeedReport } from './parallel.ts';
 import { seedRangeStart } from './seed-ranges.ts';
-import { distribution, Tally, unrepeatedText } from './tally.ts';
+import { distribution, Tally } from './tally.ts';
 
 const SEEDS = budget({ full: 60, long: 10_000 });
 /** Each seed injects faults for 10 to 25 s. With this factor, a run lasts 72 s on average. */
@@ -21,8 +21,6 @@ describe('simulated clusters: many seeds', () => {
     const startedAt = performance.now();
     const onReport = (report: SeedReport): void => {
       tally.add(report);
-      const unrepeated = unrepeatedText(report);
-      if (unrepeated !== undefined) t.diagnostic(unrepeated);
       if (report.failure !== undefined)
         t.diagnostic(`to see it again: ${replayCommand(report.seed, { longer: String(LONGER), with: '{}' })}`);
     };

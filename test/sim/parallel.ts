@@ -1,8 +1,4 @@
-/**
- * Runs seeds on several cores. Each worker is a separate process that receives one seed at a time. A seed that fails
- * is run again in a new process, because the fault may lie in the worker's V8 heap (testing.md 10). The simulator is
- * deterministic, so a failure that belongs to the seed happens again.
- */
+/** Runs seeds on several cores. Each worker is a separate process that receives one seed at a time. */
 import type { ScriptCoverage } from './marks/block-coverage.ts';
 import type { SimulationOptions } from './options.ts';
 import { SeedProcess } from './seed-process.ts';
@@ -23,8 +19,6 @@ export interface SeedJob extends SeedSettings {
 export interface SeedReport extends RunReport {
   readonly loaded?: readonly ScriptCoverage[] | undefined;
   readonly ran?: readonly ScriptCoverage[];
-  /** The failure of the first run, if the seed then passed in a new process. */
-  readonly unrepeatedFailure?: string;
 }
 
 export interface SeedWorker {
@@ -49,25 +43,13 @@ export async function runParallel(
   startWorker: () => SeedWorker = () => new SeedProcess(run.hasMarks === true),
 ): Promise<void> {
   let next = run.from;
-  let isOver = false;
   const workers = Array.from({ length: run.workers }, startWorker);
-  const runConfirmed = async (place: number, job: SeedJob): Promise<SeedReport> => {
-    const worker = workers[place] as SeedWorker;
-    const first = await worker.run(job);
-    if (first.failure === undefined || isOver) return first;
-    worker.stop();
-    const replacement = startWorker();
-    workers[place] = replacement;
-    const second = await replacement.run(job);
-    return second.failure === undefined ? { ...second, unrepeatedFailure: first.failure } : second;
-  };
-  const drive = async (place: number): Promise<void> => {
-    while (!run.isEnough(next - run.from)) run.onReport(await runConfirmed(place, { seed: next++, ...run.settings }));
+  const drive = async (worker: SeedWorker): Promise<void> => {
+    while (!run.isEnough(next - run.from)) run.onReport(await worker.run({ seed: next++, ...run.settings }));
   };
   try {
-    await Promise.all(workers.map((_, place) => drive(place)));
+    await Promise.all(workers.map(drive));
   } finally {
-    isOver = true;
     for (const worker of workers) worker.stop();
   }
 }

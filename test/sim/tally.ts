@@ -1,12 +1,5 @@
 /** Aggregates the results of many runs. */
-import type { SeedReport } from './parallel.ts';
 import type { RunReport } from './swarm.ts';
-
-/**
- * A run may blame the runtime for one failure that a new process does not repeat. More than that suggests that the
- * simulation is not deterministic, or that state leaks from one seed to the next.
- */
-const UNREPEATED_MAX = 1;
 
 export class Tally {
   readonly faults: Map<string, number> = new Map();
@@ -18,10 +11,9 @@ export class Tally {
   cpuSeconds = 0;
   #undecided = 0;
   #witnessed = 0;
-  #unrepeated = 0;
   readonly #failed: number[] = [];
 
-  add(report: SeedReport): void {
+  add(report: RunReport): void {
     this.reports.push({ ...report, story: [], standings: [] });
     this.simulatedMs += report.simulatedMs;
     this.cpuSeconds += report.cpuMs / 1_000;
@@ -31,10 +23,6 @@ export class Tally {
     this.#witnessed += report.logClients.witnessed;
     for (const [kind, count] of report.faults) this.faults.set(kind, (this.faults.get(kind) ?? 0) + count);
     if (report.failure !== undefined) this.#fail(report.seed, report.failure);
-    if (report.unrepeatedFailure === undefined) return;
-    this.#unrepeated += 1;
-    if (this.#unrepeated > UNREPEATED_MAX)
-      this.#fail(report.seed, `I-32: ${this.#unrepeated} seeds failed and then passed: ${report.unrepeatedFailure}`);
   }
 
   #fail(seed: number, failure: string): void {
@@ -53,11 +41,6 @@ export class Tally {
       `${this.cpuSeconds.toFixed(1)} s of CPU, ${verdict}`
     );
   }
-}
-
-/** Describes a failure that a new process did not repeat, if the seed had one. */
-export function unrepeatedText({ seed, unrepeatedFailure }: SeedReport): string | undefined {
-  return unrepeatedFailure && `seed ${seed} passed in a new process after it failed with: ${unrepeatedFailure}`;
 }
 
 export function faultsText(faults: ReadonlyMap<string, number>): string {
