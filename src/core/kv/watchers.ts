@@ -77,6 +77,8 @@ export class Watchers {
   readonly #groups: WatchGroups = new WatchGroups();
   readonly #behind: Set<Watch> = new Set();
   readonly #waiting: Set<Watch> = new Set();
+  /** The live watches that will be paused at their next event. Until then, a compaction cannot cancel them. */
+  readonly #pausing: Set<WatchId> = new Set();
   #liveCount = 0;
   #output: WatchOutput[] = [];
   /** The revision up to which live watches have received all events. */
@@ -140,13 +142,15 @@ export class Watchers {
     if (watches.length > 0) this.#output.push({ watches, outcome: { kind: 'ended', reason } });
   }
 
-  /** Pauses a watch whose client is not reading. No events are collected for it until {@link resume}. */
+  /** Pauses a watch whose client is not reading. It receives no events until {@link resume}. */
   pause(id: WatchId): void {
     const watch = this.#watches.get(id);
-    if (watch !== undefined) this.#halt(watch);
+    if (watch?.state === 'live') this.#pausing.add(id);
+    else if (watch !== undefined) this.#halt(watch);
   }
 
   resume(id: WatchId): void {
+    this.#pausing.delete(id);
     const watch = this.#watches.get(id);
     if (watch?.state === 'paused') this.#activate(watch);
   }
@@ -181,6 +185,10 @@ export class Watchers {
     const { collected, overflowed } = yield* this.#collect({ from, last: revision, isWanted }, work);
     this.#isPublishing = false;
     this.#published = revision;
+    if (this.#pausing.size > 0) {
+      for (const [{ live }, events] of collected) this.#pauseAt(live, events.at(0).kv.modRevision);
+      for (const { live } of overflowed.keys()) this.#pauseAt(live, from);
+    }
     for (const [{ live }, events] of collected)
       if (live.size > 0) this.#output.push({ watches: [...live], outcome: toOutcome(events, 0, revision) });
     const started = starting.filter(({ state }) => state === 'waiting');
@@ -189,6 +197,16 @@ export class Watchers {
     for (const [group, missed] of overflowed) this.#endAsCompacted([...group.live], missed + 1);
     // The watches that were opened or resumed between the steps read these events from the history.
     for (const watch of this.#waiting) if (watch.next <= revision) this.#moveTo(watch, watch.next);
+  }
+
+  /** Pauses those of the watches that were waiting for their next event, which is not before revision `next`. */
+  #pauseAt(ids: ReadonlySet<WatchId>, next: Revision): void {
+    for (const id of ids) {
+      const watch = this.#pausing.has(id) ? this.#watches.get(id) : undefined;
+      if (watch === undefined) continue;
+      this.#halt(watch);
+      watch.next = next;
+    }
   }
 
   /** Called when the keys have been discarded. Watches that are behind then wait for {@link onReplaced}. */
@@ -212,6 +230,7 @@ export class Watchers {
     this.#isPublishing = false;
     this.#isUnloaded = false;
     this.#abandonCatchUp();
+    this.#pauseAt(this.#pausing, from);
     for (const watch of this.#watches.values())
       if (watch.state === 'live' || watch.state === 'waiting')
         this.#moveTo(watch, watch.state === 'live' ? from : watch.next);
@@ -356,6 +375,7 @@ export class Watchers {
     if (watch.state === 'live') {
       watch.next = this.#published + 1;
       watch.group.live.delete(watch.id);
+      this.#pausing.delete(watch.id);
       this.#liveCount -= 1;
     }
     this.#behind.delete(watch);

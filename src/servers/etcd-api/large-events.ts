@@ -30,10 +30,16 @@ export interface ChunkedPart {
 }
 
 export function isLargeBatch(batch: Batch): boolean {
-  if (listBehind(batch) !== undefined) return true;
+  return listBehind(batch) !== undefined || batchBytes(batch) > SMALL_BYTES_MAX;
+}
+
+/** Estimates the encoded size of a batch. */
+export function batchBytes(batch: Batch): number {
+  const list = listBehind(batch);
+  if (list !== undefined) return list.bytes + list.length * EVENT_OVERHEAD_BYTES;
   let bytes = 0;
   for (const event of batch.events) bytes += sizeOf(event);
-  return bytes > SMALL_BYTES_MAX;
+  return bytes;
 }
 
 /** Encodes a batch. A part ends with the revision that reaches `partBytes`. */

@@ -11,9 +11,9 @@ import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
-import { sizeOfParts } from '../../wire/etcd/message-parts.ts';
 import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
+import { batchBytes } from './large-events.ts';
 import type { ServiceContext } from './service.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
 import { WatchOutbox } from './watch-outbox.ts';
@@ -26,6 +26,11 @@ const NO_WATCH = '-1';
  * events to a thousand watches.
  */
 const UNREAD_BYTES_MAX: number = 512 * 1024;
+/**
+ * The separate limit for large revisions. Even a fast client needs time for one, and a compaction during a pause would
+ * cancel the watches that had events in that time.
+ */
+const LARGE_BYTES_MAX: number = 32 * 1024 * 1024;
 /** The maximum number of watches per stream. Each uses about a kilobyte. */
 const WATCHES_MAX = 100_000;
 /** The maximum number of queued client requests. At this limit, the stream is paused. */
@@ -65,6 +70,11 @@ export class WatchStream {
   #nextId = 0;
   /** The number of bytes sent since the client last caught up. */
   #unreadBytes = 0;
+  /** The size of the large revisions since the client last caught up. They are not part of `#unreadBytes`. */
+  #largeBytes = 0;
+  /** The size of the messages that have had to wait in the outbox since then. */
+  #queuedBytes = 0;
+  #isBlocked = false;
   #isPaused = false;
   #progressTimer: NodeJS.Timeout | undefined;
   /** Called once when the stream closes, for any reason. */
@@ -95,7 +105,7 @@ export class WatchStream {
 
   /** Sends a progress notification to each watch that requested them and has been idle since the last call. */
   notifyProgress(): void {
-    if (this.#unreadBytes > 0) return;
+    if (this.#isBlocked) return;
     for (const open of this.#watches.values()) {
       if (!open.wantsProgress) continue;
       const revision = this.#revision();
@@ -264,27 +274,33 @@ export class WatchStream {
 
   readonly #send = (message: Uint8Array, front?: Uint8Array): void => {
     if (this.#outbox.isEmpty) this.#onSent(this.#call.send(message, front), message.length);
-    else this.#outbox.add(() => this.#onSent(this.#call.send(message, front), message.length));
+    else {
+      this.#outbox.add(() => this.#onSent(this.#call.send(message, front), message.length));
+      this.#queuedBytes += message.length;
+      if (this.#queuedBytes > UNREAD_BYTES_MAX) this.#pause();
+    }
   };
 
-  /** The watches are paused while the events are encoded, so that few messages have to wait for them. */
   #sendLarge(outcome: WatchedEvents, to: Recipient): void {
     const fill = this.#outbox.reserve();
-    this.#pause();
+    this.#largeBytes += batchBytes(outcome);
+    if (this.#largeBytes > LARGE_BYTES_MAX) this.#pause();
     this.#replies
       .encodeLarge(outcome, to)
       .then((replies) => {
         fill(() => {
-          for (const parts of replies) this.#onSent(this.#call.sendParts(parts), sizeOfParts(parts));
+          for (const parts of replies) this.#onSent(this.#call.sendParts(parts), 0);
         });
-        if (this.#unreadBytes === 0 && !this.#call.isOver) this.#onRead();
+        if (!this.#isBlocked && !this.#call.isOver) this.#onRead();
       })
       .catch((error: unknown) => this.#onError(error));
   }
 
   #onSent(isWritable: boolean, bytes: number): void {
     if (isWritable || this.#call.isOver) return;
-    this.#unreadBytes += bytes;
+    // The first message says nothing about the client's speed, however large it is.
+    if (this.#isBlocked) this.#unreadBytes += bytes;
+    this.#isBlocked = true;
     if (this.#unreadBytes > UNREAD_BYTES_MAX) this.#pause();
   }
 
@@ -297,7 +313,11 @@ export class WatchStream {
 
   #onRead(): void {
     this.#unreadBytes = 0;
-    if (!this.#isPaused || !this.#outbox.isEmpty) return;
+    this.#isBlocked = false;
+    if (!this.#outbox.isEmpty) return;
+    this.#largeBytes = 0;
+    this.#queuedBytes = 0;
+    if (!this.#isPaused) return;
     this.#isPaused = false;
     for (const { watch } of this.#watches.values()) watch.resume();
     this.#updateBackpressure();

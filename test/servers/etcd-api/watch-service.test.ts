@@ -205,6 +205,46 @@ describe('a watch stream', () => {
     }
   });
 
+  for (const key of ['elsewhere', 'x'])
+    it(`survives a compaction that follows a large deletion and two puts of "${key}"`, async () => {
+      const client = new Client();
+      for (let at = 0; at < 3_000; at++) client.store.put(`a${at}`, 'v'.repeat(1_000));
+      await client
+        .watch('a', { rangeEnd: utf8('b'), prevKv: true })
+        .watch('x')
+        .replies();
+      client.isFull = true;
+      const deleted = client.store.write({ kind: 'delete', key: utf8('a'), rangeEnd: utf8('b'), prevKv: false });
+      while (client.sent.length === 0) await client.store.settle();
+      await client.replies();
+      for (const _ of [1, 2]) client.store.put(key);
+      client.store.compact(deleted + 2);
+      client.isFull = false;
+      client.onWritable?.();
+      const replies = await client.replies();
+      assert.deepEqual(
+        replies.filter(({ canceled }) => canceled),
+        [],
+      );
+      assert.equal(replies.flatMap(({ events }) => events).length, key === 'x' ? 2 : 0);
+    });
+
+  it("cancels only those of a slow client's watches whose events were compacted", async () => {
+    const client = new Client().watch('a').watch('idle').watch('late');
+    await client.replies();
+    client.isFull = true;
+    for (let i = 0; i < 10; i++) {
+      client.store.put('a', 'x'.repeat(300_000));
+      await client.replies();
+    }
+    client.store.compact(11);
+    client.store.put('late');
+    assert.deepEqual(await client.heard(), []);
+    client.isFull = false;
+    client.onWritable?.();
+    assert.deepEqual(await client.heard(), [`0@12 canceled from 11 ${COMPACTED}`, '2@12 +late12']);
+  });
+
   it('includes the previous value unless it was compacted, and omits filtered events', async () => {
     const client = new Client();
     client.store.put('a', '1');
