@@ -82,6 +82,9 @@ export class Connection implements CallHost, FrameSink {
   readonly #frames: FrameReader;
   readonly #heads: RequestHeads;
   readonly #calls: InFlightMap<number, Call> = new InFlightMap();
+  readonly #longLived: Set<number> = new Set();
+  /** The advertised limit on concurrent calls. It never falls, because the client may already have used it. */
+  #callsMax: number;
   readonly #resets: RateLimit;
   readonly #emptyFrames: RateLimit;
   readonly #openedAt: number;
@@ -99,6 +102,7 @@ export class Connection implements CallHost, FrameSink {
   constructor({ methods, limits, peer, onOutput, onFault, reportFailure, now }: ConnectionOptions) {
     this.reportFailure = reportFailure;
     this.limits = limits;
+    this.#callsMax = limits.calls;
     this.peer = peer;
     this.#methods = methods;
     this.#onFault = onFault;
@@ -216,7 +220,7 @@ export class Connection implements CallHost, FrameSink {
 
   closeCall(call: Call): void {
     this.#forget(call);
-    if (this.#closedCalls < this.limits.calls) this.#closedCalls += 1;
+    if (this.#closedCalls < this.#callsMax) this.#closedCalls += 1;
     if (!call.isInputClosed) this.#writeNumbers(FRAME.rstStream, call.id, ERROR.none);
   }
 
@@ -228,6 +232,7 @@ export class Connection implements CallHost, FrameSink {
 
   #forget(call: Call): void {
     this.#calls.delete(call.id);
+    this.#longLived.delete(call.id);
     this.sender.forget(call);
     this.windows.release(call);
     if (this.#calls.size === 0) this.#idleSince = this.sender.now;
@@ -299,7 +304,7 @@ export class Connection implements CallHost, FrameSink {
   #open(id: number, isEnd: boolean, head: RequestHead | undefined): void {
     if (head === undefined) return this.#refuse(id, ERROR.protocol);
     const isLeaving = this.#leavingSince === Number.POSITIVE_INFINITY;
-    if (isLeaving || this.#calls.size >= this.limits.calls) return this.#refuse(id, ERROR.refusedStream);
+    if (isLeaving || this.#calls.size >= this.#callsMax) return this.#refuse(id, ERROR.refusedStream);
     if (head === OVERSIZED_HEAD) this.#countReset();
     const method = this.#methods.get(head.path);
     if (head.httpStatus !== 200 || head.refusal !== undefined || method === undefined) {
@@ -310,8 +315,18 @@ export class Connection implements CallHost, FrameSink {
     }
     const call = new Call(this, head, method, { id, window: DEFAULT_WINDOW });
     this.#calls.set(id, call);
+    if (method.isLongLived === true) this.#addLongLived(id);
     if (call.deadline < this.nextTick) this.nextTick = call.deadline;
     call.start(isEnd);
+  }
+
+  /** Raises the limit in steps, so that at least half of `limits.calls` remains for short calls. */
+  #addLongLived(id: number): void {
+    const { calls, longLivedCalls } = this.limits;
+    const wanted = calls + Math.min(this.#longLived.add(id).size, longLivedCalls);
+    if (wanted - this.#callsMax < calls / 2) return;
+    this.#callsMax = wanted;
+    this.#writeSettings();
   }
 
   /** Returns the status for an unknown method, with the same messages as etcd's gRPC library. */
@@ -420,7 +435,7 @@ export class Connection implements CallHost, FrameSink {
   #writeSettings(): void {
     const payload = Buffer.alloc(12);
     payload.writeUInt16BE(SETTING.maxConcurrentStreams, 0);
-    payload.writeUInt32BE(this.limits.calls, 2);
+    payload.writeUInt32BE(this.#callsMax, 2);
     payload.writeUInt16BE(SETTING.maxHeaderListSize, 6);
     payload.writeUInt32BE(this.limits.headerBytes, 8);
     this.#write(FRAME.settings, 0, 0, payload);

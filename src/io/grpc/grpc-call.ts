@@ -71,6 +71,8 @@ export type GrpcMethod = (
 ) & {
   /** Counts the method's calls, if they are exported as metrics. */
   readonly tally?: CallTally;
+  /** Whether calls can stay open indefinitely. They are limited separately, so that they do not block other calls. */
+  readonly isLongLived?: boolean;
 };
 
 /** The methods, keyed by paths of the form `/package.Service/Method`. */

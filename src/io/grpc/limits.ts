@@ -11,6 +11,8 @@ export interface GrpcLimits {
   readonly connections: number;
   /** The maximum number of concurrent calls per connection. */
   readonly calls: number;
+  /** The number of long-lived calls, such as watches, that a connection may have in addition. */
+  readonly longLivedCalls: number;
   /** The maximum size of a client message. */
   readonly requestBytes: number;
   /** The maximum total size of the large messages in transit on one connection. Further large messages have to wait. */
@@ -53,6 +55,7 @@ const MIB: number = KIB * KIB;
 export const DEFAULT_LIMITS: GrpcLimits = {
   connections: 10_000,
   calls: 1_000,
+  longLivedCalls: 100_000,
   requestBytes: 1.5 * MIB,
   largeRequestBytes: 16 * MIB,
   headerBytes: 16 * KIB,
