@@ -1,8 +1,9 @@
 /** `funknode config`: prints every setting, its value and where it was set. */
-import type { EndpointName, HandlerSpec, NodeConfig } from '../../../src/config/node-config.ts';
+import type { EndpointName, NodeConfig } from '../../../src/config/node-config.ts';
 import { type OptionKey, optionMeta, optionName, readOption, releasedName } from '../../../src/config/option-table.ts';
 import { orderedSettings, resolveSettings, type Settings } from '../settings.ts';
 import { printable, printableJson } from '../../../src/model/text/printed-text.ts';
+import { printedValue } from '../../../src/config/printed-value.ts';
 
 interface Row {
   readonly name: string;
@@ -19,7 +20,7 @@ export function configText(settings: Settings, asJson: boolean): string {
   const rows = orderedSettings(settings).map(([key, setting]): Row => {
     const read = readOption(key, setting?.value);
     const isHidden = optionMeta(key).isSecret === true && setting !== undefined;
-    const value = isHidden ? '(hidden)' : 'value' in read ? plain(read.value) : undefined;
+    const value = isHidden ? '(hidden)' : 'value' in read ? printedValue(read.value) : undefined;
     return {
       name: optionName(key),
       releasedName: releasedName(key),
@@ -49,16 +50,6 @@ function formatTable(rows: readonly Row[]): string {
     .join('');
 }
 
-/** Converts a value for JSON output. Maps become objects, and endpoints become `host:port`. */
-function plain(value: unknown): unknown {
-  if (value instanceof Map) return Object.fromEntries(value);
-  if (Array.isArray(value))
-    return value.map((item: string | HandlerSpec) => (typeof item === 'string' ? item : item.text));
-  if (typeof value !== 'object' || value === null) return value;
-  const { host, port } = value as { readonly host: string; readonly port: number };
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
-}
-
 function shownValue(key: OptionKey, value: unknown, config: NodeConfig): string {
   if (value === undefined) return effective(key, config);
   if (optionMeta(key).valueName === 'duration') return `${String(value)}ms`;
@@ -79,5 +70,5 @@ function effective(key: OptionKey, config: NodeConfig): string {
   const endpoint = /^(serf|raft|management|liveness|http)Endpoint$/.exec(key)?.[1];
   if (endpoint === undefined) return `- (${optionMeta(key).fallback})`;
   const { bind } = config.endpoints[endpoint as EndpointName];
-  return `${plain(bind) as string} or any free port`;
+  return `${printedValue(bind) as string} or any free port`;
 }
