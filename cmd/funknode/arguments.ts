@@ -5,9 +5,11 @@
 import { Command, Option } from 'commander';
 import { nearestName } from '../../src/config/nearest-name.ts';
 import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from '../../src/config/option-table.ts';
+import { etcdOption } from './etcd-options.ts';
 
 export interface GivenFlag {
-  readonly key: OptionKey;
+  /** The option, or undefined for an etcd option that has no equivalent. */
+  readonly key: OptionKey | undefined;
   /** The flag as the user typed it, such as `--primary` or `--voters`. */
   readonly flag: string;
   readonly value: string;
@@ -122,6 +124,8 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   for (const name of new Set(words.map((word) => /^--([^=]+)/.exec(word)?.[1] ?? ''))) {
     const spelling = SPELLINGS.get(name);
     if (spelling !== undefined) program.addOption(createOption(spelling, flags));
+    else if (etcdOption(name) !== undefined)
+      program.option(`--${name} <value>`, '', (value) => flags.push({ key: undefined, flag: `--${name}`, value }));
   }
   program.parse(words, { from: 'user' });
   const { config, envPrefix, json, liveView, showAllNodes, help, helpAll } = program.opts<{
@@ -193,10 +197,10 @@ function seedWords(argv: readonly string[]): string[] {
  */
 function normalizeSwitch(word: string, at: number, words: readonly string[]): string[] {
   if (words.indexOf('--') !== -1 && words.indexOf('--') <= at) return [word];
-  const match = /^--([a-z-]+)(?:=(.*))?$/.exec(word);
+  const match = /^--([a-z\d-]+)(?:=(.*))?$/.exec(word);
   if (match === null) return [word];
   const [, name, value = 'true'] = match as unknown as [string, string, string | undefined];
-  if (SPELLINGS.get(name)?.isSwitch === true) return [`--${name}=${value}`];
+  if ((SPELLINGS.get(name) ?? etcdOption(name))?.isSwitch === true) return [`--${name}=${value}`];
   const negated = name.startsWith('no-') ? name.slice('no-'.length) : '';
   if (SPELLINGS.get(negated)?.isSwitch !== true || !/^(?:true|false)$/.test(value)) return [word];
   return [`--${negated}=${value === 'true' ? 'false' : 'true'}`];

@@ -2,6 +2,7 @@
 import { readUserFile } from '../../src/io/user-file.ts';
 import { NotJsonError, toJson } from './yaml-json.ts';
 import { parseYaml, type YamlMap, type YamlValue } from './yaml-tree.ts';
+import { nameInTlsSection } from './etcd-options.ts';
 
 export interface FileSetting {
   readonly name: string;
@@ -57,11 +58,18 @@ function refused(...problems: readonly string[]): FileSettings {
   return { settings: [], problems, warnings: [] };
 }
 
-/** Lists the settings, flattening the `cluster` section in which Easegress keeps its cluster settings. */
+/** Lists the settings, flattening Easegress's `cluster` section and etcd's TLS sections. */
 function settingsIn({ entries }: YamlMap): readonly (readonly [string, YamlValue])[] {
   return [...entries]
     .filter(([name]) => !name.startsWith(EXTENSION_PREFIX))
-    .flatMap(([name, value]) => (name === 'cluster' && value.kind === 'map' ? [...value.entries] : [[name, value]]));
+    .flatMap(([name, value]): (readonly [string, YamlValue])[] => {
+      if (value.kind !== 'map') return [[name, value]];
+      const section = (['client', 'peer'] as const).find((one) => name === `${one}-transport-security`);
+      if (section === undefined) return name === 'cluster' ? [...value.entries] : [[name, value]];
+      // etcd's sample file lists the unused keys without values.
+      const used = [...value.entries].filter(([, held]) => toText(held) !== '');
+      return used.map(([key, held]) => [nameInTlsSection(section, key), held]);
+    });
 }
 
 function toSetting(name: string, value: YamlValue): FileSetting {

@@ -16,15 +16,12 @@ import {
 import type { ProgramValues } from '../../src/config/options/program.ts';
 import { type GivenFlag, SPELLINGS } from './arguments.ts';
 import { readSettingsFile } from './settings-file.ts';
+import { etcdOption } from './etcd-options.ts';
+import { applyEtcdSettings, type Findings, type Setting } from './etcd-settings.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-export interface Setting {
-  readonly value: unknown;
-  readonly source: 'flag' | 'environment' | 'file';
-  /** Where the setting was given, such as `--voters`, `FUNKNODE_VOTERS` or `node.yaml:4:13: voters`. */
-  readonly place: string;
-}
+export type { Setting };
 
 export interface Settings {
   readonly given: ReadonlyMap<OptionKey, Setting>;
@@ -67,13 +64,12 @@ export function configFileFromEnvironment(environment: Environment, prefix?: str
 export function gatherSettings(sources: Sources): Settings {
   const problems: string[] = [];
   const warnings: string[] = [];
+  const findings: Findings = { problems, warnings, etcdOnly: new Map() };
   const given = new Map<OptionKey, Setting>();
-  const layers = [
-    fromFile(sources, problems, warnings),
-    fromEnvironment(sources, problems, warnings),
-    fromFlags(sources.flags),
-  ];
+  const layers = [fromFile(sources, findings), fromEnvironment(sources, findings), fromFlags(sources.flags, findings)];
   for (const layer of layers) for (const [key, setting] of layer) given.set(key, setting);
+  applyEtcdSettings(given, findings);
+  warnOfUnreadVariables(sources, warnings);
   for (const [key, { place }] of given) {
     const { idle } = optionMeta(key);
     if (idle !== undefined) warnings.push(`${place}: this option has no effect, because ${idle}`);
@@ -81,6 +77,20 @@ export function gatherSettings(sources: Sources): Settings {
   const home = given.get('homeDir')?.value;
   if (typeof home === 'string' && home !== '') resolveAgainstHome(home, given);
   return { given, problems, warnings };
+}
+
+/** etcd's variables are read only on request, because they may be meant for an etcd on the same machine. */
+function warnOfUnreadVariables({ environment, environmentPrefix }: Sources, warnings: string[]): void {
+  if (environmentPrefix === 'ETCD') return;
+  const unread = Object.keys(environment).filter((variable) => {
+    const name = variable.startsWith('ETCD_') ? flagName(variable.slice('ETCD_'.length)) : '';
+    return SPELLINGS.has(name) || etcdOption(name) !== undefined;
+  });
+  if (unread.length > 0) warnings.push(`${unread.join(', ')}: etcd's variables are read only with --env-prefix ETCD`);
+}
+
+function flagName(variable: string): string {
+  return variable.toLowerCase().replaceAll('_', '-');
 }
 
 /** Resolves the node's relative paths against `--home-dir`. */
@@ -114,23 +124,27 @@ export function resolveSettings(settings: Settings): NodeConfig {
   });
 }
 
-function fromFlags(flags: readonly GivenFlag[]): Map<OptionKey, Setting> {
+function fromFlags(flags: readonly GivenFlag[], { etcdOnly }: Findings): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   for (const { key, flag, value } of flags) {
+    const setting = { value, source: 'flag', place: flag, name: flag.slice('--'.length) } as const;
+    if (key === undefined) {
+      etcdOnly.set(setting.name, setting);
+      continue;
+    }
     const before = found.get(key);
     // Repeatable options collect all values. For other options, the last value wins, so that users can override a
     // script's flags by appending their own.
     const isGathered = optionMeta(key).isRepeatable === true && before !== undefined;
     const gathered = isGathered ? [...(before.value as readonly string[]), value] : [value];
-    found.set(key, { value: optionMeta(key).isRepeatable === true ? gathered : value, source: 'flag', place: flag });
+    found.set(key, { ...setting, value: optionMeta(key).isRepeatable === true ? gathered : value });
   }
   return found;
 }
 
 function fromEnvironment(
   { environment, environmentPrefix }: Sources,
-  problems: string[],
-  warnings: string[],
+  { problems, warnings, etcdOnly }: Findings,
 ): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   const prefixes = environmentPrefix === undefined ? [PREFIX] : [PREFIX, `${environmentPrefix}_`];
@@ -141,6 +155,10 @@ function fromEnvironment(
     if (prefix === undefined || value === undefined || value === '') continue;
     const name = variable.slice(prefix.length);
     if (OTHER_VARIABLES.includes(PREFIX + name)) continue;
+    if (etcdOption(flagName(name)) !== undefined) {
+      etcdOnly.set(flagName(name), { value, source: 'environment', place: variable });
+      continue;
+    }
     const spelling = names.get(PREFIX + name);
     if (spelling === undefined) {
       const nearest = nearestName(
@@ -159,8 +177,7 @@ function fromEnvironment(
 
 function fromFile(
   { file: path, isReload = false }: Sources,
-  problems: string[],
-  warnings: string[],
+  { problems, warnings, etcdOnly }: Findings,
 ): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   if (path === undefined) return found;
@@ -168,6 +185,10 @@ function fromFile(
   problems.push(...read.problems);
   warnings.push(...read.warnings);
   for (const { name, value, lacks, place } of read.settings) {
+    if (etcdOption(name) !== undefined) {
+      etcdOnly.set(name, { value: value ?? '', source: 'file', place: `${place}: ${name}` });
+      continue;
+    }
     const spelling = SPELLINGS.get(name);
     if (spelling !== undefined) {
       if (lacks === 'all' && requiresExplicitValue(spelling.key))
@@ -208,7 +229,7 @@ function addSetting(found: Map<OptionKey, Setting>, problems: string[], name: st
   if (before !== undefined)
     problems.push(`${setting.place}: ${before.place} sets the same option; use only one of them`);
   const value = typeof setting.value === 'string' ? meaning(setting.value) : setting.value;
-  found.set(key, { ...setting, value: isSwitchOn ? gives : value });
+  found.set(key, { ...setting, name, value: isSwitchOn ? gives : value });
 }
 
 /** Returns all options in table order, with their settings. */

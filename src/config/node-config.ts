@@ -41,11 +41,12 @@ import {
 } from './options/founding.ts';
 import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblems } from './options/gossip-tuning.ts';
 import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
-import { exposureWarning, gossipProblems, securityProblems } from './options/security.ts';
+import { exposureWarning, gossipKeyWarning, gossipProblems, securityProblems } from './options/security.ts';
 import { type SerfRpcConfig, toSerfRpcConfig, serfRpcProblems } from './options/serf-agent.ts';
 import { LEASE_MS, RELEASE_TIMEOUT_MS, toShardingConfig } from './options/shards.ts';
 import { storageProblems } from './options/storage.ts';
 import { tagProblems } from './options/tags.ts';
+import { etcdTlsProblems } from './options/etcd-tls.ts';
 
 export { ConfigError, type EndpointConfig, type EndpointName, type HandlerSpec, type NodeOptions };
 
@@ -176,6 +177,7 @@ export function configWarnings(
   const shardingWarnings = warnShardingConfig(toShardingConfig(config), RAFT_PROFILES[config.raftProfile].electionMs);
   const others = [
     exposed,
+    gossipKeyWarning(config),
     founderWarning(config),
     quotaWarning(config.quotaBackendBytes, memoryLimit()),
     requestSizeWarning(config),
@@ -257,6 +259,7 @@ function crossOptionProblems(
     ...serviceProblems(config, placeOf),
     ...etcdProblems(config, values, placeOf),
     ...securityProblems(config, values, placeOf),
+    ...etcdTlsProblems(config, placeOf),
     ...validateShardingConfig(toShardingConfig(config)),
     ...gossipProblems(config, placeOf),
     ...tuningProblems(values, placeOf),

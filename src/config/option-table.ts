@@ -14,6 +14,7 @@ import { CLUSTER_OPTIONS, type ClusterOptions, type ClusterValues } from './opti
 import { COALESCING_OPTIONS, type CoalescingOptions, type CoalescingValues } from './options/coalescing.ts';
 import { ENDPOINT_OPTIONS, type EndpointOptions, type EndpointValues } from './options/endpoints.ts';
 import { ETCD_OPTIONS, type EtcdOptions, type EtcdValues } from './options/etcd.ts';
+import { ETCD_TLS_OPTIONS, type EtcdTlsOptions, type EtcdTlsValues } from './options/etcd-tls.ts';
 import { FOUNDING_OPTIONS, type FoundingOptions, type FoundingValues } from './options/founding.ts';
 import { type GossipTuningValues, TUNING_OPTIONS, type TuningOptions } from './options/gossip-tuning.ts';
 import { LIVENESS_OPTIONS, type LivenessOptions, type LivenessValues } from './options/liveness.ts';
@@ -40,6 +41,7 @@ export interface NodeOptions
     LivenessOptions,
     TagOptions,
     SecurityOptions,
+    EtcdTlsOptions,
     EndpointOptions,
     ClientOptions,
     AccessOptions,
@@ -58,6 +60,7 @@ export interface OptionValues
     LivenessValues,
     TagValues,
     SecurityValues,
+    EtcdTlsValues,
     GossipTuningValues,
     EndpointValues,
     ClientValues,
@@ -81,6 +84,7 @@ const TABLE: OptionTable<OptionValues> = {
   ...LIVENESS_OPTIONS,
   ...TAG_OPTIONS,
   ...SECURITY_OPTIONS,
+  ...ETCD_TLS_OPTIONS,
   ...TUNING_OPTIONS,
   ...ENDPOINT_OPTIONS,
   ...CLIENT_OPTIONS,

@@ -134,6 +134,16 @@ export function bindEndpoint(): Schema<Endpoint> {
   });
 }
 
+/** Accepts several listen addresses, as a list or separated by commas. Each must have a host. */
+export function bindEndpoints(): Schema<readonly Endpoint[]> {
+  return new Schema<readonly Endpoint[]>((value) => {
+    const parts = wordsIn(value);
+    if (parts instanceof Refusal) return parts;
+    const all = parts.filter((part) => part !== '').map((part) => endpoint(parseEndpoint).read(part));
+    return all.find((one) => one instanceof Refusal) ?? (all as Endpoint[]);
+  });
+}
+
 /** Accepts `host:port`, or `host` alone to use the port of the listen address, in which case `port` is 0. */
 export function advertisedEndpoint(): Schema<Endpoint> {
   return endpoint((text) => parseEndpoint(text, 0));

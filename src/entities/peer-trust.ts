@@ -1,12 +1,14 @@
 /** Decides which connections may carry entity calls, by the same rules as the node's own ports. */
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
+import { type PeerCertificate, TLSSocket } from 'node:tls';
 import { SystemClock } from '../io/system-clock.ts';
 import { identityIn } from '../io/tls/secure-names.ts';
 import type { PlainConnections } from '../io/tls/tls-identity.ts';
 import { TAG_PLAIN } from '../model/tags.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
+import { isAnnounced, listsNames } from '../io/tls/node-certificates.ts';
+import { type ClusterTls, notNodeError } from '../io/tls/secure-options.ts';
 
 /** Returns how the node treats plaintext connections, which changes while a running cluster is being secured. */
 export function plainConnections(node: FunkNode): PlainConnections {
@@ -28,10 +30,18 @@ export function trustCheck(node: FunkNode, socket: Socket): () => boolean {
   const domain = /URI:spiffe:\/\/([0-9a-f]{16})\/node\//.exec(new X509Certificate(tls.cert).subjectAltName ?? '')?.[1];
   const peer = identityIn(certificate, domain);
   if (peer?.kind !== 'node' || peer.role === 'non-member') return () => false;
+  if (domain === undefined && checkPeer(node, tls, certificate) !== undefined) return () => false;
   const isMember = (): boolean =>
     node.members.some(({ name, status }) => name === peer.nodeId && (status === 'alive' || status === 'leaving'));
   return () =>
     new SystemClock().wall() < Date.parse(certificate.valid_to) &&
     node.tls?.ca.join() === tls.ca.join() &&
     (domain === undefined || isMember());
+}
+
+/** Returns an error unless a verified certificate belongs to a node. */
+export function checkPeer(node: FunkNode, tls: ClusterTls, certificate: PeerCertificate): Error | undefined {
+  const needsAnnouncement = node.config.caFile !== undefined && !listsNames(node.config);
+  if (needsAnnouncement && !isAnnounced(certificate, node.members)) return notNodeError();
+  return tls.checkServerIdentity?.(tls.servername ?? '', certificate);
 }

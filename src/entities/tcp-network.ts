@@ -9,7 +9,7 @@ import { EndpointUnusableError } from '../io/transport/bind-error.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import type { Channel, ChannelListener, EntityNetwork } from './environment.ts';
-import { plainConnections, trustCheck } from './peer-trust.ts';
+import { checkPeer, plainConnections, trustCheck } from './peer-trust.ts';
 
 const LINE_LENGTH_MAX = 2 * 1024 * 1024;
 /** A caller that leaves this much unread is disconnected. */
@@ -68,7 +68,10 @@ export class TcpNetwork implements EntityNetwork {
 
   connect(to: Endpoint, listener: ChannelListener): Channel {
     const tls = plainConnections(this.#node) === 'sent' ? undefined : this.#node.tls;
-    const socket = tls === undefined ? connect(to) : connectTls({ ...tls, ...to });
+    const socket =
+      tls === undefined
+        ? connect(to)
+        : connectTls({ ...tls, ...to, checkServerIdentity: (_host, peer) => checkPeer(this.#node, tls, peer) });
     socket.setNoDelay().setKeepAlive(true, SOCKET_OPTIONS.keepAliveInitialDelay);
     let isOpen = false;
     const timer = setTimeout(() => socket.destroy(new Error('the connection timed out')), CONNECT_MS);

@@ -49,6 +49,8 @@ export const TAG_SET = 'fn.tags';
 
 /** How a node with a certificate treats plaintext connections. See `PlainConnections` in io/tls/tls-identity.ts. */
 export const TAG_PLAIN = 'fn.plain';
+/** A digest of the common name in a node's certificate, if it comes from the operator's own CA. */
+export const TAG_CERTIFICATE = 'fn.cn';
 
 /** Set to `low` or `full` while a voter is low on disk space for its log. It is absent otherwise. */
 export const TAG_STORAGE = 'fn.storage';
@@ -95,6 +97,7 @@ export const ESSENTIAL_TAGS: readonly string[] = [
 export const META_ORDER: readonly string[] = [
   ...ESSENTIAL_TAGS,
   TAG_YIELDS,
+  TAG_CERTIFICATE,
   TAG_PLAIN,
   TAG_EP_LIVENESS,
   TAG_EP_SERF,

@@ -7,8 +7,7 @@ import type { Cluster } from '../core/cluster/cluster.ts';
 import { present } from '../base/assert.ts';
 import type { Discovery } from '../servers/discovery/discovery.ts';
 import type { UserAccess } from '../servers/access/user-access.ts';
-import { effectiveRequestBytesMax } from '../config/options/client.ts';
-import { EtcdServer } from '../servers/etcd-api/etcd-server.ts';
+import type { EtcdServer } from '../servers/etcd-api/etcd-server.ts';
 import type { ManagementServer } from '../servers/management/server.ts';
 import type { HttpServer } from '../servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
@@ -25,6 +24,7 @@ import { withInterface } from '../config/options/endpoints.ts';
 import type { HostInterface } from '../config/host-interface.ts';
 import { idPrefixOf } from '../config/service-node.ts';
 import { loadLargeSnapshot } from './load-snapshot.ts';
+import { checkForEtcdData, defaultEtcdDataProblem } from './etcd-data.ts';
 import { createCore } from './create-core.ts';
 import { createNodeDiscovery } from './node-discovery.ts';
 import { announced, NodeEndpoints } from './node-endpoints.ts';
@@ -51,6 +51,7 @@ import { SystemClock } from '../io/system-clock.ts';
 import { SystemRandom } from '../io/system-random.ts';
 import { seekJoin } from './join-addresses.ts';
 import { managementTls } from './security/management-tls.ts';
+import { openEtcdApi } from './open-etcd-api.ts';
 import { openHttp } from './open-http.ts';
 import { identityHome, storedNodeId } from './security/open-security.ts';
 import { openHistory } from './open-history.ts';
@@ -191,13 +192,14 @@ export class LocalNode implements NodeRunner {
   async #open(): Promise<void> {
     const clock = new SystemClock();
     const random = new SystemRandom();
+    checkForEtcdData(this.#config, this.#logger('storage'));
     const storage = await this.#openStorage();
     const snapshot = await GossipSnapshot.fromConfig(this.#config, this.#logger('gossip'));
     if (snapshot !== undefined) this.#closers.push(() => snapshot.close());
     const remembered = [...(await readPeers(this.dataDir)), ...(snapshot?.otherMemberAddresses(storage.nodeId) ?? [])];
     const isFirstStart = storage.log.clusterId === undefined && remembered.length === 0;
     const problem = isFirstStart
-      ? emptyDirectoryProblem(this.#config, this.dataDir)
+      ? (defaultEtcdDataProblem(this.#config) ?? emptyDirectoryProblem(this.#config, this.dataDir))
       : ownLogProblem(this.#config, storage.log.clusterId);
     if (problem !== undefined) throw new ConfigError([problem]);
     const secured = await this.#openSecurity(storage, remembered, clock);
@@ -422,25 +424,8 @@ export class LocalNode implements NodeRunner {
     const source = this.#metrics;
     const metrics = source && (() => source.render('text'));
     const [identity, admit] = [this.#secured?.identity, this.#connections.gate('etcd')];
-    const settings = {
-      requestBytesMax: effectiveRequestBytesMax(this.#config),
-      progressIntervalMs: this.#config.watchProgressNotifyInterval,
-    };
-    const clients = await bindAny('client-endpoint', this.#config.endpoints.client, (endpoint) =>
-      EtcdServer.listen({
-        handle,
-        store,
-        access,
-        endpoint,
-        metrics,
-        identity,
-        failures: this.#failures,
-        admit,
-        ...settings,
-      }),
-    );
-    this.#closers.push(() => clients.close());
-    return clients;
+    const dependencies = { handle, store, access, metrics, identity, failures: this.#failures, admit };
+    return await openEtcdApi(this.#config, dependencies, this.#closers);
   }
 
   get #currentStorage(): CurrentStorage {

@@ -20,7 +20,7 @@ import type { NodeLoop } from './node-loop.ts';
 /** Creates this node's access control, based on the users in its store. */
 export function createUserAccess(
   store: LocalStoreAccess,
-  { kind, auditFile: file }: NodeConfig,
+  { kind, auditFile: file, clientCertAuth, authTokenTtl }: NodeConfig,
   dataDir: string | undefined,
   parts: {
     readonly identity: TlsIdentity | undefined;
@@ -47,6 +47,8 @@ export function createUserAccess(
     get isSecured() {
       return identity?.plain === 'refused';
     },
+    trustsCertificates: clientCertAuth,
+    tokenMs: authTokenTtl * 1_000,
     ownId: handle.view().id,
     signsLogins: store.mayChangeUsers,
     wall,

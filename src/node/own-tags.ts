@@ -4,6 +4,7 @@ import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import {
   TAG_APPLICATION,
+  TAG_CERTIFICATE,
   TAG_DEPLOYMENT,
   TAG_PLAIN,
   TAG_PRIORITY,
@@ -11,18 +12,21 @@ import {
   TAG_SERVICE_NAME,
   TAG_WEIGHT,
 } from '../model/tags.ts';
+import { certificateTag } from '../io/tls/node-certificates.ts';
 
 /** Returns the node's tags. `identity` is given if the node has a certificate. */
 export function ownTags(
   config: NodeConfig,
   endpoints: ReadonlyMap<string, Endpoint>,
-  identity?: Pick<TlsIdentity, 'plain'>,
+  identity?: Pick<TlsIdentity, 'plain' | 'material'>,
 ): Map<string, string> {
   const tags = new Map(config.tags);
   for (const [name, endpoint] of endpoints) tags.set(name, formatEndpoint(endpoint));
   tags.set(TAG_SERVICE_NAME, config.serviceName ?? config.clusterName);
   tags.set(TAG_ROLE, config.kind);
   if (identity !== undefined) tags.set(TAG_PLAIN, identity.plain);
+  if (identity !== undefined && identity.material.domain === undefined)
+    tags.set(TAG_CERTIFICATE, certificateTag(identity.material.certificate));
   if (config.appCheck !== undefined) tags.set(TAG_APPLICATION, 'starting');
   if (config.deployment !== undefined)
     tags.set(TAG_DEPLOYMENT, `${config.deployment}@${Math.floor(performance.timeOrigin)}`);

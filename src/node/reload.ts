@@ -1,4 +1,5 @@
 /** Applies the current settings to a running node, and reloads its keys and certificates. */
+import { isDeepStrictEqual } from 'node:util';
 import { readGossipKeys } from '../config/gossip-keys.ts';
 import { changedOptions, optionText, withLiveOptions } from '../config/live-options.ts';
 import type { ReloadReport } from '../model/reload-report.ts';
@@ -98,11 +99,5 @@ async function readCertificates(secured: SecuredNode | undefined, { changed, ref
   const problem = await secured?.reloadCertificates();
   if (problem !== undefined) refused.push(`cert-file: ${problem}`);
   const after = secured?.identity.material;
-  if (before !== undefined && after !== undefined && !isSameMaterial(before, after)) changed.push('certificate');
-}
-
-type Material = SecuredNode['identity']['material'];
-
-function isSameMaterial(a: Material, b: Material): boolean {
-  return a.certificate === b.certificate && a.key === b.key && a.authorities.join() === b.authorities.join();
+  if (before !== undefined && after !== undefined && !isDeepStrictEqual(before, after)) changed.push('certificate');
 }

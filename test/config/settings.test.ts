@@ -184,8 +184,8 @@ test('the etcd client addresses accept the option names and URL format of etcd a
   );
   const environment = { FUNKNODE_LISTEN_CLIENT_URLS: 'https://[::1]:79' };
   assert.deepEqual(configOf({ environment }).endpoints.client.bind, { host: '::1', port: 79 });
-  const [problem] = problemsOf({ argv: ['--listen-client-urls', 'http://10.0.0.9:1,http://10.0.0.8:1'] });
-  assert.match(problem ?? '', /^--listen-client-urls: .* \(only one address is allowed\)$/);
+  const [problem] = problemsOf({ argv: ['--client-endpoint', 'http://10.0.0.9:1,http://10.0.0.8:1'] });
+  assert.match(problem ?? '', /^--client-endpoint: .* \(only one address is allowed\)$/);
 });
 
 describe('a setting without a value', () => {
@@ -212,9 +212,8 @@ describe('the hint for an unknown option', () => {
     const hints = {
       'node-labels': 'tag',
       'node-role': 'role',
-      'trusted-ca-file': 'ca-file',
-      logger: 'log-format',
-      'peer-key-file': 'key-file',
+      'client-ca-file': 'ca-file',
+      'private-key': 'key-file',
       'cluster-join-urls': 'initial-cluster',
       node: 'node-id',
       bind: 'serf-endpoint',

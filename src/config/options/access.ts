@@ -1,6 +1,6 @@
 /** The options for access control and auditing. */
 import { hostNames, matching } from '../option-values.ts';
-import { option, type OptionTable } from '../option.ts';
+import { countOption, option, type OptionTable } from '../option.ts';
 
 export interface AccessOptions {
   /**
@@ -12,12 +12,16 @@ export interface AccessOptions {
    * Public host names, such as a proxy's name, that browsers may use to open the console without TLS. Default: none.
    */
   readonly consoleName?: string | readonly string[] | undefined;
+  /** How long a token from a password login is valid, in seconds, from 1 to 86,400. Default: 86400. */
+  readonly authTokenTtl?: number | undefined;
 }
 
 export interface AccessValues {
   readonly auditFile: string | undefined;
   /** The console's host names, in lowercase. */
   readonly consoleName: readonly string[];
+  /** The lifetime in seconds. */
+  readonly authTokenTtl: number;
 }
 
 export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
@@ -27,6 +31,11 @@ export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
     expected: 'a file',
     valueName: 'file',
     fallback: "the node's log",
+  }),
+  authTokenTtl: countOption([1, 86_400], 86_400, {
+    group: 'Security',
+    text: "number of seconds for which the token from an etcd client's password login is valid",
+    isAdvanced: true,
   }),
   consoleName: option(hostNames().default([]), {
     group: 'Monitoring',

@@ -5,7 +5,15 @@
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { AutoCompaction } from '../../model/kv.ts';
 import type { OptionKey } from '../option-table.ts';
-import { advertisedEndpoint, bindEndpoint, choice, countOrDuration, integerInRange } from '../option-values.ts';
+import {
+  advertisedEndpoint,
+  bindEndpoint,
+  choice,
+  bindEndpoints,
+  countOrDuration,
+  httpAddresses,
+  integerInRange,
+} from '../option-values.ts';
 import {
   KV_REQUEST_BYTES_MAX,
   KV_TXN_PARTS_MAX,
@@ -35,6 +43,10 @@ export interface ClientOptions {
    * in a container. Default: the listen address.
    */
   readonly clientEndpointAdvertise?: EndpointOption | undefined;
+  /** Additional listen addresses for etcd clients, each as `host:port`. Default: none. */
+  readonly extraClientEndpoints?: string | readonly string[] | undefined;
+  /** URLs that serve only etcd's health checks and metrics, without a login. Default: none. */
+  readonly listenMetricsUrls?: string | readonly string[] | undefined;
   /**
    * The maximum total size of keys and values, in bytes. Writes that would exceed it are rejected. The maximum is
    * 2 GiB. Default: 0, which means 512 MiB, or less if the memory limit of the process requires it.
@@ -79,6 +91,8 @@ export interface CompactionValues {
 export interface ClientValues extends CompactionValues {
   readonly clientEndpoint: Endpoint | undefined;
   readonly clientEndpointAdvertise: Endpoint | undefined;
+  readonly extraClientEndpoints: readonly Endpoint[];
+  readonly listenMetricsUrls: readonly string[];
   /** The storage quota in bytes. 0 means that it depends on the memory limit. */
   readonly quotaBackendBytes: number;
   /** The timeout in milliseconds. */
@@ -104,6 +118,24 @@ export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
     expected: 'host:port, host or a single http://host:port URL',
     fallback: 'the listen address',
     alias: 'advertise-client-urls',
+  }),
+  extraClientEndpoints: option(bindEndpoints().default([]), {
+    group: 'Endpoints',
+    text: 'additional listen addresses for etcd clients; a list in --listen-client-urls sets them too',
+    expected: 'host:port, or a comma-separated list',
+    valueName: 'host:port',
+    fallback: 'none',
+    isRepeatable: true,
+    isAdvanced: true,
+  }),
+  listenMetricsUrls: option(httpAddresses().default([]), {
+    group: 'Endpoints',
+    text: "URLs that serve only etcd's health checks and metrics, without a login; an http URL is unencrypted even in a secured cluster",
+    expected: 'http://host:port or https://host:port, or a comma-separated list',
+    valueName: 'url',
+    fallback: 'none',
+    isRepeatable: true,
+    isAdvanced: true,
   }),
   quotaBackendBytes: option(integerInRange(0, Number.MAX_SAFE_INTEGER).default(0), {
     group: 'Data',

@@ -31,25 +31,33 @@ export interface MonitoringValues {
 }
 
 export const MONITORING_OPTIONS: OptionTable<MonitoringValues> = {
-  metrics: option(choice(['prometheus', 'none'], { blackhole: 'none' }).default('prometheus'), {
-    group: 'Monitoring',
-    text: 'metrics sink: "prometheus" exposes metrics at /metrics, and "none" disables them',
-    expected: 'prometheus or none (blackhole)',
-    valueName: 'sink',
-    fallback: 'prometheus',
-  }),
-  logLevel: option(choice(['trace', 'debug', 'info', 'warn', 'error']).default('info'), {
-    group: 'Monitoring',
-    text: 'minimum severity of messages to log',
-    expected: 'trace, debug, info, warn or error',
-    valueName: 'level',
-    fallback: 'info',
-    aliases: [
-      { name: 'verbose', gives: 'debug' },
-      { name: 'debug', gives: 'debug' },
-    ],
-  }),
-  logFormat: option(choice(['auto', 'text', 'json']).default('auto'), {
+  metrics: option(
+    choice(['prometheus', 'none'], { blackhole: 'none', basic: 'prometheus', extensive: 'prometheus' }).default(
+      'prometheus',
+    ),
+    {
+      group: 'Monitoring',
+      text: 'metrics sink: "prometheus" exposes metrics at /metrics, and "none" disables them',
+      expected: 'prometheus or none (blackhole)',
+      valueName: 'sink',
+      fallback: 'prometheus',
+    },
+  ),
+  logLevel: option(
+    choice(['trace', 'debug', 'info', 'warn', 'error'], { panic: 'error', fatal: 'error' }).default('info'),
+    {
+      group: 'Monitoring',
+      text: 'minimum severity of messages to log',
+      expected: 'trace, debug, info, warn or error',
+      valueName: 'level',
+      fallback: 'info',
+      aliases: [
+        { name: 'verbose', gives: 'debug' },
+        { name: 'debug', gives: 'debug' },
+      ],
+    },
+  ),
+  logFormat: option(choice(['auto', 'text', 'json'], { console: 'text' }).default('auto'), {
     group: 'Monitoring',
     text: 'log format; "auto" uses text on a terminal and JSON otherwise',
     expected: 'auto, text or json',

@@ -11,7 +11,7 @@ import { PENDING_INTERFACE } from '../host-interface.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { choice, gossipKey, matching, networks } from '../option-values.ts';
-import { type Option, option, type OptionTable, switchOption } from '../option.ts';
+import { type Option, option, type OptionAlias, type OptionTable, switchOption } from '../option.ts';
 import type { EndpointName } from './endpoints.ts';
 
 type PlainConnections = 'sent' | 'accepted' | 'refused';
@@ -118,6 +118,7 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   caFile: fileOption(
     'PEM file with your own CA certificates; nodes and users must present a certificate signed by one of these CAs',
     'ca.crt',
+    [{ name: 'trusted-ca-file' }],
   ),
   certFile: fileOption(
     "PEM file with this node's certificate (signed by your own CA), followed by any intermediate certificates",
@@ -182,10 +183,14 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
 };
 
 /** Creates an option for a PEM file. `certManagerName` is the file name that cert-manager uses. */
-function fileOption(text: string, certManagerName: string): Option<string | undefined> {
+function fileOption(
+  text: string,
+  certManagerName: string,
+  aliases?: readonly OptionAlias[],
+): Option<string | undefined> {
   const described = `${text}. The file is reloaded when it changes. With cert-manager, use ${certManagerName}`;
   const meta = { text: described, expected: 'a file', valueName: 'file', fallback: 'none' };
-  return option(matching(/^.+$/).optional(), { group: 'Security', ...meta });
+  return option(matching(/^.+$/).optional(), { group: 'Security', ...meta, ...(aliases && { aliases }) });
 }
 
 export function securityProblems(
@@ -204,7 +209,8 @@ export function securityProblems(
     problems.push(
       `${placeOf('caFile')}, ${own} and ${key}: set all three or none; for TLS on the management port only, use ${placeOf('tls')} with ${own} and ${key}`,
     );
-  if (given === 3 && config.encrypt === undefined && config.keyringFile === undefined)
+  const isAlone = config.initialCluster.size === 1 && config.join.length === 0 && !config.zeroconf;
+  if (given === 3 && !isAlone && config.encrypt === undefined && config.keyringFile === undefined)
     problems.push(
       `${placeOf('certFile')}: gossip does not use TLS, so it needs its own encryption key: set ${placeOf('keyringFile')} with the same keys on all nodes; "funkctl keygen" generates a key`,
     );
@@ -271,6 +277,11 @@ export function exposureWarning(config: NodeConfig): string | undefined {
   if (open.length === 0) return undefined;
   const where = open.map((name) => `${name} on ${config.endpoints[name].bind.host}`).join(', ');
   return `anyone who can reach these ports can control the cluster: create it with --secure, or use a firewall to restrict them to nodes and operators: ${where}`;
+}
+
+export function gossipKeyWarning({ caFile, encrypt, keyringFile }: NodeConfig): string | undefined {
+  if (caFile === undefined || encrypt !== undefined || keyringFile !== undefined) return undefined;
+  return 'no other node can join, because gossip uses a random key: before you add nodes, set --keyring-file with the same keys on all of them';
 }
 
 /** Returns true if gossip is encrypted in both directions. */

@@ -8,6 +8,7 @@ import { connect, createServer, type TLSSocket } from 'node:tls';
 import { clusterTls } from './secure-options.ts';
 import type { TlsMaterial } from './tls-identity.ts';
 import { CLIENT_AUTH, SERVER_AUTH } from './trust-anchors.ts';
+import { meetsPeerRules } from './node-certificates.ts';
 
 interface Files {
   readonly caFile: string;
@@ -34,6 +35,8 @@ export async function certificateProblem(
     );
   if (now < Date.parse(own.validFrom))
     return `${subject} is not valid before ${own.validFrom}: check the clocks on this machine and the CA`;
+  if (!meetsPeerRules(own.toLegacyObject(), material.peerRules))
+    return `${subject} does not match --peer-trusted-ca-file, --peer-cert-allowed-cn or --peer-cert-allowed-hostname`;
   const code = await handshakeFailure(material);
   if (code === undefined) return undefined;
   if (/UNABLE_TO_|SELF_SIGNED|SIGNATURE_FAILURE/.test(code))

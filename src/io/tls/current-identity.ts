@@ -4,12 +4,14 @@ import { removalOf, type ShutOutNode } from '../../model/auth.ts';
 import type { Identity } from '../../model/identity.ts';
 import type { Removal } from '../../model/removal.ts';
 import type { PlainConnections, TlsIdentity, TlsMaterial } from './tls-identity.ts';
+import { type AnnouncingMember, isAnnounced, listsNames, type PresentedCertificate } from './node-certificates.ts';
 
 export class CurrentIdentity implements TlsIdentity {
   readonly #listeners: Listeners = new Listeners();
   #material: TlsMaterial;
   #plain: PlainConnections;
   #shutOut: readonly ShutOutNode[] = [];
+  #members: (() => readonly AnnouncingMember[]) | undefined;
 
   constructor(material: TlsMaterial, plain: PlainConnections = 'refused') {
     this.#material = material;
@@ -37,6 +39,16 @@ export class CurrentIdentity implements TlsIdentity {
 
   removalOf(identity: Identity): Removal | undefined {
     return removalOf(identity, this.#shutOut);
+  }
+
+  /** From now on, a certificate is a node's only if one of these members announces its name. */
+  followMembers(members: () => readonly AnnouncingMember[]): void {
+    this.#members = members;
+  }
+
+  hasNodeName(certificate: PresentedCertificate): boolean {
+    if (this.#members === undefined || listsNames(this.#material.peerRules)) return true;
+    return isAnnounced(certificate, this.#members());
   }
 
   /** Sets the nodes that are denied access. Their connections are closed. */

@@ -5,12 +5,14 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { unwatchFile, watchFile } from 'node:fs';
 import { createSecureContext } from 'node:tls';
+import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { certificateProblem } from './certificate-problems.ts';
 import { CurrentIdentity } from './current-identity.ts';
 import { OwnCertificateError, type PemReadOptions, readCertificates, readPem } from './pem-files.ts';
-import type { TlsMaterial } from './tls-identity.ts';
+import type { PeerRules, TlsMaterial } from './tls-identity.ts';
+import { isIssuedBy, listsNames } from './node-certificates.ts';
 
 export { OwnCertificateError };
 
@@ -22,12 +24,17 @@ export interface OwnCertificateFiles {
   readonly caFile: string;
   readonly certFile: string;
   readonly keyFile: string;
+  readonly peerTrustedCaFile?: string | undefined;
+  readonly peerCertFile?: string | undefined;
+  readonly peerKeyFile?: string | undefined;
 }
 
 export interface OwnCertificatesOptions {
   readonly logger: Logger;
   /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
+  /** The names that nodes' certificates may have. Default: any. */
+  readonly names?: Omit<PeerRules, 'issuers'>;
   /** The interval at which the files are polled. Default: 5 s. */
   readonly lookEveryMs?: number;
   /** Called when the watched files have changed but are rejected. */
@@ -50,7 +57,7 @@ export class OwnCertificates implements Disposable {
     this.#options = options;
     this.identity = new CurrentIdentity(material);
     const interval = options.lookEveryMs ?? POLL_INTERVAL_MS;
-    for (const path of Object.values(files)) watchFile(path, { interval, persistent: false }, this.#onTouched);
+    for (const path of pathsOf(files)) watchFile(path, { interval, persistent: false }, this.#onTouched);
     // The watcher misses changes that occur between reading the files and its first poll.
     this.#onTouched();
   }
@@ -60,7 +67,7 @@ export class OwnCertificates implements Disposable {
    * would reject the certificate, the problem is only logged, because a single node can still serve clients with it.
    */
   static async open(files: OwnCertificateFiles, options: OwnCertificatesOptions): Promise<OwnCertificates> {
-    const material = load(files, options.now(), { isReload: false });
+    const material = load(files, options, { isReload: false });
     const problem = await findRejectionReason(material, files, options.now());
     if (problem !== undefined)
       options.logger.log('error', 'security', { text: `other nodes will reject this node, because ${problem}` });
@@ -69,7 +76,7 @@ export class OwnCertificates implements Disposable {
 
   [Symbol.dispose](): void {
     clearTimeout(this.#debounceTimer);
-    for (const path of Object.values(this.#files)) unwatchFile(path, this.#onTouched);
+    for (const path of pathsOf(this.#files)) unwatchFile(path, this.#onTouched);
   }
 
   /**
@@ -89,10 +96,8 @@ export class OwnCertificates implements Disposable {
   async #read(): Promise<string | undefined> {
     const { logger, now } = this.#options;
     try {
-      const material = load(this.#files, now(), { isReload: true });
-      const { certificate, key, authorities } = this.identity.material;
-      const isSame = material.certificate === certificate && material.key === key;
-      if (isSame && material.authorities.join() === authorities.join()) return undefined;
+      const material = load(this.#files, this.#options, { isReload: true });
+      if (isDeepStrictEqual(material, this.identity.material)) return undefined;
       const { validFrom, validTo } = new X509Certificate(material.certificate);
       // If the CA's clock is ahead, the certificate is not valid yet. Retry on a timer, because the files will not
       // change when it becomes valid.
@@ -128,10 +133,56 @@ export class OwnCertificates implements Disposable {
   }
 }
 
-function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, reading: PemReadOptions): TlsMaterial {
-  const authorities = readCertificates(caFile, reading);
+function pathsOf(files: OwnCertificateFiles): ReadonlySet<string> {
+  return new Set(Object.values(files).filter((path) => path !== undefined));
+}
+
+function load(
+  files: OwnCertificateFiles,
+  { now, names }: OwnCertificatesOptions,
+  reading: PemReadOptions,
+): TlsMaterial {
+  const { caFile, certFile, keyFile } = files;
+  const { peerTrustedCaFile = caFile, peerCertFile = certFile, peerKeyFile = keyFile } = files;
   // A pipe can be read only once.
-  const certificate = (certFile === caFile ? authorities : readCertificates(certFile, reading)).join('');
+  const contents = new Map<string, readonly string[]>();
+  const read = (path: string): readonly string[] => {
+    const certificates = contents.get(path) ?? readCertificates(path, reading);
+    contents.set(path, certificates);
+    return certificates;
+  };
+  const [userCas, peerCas] = [read(caFile), read(peerTrustedCaFile)];
+  const own = withKey(read(peerCertFile).join(''), { certFile: peerCertFile, keyFile: peerKeyFile }, now(), reading);
+  const issuers = isDeepStrictEqual(userCas, peerCas) ? undefined : peerIssuers(userCas, peerCas, read(peerCertFile));
+  const peerRules = { peerCertAllowedCn: [], peerCertAllowedHostname: [], ...names, ...(issuers && { issuers }) };
+  return {
+    ...own,
+    authorities: [...new Set([...peerCas, ...userCas])],
+    domain: undefined,
+    ...((issuers !== undefined || listsNames(names)) && { peerRules }),
+    ...(peerCertFile !== certFile && { forClients: withKey(read(certFile).join(''), files, now(), reading) }),
+  };
+}
+
+/** Determines which CAs issue nodes' certificates, including the intermediate CAs in this node's own chain. */
+function peerIssuers(
+  userCas: readonly string[],
+  peerCas: readonly string[],
+  chain: readonly string[],
+): PeerRules['issuers'] {
+  const extended = (cas: readonly string[]): readonly string[] =>
+    chain.slice(1).reduceRight((known, one) => (isIssuedBy(one, known) ? known.concat(one) : known), cas);
+  const [nodes, users] = [extended(peerCas), extended(userCas)];
+  return { nodes, nodesOnly: nodes.filter((one) => !users.includes(one) && !isIssuedBy(one, users)) };
+}
+
+/** Reads a certificate's key, and checks that TLS can use the pair. */
+function withKey(
+  certificate: string,
+  { certFile, keyFile }: Pick<OwnCertificateFiles, 'certFile' | 'keyFile'>,
+  now: number,
+  reading: PemReadOptions,
+): Pick<TlsMaterial, 'certificate' | 'key'> {
   const key = readPem(keyFile, reading);
   const own = new X509Certificate(certificate);
   if (!matchesPrivateKey(own, key, keyFile))
@@ -147,7 +198,7 @@ function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, r
       cause,
     });
   }
-  return { certificate, key, authorities, domain: undefined };
+  return { certificate, key };
 }
 
 async function findRejectionReason(
@@ -156,7 +207,9 @@ async function findRejectionReason(
   now: number,
 ): Promise<string | undefined> {
   // With `--tls`, only the management port presents the certificate, and no CA is specified.
-  return files.caFile === files.certFile ? undefined : await certificateProblem(material, files, now);
+  if (files.caFile === files.certFile) return undefined;
+  const { peerTrustedCaFile: caFile = files.caFile, peerCertFile: certFile = files.certFile } = files;
+  return await certificateProblem(material, { caFile, certFile }, now);
 }
 
 function matchesPrivateKey(certificate: X509Certificate, key: string, path: string): boolean {

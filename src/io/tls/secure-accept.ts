@@ -1,5 +1,5 @@
 /**
- * Accepts connections for all ports on a secured node. A TLS 1.3 connection is recognized by its first byte, and the
+ * Accepts connections for all ports on a secured node. A TLS connection is recognized by its first byte, and the
  * client may present a certificate. Plaintext connections are passed through while the node's TLS identity still allows
  * them, and are rejected afterward.
  */
@@ -36,7 +36,15 @@ const PLAINTEXT_HTTP_RESPONSE: string = [
   `${SPEAKS_TLS}: use https://\n`,
 ].join('\r\n');
 
+/** How the etcd port differs from the other ports. */
+export interface ClientPortTls {
+  /** OpenSSL's names for the allowed TLS 1.2 cipher suites. If there are none, TLS 1.3 is required. */
+  readonly tls12Ciphers: readonly string[];
+  readonly requiresCertificate: boolean;
+}
+
 export interface SecureAcceptOptions {
+  readonly clientPort?: ClientPortTls | undefined;
   /** The node's identity. If it is undefined, all connections are passed through unchanged. */
   readonly identity: TlsIdentity | undefined;
   /** The ALPN protocols, such as `h2`. The first one that the client also offers is chosen. */
@@ -72,16 +80,16 @@ export class SecureAccept implements Disposable {
 
   constructor(options: SecureAcceptOptions) {
     this.#options = options;
-    const { identity, protocols } = options;
+    const { identity, protocols, clientPort } = options;
     if (identity === undefined) return;
     this.#authorities = identity.material.authorities;
     this.#server = createServer({
-      ...contextOptions(identity.material),
+      ...contextOptions(identity.material, clientPort),
       ALPNProtocols: [...protocols],
       requestCert: true,
       // A client without a valid certificate may still have a token or a password, so the servers decide whether to
       // admit it.
-      rejectUnauthorized: false,
+      rejectUnauthorized: clientPort?.requiresCertificate === true,
       handshakeTimeout: HANDSHAKE_MS,
     });
     this.#server.on('secureConnection', (socket) => {
@@ -101,7 +109,7 @@ export class SecureAccept implements Disposable {
       options.onRefused?.(peerOf(socket, undefined).address, `the TLS handshake failed: ${error.message}`);
     });
     this.#unsubscribe = identity.onChange(() => {
-      this.#server?.setSecureContext(contextOptions(identity.material));
+      this.#server?.setSecureContext(contextOptions(identity.material, clientPort));
       if (identity.plain === 'refused') for (const socket of this.#plain) socket.destroy();
       this.#closeUntrusted(identity);
     });
@@ -202,13 +210,15 @@ function connectionKey({ remoteAddress, remotePort, localAddress, localPort }: S
   return [remoteAddress, remotePort, localAddress, localPort].join(' ');
 }
 
-function contextOptions({ certificate, key, authorities }: TlsMaterial): SecureContextOptions {
+function contextOptions(material: TlsMaterial, clientPort: ClientPortTls | undefined): SecureContextOptions {
+  const { certificate, key } = (clientPort && material.forClients) ?? material;
+  const ciphers = clientPort?.tls12Ciphers.join(':') ?? '';
   return {
     cert: certificate,
     key,
-    ca: trustAnchors(authorities),
-    minVersion: 'TLSv1.3',
-    // A resumed session could outlive the certificate that established it.
-    secureOptions: constants.SSL_OP_NO_TICKET,
+    ca: trustAnchors(material.authorities),
+    ...(ciphers === '' ? { minVersion: 'TLSv1.3' } : { minVersion: 'TLSv1.2', ciphers }),
+    // A resumed session could outlive the certificate that established it, and a renegotiation could replace it.
+    secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   };
 }

@@ -5,14 +5,20 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecured, type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
 import type { Endpoint } from '../../model/endpoint.ts';
-import { type ClientMaterial, clusterTls } from './secure-options.ts';
+import { type ClientMaterial, clusterTls, notNodeError } from './secure-options.ts';
 import type { TlsIdentity } from './tls-identity.ts';
+import { isValidForHost } from './node-certificates.ts';
+
+type LocalIdentity = Pick<TlsIdentity, 'plain' | 'hasNodeName'> & { readonly material: ClientMaterial };
 
 export class SecureConnect {
-  readonly #identity: (Pick<TlsIdentity, 'plain'> & { readonly material: ClientMaterial }) | undefined;
+  readonly #identity: LocalIdentity | undefined;
+  readonly #clientHost: string | undefined;
   #cachedContext: { readonly of: ClientMaterial; readonly context: SecureContext } | undefined;
 
-  constructor(identity: (Pick<TlsIdentity, 'plain'> & { readonly material: ClientMaterial }) | undefined) {
+  /** `clientHost` is the host of an etcd port, which may present a certificate for that host instead of a node's. */
+  constructor(identity: LocalIdentity | undefined, clientHost?: string) {
+    this.#clientHost = clientHost;
     this.#identity = identity;
   }
 
@@ -36,7 +42,16 @@ export class SecureConnect {
     const { servername, checkServerIdentity, ...context } = clusterTls(material);
     if (this.#cachedContext?.of !== material)
       this.#cachedContext = { of: material, context: createSecureContext(context) };
-    return { secureContext: this.#cachedContext.context, servername, checkServerIdentity };
+    const clientHost = material.domain === undefined ? this.#clientHost : undefined;
+    return {
+      secureContext: this.#cachedContext.context,
+      servername,
+      checkServerIdentity: (host, certificate) => {
+        if (clientHost !== undefined && isValidForHost(certificate.raw, clientHost)) return undefined;
+        if (this.#identity?.hasNodeName?.(certificate) === false) return notNodeError();
+        return checkServerIdentity?.(host, certificate);
+      },
+    };
   }
 
   /**

@@ -3,13 +3,14 @@
  * certificate has not expired.
  */
 import type { Socket } from 'node:net';
-import { type PeerCertificate, TLSSocket } from 'node:tls';
+import { TLSSocket } from 'node:tls';
 import type { Peer } from '../../model/access.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, type NodeProof, parseIdentityUri } from '../../model/identity.ts';
 import { isNodeId, type NodeId } from '../../model/ids.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 import { SERVER_AUTH } from './trust-anchors.ts';
+import { isFromPeerCaOnly, meetsPeerRules, type PresentedCertificate } from './node-certificates.ts';
 
 /**
  * Matches one name in Node.js's list, such as `DNS:n1.example, URI:spiffe://…`. Node.js formats a name that contains a
@@ -19,14 +20,12 @@ const ALT_NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/y;
 /** The domain for identities that are issued by the user's own CA. */
 const NO_DOMAIN = '';
 
-type CertificateNames = Pick<PeerCertificate, 'subject' | 'subjectaltname' | 'ext_key_usage'>;
-
 /**
  * Returns the cluster identity in a certificate, or undefined if there is none or more than one. `domain` is the
  * cluster's trust domain. It is undefined when the user supplies their own CA. In that case, a server certificate
- * identifies a node, and a client-only certificate identifies the user named in its common name.
+ * can identify a node, which {@link identifyPeer} checks further. Any other identifies the user in its common name.
  */
-export function identityIn(certificate: CertificateNames, domain: string | undefined): Identity | undefined {
+export function identityIn(certificate: PresentedCertificate, domain: string | undefined): Identity | undefined {
   if (domain === undefined) return ownIdentity(certificate);
   const named = uris(certificate.subjectaltname ?? '')
     .map(parseIdentityUri)
@@ -51,8 +50,9 @@ export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer 
 /**
  * Returns the identity of a peer that has presented a valid certificate. `identity` is the local node's TLS identity.
  */
-export function identifyPeer(certificate: CertificateNames, identity: TlsIdentity): Omit<Peer, 'address'> {
-  const named = identityIn(certificate, identity.material.domain);
+export function identifyPeer(certificate: PresentedCertificate, identity: TlsIdentity): Omit<Peer, 'address'> {
+  const { domain } = identity.material;
+  const named = domain === undefined ? ownIdentity(certificate, identity) : identityIn(certificate, domain);
   const removed = named && identity.removalOf?.(named);
   return removed === undefined ? { identity: named } : { identity: undefined, removed };
 }
@@ -66,15 +66,19 @@ export function nodeProof({ identity }: Peer): NodeProof | undefined {
   return { role: identity.role, nodeId: identity.domain === NO_DOMAIN ? undefined : identity.nodeId };
 }
 
-function ownIdentity({ subject, ext_key_usage: usages }: CertificateNames): Identity | undefined {
+function ownIdentity(certificate: PresentedCertificate, local?: TlsIdentity): Identity | undefined {
+  const { subject, ext_key_usage: usages } = certificate;
+  const rules = local?.material.peerRules;
   // A certificate may have several common names, although the declared type allows only one.
   const name: string | readonly string[] | undefined = subject.CN;
   const commonName = typeof name === 'string' ? name : '';
-  if (usages === undefined || usages.includes(SERVER_AUTH)) {
+  const isForServers = usages === undefined || usages.includes(SERVER_AUTH);
+  if (isForServers && local?.hasNodeName?.(certificate) !== false && meetsPeerRules(certificate, rules)) {
     const nodeId = isNodeId(commonName) ? commonName : ('node' as NodeId);
     return { kind: 'node', domain: NO_DOMAIN, role: 'voter', nodeId };
   }
-  return commonName === '' ? undefined : { kind: 'user', domain: NO_DOMAIN, user: commonName };
+  if (commonName === '' || isFromPeerCaOnly(certificate, rules)) return undefined;
+  return { kind: 'user', domain: NO_DOMAIN, user: commonName };
 }
 
 function uris(names: string): string[] {

@@ -2,10 +2,12 @@
  * Builds the `node:tls`, `node:https` and `node:http2` options that a cluster's nodes and clients use to authenticate
  * each other.
  */
+import { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions, PeerCertificate } from 'node:tls';
 import { identityIn } from './secure-names.ts';
 import type { TlsMaterial } from './tls-identity.ts';
 import { trustAnchors } from './trust-anchors.ts';
+import { meetsPeerRules } from './node-certificates.ts';
 
 /**
  * The server name (SNI) that clients send. It is fixed because IP addresses are not allowed in SNI, and nodes have many
@@ -28,19 +30,26 @@ export interface ClusterTls
   readonly key?: string;
 }
 
-export function clusterTls({ certificate: cert, key, authorities, domain }: ClientMaterial): ClusterTls {
+export function clusterTls(material: ClientMaterial): ClusterTls {
+  const { certificate: cert, key, authorities } = material;
   return {
     ...(cert !== undefined && { cert }),
     ...(key !== undefined && { key }),
     ca: trustAnchors(authorities),
     minVersion: 'TLSv1.3',
     servername: SERVER_NAME,
-    checkServerIdentity: (_host, certificate) => checkNodeCertificate(certificate, domain),
+    checkServerIdentity: (_host, certificate) =>
+      isNodeCertificate(certificate, material) ? undefined : notNodeError(),
   };
 }
 
-function checkNodeCertificate(certificate: PeerCertificate, domain: string | undefined): Error | undefined {
-  // With the user's own CA, the signature alone establishes that the peer is a legitimate server.
-  if (domain === undefined || identityIn(certificate, domain)?.kind === 'node') return undefined;
+function isNodeCertificate(certificate: PeerCertificate, { domain, peerRules, forClients }: ClientMaterial): boolean {
+  if (domain !== undefined) return identityIn(certificate, domain)?.kind === 'node';
+  if (meetsPeerRules(certificate, peerRules)) return true;
+  // Recipes on an embedded node connect to the node's own etcd port.
+  return forClients !== undefined && new X509Certificate(forClients.certificate).raw.equals(certificate.raw);
+}
+
+export function notNodeError(): Error {
   return new Error('the certificate does not belong to a node of this cluster');
 }

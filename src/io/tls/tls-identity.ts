@@ -1,6 +1,7 @@
 /**
  * The certificate that a node presents over TLS, and the CAs that it trusts. All of its ports use the same material.
  */
+import type { PeerCertificate } from 'node:tls';
 import type { Identity } from '../../model/identity.ts';
 import type { Removal } from '../../model/removal.ts';
 
@@ -19,6 +20,18 @@ export interface TlsMaterial {
    * your own CA.
    */
   readonly domain: string | undefined;
+  /** Restricts which certificates from your own CA belong to nodes. Default: none. */
+  readonly peerRules?: PeerRules;
+  /** The certificate and key that a node presents on its etcd port. Default: `certificate` and `key`. */
+  readonly forClients?: { readonly certificate: string; readonly key: string };
+}
+
+/** The conditions that a node's certificate must meet. An empty list allows any name. */
+export interface PeerRules {
+  readonly peerCertAllowedCn: readonly string[];
+  readonly peerCertAllowedHostname: readonly string[];
+  /** If nodes have separate CAs, these are the CAs, and those of them that are not also trusted for users. */
+  readonly issuers?: { readonly nodes: readonly string[]; readonly nodesOnly: readonly string[] };
 }
 
 /**
@@ -40,6 +53,8 @@ export interface TlsIdentity {
    * certificate is rejected even though it is valid.
    */
   removalOf?(identity: Identity): Removal | undefined;
+  /** Returns false for a certificate from the operator's own CA whose name is not known to be a node's. */
+  hasNodeName?(certificate: Pick<PeerCertificate, 'subject'>): boolean;
   /**
    * Calls `listener` when `material` or `plain` changes. Existing connections stay open. Returns a function that
    * removes the listener.

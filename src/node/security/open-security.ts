@@ -97,9 +97,9 @@ export interface NodeSecurity {
  */
 export async function openSecurity(start: SecurityStart): Promise<NodeSecurity | undefined> {
   const { config, dataDir, clusterId, logger } = start;
-  const { caFile, certFile, keyFile } = config;
+  const { caFile, certFile, keyFile, peerTrustedCaFile, peerCertFile, peerKeyFile } = config;
   if (caFile !== undefined && certFile !== undefined && keyFile !== undefined)
-    return await own({ caFile, certFile, keyFile }, start);
+    return await own({ caFile, certFile, keyFile, peerTrustedCaFile, peerCertFile, peerKeyFile }, start);
   const folder = dataDir === undefined ? undefined : new IdentityFolder(dataDir);
   const token = config.token === undefined ? undefined : readTokenOption(config.token);
   const kept = folder?.read();
@@ -244,15 +244,20 @@ export function ownCertificate(
 
 async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<NodeSecurity> {
   const { logger, now, onReloadFailed } = start;
+  const { peerCertAllowedCn, peerCertAllowedHostname, encrypt, keyringFile } = start.config;
+  const names = { peerCertAllowedCn, peerCertAllowedHostname };
   try {
-    const certificates = await OwnCertificates.open(files, { logger, now, onReloadFailed });
+    const certificates = await OwnCertificates.open(files, { logger, now, onReloadFailed, names });
     const { identity } = certificates;
+    // The ports open before gossip starts.
+    identity.followMembers(() => []);
     identity.setPlaintextMode(await fetchSecuringRound(start, identity.material));
     const parts = {
       identity,
       keys: new AuthorityKeys(undefined, undefined),
       folder: undefined,
-      gossipKeys: undefined,
+      // Only a single-member cluster may omit the key. A random one keeps everyone else out of gossip.
+      gossipKeys: (encrypt ?? keyringFile) === undefined ? [new Uint8Array(randomBytes(GOSSIP_KEY_BYTES))] : undefined,
       isUnfinished: false,
     };
     return { ...parts, config: start.config, gossipChecksForRound: () => undefined, own: certificates };

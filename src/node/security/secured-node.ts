@@ -21,6 +21,8 @@ import { type NodeSecurity, openSecurity, type SecurityStart } from './open-secu
 import { checkPeerCertificates } from './peer-certificates.ts';
 import { secureOnceLeaderKnown } from './secure-cluster.ts';
 import { SecureRounds } from './secure-rounds.ts';
+import { certificateTag } from '../../io/tls/node-certificates.ts';
+import { TAG_CERTIFICATE } from '../../model/tags.ts';
 
 const NO_KEY_ACCESS =
   "a non-member's certificate does not grant access to keys: connect to another node with a user " +
@@ -128,8 +130,8 @@ export class SecuredNode implements Disposable {
       if (reason !== undefined) loop.watches.end(reason);
     };
     const follow = (): void => {
-      // Other nodes drop a non-member's requests (`sender-permissions.ts`) once they see its certificate. A certificate
-      // from a user-supplied CA is treated as a voter's certificate.
+      // Other nodes drop a non-member's requests (`sender-permissions.ts`) once they see its certificate. A node's
+      // certificate from a user-supplied CA is treated as a voter's certificate.
       const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined;
       loop.keysRefusal = isLimited && identity.plain !== 'sent' ? NO_KEY_ACCESS : refusal;
     };
@@ -156,8 +158,25 @@ export class SecuredNode implements Disposable {
       this.#renewal = renewal;
       const more = { peers: this.#peers, gossipKeys: this.#gossipKeysOf(loop) };
       this.#follower = new AuthorityFollower({ ...parts, ...more, config, renewal, store, onRefused });
-    } else this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
-    if (isUnfinished || own !== undefined) this.#endSecuring = secureOnceLeaderKnown({ ...parts, store });
+    } else {
+      this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
+      this.#exchangeNames(handle);
+    }
+    // With `--client-cert-auth`, the operator enables authentication, as in etcd.
+    if (isUnfinished || (own !== undefined && !config().clientCertAuth))
+      this.#endSecuring = secureOnceLeaderKnown({ ...parts, store });
+  }
+
+  /** Learns the names in the other nodes' certificates, and announces changes to this node's. */
+  #exchangeNames(handle: LocalNodeHandle): void {
+    const { identity } = this;
+    identity.followMembers(() => handle.view().members);
+    identity.onChange(() => {
+      const tags = new Map([[TAG_CERTIFICATE, certificateTag(identity.material.certificate)]]);
+      handle.setTags(tags).catch((error: unknown) => {
+        this.#logger.log('warn', 'security', { text: `failed to announce the new certificate: ${String(error)}` });
+      });
+    });
   }
 
   /** Receives the gossip addresses of discovered nodes that use this cluster's name. */

@@ -19,7 +19,7 @@ import type { AuditLog } from './audit-log.ts';
 import { Credentials, explainUnusableToken, isBlank } from './credentials.ts';
 import { TokenSigner } from './login-tokens.ts';
 import { Passwords } from './passwords.ts';
-import { Rights } from './rights.ts';
+import { Rights, ROOT } from './rights.ts';
 
 /** How long a node that does not replicate the store may use its cached users and roles. */
 const AUTH_CACHE_MS = 2_000;
@@ -43,6 +43,8 @@ export interface UserAccessOptions {
    * in the store. `recheck` must be called after this changes.
    */
   readonly isSecured: boolean;
+  /** Whether any user certificate has full access while authentication is disabled in the store, as in etcd. */
+  readonly trustsCertificates?: boolean;
   /** Returns the current time in Unix milliseconds. */
   readonly wall: () => number;
   readonly tokenMs?: number;
@@ -73,6 +75,8 @@ export class UserAccess implements AccessControl, Logins {
   /** The wall-clock time at which the last refresh ended, whether or not it succeeded. */
   #refreshedAt: number = Number.NEGATIVE_INFINITY;
   #signer: TokenSigner | undefined;
+  /** Simultaneous logins share one new signer, because each signer adds a key to the store. */
+  #findingSigner: Promise<TokenSigner> | undefined;
   #wasEnforced: boolean;
   isEnforced = true;
 
@@ -83,7 +87,9 @@ export class UserAccess implements AccessControl, Logins {
     this.#view = store.auth;
     this.#credentials = new Credentials(this.#passwords, wall);
     store.onAuthChange(() => {
-      if (options.followsStore) this.#adopt(store.auth);
+      // A node that is catching up passes through states from before authentication was enabled.
+      const isOutdated = this.#view.isEnabled && !store.auth.isEnabled && store.auth.revision < this.#view.revision;
+      if (options.followsStore && !isOutdated) this.#adopt(store.auth);
     });
   }
 
@@ -103,6 +109,11 @@ export class UserAccess implements AccessControl, Logins {
       if (this.#isConfirmed()) return undefined;
       void this.#refresh();
       return isServedWithoutLeader(need) ? undefined : UNREADY;
+    }
+    if (this.#trustedUser(caller) !== undefined) {
+      if (this.#isConfirmed()) return undefined;
+      void this.#refresh();
+      if (!this.#wasEnforced) return isServedWithoutLeader(need) ? undefined : UNREADY;
     }
     // In an unsecured cluster, anyone can get this information through gossip. Nodes that fetch the shard map from
     // other nodes also have no credential to present.
@@ -144,7 +155,16 @@ export class UserAccess implements AccessControl, Logins {
     return this.#options.isSecured || principal.rights.length > 0 ? principal : { ...principal, rights: ['read'] };
   }
 
+  /** Returns the name in the caller's certificate if, as far as this node knows, that alone grants full access. */
+  #trustedUser({ identity }: Caller): string | undefined {
+    const isTrusted = this.#options.trustsCertificates === true && !this.#view.isEnabled;
+    return isTrusted && identity?.kind === 'user' ? identity.user : undefined;
+  }
+
   #resolvePrincipal(caller: Caller): Principal {
+    const trusted = this.#trustedUser(caller);
+    if (trusted !== undefined && this.#isConfirmed())
+      return { ...ANONYMOUS, user: trusted, shown: 'certificate', rights: ALL_RIGHTS, roles: [ROOT] };
     const credential = this.#credentials.of(caller, this.#view);
     if (credential === undefined) return ANONYMOUS;
     const { shown, endsAt } = credential;
@@ -179,7 +199,11 @@ export class UserAccess implements AccessControl, Logins {
     await this.#refresh();
     const user = this.#view.users.find((one) => one.name === name);
     const isCorrect = await this.#passwords.verify(password, user?.passwordHash ?? '');
-    return isCorrect && user !== undefined ? (await this.#currentSigner()).sign(user, this.#options.wall()) : undefined;
+    if (!isCorrect || user === undefined) return undefined;
+    this.#findingSigner ??= this.#currentSigner().finally(() => {
+      this.#findingSigner = undefined;
+    });
+    return (await this.#findingSigner).sign(user, this.#options.wall());
   }
 
   #isEnabled(): boolean {

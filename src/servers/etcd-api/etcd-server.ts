@@ -20,11 +20,14 @@ import { guardedMethods } from './guarded-methods.ts';
 import { methodsOf } from './services.ts';
 import type { ContainedFailures } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
+import type { ClientPortTls } from '../../io/tls/secure-accept.ts';
 
 /** The grace period for in-flight calls when the node stops. */
 const CLOSE_GRACE_MS = 500;
 /** The idle time before the first TCP keep-alive probe, as in etcd. */
 const KEEP_ALIVE_MS = 30_000;
+/** The unary methods that wait for another call. */
+const WAITING_METHODS: ReadonlySet<string> = new Set(['/v3lockpb.Lock/Lock', '/v3electionpb.Election/Campaign']);
 
 export interface EtcdServerOptions {
   readonly handle: NodeHandle;
@@ -36,6 +39,7 @@ export interface EtcdServerOptions {
   readonly metrics: (() => Promise<{ readonly contentType: string; readonly body: string }>) | undefined;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
+  readonly clientPort?: ClientPortTls;
   readonly failures: ContainedFailures;
   readonly admit: AdmitConnection;
   readonly requestBytesMax: number;
@@ -54,14 +58,19 @@ const HEADER_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>
 ]);
 
 export class EtcdServer {
+  readonly #options: EtcdServerOptions;
   readonly #listener: TcpListener;
+  readonly #extraListeners: TcpListener[] = [];
+  /** The servers that have only the health checks and metrics. */
+  readonly #monitors: { readonly grpc: GrpcServer; readonly http: ReturnType<typeof createGateway> }[] = [];
   readonly #grpc: GrpcServer;
   readonly #http: ReturnType<typeof createGateway>;
   readonly #unsubscribe: readonly (() => void)[];
   #leaderChanges: number;
 
   private constructor(options: EtcdServerOptions) {
-    const { handle, store, access, identity, failures, admit, requestBytesMax, progressIntervalMs } = options;
+    const { handle, store, access, identity, failures, requestBytesMax, progressIntervalMs } = options;
+    this.#options = options;
     const writer = new MessageWriter();
     const view = handle.view();
     const header = new ReplyHeader(view);
@@ -71,7 +80,12 @@ export class EtcdServer {
     const context = { handle, store, header, writer, logins: access, identity, requestBytesMax, progressIntervalMs };
     const guarded = guardedMethods({ ...context, leaderClients: new Map() }, access, methodsOf);
     const all = [...leader.guard(guarded), ...healthMethods()];
-    const methods = new Map(all.map(([path, method]) => [path, { ...method, tally: new CallTally() }]));
+    const methods = new Map(
+      all.map(([path, method]) => {
+        const isLongLived = method.kind === 'stream' || WAITING_METHODS.has(path);
+        return [path, { ...method, isLongLived, tally: new CallTally() }];
+      }),
+    );
     this.#http = createGateway({
       methods,
       pages: createPages(options, () => this.#renderMetrics(handle)),
@@ -86,13 +100,7 @@ export class EtcdServer {
       limits: { requestBytes: requestBytesMax },
       reportFailure: failures.reporter('etcd_grpc'),
     });
-    this.#listener = new TcpListener({
-      admit,
-      // HTTP/1.1 can be listed first, because gRPC clients offer only `h2`.
-      tls: { identity, protocols: ['http/1.1', 'h2'] },
-      keepAlive: { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
-      accept: (socket) => this.#grpc.accept(socket, peerOf(socket, identity)),
-    });
+    this.#listener = this.#createListener(this.#grpc, identity);
     this.#unsubscribe = [
       store.onTurn(() => this.#grpc.flush()),
       handle.subscribe(({ kind }) => {
@@ -130,10 +138,43 @@ export class EtcdServer {
   async close(): Promise<void> {
     for (const end of this.#unsubscribe) end();
     // Do not wait for the listener, because its open connections are closed by the steps below.
-    void this.#listener.close();
-    this.#http.close();
-    await this.#grpc.close(CLOSE_GRACE_MS);
-    this.#http.closeAllConnections();
+    for (const listener of [this.#listener, ...this.#extraListeners]) void listener.close();
+    for (const { grpc, http } of [{ grpc: this.#grpc, http: this.#http }, ...this.#monitors]) {
+      http.close();
+      await grpc.close(CLOSE_GRACE_MS);
+      http.closeAllConnections();
+    }
+  }
+
+  /** Serves clients on an additional address. */
+  async listenAlso(endpoint: Endpoint): Promise<void> {
+    await this.#addListener(this.#createListener(this.#grpc, this.#options.identity), endpoint);
+  }
+
+  /** Serves only the health checks and metrics on an additional address, without a login. */
+  async listenForMonitoring(endpoint: Endpoint, usesTls: boolean): Promise<void> {
+    const { handle, identity, failures } = this.#options;
+    const shared = { methods: new Map(), reportFailure: failures.reporter('etcd_http') };
+    const http = createGateway({ ...shared, pages: createPages(this.#options, () => this.#renderMetrics(handle)) });
+    const grpc = new GrpcServer({ ...shared, http });
+    this.#monitors.push({ grpc, http });
+    await this.#addListener(this.#createListener(grpc, usesTls ? identity : undefined), endpoint);
+  }
+
+  async #addListener(listener: TcpListener, endpoint: Endpoint): Promise<void> {
+    await listener.listen(endpoint);
+    this.#extraListeners.push(listener);
+  }
+
+  #createListener(server: GrpcServer, identity: TlsIdentity | undefined): TcpListener {
+    const { admit, clientPort } = this.#options;
+    return new TcpListener({
+      admit,
+      // HTTP/1.1 can be listed first, because gRPC clients offer only `h2`.
+      tls: { identity, protocols: ['http/1.1', 'h2'], clientPort },
+      keepAlive: { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
+      accept: (socket) => server.accept(socket, peerOf(socket, identity)),
+    });
   }
 
   async #renderMetrics(handle: NodeHandle): Promise<string> {

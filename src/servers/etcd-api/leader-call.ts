@@ -37,7 +37,7 @@ export async function askLeader<Path extends keyof Methods>(
   const clients: LeaderClients = context.leaderClients ?? new Map();
   const target = grpcTarget(endpoint);
   const shared = clients.get(target) ?? {
-    client: grpcClient(new SecureConnect(context.identity), target, {}),
+    client: grpcClient(new SecureConnect(context.identity, endpoint.host), target, {}),
     calls: 0,
   };
   const { client } = shared;

@@ -143,3 +143,25 @@ test('HTTP Basic credentials are accepted', async () => {
   await users.setPassword('ann', 'other');
   assert.equal(await outcome(access, basic('ann:a:b'), OPERATE), 'unknown');
 });
+
+test('with --client-cert-auth, any certificate has full access only while authentication is known to be off', async () => {
+  const users = new Users();
+  const access = users.node({ isSecured: true, trustsCertificates: true });
+  assert.equal(access.refusal(certified('anyone'), READ)?.kind, 'unready');
+  assert.equal(await outcome(access, certified('anyone')), 'allowed');
+  assert.equal(await outcome(access, bearer(undefined)), 'unknown');
+  await users.enforce();
+  assert.equal(await outcome(access, certified('anyone')), 'unknown');
+});
+
+test('a node that is catching up does not return to a state without authentication', async () => {
+  const [leader, follower] = [new Users(), new Users()];
+  await leader.enforce();
+  const askLocally = follower.store.ask.bind(follower.store);
+  follower.store.ask = (request, answered) =>
+    request.kind === 'readAuth' ? leader.store.ask(request, answered) : askLocally(request, answered);
+  const access = follower.node();
+  assert.equal(await outcome(access, bearer(undefined)), 'unknown');
+  await follower.add('root');
+  assert.equal(await outcome(access, bearer(undefined)), 'unknown');
+});

@@ -1,0 +1,38 @@
+/** Starts the server for etcd clients on all of its addresses. */
+import { present } from '../base/assert.ts';
+import type { NodeConfig } from '../config/node-config.ts';
+import { effectiveRequestBytesMax } from '../config/options/client.ts';
+import { tls12Ciphers } from '../config/options/etcd-tls.ts';
+import { bindAny } from '../io/transport/bind.ts';
+import { parseEndpoint } from '../model/endpoint.ts';
+import { EtcdServer, type EtcdServerOptions } from '../servers/etcd-api/etcd-server.ts';
+
+type Dependencies = Omit<EtcdServerOptions, 'endpoint' | 'requestBytesMax' | 'progressIntervalMs' | 'clientPort'>;
+
+/** Adds a function that closes the server to `closers`, even if an additional address cannot be bound. */
+export async function openEtcdApi(
+  config: NodeConfig,
+  dependencies: Dependencies,
+  closers: (() => Promise<void>)[],
+): Promise<EtcdServer> {
+  const options = {
+    ...dependencies,
+    requestBytesMax: effectiveRequestBytesMax(config),
+    progressIntervalMs: config.watchProgressNotifyInterval,
+    clientPort: { tls12Ciphers: tls12Ciphers(config), requiresCertificate: config.clientCertAuth },
+  };
+  const server = await bindAny('client-endpoint', config.endpoints.client, (endpoint) =>
+    EtcdServer.listen({ ...options, endpoint }),
+  );
+  closers.push(() => server.close());
+  for (const bind of config.extraClientEndpoints)
+    await bindAny('extra-client-endpoints', { bind, isPortSet: true }, (at) => server.listenAlso(at));
+  for (const url of config.listenMetricsUrls) {
+    const [scheme, address = ''] = url.split('://');
+    const bind = present(parseEndpoint(address), 'a metrics URL must have been validated');
+    await bindAny('listen-metrics-urls', { bind, isPortSet: true }, (at) =>
+      server.listenForMonitoring(at, scheme === 'https'),
+    );
+  }
+  return server;
+}

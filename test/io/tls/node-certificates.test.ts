@@ -1,0 +1,59 @@
+/** Tests which certificates from the operator's own CA count as nodes'. */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { it } from 'node:test';
+import type { PeerCertificate } from 'node:tls';
+import { checkPeer } from '../../../src/entities/peer-trust.ts';
+import { type AnnouncingMember, certificateTag } from '../../../src/io/tls/node-certificates.ts';
+import { type OwnCertificateFiles, OwnCertificates } from '../../../src/io/tls/own-certificates.ts';
+import { SecureConnect } from '../../../src/io/tls/secure-connect.ts';
+import { identifyPeer } from '../../../src/io/tls/secure-names.ts';
+import { clusterTls } from '../../../src/io/tls/secure-options.ts';
+import { TAG_CERTIFICATE, TAG_PLAIN } from '../../../src/model/tags.ts';
+import type { FunkNode } from '../../../src/node/library/funk-node.ts';
+import { skipWithout } from '../../peers/peer.ts';
+import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
+import { tempDir } from '../../support/temp-dir.ts';
+import { CA, type Issued, issue } from './openssl-authority.ts';
+
+/** Returns the kind of a peer's identity, and checks that outgoing connections and entities agree with it. */
+async function kindOf(
+  peer: Issued,
+  files: OwnCertificateFiles,
+  members: readonly AnnouncingMember[],
+  hosts: readonly string[] = [],
+): Promise<string | undefined> {
+  const names = { peerCertAllowedCn: [], peerCertAllowedHostname: hosts };
+  using own = await OwnCertificates.open(files, { logger: new RecordingLogger(), now: Date.now, names });
+  const { identity } = own;
+  identity.followMembers(() => members);
+  const certificate: PeerCertificate = new X509Certificate(readFileSync(peer.certFile)).toLegacyObject();
+  const kind = identifyPeer(certificate, identity).identity?.kind;
+  const node = { config: { ...files, ...names }, members } as unknown as FunkNode;
+  const outgoing = new SecureConnect(identity).options()?.checkServerIdentity?.('', certificate);
+  for (const error of [outgoing, checkPeer(node, clusterTls(identity.material), certificate)])
+    assert.equal(error === undefined, kind === 'node');
+  return kind;
+}
+
+it('a node is recognized by an announced or a listed name', { skip: skipWithout('openssl') }, async () => {
+  const folder = tempDir('names');
+  const by = issue(folder, 'ca', { extensions: CA });
+  const [n1, ann] = [issue(folder, 'n1', { by }), issue(folder, 'ann', { by, extensions: ['subjectAltName=DNS:ann'] })];
+  const files = { caFile: by.certFile, ...n1 };
+  const old = { status: 'alive', tags: new Map<string, string>([[TAG_PLAIN, 'refused']]) } as const;
+  const current = {
+    ...old,
+    tags: new Map(old.tags).set(TAG_CERTIFICATE, certificateTag(readFileSync(n1.certFile, 'utf8'))),
+  };
+  assert.equal(await kindOf(n1, files, [current]), 'node');
+  assert.equal(await kindOf(ann, files, [current]), 'user');
+  assert.equal(await kindOf(n1, files, [old]), 'node', 'an old version does not announce its name');
+  assert.equal(await kindOf(ann, files, [{ ...old, status: 'failed' }]), 'user');
+  for (const host of ['localhost', '127.0.0.1']) {
+    assert.equal(await kindOf(n1, files, [], [host]), 'node');
+    assert.equal(await kindOf(ann, files, [old], [host]), 'user');
+  }
+});
