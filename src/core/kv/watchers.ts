@@ -373,7 +373,6 @@ export class Watchers {
 
   #halt(watch: Watch): void {
     if (watch.state === 'live') {
-      watch.next = this.#published + 1;
       watch.group.live.delete(watch.id);
       this.#pausing.delete(watch.id);
       this.#liveCount -= 1;
