@@ -14,7 +14,8 @@ import { until } from '../support/until.ts';
 import { connectKvWithBuild } from './build.ts';
 import { RELEASES, type Release, releasedBuildOrSkip } from './released-build.ts';
 
-describe('three killed nodes on one machine', { concurrency: true }, () => {
+// The cases run one at a time, because building a release blocks this process and would make the others time out.
+describe('three killed nodes on one machine', () => {
   for (const release of Object.keys(RELEASES) as Release[])
     it(`are recovered by one node if they ran version ${release}`, async (t) => {
       const released = releasedBuildOrSkip(t, release);
