@@ -109,12 +109,7 @@ export class LightOwner {
     this.#self = memberId(this.node, dataId);
     this.#port = FIRST_PORT + 3 * number;
     this.#client = new FollowClient(random);
-    this.sharding = new Sharding(
-      shardingConfig(),
-      { node: this.node, boot: 1 as Boot, dirLocked: false },
-      random,
-      now(),
-    );
+    this.sharding = new Sharding(shardingConfig(), { node: this.node, boot: 1 as Boot }, random, now());
     this.#links = new PeerLinks(
       {
         frame: (bytes) => this.#onFrame(bytes),

@@ -60,7 +60,7 @@ class Leader {
   #maps = 0;
 
   constructor(shardCount: number) {
-    const self = { node: nodeAt(0), boot: 1 as Boot, dirLocked: true, wallOffsetMs: 1e12 };
+    const self = { node: nodeAt(0), boot: 1 as Boot, wallOffsetMs: 1e12 };
     // The timeouts are long, so that the holders need not renew while a plan is being computed.
     const settings = config.shardingConfig({ shardCount, leaseMs: 600_000, ackTimeoutMs: 600_000 });
     this.#machine = new core.Sharding(settings, self, { next: () => 0.5 }, this.#now);
@@ -145,7 +145,7 @@ class Leader {
   #renewAll(): void {
     this.#seq += 1;
     const index = this.#index as LogIndex;
-    const report = { appliedIndex: index, releasedVersion: index, dirLocked: false, wantsShards: true };
+    const report = { appliedIndex: index, releasedVersion: index, wantsShards: true };
     const fields = { kind: 'renew', boot: 1 as Boot, seq: this.#seq, answeredTerm: TERM, answeredSeq: 0 } as const;
     for (const node of this.#alive) this.#inputs.push({ kind: 'received', message: { ...fields, ...report, node } });
   }

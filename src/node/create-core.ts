@@ -3,6 +3,7 @@ import type { Random } from '../base/random.ts';
 import { toClusterConfig } from '../config/cluster-config.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { Cluster } from '../core/cluster/cluster.ts';
+import { readPreviousLockHolder } from '../io/storage/lock-holder.ts';
 import type { NodeStorage } from '../io/storage/node-storage.ts';
 import type { SystemClock } from '../io/system-clock.ts';
 import type { Endpoint } from '../model/endpoint.ts';
@@ -24,6 +25,7 @@ export interface CoreOptions {
 
 export async function createCore(config: NodeConfig, options: CoreOptions): Promise<Cluster> {
   const { storage, dataDir, gossip, gossipKeys, remembersPeers, hooks, clock, random } = options;
+  const exitedBoot = dataDir === undefined ? undefined : await readPreviousLockHolder(dataDir);
   const clusterConfig = toClusterConfig(config, storage, gossip, {
     followed: await readFollowed(dataDir),
     yielded: await readYielded(dataDir),
@@ -36,5 +38,5 @@ export async function createCore(config: NodeConfig, options: CoreOptions): Prom
     hasAcquireHook: hooks.onAcquire !== undefined,
     startsLoading: hooks.onAcquire !== undefined && hooks.servesBeforeAcquired !== true,
   });
-  return new Cluster(clusterConfig, storage.log.recovered, storage.log.clusterId, random);
+  return new Cluster({ ...clusterConfig, exitedBoot }, storage.log.recovered, storage.log.clusterId, random);
 }

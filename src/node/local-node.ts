@@ -13,7 +13,7 @@ import type { HttpServer } from '../servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import { ContainedFailures } from '../model/contained-failures.ts';
 import { type Endpoint, isLoopback } from '../model/endpoint.ts';
-import type { NodeId } from '../model/ids.ts';
+import type { Boot, NodeId } from '../model/ids.ts';
 import type { History } from '../model/ports/history.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import { type ReloadReport, withProblems } from '../model/reload-report.ts';
@@ -44,6 +44,7 @@ import { NodeLoop } from './node-loop.ts';
 import type { NodeStorage } from '../io/storage/node-storage.ts';
 import { latestConfiguration } from '../io/storage/data-directory.ts';
 import { CurrentStorage } from '../io/storage/current-storage.ts';
+import { recordLockHolder } from '../io/storage/lock-holder.ts';
 import { readPeers, EffectRunner } from './effect-runner.ts';
 import { ShardHookCalls } from './shard-hook-calls.ts';
 import { settledWithin } from '../io/with-timeout.ts';
@@ -354,6 +355,7 @@ export class LocalNode implements NodeRunner {
     this.#closers.push(async () => this.#shardHooks?.close());
     this.#hooks.onRunning?.(this.#handle);
     loop.subscribe((event) => this.#onEvent(event));
+    if (this.dataDir !== undefined) this.#recordBoots(loop, this.dataDir);
     const delay = new LoopDelay(clock, (p99Ms) => {
       loop.stats.delayP99Ms = p99Ms;
       loop.post({ kind: 'loopDelay', p99Ms });
@@ -364,6 +366,19 @@ export class LocalNode implements NodeRunner {
     loop.onTurn(() => stalls.expectWork());
     this.#closers.push(async () => stalls[Symbol.dispose]());
     return { handle, loop };
+  }
+
+  /** Records each boot ID that gets a lease. Until then, the previous record is more useful to the next process. */
+  #recordBoots(loop: NodeLoop, dataDir: string): void {
+    let recorded: Boot | undefined;
+    let written = Promise.resolve();
+    loop.subscribe(({ kind }) => {
+      const { boot } = loop.cluster;
+      if (kind !== 'leaseGained' || boot === recorded) return;
+      recorded = boot;
+      written = written.then(() => recordLockHolder(dataDir, boot));
+    });
+    this.#closers.push(() => written);
   }
 
   async #serveManagement(handle: LocalNodeHandle): Promise<ManagementServer> {

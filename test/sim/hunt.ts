@@ -7,6 +7,7 @@ import type { PlantedBug } from './planted-bugs.ts';
 import { plant, planted } from './planting.ts';
 import type * as EtcdStories from './etcd-stories.ts';
 import type * as Stories from './lease-stories.ts';
+import type * as OwnershipStories from './ownership-stories.ts';
 import type * as QuietStories from './quiet-stories.ts';
 import type * as Scenarios from './scenarios.ts';
 import type * as StopStories from './stop-stories.ts';
@@ -38,9 +39,15 @@ export async function loadTrial(bug: PlantedBug): Promise<Trial> {
     const { QUIET_STORIES } = await planted<typeof QuietStories>(folder, 'test/sim/quiet-stories.js');
     const { STOP_STORIES } = await planted<typeof StopStories>(folder, 'test/sim/stop-stories.js');
     const { TIMING_STORIES } = await planted<typeof TimingStories>(folder, 'test/sim/timing-stories.js');
-    const story = [...STOP_STORIES, ...TIMING_STORIES, ...LEASE_STORIES, ...ETCD_STORIES, ...QUIET_STORIES].find(
-      ({ name }) => name.startsWith(bug.play ?? '?'),
-    );
+    const { OWNERSHIP_STORIES } = await planted<typeof OwnershipStories>(folder, 'test/sim/ownership-stories.js');
+    const story = [
+      ...OWNERSHIP_STORIES,
+      ...STOP_STORIES,
+      ...TIMING_STORIES,
+      ...LEASE_STORIES,
+      ...ETCD_STORIES,
+      ...QUIET_STORIES,
+    ].find(({ name }) => name.startsWith(bug.play ?? '?'));
     return (seed) => messageOf(() => playScenario(present(story, `the story ${bug.play}`), seed));
   }
   if (bug.by === 'schedule') {

@@ -91,6 +91,35 @@ function healFaults(simulation: Simulation): void {
 
 export const OWNERSHIP_STORIES: readonly Scenario[] = [
   {
+    name: 'C-12: a voter that restarts in its directory serves again long before its old lease expires',
+    options: { voters: 3, leaseMs: 12_000 },
+    play: (simulation) => {
+      form(simulation);
+      const voter = followerOf(simulation);
+      simulation.crash(voter, 'killed');
+      simulation.start(voter);
+      return mustBecome(simulation, 'serving', () => (shardsOf(simulation, voter) > 0 ? undefined : 'no'), 2_000);
+    },
+  },
+  {
+    name: 'C-13: a voter is replaced under its own ID while it is cut off and still serving',
+    options: { voters: 3, leaseMs: 12_000 },
+    play: (simulation) => {
+      form(simulation);
+      const old = followerOf(simulation);
+      const replacement = simulation.addMachine('voter', old.nodeId);
+      split(simulation, [old]);
+      simulation.start(replacement);
+      mustServe(simulation, [old], 11_000);
+      return mustBecome(
+        simulation,
+        'serving',
+        () => (shardsOf(simulation, replacement) > 0 ? undefined : 'no'),
+        20_000,
+      );
+    },
+  },
+  {
     name: 'the only voter hands over when it leaves, even just after the other node was killed while leaving and restarted',
     options: { voters: 2 },
     play: (simulation) => {

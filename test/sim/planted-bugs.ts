@@ -392,6 +392,16 @@ const NODE_BUGS: readonly PlantedBug[] = [
     seeds: 100,
   },
   {
+    name: 'O-13: a process with the same node ID proves that the previous one is dead',
+    by: 'story',
+    play: 'C-13: a voter is replaced under its own ID',
+    file: 'src/core/sharding/rules.js',
+    rule: 'older.boot === newer.exitedBoot',
+    broken: 'true',
+    foundBy: /SO-1|SH-[145]/,
+    seeds: 3,
+  },
+  {
     name: 'P-52: a store does not check fencing tokens',
     by: 'node',
     file: 'test/sim/guarded-store.js',

@@ -9,7 +9,7 @@ import type { ClusterEffect } from '../../src/core/cluster/messages.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../../src/core/liveness/config.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
 import { LAST_FEATURE } from '../../src/model/features.ts';
-import type { LogIndex, NodeId } from '../../src/model/ids.ts';
+import type { Boot, LogIndex, NodeId } from '../../src/model/ids.ts';
 import type { RecoveredLog } from '../../src/model/log.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { NodeKind } from '../../src/model/node-state.ts';
@@ -64,6 +64,8 @@ export interface Machine {
   /** The number that determines the ports that the machine binds. Changing it changes the address. */
   address: number;
   boots: number;
+  /** The last process that had a lease since the machine was powered on (io/storage/lock-holder.ts). */
+  lockHolder?: Boot | undefined;
   process: SimulatedProcess | undefined;
   /** Whether the node left gracefully, in which case it is not restarted automatically. */
   hasLeft: boolean;
@@ -270,8 +272,8 @@ export class Simulation implements ProcessHost {
     this.#processes = undefined;
     process.end(how);
     machine.directory.crash(how);
-    if (how === 'poweredOff') return;
-    for (const other of this.processes()) other.links.onRemoteGone(process);
+    if (how === 'poweredOff') machine.lockHolder = undefined;
+    else for (const other of this.processes()) other.links.onRemoteGone(process);
   }
 
   /** Stops a node gracefully. It sends the request, waits up to 15 s for the response, and ends the process. */
@@ -334,6 +336,8 @@ export class Simulation implements ProcessHost {
     if (text !== undefined) this.note(`${process.name} ${text}`);
     for (const checker of this.checkers) checker.onEvent?.(this, process, event);
     for (const watcher of this.watchers) watcher(process, event);
+    if (event.kind === 'leaseGained' && process.config.isDirectoryLocked)
+      (this.machines[process.machine] as Machine).lockHolder = process.cluster.boot;
     if (event.kind === 'shardsReleasing' && this.options.releaseMsMax > 0) this.#release(process, event.version);
   }
 
@@ -411,6 +415,7 @@ export class Simulation implements ProcessHost {
       leaderPriority: this.options.priorities[machine.number] ?? 0,
       ownsShards: machine.kind !== 'non-member',
       isDirectoryLocked: machine.kind === 'voter',
+      exitedBoot: machine.lockHolder,
       hasReleaseHook: this.options.releaseMsMax > 0,
       hasAcquireHook: false,
       startedWallMs: clock.wall(),

@@ -18,7 +18,15 @@
 import { InvariantError, unreachable } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
-import { type ClusterId, type LogIndex, type MemberId, memberId, type NodeId, type ShardId } from '../../model/ids.ts';
+import {
+  type Boot,
+  type ClusterId,
+  type LogIndex,
+  type MemberId,
+  memberId,
+  type NodeId,
+  type ShardId,
+} from '../../model/ids.ts';
 import type { AuthView } from '../../model/auth.ts';
 import type { Revision } from '../../model/kv.ts';
 import type { RecoveredLog } from '../../model/log.ts';
@@ -78,6 +86,11 @@ export class Cluster {
     if (clusterId === undefined || this.#isLogMissing) return;
     this.#context.clusterIdentity.bind(clusterId);
     this.#context.ownMember.replica.clusterId = clusterId;
+  }
+
+  /** The boot ID under which this process currently owns shards. */
+  get boot(): Boot {
+    return this.#context.ownMember.shardingDriver.boot;
   }
 
   /** Supplies the decoded snapshot if the recovered one is large. It must be called before the first turn. */

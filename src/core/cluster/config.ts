@@ -1,6 +1,6 @@
 /** The settings for the node's state machine. */
 import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
-import type { ClusterId, NodeId, DataId } from '../../model/ids.ts';
+import type { Boot, ClusterId, NodeId, DataId } from '../../model/ids.ts';
 import type { AutoCompaction } from '../../model/kv.ts';
 import type { NodeKind } from '../../model/node-state.ts';
 import type { Timing } from '../../model/timing.ts';
@@ -59,8 +59,10 @@ export interface ClusterConfig {
   readonly leaderPriority: number;
   /** Whether the node may own shards. It is false with `--no-shards`. */
   readonly ownsShards: boolean;
-  /** Whether this process has locked the data directory (O-13). It is false for an in-memory node. */
+  /** Whether this process has locked the data directory. It is false for an in-memory node. */
   readonly isDirectoryLocked: boolean;
+  /** An earlier process that held the same lock, and has therefore exited (O-13). */
+  readonly exitedBoot?: Boot | undefined;
   /**
    * Whether other nodes on this machine can run this voter from its data directory after it has stopped (raft.md 9.7).
    */

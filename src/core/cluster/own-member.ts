@@ -82,7 +82,7 @@ export class OwnMember {
   #createShardingDriver(boot: Boot, now: MonotonicMs): ShardingDriver {
     const { config, random } = this.#context;
     const wallOffsetMs = this.#context.wallMs(0);
-    const identity = { node: config.nodeId, boot, dirLocked: config.isDirectoryLocked, wallOffsetMs };
+    const identity = { node: config.nodeId, boot, exitedBoot: config.exitedBoot, wallOffsetMs };
     return new ShardingDriver(this.#context, boot, new Sharding(config.sharding, identity, random, now));
   }
 

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
 import type { LogId } from '../../model/log.ts';
 import type { AppendReq } from '../../wire/raft/rpc.ts';
-import type { RaftMessage } from './messages.ts';
+import type { HeardLeader, RaftMessage } from './messages.ts';
 import type { RaftState } from './state.ts';
 
 type Heartbeat = Extract<RaftMessage, { kind: 'heartbeat' }>;
@@ -119,7 +119,7 @@ function isWaitingForDisk({ diskSpace, install, outbox, clock }: RaftState): boo
  * Returns the leader that was serving under its leader lease in `term`, if there was one. This checks the first two
  * conditions of ownership.md O-15.
  */
-export function previousLeaseHolder(state: RaftState, term: Term): MemberId | undefined {
+export function previousLeaseHolder(state: RaftState, term: Term): HeardLeader | undefined {
   const heard = state.heardCommit;
   if (heard === undefined || heard.term !== term) return undefined;
   const first = state.log.firstOfTerm(term);
@@ -129,8 +129,9 @@ export function previousLeaseHolder(state: RaftState, term: Term): MemberId | un
 function noteLeaderMessage(state: RaftState, from: MemberId, message: AppendReq | Heartbeat): void {
   const { term, commit } = message;
   const heard = state.heardCommit;
-  if (heard === undefined || heard.term < term || heard.commit < commit)
-    state.heardCommit = { term, leader: from, commit };
+  if (heard === undefined || heard.term < term)
+    state.heardCommit = { term, leader: { member: from, ledAt: state.clock.now }, commit };
+  else if (heard.commit < commit) state.heardCommit = { term, leader: heard.leader, commit };
   const cancelled = state.cancelledTransfer;
   const seq = message.cancelledTransfers;
   if (seq > 0 && (cancelled.term < term || cancelled.seq < seq)) state.cancelledTransfer = { term, seq };

@@ -125,6 +125,12 @@ export type RaftRefusal =
 
 export type RaftRole = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 
+export interface HeardLeader {
+  readonly member: MemberId;
+  /** The time at which this node first heard from the leader in its term. */
+  readonly ledAt: number;
+}
+
 export type RaftEvent =
   | { readonly kind: 'roleChanged'; readonly role: RaftRole; readonly term: Term }
   | {
@@ -137,7 +143,7 @@ export type RaftEvent =
        * leader that wrote the last entry before this leader's noop. During its term, it must have sent this node a
        * commit index that covers an entry from that term. These are the first two conditions of ownership.md O-15.
        */
-      readonly priorLeaseHolder: MemberId | undefined;
+      readonly priorLeaseHolder: HeardLeader | undefined;
       readonly noopIndex: LogIndex;
     }
   /** `isDeposed` is set if the leader lost its quorum or was replaced, rather than giving up the leadership. */

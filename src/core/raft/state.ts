@@ -13,7 +13,15 @@ import { HealthyClock } from './healthy-clock.ts';
 import type { Leadership } from './leader.ts';
 import { Log } from './log.ts';
 import { LogTiming } from './log-timing.ts';
-import type { RaftEffect, RaftEvent, RaftMessage, RaftOutcome, RaftRefusal, RaftRole } from './messages.ts';
+import type {
+  HeardLeader,
+  RaftEffect,
+  RaftEvent,
+  RaftMessage,
+  RaftOutcome,
+  RaftRefusal,
+  RaftRole,
+} from './messages.ts';
 import type { Held } from './outbox.ts';
 import { Outbox } from './outbox.ts';
 import { isVoter } from './quorum.ts';
@@ -94,7 +102,7 @@ export class RaftState {
    * The latest term in which this node has heard from a leader, and the highest commit index that this leader sent
    * (ownership.md O-15).
    */
-  heardCommit: { readonly term: Term; readonly leader: MemberId; readonly commit: LogIndex } | undefined;
+  heardCommit: { readonly term: Term; readonly leader: HeardLeader; readonly commit: LogIndex } | undefined;
   /** The latest transfer that is known to have been canceled, with its term (raft.md section 8). */
   cancelledTransfer: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
   /** A received snapshot that is waiting to replace the log. */

@@ -12,8 +12,8 @@ import { leaderWaitMs, type ShardingConfig } from './config.ts';
 import { Flapping } from './flapping.ts';
 import { type Holder, Holders, keyOf } from './holders.ts';
 import { MASS_SILENCE_LEASES, MassSilence } from './mass-silence.ts';
-import type { ShardingEffect } from './messages.ts';
-import type { OwnerPair, OwnershipRules } from './rules.ts';
+import type { PriorLeaseHolder, ShardingEffect } from './messages.ts';
+import type { LockHolder, OwnerPair, OwnershipRules } from './rules.ts';
 import type { Strain } from './strain.ts';
 
 /** The information that this leader has at the time of its election. */
@@ -21,7 +21,7 @@ export interface Election {
   readonly term: Term;
   /** The time at which the deciding vote was counted (O-14). */
   readonly electedAt: number;
-  readonly priorLeaseHolder: NodeId | undefined;
+  readonly priorLeaseHolder: PriorLeaseHolder | undefined;
   readonly predecessor: NodeId | undefined;
 }
 
@@ -50,12 +50,12 @@ const STRICTLY_LATER_MS = 0.001;
 
 export class Grants {
   readonly #config: ShardingConfig;
-  readonly #self: OwnerPair & { readonly dirLocked: boolean };
+  readonly #self: LockHolder;
   readonly #rules: OwnershipRules;
   readonly #stats: ShardingStats;
   readonly #strain: Strain;
   readonly #election: Election;
-  readonly #holders: Holders;
+  readonly #holders: Holders = new Holders();
   readonly #leftOut: Map<string, OwnerPair> = new Map();
   readonly #reportedGone: Set<string> = new Set();
   readonly #flapping: Flapping;
@@ -92,7 +92,7 @@ export class Grants {
       readonly stats: ShardingStats;
       readonly strain: Strain;
     },
-    self: OwnerPair & { readonly dirLocked: boolean },
+    self: LockHolder,
     election: Election,
     reportedDeadAt: ReadonlyMap<NodeId, number>,
   ) {
@@ -103,7 +103,6 @@ export class Grants {
     this.#self = self;
     this.#election = election;
     this.#reportedDeadAt = reportedDeadAt;
-    this.#holders = new Holders(election.term);
     this.#flapping = new Flapping(settings.config.flapHoldMs);
   }
 
@@ -285,7 +284,7 @@ export class Grants {
 
   /** Returns true if the process is definitely not serving any shards (O-14, O-15). */
   isGone(pair: OwnerPair, now: number): boolean {
-    return this.#hasEnded(pair) || this.#isExempt(pair) || now > this.#goneAt(pair);
+    return this.#hasEnded(pair) || now > this.#exemptAt(pair) || now > this.#goneAt(pair);
   }
 
   /**
@@ -293,7 +292,7 @@ export class Grants {
    * passed, or for this leader itself.
    */
   goneAfter(pair: OwnerPair, now: number): number {
-    const at = this.#goneAt(pair) + STRICTLY_LATER_MS;
+    const at = Math.min(this.#goneAt(pair), this.#exemptAt(pair)) + STRICTLY_LATER_MS;
     return at > now ? at : Number.POSITIVE_INFINITY;
   }
 
@@ -309,7 +308,11 @@ export class Grants {
     const statuses = owners.map((owner) => this.#statusOf(owner, now));
     let nextChangeAt = this.#ownPinnedUntil > now ? this.#ownPinnedUntil : Number.POSITIVE_INFINITY;
     const watch = (pair: OwnerPair): void => {
-      for (const at of [this.#silentAt(pair), this.#replacedAt(pair) + STRICTLY_LATER_MS]) {
+      for (const at of [
+        this.#silentAt(pair),
+        this.#replacedAt(pair) + STRICTLY_LATER_MS,
+        this.#exemptAt(pair) + STRICTLY_LATER_MS,
+      ]) {
         if (at > now && at < nextChangeAt) nextChangeAt = at;
       }
     };
@@ -388,7 +391,6 @@ export class Grants {
       return;
     }
     holder.kept = undefined;
-    this.#holders.answered(holder, renew.seq, now);
     if (this.#leftOut.has(keyOf(holder))) {
       this.#strain.onLeftOut(holder, now);
       this.#refuse(renew, 'leftOut', effects);
@@ -422,15 +424,11 @@ export class Grants {
     }
   }
 
-  /**
-   * Handles a second process with the same node ID (O-13). It is rejected, and its next renewal proves that it was
-   * alive after this rejection.
-   */
+  /** Handles a second process with the same node ID, which is rejected until the first one is gone (O-13). */
   #onClaim(claimant: Holder, renew: LeaseRenew, now: number, effects: ShardingEffect[]): void {
     claimant.kept = renew;
     this.#settleClaims(now, effects);
     if (!this.#isReady || this.#holders.find(claimant) === claimant) return;
-    this.#holders.answered(claimant, renew.seq, now);
     this.#refuse(renew, 'idInUse', effects);
   }
 
@@ -438,7 +436,7 @@ export class Grants {
   #settleClaims(now: number, effects: ShardingEffect[]): void {
     for (const claimant of [...this.#holders.claimed()]) {
       const accepted = this.#holders.get(claimant.node);
-      if (accepted !== undefined && this.#replaces(claimant, accepted)) this.#holders.end(accepted);
+      if (accepted !== undefined && this.#rules.isProvenDead(accepted, claimant)) this.#holders.end(accepted);
       else if (accepted !== undefined && !this.isGone(accepted, now)) continue;
       this.#holders.accept(claimant);
       this.#hasDeferred = true;
@@ -449,40 +447,25 @@ export class Grants {
   }
 
   /**
-   * Returns true if the data directory lock held by `newer` proves that `older` is dead. This is the case if both
-   * processes held the lock, and `newer` was alive after `older` was last heard from.
-   */
-  #replaces(newer: Holder, older: { readonly boot: number; readonly heardAt?: number }): boolean {
-    if (newer.boot === older.boot) return false;
-    const seenAfter =
-      newer.livedAfter > Number.NEGATIVE_INFINITY && newer.livedAfter >= (older.heardAt ?? newer.livedAfter);
-    return this.#rules.isProvenDead({
-      newLocked: newer.dirLocked,
-      isVoter: this.#voters.has(newer.node),
-      seenAfter,
-    });
-  }
-
-  /**
    * Returns true if the process has released its lease or has been replaced by a newer process. These are conditions
    * (b) and (c) of O-14.
    */
   #hasEnded(pair: OwnerPair): boolean {
     if (this.#isSelf(pair)) return false;
     if (this.#holders.hasEnded(pair)) return true;
-    if (pair.node === this.#self.node) return this.#self.dirLocked;
-    const holder = this.#holders.get(pair.node);
-    return (
-      holder !== undefined && this.#holders.claimantOf(pair.node)?.boot !== pair.boot && this.#replaces(holder, pair)
-    );
+    const current = pair.node === this.#self.node ? this.#self : this.#holders.get(pair.node);
+    return current !== undefined && current.boot !== pair.boot && this.#rules.isProvenDead(pair, current);
   }
 
   /**
-   * Returns true if there is no need to wait for the process's lease to expire. This applies to the previous term's
-   * leader if it was serving under its leader lease and has not been granted a lease by this leader (O-15).
+   * Returns the time after which there is no need to wait for the process's lease to expire, or Infinity. This applies
+   * to the previous term's leader if it was serving under its leader lease and has not been granted a lease by this
+   * leader. Raft knows only its node ID, which an older process that still holds a grant may share (O-15).
    */
-  #isExempt(pair: OwnerPair): boolean {
-    return pair.node === this.#election.priorLeaseHolder && this.#holders.find(pair)?.grantedAt === undefined;
+  #exemptAt(pair: OwnerPair): number {
+    const prior = this.#election.priorLeaseHolder;
+    if (pair.node !== prior?.node || this.#holders.find(pair)?.grantedAt !== undefined) return Number.POSITIVE_INFINITY;
+    return this.#rules.priorGrantsEndAt({ ledAt: prior.ledAt, waitMs: leaderWaitMs(this.#config) });
   }
 
   /**
@@ -557,7 +540,7 @@ export class Grants {
     const isTimedOut = now > this.#replacedAt(owner);
     if (isTimedOut) return 'gone';
     if (this.#leftOut.has(keyOf(owner))) return 'pinned';
-    if (this.#isSilent(owner, now)) return this.#isExempt(owner) ? 'gone' : 'pinned';
+    if (this.#isSilent(owner, now)) return now > this.#exemptAt(owner) ? 'gone' : 'pinned';
     const holder = this.#holders.find(owner);
     if (holder === undefined) return 'pinned';
     return holder.wantsShards ? 'candidate' : 'leaving';

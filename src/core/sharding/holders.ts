@@ -3,7 +3,7 @@
  * most one other process that claims the same node ID. Processes are distinguished by their boot IDs (docs/ownership.md
  * O-10, O-13). A new leader starts with an empty list.
  */
-import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
+import type { Boot, LogIndex, NodeId } from '../../model/ids.ts';
 import type { LeaseRenew } from '../../wire/sharding/lease.ts';
 import type { OwnerPair } from './rules.ts';
 
@@ -26,17 +26,10 @@ export interface Holder {
   releasedVersion: LogIndex;
   /** Whether the latest renewal reported a slow release (O-30). */
   isReleasing: boolean;
-  dirLocked: boolean;
+  exitedBoot: Boot | undefined;
   wantsShards: boolean;
   /** The time of the last grant (O-10), or undefined if there has not been one yet. */
   grantedAt: number | undefined;
-  /**
-   * A time after which the process was definitely alive, because it has echoed a response that was sent then. It is
-   * -Infinity until there is such proof.
-   */
-  livedAfter: number;
-  /** The response whose echo will be the next proof of life. */
-  awaited: { readonly seq: number; readonly at: number } | undefined;
   /** The latest renewal that could not be granted yet (O-9). For a claimant, this is its latest renewal. */
   kept: LeaseRenew | undefined;
 }
@@ -56,13 +49,8 @@ export class Holders {
   readonly #accepted: Map<NodeId, Holder> = new Map();
   readonly #claimants: Map<NodeId, Holder> = new Map();
   readonly #ended: Set<string> = new Set();
-  readonly #term: Term;
   /** The number of changes to the progress of releases, including those that come from a process ending. */
   releaseReports = 0;
-
-  constructor(term: Term) {
-    this.#term = term;
-  }
 
   get size(): number {
     return this.#accepted.size;
@@ -112,9 +100,8 @@ export class Holders {
     holder.heardAt = now;
     holder.appliedIndex = renew.appliedIndex;
     this.noteRelease(holder, renew.releasedVersion, renew.isReleasing === true);
-    holder.dirLocked = renew.dirLocked;
+    holder.exitedBoot ??= renew.exitedBoot;
     holder.wantsShards = renew.wantsShards;
-    this.#prove(holder, renew);
     return { kind: isAccepted ? 'holder' : 'claimant', holder, isNew };
   }
 
@@ -122,13 +109,6 @@ export class Holders {
     if (version > holder.releasedVersion || isReleasing !== holder.isReleasing) this.releaseReports += 1;
     if (version > holder.releasedVersion) holder.releasedVersion = version;
     holder.isReleasing = isReleasing;
-  }
-
-  /**
-   * Records that a response to `seq` is sent in this step. Its echo will prove that the process was alive afterward.
-   */
-  answered(holder: Holder, seq: number, now: number): void {
-    holder.awaited ??= { seq, at: now };
   }
 
   /**
@@ -163,13 +143,6 @@ export class Holders {
   forget(holder: Holder): void {
     if (this.#accepted.get(holder.node) === holder) this.#accepted.delete(holder.node);
   }
-
-  #prove(holder: Holder, renew: LeaseRenew): void {
-    const awaited = holder.awaited;
-    if (awaited === undefined || renew.answeredTerm !== this.#term || renew.answeredSeq < awaited.seq) return;
-    holder.livedAfter = awaited.at;
-    holder.awaited = undefined;
-  }
 }
 
 function newHolder(renew: LeaseRenew, now: number): Holder {
@@ -182,11 +155,9 @@ function newHolder(renew: LeaseRenew, now: number): Holder {
     appliedIndex: renew.appliedIndex,
     releasedVersion: 0 as LogIndex,
     isReleasing: false,
-    dirLocked: renew.dirLocked,
+    exitedBoot: undefined,
     wantsShards: renew.wantsShards,
     grantedAt: undefined,
-    livedAfter: Number.NEGATIVE_INFINITY,
-    awaited: undefined,
     kept: undefined,
   };
 }

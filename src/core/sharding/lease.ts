@@ -10,7 +10,7 @@ import type { LeaseGrant, LeaseRefusal, LeaseRenew } from '../../wire/sharding/l
 import { ClockRates } from './clock-rates.ts';
 import { LEASE_MARGIN_MS, RENEWAL_LATEST, type ShardingConfig } from './config.ts';
 import type { ShardingEffect } from './messages.ts';
-import type { OwnerPair, OwnershipRules } from './rules.ts';
+import type { LockHolder, OwnershipRules } from './rules.ts';
 
 /**
  * The maximum number of outstanding renewals. This many renewals span more than one lease, so a response to an older
@@ -40,7 +40,7 @@ export interface HolderReport {
 
 export class HolderLease {
   readonly #config: ShardingConfig;
-  readonly #self: OwnerPair & { readonly dirLocked: boolean };
+  readonly #self: LockHolder;
   readonly #rules: OwnershipRules;
   readonly #random: Random;
   /**
@@ -56,6 +56,7 @@ export class HolderLease {
   #isSuspended = false;
   #isStopped = false;
   #leader: NodeId | undefined;
+  #term: Term = 0 as Term;
   #renewAt: number = Number.POSITIVE_INFINITY;
   #renewedAt = NEVER;
   /** The interval that overrides the configured one, if any. */
@@ -65,12 +66,7 @@ export class HolderLease {
   #answered: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
   #answeredAt = NEVER;
 
-  constructor(
-    config: ShardingConfig,
-    self: OwnerPair & { readonly dirLocked: boolean },
-    random: Random,
-    rules: OwnershipRules,
-  ) {
+  constructor(config: ShardingConfig, self: LockHolder, random: Random, rules: OwnershipRules) {
     this.#config = config;
     this.#self = self;
     this.#random = random;
@@ -104,8 +100,9 @@ export class HolderLease {
   }
 
   /** Sets the known leader, if there is one. A new leader is sent a renewal immediately (O-8). */
-  onLeaderKnown(leader: NodeId | undefined, now: number): void {
+  onLeaderKnown(leader: NodeId | undefined, term: Term, now: number): void {
     const isNew = leader !== this.#leader;
+    this.#term = term;
     this.#leader = leader;
     if (this.#isStopped || leader === undefined || leader === this.#self.node) this.#renewAt = Number.POSITIVE_INFINITY;
     else if (isNew || this.#renewAt === Number.POSITIVE_INFINITY) this.#renewAt = now;
@@ -151,15 +148,17 @@ export class HolderLease {
     }
     const share = this.#leaderHeardAt === now ? RENEWAL_LATEST : randomBetween(this.#random, INTERVAL_LOW, 1);
     this.#renewAt = now + share * (this.#intervalMs ?? this.#config.renewIntervalMs);
+    // The previous process's exit is reported to each leader until that leader responds (O-13).
+    const { exitedBoot } = this.#self;
+    const reportsExit = exitedBoot !== undefined && this.#answered.term < this.#term;
     return {
       kind: 'renew',
       node: this.#self.node,
       boot: this.#self.boot,
       seq: this.#seq,
       ...report,
-      dirLocked: this.#self.dirLocked,
       answeredTerm: this.#answered.term,
-      answeredSeq: this.#answered.seq,
+      ...(reportsExit ? { answeredSeq: 0, exitedBoot } : { answeredSeq: this.#answered.seq }),
     };
   }
 
@@ -198,7 +197,7 @@ export class HolderLease {
    */
   onLeadership(role: { readonly isLeader: boolean; readonly isReady: boolean }, now: number): void {
     if (role.isLeader) this.#renewAt = Number.POSITIVE_INFINITY;
-    else this.onLeaderKnown(this.#leader, now);
+    else this.onLeaderKnown(this.#leader, this.#term, now);
     if (role.isLeader && role.isReady) {
       if (this.#basis === 'onLeaderLease') return;
       this.#basis = 'onLeaderLease';
@@ -253,8 +252,8 @@ export class HolderLease {
   }
 
   /**
-   * Records the latest response. The first response in a term is echoed immediately in a renewal, because the leader is
-   * waiting for that proof of life (O-13).
+   * Records the latest response. The first response in a term is followed immediately by a renewal, so that a
+   * process that was refused a lease does not wait a whole interval.
    */
   #onAnswer(answer: LeaseGrant | LeaseRefusal, now: number): void {
     if (answer.seq > this.#seq || answer.term < this.#answered.term) return;

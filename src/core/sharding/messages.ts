@@ -14,6 +14,12 @@ export type { ShardCommand, ShardCommit, WrittenShardCommand } from '../../wire/
 export type { FailingApplications } from './failing-applications.ts';
 export type { Deployment, NodeTraits } from './targets.ts';
 
+export interface PriorLeaseHolder {
+  readonly node: NodeId;
+  /** The time at which this node first heard from that leader in its term. */
+  readonly ledAt: number;
+}
+
 export type ShardingInput =
   /** The Raft role has changed. `isReady` is true once this leader's noop has been applied. */
   | {
@@ -26,7 +32,7 @@ export type ShardingInput =
        * The previous leader, if it was definitely serving under its leader lease and has never held a grant from this
        * leader (O-15). Otherwise, it is undefined.
        */
-      readonly priorLeaseHolder: NodeId | undefined;
+      readonly priorLeaseHolder: PriorLeaseHolder | undefined;
       /**
        * The previous leader, regardless of what is known about its lease. It has a 150 ms grace period to respond
        * (O-19).
@@ -69,7 +75,7 @@ export type ShardingInput =
   | { readonly kind: 'received'; readonly message: LeaseMessage }
   /** The liveness checker's verdict. It speeds up planning, but never causes an owner to be considered gone (O-19). */
   | { readonly kind: 'livenessChanged'; readonly node: NodeId; readonly alive: boolean }
-  /** The voters in the latest configuration. `dirLocked` is honored only for them (O-13). */
+  /** The voters in the latest configuration. */
   | { readonly kind: 'votersChanged'; readonly nodes: readonly NodeId[] }
   /** The live members that should hold a lease before the first map is created. */
   | { readonly kind: 'awaitedForFirstMap'; readonly nodes: readonly NodeId[] }

@@ -3,10 +3,15 @@
  * so that the model test can replace any of them with a planted bug and show that the bug is detected
  * (docs/ownership.md section 8). All other callers use `OWNERSHIP_RULES`.
  */
-import type { LogIndex } from '../../model/ids.ts';
+import type { Boot, LogIndex } from '../../model/ids.ts';
 import type { OwnerPair } from '../../model/shard-map.ts';
 
 export type { OwnerPair } from '../../model/shard-map.ts';
+
+/** A process, and the earlier process that held the lock on its data directory, if that is known (O-13). */
+export interface LockHolder extends OwnerPair {
+  readonly exitedBoot?: Boot | undefined;
+}
 
 export interface OwnershipRules {
   /** Returns true if both are the same process. A restarted process is a different owner (section 1). */
@@ -29,15 +34,13 @@ export interface OwnershipRules {
    * version of the active map, and `appended` is the latest version whose commit has been appended.
    */
   floor(versions: { readonly active: LogIndex; readonly appended: LogIndex }): LogIndex;
+  /** Returns true if the lock that `newer` holds proves that `older`, which has the same node ID, is dead (O-13). */
+  isProvenDead(older: OwnerPair, newer: LockHolder): boolean;
   /**
-   * Returns true if a node's new process proves that its old one is dead (O-13). `seenAfter` is true if the new process
-   * has proved that it was alive after the old one was last heard from.
+   * Returns the time after which no process with the previous leader's node ID holds a grant from an earlier leader
+   * (O-15). `ledAt` is a time at which the previous leader had been elected.
    */
-  isProvenDead(oldBoot: {
-    readonly newLocked: boolean;
-    readonly isVoter: boolean;
-    readonly seenAfter: boolean;
-  }): boolean;
+  priorGrantsEndAt(times: { readonly ledAt: number; readonly waitMs: number }): number;
   /** Returns the latest time at which this leader or an earlier one may have granted the holder a lease (O-14). */
   lastGrantAt(times: { readonly electedAt: number; readonly recordedAt: number | undefined }): number;
   /**
@@ -57,7 +60,8 @@ export const OWNERSHIP_RULES: OwnershipRules = {
   keepsAtReadiness: () => false,
   mayGrant: (leader) => leader.isReady && !leader.isSuspended && leader.holdsLease,
   floor: (versions) => (versions.active > versions.appended ? versions.active : versions.appended),
-  isProvenDead: (oldBoot) => oldBoot.newLocked && oldBoot.isVoter && oldBoot.seenAfter,
+  isProvenDead: (older, newer) => older.boot === newer.exitedBoot,
+  priorGrantsEndAt: (times) => times.ledAt + times.waitMs,
   lastGrantAt: (times) => Math.max(times.electedAt, times.recordedAt ?? Number.NEGATIVE_INFINITY),
   longLeasesEndAt: (times) => times.since + times.waitMs,
   isAcknowledged: (released, version) => released === version,

@@ -54,8 +54,8 @@ export { runSlice, SLICE_PAUSE_MS, type Sliced } from './slices.ts';
 export interface ShardingSelf {
   readonly node: NodeId;
   readonly boot: Boot;
-  /** Whether this process holds the lock on its data directory (O-13). */
-  readonly dirLocked: boolean;
+  /** An earlier process that held the same lock on the data directory, and has therefore exited (O-13). */
+  readonly exitedBoot?: Boot | undefined;
   /**
    * The wall clock minus the monotonic clock at process startup, in milliseconds. Without it, the maps that this node
    * proposes do not have timestamps.
@@ -353,7 +353,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#leading?.coordinator.onPaused(input.active);
       case 'leaderKnown':
         this.#renewOnApply = input.leader !== undefined;
-        return this.#lease.onLeaderKnown(input.leader, now);
+        return this.#lease.onLeaderKnown(input.leader, input.term, now);
       case 'leaderHeard':
         return;
       case 'renewNow':

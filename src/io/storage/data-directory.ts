@@ -3,6 +3,7 @@
  *
  * ```
  * LOCK        held while the node runs (io/platform/file-lock.ts)
+ * LOCK.holder the last process that had a lease while it held the lock (lock-holder.ts)
  * BORROWED    present while a stand-in holds the lock (borrowed-directory.ts)
  * IDENTITY    the node ID and data ID; written once, at the first start
  * CLUSTER     the cluster that the directory belongs to; written once

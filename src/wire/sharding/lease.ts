@@ -32,14 +32,14 @@ export interface LeaseRenew {
   /** Set while the holder's application is releasing shards slowly (O-30). Releases before 0.3.0 ignore it. */
   readonly isReleasing?: boolean;
   /**
-   * Whether the node holds the lock on its data directory, which proves that its earlier processes have exited (O-13).
+   * An earlier process of this node that has exited, which the sender knows because it holds the same lock (O-13). It
+   * is encoded in place of `answeredSeq`, which must be 0, because older releases reject additional bytes.
    */
-  readonly dirLocked: boolean;
+  readonly exitedBoot?: Boot;
   /** Whether the leader should assign shards to the node. This is false with `--no-shards` and while draining. */
   readonly wantsShards: boolean;
   /**
    * The term and sequence number of the latest response that this process has received, or 0 for both if there is none.
-   * They prove that the process was alive after that response was sent (O-13).
    */
   readonly answeredTerm: Term;
   readonly answeredSeq: number;
@@ -97,12 +97,13 @@ const RELEASE = 4;
 const TIMED_GRANT = 5;
 const REASON_NUMBERS: Readonly<Record<LeaseRefusalReason, number>> = { behind: 1, leftOut: 2, idInUse: 3 };
 const REASONS: readonly (LeaseRefusalReason | undefined)[] = [undefined, 'behind', 'leftOut', 'idInUse'];
-const DIR_LOCKED = 1;
+/** Flag 1 must stay unset: leaders before 0.4.0 take it as proof that all earlier processes of the node have exited. */
 const WANTS_SHARDS = 2;
 /** The number of incidents is stored in the next two bits of the flags. */
 const INCIDENTS_SHIFT = 2;
 export const INCIDENTS_MAX = 3;
 const IS_RELEASING = 16;
+const HAS_EXITED_BOOT = 32;
 
 export function encodeLeaseMessage(message: LeaseMessage): Uint8Array {
   const writer = new ByteWriter(64);
@@ -147,11 +148,10 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
       writer.u8(RENEW).text(message.node).varint(message.boot).varint(message.seq);
       writer.varint(message.appliedIndex).varint(message.releasedVersion);
       const releasing = message.isReleasing === true ? IS_RELEASING : 0;
+      const exited = message.exitedBoot === undefined ? 0 : HAS_EXITED_BOOT;
       const incidents = (message.incidents ?? 0) << INCIDENTS_SHIFT;
-      writer.u8(
-        (message.dirLocked ? DIR_LOCKED : 0) | (message.wantsShards ? WANTS_SHARDS : 0) | incidents | releasing,
-      );
-      writer.varint(message.answeredTerm).varint(message.answeredSeq);
+      writer.u8((message.wantsShards ? WANTS_SHARDS : 0) | incidents | releasing | exited);
+      writer.varint(message.answeredTerm).varint(message.exitedBoot ?? message.answeredSeq);
       return;
     }
     case 'grant':
@@ -208,7 +208,7 @@ function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
   const releasedVersion = reader.varint() as LogIndex;
   const flags = reader.u8();
   const answeredTerm = reader.varint() as Term;
-  const answeredSeq = reader.varint();
+  const seqOrBoot = reader.varint();
   const incidents = (flags >> INCIDENTS_SHIFT) & INCIDENTS_MAX;
   return {
     kind: 'renew',
@@ -218,10 +218,11 @@ function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
     appliedIndex,
     releasedVersion,
     ...((flags & IS_RELEASING) !== 0 && { isReleasing: true }),
-    dirLocked: (flags & DIR_LOCKED) !== 0,
     wantsShards: (flags & WANTS_SHARDS) !== 0,
     answeredTerm,
-    answeredSeq,
+    ...((flags & HAS_EXITED_BOOT) === 0
+      ? { answeredSeq: seqOrBoot }
+      : { answeredSeq: 0, exitedBoot: seqOrBoot as Boot }),
     ...(incidents > 0 && { incidents }),
   };
 }

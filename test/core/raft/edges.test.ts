@@ -66,7 +66,7 @@ describe('follower edge cases', () => {
     core.pass(600);
     core.elect([N2, N3]);
     const event = core.events.find(({ kind }) => kind === 'becameLeader');
-    assert.equal(event?.kind === 'becameLeader' && event.priorLeaseHolder, N2);
+    assert.equal(event?.kind === 'becameLeader' && event.priorLeaseHolder?.member, N2);
   });
 
   it('O-15: a compacted entry of the last term still counts', () => {
@@ -77,7 +77,7 @@ describe('follower edge cases', () => {
     core.pass(600);
     core.elect([N2, N3]);
     const event = core.events.find(({ kind }) => kind === 'becameLeader');
-    assert.equal(event?.kind === 'becameLeader' && event.priorLeaseHolder, N2);
+    assert.equal(event?.kind === 'becameLeader' && event.priorLeaseHolder?.member, N2);
   });
 
   it('O-15: compacted entries of an older term imply nothing about the last term', () => {

@@ -169,7 +169,7 @@ describe('the leader lease', () => {
       const event = core.events.find(({ kind }) => kind === 'becameLeader');
       assert.ok(event?.kind === 'becameLeader');
       assert.equal(event.electedAt, core.now);
-      return event.priorLeaseHolder;
+      return event.priorLeaseHolder?.member;
     };
     const noop = entry(2, 2, '', 'noop');
     assert.equal(

@@ -45,7 +45,7 @@ describe('sharding: cases', () => {
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
     rig
-      .lead({ priorLeaseHolder: node('c'), predecessor: node('c') })
+      .lead({ priorLeaseHolder: { node: node('c'), ledAt: 0 }, predecessor: node('c') })
       .hear('b')
       .pass(200);
     assert.ok(!ownersOf(rig.applyAppended()).includes('c'));
@@ -58,7 +58,7 @@ describe('sharding: cases', () => {
     rig.propose([...ABC, ['d', 1]], [0, 0, 1, 2, 3, 3]).commit();
     const electedAt = rig.now;
     rig
-      .lead({ priorLeaseHolder: node('c'), predecessor: node('c') })
+      .lead({ priorLeaseHolder: { node: node('c'), ledAt: 0 }, predecessor: node('c') })
       .hear('b')
       .pass(160);
     const first = ownersOf(rig.applyAppended());
@@ -168,10 +168,7 @@ describe('sharding: cases', () => {
   });
 
   it('C-12: a voter that restarts within its old lease owns its shards again two rounds later, with a new epoch', () => {
-    const rig = leader().step({ kind: 'votersChanged', nodes: [node('a'), node('b'), node('c')] });
-    rig.hear('b', { dirLocked: true });
-    const claim = rig.renewal('b', { boot: boot(2), dirLocked: true });
-    rig.receive(claim).receive({ ...claim, seq: claim.seq + 1, answeredTerm: rig.term, answeredSeq: claim.seq });
+    const rig = leader().hear('b', { boot: boot(2), exitedBoot: boot(1) });
     const before = rig.machine.activeMap();
     assert.equal(ownersOf(rig.applyAppended()), 'aabbcc');
     rig.applyAppended();
@@ -221,7 +218,7 @@ describe('sharding: cases', () => {
   });
 
   it('C-15: a sole voter that restarts owns all shards again within two rounds of becoming ready', () => {
-    const rig = new Rig({ boot: 2 });
+    const rig = new Rig({ boot: 2, exitedBoot: boot(1) });
     rig.propose([['a', 1]], [0, 0, 0, 0, 0, 0]).commit();
     assert.deepEqual(rig.served(), []);
     rig.lead();
@@ -274,7 +271,7 @@ describe('sharding: cases', () => {
   });
 
   it("C-21: a forced cluster waits for every owner's lease except that of its own previous boot, which the lock proves dead", () => {
-    const rig = new Rig({ boot: 2 });
+    const rig = new Rig({ boot: 2, exitedBoot: boot(1) });
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
     rig.lead();

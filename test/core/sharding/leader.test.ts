@@ -25,9 +25,9 @@ function answers(rig: Rig): string[] {
 
 /** Returns the renewal with which a holder confirms that it has received the response to `answered`. */
 function echo(rig: Rig, answered: LeaseRenew, fields: Partial<LeaseRenew> = {}): LeaseRenew {
-  const { node: from, boot: itsBoot, dirLocked } = answered;
+  const { node: from, boot: itsBoot } = answered;
   const seen = { answeredTerm: rig.term, answeredSeq: answered.seq };
-  return rig.renewal(from, { boot: itsBoot, dirLocked, ...seen, ...fields });
+  return rig.renewal(from, { boot: itsBoot, ...seen, ...fields });
 }
 
 describe('sharding: the leader’s grants', () => {
@@ -146,42 +146,31 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), ['grant']);
   });
 
-  it("O-13: a voter's lock proves its older boot dead, once the new boot has shown that it is alive", () => {
-    const rig = leader().step({ kind: 'votersChanged', nodes: [node('a'), node('b')] });
-    rig.hear('b', { dirLocked: true });
-    const claim = rig.renewal('b', { boot: boot(2), dirLocked: true });
-    rig.receive(claim);
-    assert.deepEqual(answers(rig), ['idInUse']);
-    rig.receive(echo(rig, claim));
+  it('O-13: a process replaces the one whose lock it holds immediately', () => {
+    const rig = leader()
+      .hear('b')
+      .hear('b', { boot: boot(2), exitedBoot: boot(1) });
     assert.deepEqual(answers(rig), ['grant']);
-    assert.ok(rig.events('holderGone').some((event) => event.node === 'b' && event.boot === 1));
-    rig.hear('b', { boot: boot(1), dirLocked: true });
-    assert.deepEqual(answers(rig), [], 'what is left of the older boot in the network is nobody');
+    assert.deepEqual(rig.gone(), ['b1']);
+    assert.deepEqual(answers(rig.hear('b')), [], 'a delayed renewal from the dead process is ignored');
   });
 
   it('O-13: a delayed renewal from the older boot does not replace the live one', () => {
-    const rig = leader().step({ kind: 'votersChanged', nodes: [node('a'), node('b')] });
-    rig.hear('b', { boot: boot(2), dirLocked: true });
-    for (let i = 0; i < 3; i++) rig.hear('b', { boot: boot(1), dirLocked: true });
+    const rig = leader().hear('b', { boot: boot(2), exitedBoot: boot(1) });
+    for (let i = 0; i < 3; i++) rig.hear('b', { boot: boot(1), exitedBoot: boot(9) });
     assert.deepEqual(answers(rig), ['idInUse']);
-    rig.hear('b', { boot: boot(2), dirLocked: true });
-    assert.deepEqual(answers(rig), ['grant']);
+    assert.deepEqual(answers(rig.hear('b', { boot: boot(2) })), ['grant']);
   });
 
-  it('O-13: an echo that predates the last message from the older boot proves nothing', () => {
-    const rig = leader().step({ kind: 'votersChanged', nodes: [node('a'), node('b')] });
-    rig.hear('b', { dirLocked: true });
-    const claim = rig.renewal('b', { boot: boot(2), dirLocked: true });
-    rig.receive(claim).pass(10).hear('b', { dirLocked: true });
-    rig.receive(echo(rig, claim));
-    assert.deepEqual(answers(rig), ['idInUse']);
-  });
-
-  it('O-13: a lock proves nothing for a node outside the Raft configuration', () => {
-    const rig = leader().hear('b', { dirLocked: true });
-    const claim = rig.renewal('b', { boot: boot(2), dirLocked: true });
-    rig.receive(claim).receive(echo(rig, claim));
-    assert.deepEqual(answers(rig), ['idInUse']);
+  it('O-13: a voter in another directory waits for the lease, whether or not this leader granted it', () => {
+    for (const rig of [leader(), leader().hear('b')]) {
+      rig.step({ kind: 'votersChanged', nodes: [node('a'), node('b')] });
+      const claim = rig.renewal('b', { boot: boot(3), exitedBoot: boot(2) });
+      rig.receive(claim);
+      for (let i = 0; i < 9; i++) rig.pass(100).hear('c').receive(echo(rig, claim));
+      assert.deepEqual(rig.gone(), []);
+      assert.deepEqual(rig.pass(W - 900 + 1).gone(), ['b1']);
+    }
   });
 
   it('O-13: another process with the leader’s own ID is refused', () => {
@@ -219,29 +208,42 @@ describe('sharding: the leader’s grants', () => {
   });
 
   it('O-14: the leader’s own previous boot is gone immediately because of the lock', () => {
-    const rig = leader({ boot: 7 }).hear('b').hear('c');
+    const rig = leader({ boot: 7, exitedBoot: boot(1) })
+      .hear('b')
+      .hear('c');
     assert.deepEqual(rig.gone(), ['a1']);
-    const unlocked = leader({ boot: 7, dirLocked: false }).hear('b').hear('c');
-    unlocked.pass(500);
-    assert.equal(unlocked.machine.stats.holdersGone, 0);
+    const elsewhere = leader({ boot: 7, exitedBoot: boot(6) })
+      .hear('b')
+      .hear('c');
+    elsewhere.pass(500);
+    assert.equal(elsewhere.machine.stats.holdersGone, 0);
   });
 
   it('O-15: a previous leader that relied on its leader lease is gone without a wait', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
-    rig.lead({ priorLeaseHolder: node('b'), predecessor: node('b') }).hear('c');
+    rig.lead({ priorLeaseHolder: { node: node('b'), ledAt: 0 }, predecessor: node('b') }).hear('c');
     rig.pass(electedAt + 151 - rig.now);
     assert.deepEqual(rig.gone(), ['b1']);
     const move = rig.appended()[0];
     assert.ok(move?.kind === 'shardPropose' && move.owners.every((owner) => owner.node !== 'b'));
   });
 
+  it('O-15: an owner with the ID of a short-lived leader may be an older process that still holds a grant', () => {
+    const rig = new Rig();
+    rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
+    rig.lead({ priorLeaseHolder: { node: node('b'), ledAt: rig.now - 400 }, predecessor: node('b') });
+    for (let i = 0; i < 5; i++) rig.pass(100).hear('c');
+    assert.deepEqual(rig.gone(), []);
+    assert.deepEqual(rig.pass(W - 900 + 1).gone(), ['b1']);
+  });
+
   it('O-15: a previous leader is not gone early once this leader has granted it a lease', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig
-      .lead({ priorLeaseHolder: node('b'), predecessor: node('b') })
+      .lead({ priorLeaseHolder: { node: node('b'), ledAt: 0 }, predecessor: node('b') })
       .hear('c')
       .hear('b');
     for (let i = 0; i < 8; i++) rig.pass(100).hear('c');

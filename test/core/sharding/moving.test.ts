@@ -153,7 +153,7 @@ describe('sharding: moving shards', () => {
     const start = (): Rig => {
       const rig = new Rig();
       rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
-      return rig.lead({ priorLeaseHolder: node('c'), predecessor: node('c') }).hear('b');
+      return rig.lead({ priorLeaseHolder: { node: node('c'), ledAt: 0 }, predecessor: node('c') }).hear('b');
     };
     const patient = start().pass(149);
     assert.equal(patient.unapplied, undefined);

@@ -27,7 +27,7 @@ type Leadership = Extract<ShardingInput, { kind: 'leadership' }>;
 export interface RigOptions {
   readonly node?: string;
   readonly boot?: number;
-  readonly dirLocked?: boolean;
+  readonly exitedBoot?: Boot;
   readonly now?: number;
   readonly config?: Partial<ShardingConfig>;
   readonly wallOffsetMs?: number;
@@ -56,7 +56,7 @@ export class Rig {
       {
         node: this.id,
         boot: this.boot,
-        dirLocked: options.dirLocked ?? true,
+        exitedBoot: options.exitedBoot,
         ...(options.wallOffsetMs !== undefined && { wallOffsetMs: options.wallOffsetMs }),
       },
       new SeededRandom(1),
@@ -130,7 +130,6 @@ export class Rig {
       seq: this.#seq,
       appliedIndex: index(this.#last),
       releasedVersion: index(0),
-      dirLocked: false,
       wantsShards: true,
       answeredTerm: 0 as Term,
       answeredSeq: 0,

@@ -145,8 +145,8 @@ const BREAKS: readonly Break[] = [
     mistake: 'a predecessor is not waited for although this leader has granted it something',
     change: {
       file: 'src/core/sharding/grants.js',
-      rule: 'this.#election.priorLeaseHolder && this.#holders.find(pair)?.grantedAt === undefined',
-      broken: 'this.#election.priorLeaseHolder',
+      rule: ' || this.#holders.find(pair)?.grantedAt !== undefined',
+      broken: '',
     },
   },
   {
@@ -154,8 +154,8 @@ const BREAKS: readonly Break[] = [
     mistake: 'any past leader is not waited for',
     change: {
       file: 'src/core/sharding/grants.js',
-      rule: 'pair.node === this.#election.priorLeaseHolder',
-      broken: 'pair.node === this.#election.predecessor',
+      rule: 'const prior = this.#election.priorLeaseHolder',
+      broken: 'const prior = { node: this.#election.predecessor, ledAt: 0 }',
     },
   },
   {

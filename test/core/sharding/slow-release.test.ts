@@ -197,7 +197,7 @@ describe('a new leader', () => {
     for (const agoMs of [149, 150]) {
       const rig = new Rig().propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
       const predecessor = rig.renewal('b').node;
-      rig.lead({ predecessor, priorLeaseHolder: predecessor }).hear('c');
+      rig.lead({ predecessor, priorLeaseHolder: { node: predecessor, ledAt: 0 } }).hear('c');
       rig.step({ kind: 'predecessorUnreachable', since: rig.now - agoMs });
       assert.equal(ownersOf(rig.unapplied), agoMs === 150 ? 'aaaccc' : '');
     }

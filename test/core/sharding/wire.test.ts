@@ -39,11 +39,10 @@ const leaseMessages: fc.Arbitrary<LeaseMessage> = fc.oneof(
     ...heads,
     appliedIndex: safe.map(index),
     releasedVersion: safe.map(index),
-    dirLocked: fc.boolean(),
     wantsShards: fc.boolean(),
     answeredTerm: safe.map((term) => term as Term),
     answeredSeq: safe,
-  }),
+  }).chain((renew) => fc.constantFrom(renew, { ...renew, answeredSeq: 0, exitedBoot: boot(renew.answeredSeq) })),
   plain({
     kind: fc.constant('grant' as const),
     ...heads,

@@ -167,8 +167,7 @@ export class ShardingDriver {
     if (event.kind === 'becameLeader') {
       this.#election = event;
       this.#routes.clear();
-      // Rule O-13 requires the list of voters. Report it here, because no event is emitted for a configuration that was
-      // loaded from a snapshot on disk.
+      // No event reports the voters of a configuration that was loaded from a snapshot on disk.
       this.#reportVoters(this.#context.ownMember.replica.configuration, now, effects);
       this.#reportLeadership(false, now, effects);
       this.#reportPredecessor(now, effects);
@@ -471,6 +470,7 @@ export class ShardingDriver {
 
   #reportLeadership(isReady: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const election = this.#election;
+    const prior = election?.priorLeaseHolder;
     // A new leader's shards switch from its shard lease to its leader lease atomically (O-3), so the core must know the
     // leader lease's expiry time first.
     const until = isReady ? this.#context.ownMember.replica.raft?.leaderLeaseUntil : undefined;
@@ -483,7 +483,7 @@ export class ShardingDriver {
         isReady: election !== undefined && isReady,
         term: (election?.term ?? 0) as Term,
         electedAt: election?.electedAt ?? Number.NEGATIVE_INFINITY,
-        priorLeaseHolder: election?.priorLeaseHolder === undefined ? undefined : nodeIdOf(election.priorLeaseHolder),
+        priorLeaseHolder: prior && { node: nodeIdOf(prior.member), ledAt: prior.ledAt },
         predecessor: election === undefined ? undefined : this.#predecessor,
       },
       now,

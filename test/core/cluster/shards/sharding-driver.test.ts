@@ -36,7 +36,7 @@ function rig(): {
   readonly sharding: RecordingSharding;
 } {
   const random = new SeededRandom(1);
-  const identity = { node: 'a' as NodeId, boot: BOOT, dirLocked: true };
+  const identity = { node: 'a' as NodeId, boot: BOOT };
   const sharding = new RecordingSharding(shardingConfig({ shardCount: 4 }), identity, random, 0);
   const config = {
     nodeId: 'a',
@@ -92,7 +92,7 @@ function lead({ replica, shardingDriver, sharding }: ReturnType<typeof rig>): vo
 }
 
 describe('the sharding core', () => {
-  it('O-13: learns which nodes vote, even if the configuration came from a snapshot on disk', () => {
+  it('learns which nodes vote, even if the configuration came from a snapshot on disk', () => {
     const all = rig();
     lead(all);
     const told = all.sharding.told.filter((input) => input.kind === 'votersChanged');
@@ -122,7 +122,6 @@ describe('a lease renewal', () => {
     seq: 1,
     appliedIndex: 40 as LogIndex,
     releasedVersion: 0 as LogIndex,
-    dirLocked: false,
     wantsShards: true,
     answeredTerm: 0 as Term,
     answeredSeq: 0,

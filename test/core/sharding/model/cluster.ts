@@ -66,6 +66,8 @@ export class Cluster implements ModelEnvironment {
   readonly #mix: Map<string, number> = new Map();
   readonly #committed: Map<number, ShardMap> = new Map();
   #members: Member[] = [];
+  /** Processes whose hosts were replaced. They take no more turns, but their applications serve while a lease lasts. */
+  readonly #stranded: Member[] = [];
   #boots = 0;
   #isStormy = true;
   #turns = 0;
@@ -205,7 +207,7 @@ export class Cluster implements ModelEnvironment {
    */
   #checkOneOwner(member: Member): void {
     if (member.holdsLease()) {
-      for (const other of this.#members) {
+      for (const other of [...this.#members, ...this.#stranded]) {
         if (other === member || !other.holdsLease()) continue;
         for (let shard = 0; shard < SHARDS; shard++) {
           if (member.owns(shard as ShardId) !== undefined && other.owns(shard as ShardId) !== undefined)
@@ -333,6 +335,7 @@ export class Cluster implements ModelEnvironment {
       judge.run(() => judge.feed({ kind: 'livenessChanged', node, alive: false }));
       this.timeline.after(100, () => judge.run(() => judge.feed({ kind: 'livenessChanged', node, alive: true })));
     },
+    replaceHost: () => this.#replaceHost(this.#any()),
   };
 
   #duration(): number {
@@ -358,6 +361,18 @@ export class Cluster implements ModelEnvironment {
   #startAgain(name: string): void {
     const isHere = this.#members.some((member) => member.name === name);
     if (this.#isStormy && !(isHere && VOTERS.includes(name))) this.startProcess(name);
+  }
+
+  /** Cuts a process off for good, and starts another with the same ID on a copy of its disk. */
+  #replaceHost(member: Member): void {
+    member.host.pause(3_600_000);
+    this.#members = this.#members.filter((other) => other !== member);
+    this.#stranded.push(member);
+    const { term, log } = member.consensus.disk;
+    this.#disks.set(member.name, { term, log: [...log] });
+    // A restart gives the replacement a lock that proves something, but not about the stranded process.
+    if (this.timeline.random.next() < 0.5) this.kill(this.startProcess(member.name));
+    this.startProcess(member.name);
   }
 
   /** Starts a second process with a non-voter's ID. No lock prevents both from running. */

@@ -4,8 +4,8 @@
  * `sharding/`.
  */
 import { randomBetween } from '../../../../src/base/random.ts';
-import type { LogIndex, NodeId, Term } from '../../../../src/model/ids.ts';
-import type { ShardCommand } from '../../../../src/core/sharding/messages.ts';
+import type { Boot, LogIndex, NodeId, Term } from '../../../../src/model/ids.ts';
+import type { PriorLeaseHolder, ShardCommand } from '../../../../src/core/sharding/messages.ts';
 import type { TimingRecord } from '../../../../src/model/timing.ts';
 import { timingInput } from './timing.ts';
 import type { Network, Timeline } from './world.ts';
@@ -36,7 +36,7 @@ interface Leading {
   readonly term: Term;
   readonly electedAt: number;
   readonly noopIndex: number;
-  readonly priorLeaseHolder: NodeId | undefined;
+  readonly priorLeaseHolder: PriorLeaseHolder | undefined;
   readonly predecessor: NodeId | undefined;
   /** For each voter, the send time of the newest round that it answered. `matched` holds how much of the log it has. */
   readonly answeredAt: Map<string, number>;
@@ -55,6 +55,8 @@ interface Leading {
 export interface Disk {
   term: Term;
   log: LogEntry[];
+  /** The last process that locked this disk. A copy of the disk has none. */
+  lockHolder?: Boot;
 }
 
 export class Consensus {
@@ -73,6 +75,7 @@ export class Consensus {
   #heardAt: number;
   /** The newest commit index received from the leader of `term` (O-15). */
   #heard: { readonly term: Term; readonly commit: number } = { term: 0 as Term, commit: 0 };
+  #termHeardAt = 0;
   #leaders: Map<Term, string>;
 
   constructor(
@@ -134,6 +137,7 @@ export class Consensus {
     const now = this.#member.host.mono();
     this.#heardAt = now;
     this.#take(append);
+    if (append.term > this.#heard.term) this.#termHeardAt = now;
     if (append.commit > this.#heard.commit || append.term > this.#heard.term) {
       this.#heard = { term: append.term, commit: append.commit };
     }
@@ -236,7 +240,7 @@ export class Consensus {
       term,
       electedAt: now,
       noopIndex: disk.log.length,
-      priorLeaseHolder: hasHeard ? (ledLast as NodeId | undefined) : undefined,
+      priorLeaseHolder: hasHeard ? { node: ledLast as NodeId, ledAt: this.#termHeardAt } : undefined,
       predecessor: predecessor as NodeId | undefined,
       answeredAt: new Map(),
       matched: new Map(),

@@ -63,11 +63,12 @@ export class Member {
     this.#via = world.voters[Math.floor(timeline.random.next() * world.voters.length)] as string;
     this.machine = new Sharding(
       world.config,
-      { node: this.name as NodeId, boot: this.boot, dirLocked: this.isVoter },
+      { node: this.name as NodeId, boot: this.boot, exitedBoot: identity.disk.lockHolder },
       new SeededRandom(Math.floor(timeline.random.next() * 1e9)),
       this.host.mono(),
       world.rules,
     );
+    identity.disk.lockHolder = this.boot;
     this.consensus = new Consensus(world, this, () => world.members(), world.voters, identity.disk);
   }
 

@@ -13,8 +13,9 @@ const MISTAKES: Readonly<Record<string, Partial<OwnershipRules>>> = {
   'O-11: no floor': { floor: () => 0 as LogIndex },
   'O-11: the floor rises when the commit is applied': { floor: (versions) => versions.active },
   'O-13: a new boot is trusted without a lock': { isProvenDead: () => true },
-  'O-13: a lock is trusted from a boot that may be the older one': {
-    isProvenDead: (older) => older.newLocked && older.isVoter,
+  'O-13: a lock on another directory is trusted': { isProvenDead: (_, newer) => newer.exitedBoot !== undefined },
+  'O-15: an owner with the ID of the previous leader is taken for that leader': {
+    priorGrantsEndAt: (times) => times.ledAt,
   },
   'O-14: a new leader does not wait for old leases to expire': {
     lastGrantAt: (times) => times.recordedAt ?? Number.NEGATIVE_INFINITY,
