@@ -32,7 +32,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'core/serf/key-query-handler',
   'core/cluster/identity/cluster-join',
   'core/swim/hostile',
-  'core/cluster/kv/own-writes',
+  'core/cluster/kv/monotonic-reads',
   'deprecated-names',
   'client/renewed-credentials',
   'core/cluster/kv/etcd-35-requests',

@@ -185,7 +185,8 @@ export interface SessionMark {
 
 /**
  * The consistency level for a read. A `linearizable` read reflects every write that was acknowledged before the read
- * started. A `stale` read immediately returns the current state of the node that received it.
+ * started. A `stale` read returns the state of the node that received it, but never an older one than that node has
+ * already returned.
  */
 export type KvConsistency = 'linearizable' | 'stale';
 

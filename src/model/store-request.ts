@@ -10,9 +10,15 @@ import type { KeyRange, KvConsistency, KvEvent, KvRefusal, KvResult, LeaseId, Re
 export type StoreRequest =
   /**
    * A store operation. Read-only operations are served without a log entry. Only read-only operations can be `stale`,
-   * in which case this node's current state is returned immediately.
+   * in which case this node's own state is returned. With `mayRegress`, which is meant for diagnostics, that state may
+   * be older than one that the node has already returned.
    */
-  | { readonly kind: 'store'; readonly operation: StoreOperation; readonly consistency: KvConsistency }
+  | {
+      readonly kind: 'store';
+      readonly operation: StoreOperation;
+      readonly consistency: KvConsistency;
+      readonly mayRegress?: true;
+    }
   | { readonly kind: 'compact'; readonly revision: Revision }
   /** Grants a lease. If `id` is `NO_LEASE`, the node chooses the ID. */
   | { readonly kind: 'grantLease'; readonly id: LeaseId; readonly ttlSeconds: number }

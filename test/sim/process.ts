@@ -17,6 +17,7 @@ import { ClockWatch } from '../../src/io/system-clock.ts';
 import { MemoryDrafts } from '../../src/testing/memory-drafts.ts';
 import { StoreWatches } from '../../src/node/store-watches.ts';
 import type { Chance } from './chance.ts';
+import type { ReturnedRevisions } from './checkers/returned-revisions.ts';
 import type { GossipStreams } from './gossip-streams.ts';
 import type { Network, NetworkHost, PortName } from './network.ts';
 import { SimulatedPeerLinks } from './peer-links.ts';
@@ -33,6 +34,7 @@ export interface ProcessHost extends NetworkHost {
   readonly network: Network;
   readonly streams: GossipStreams;
   readonly etcd: SimulatedEtcd;
+  readonly revisions: ReturnedRevisions;
   readonly turnDelayMs: number;
   /** The number of turns between the core's self-checks. */
   readonly turnsBetweenChecks: number;
@@ -177,7 +179,11 @@ export class SimulatedProcess {
   askKv(request: KvRequest, answer: (answer: KvAnswer) => void, leaderWaitMs?: number): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
-    this.#kvWaiting.set(requestId, answer);
+    const check = this.#host.revisions.onRequest(this, request);
+    this.#kvWaiting.set(requestId, (response) => {
+      if (response.kind === 'reply' && response.reply.kind === 'done') check(response.reply.revision);
+      answer(response);
+    });
     this.post({ kind: 'kvRequests', requests: [{ requestId, request, leaderWaitMs }] });
   }
 
@@ -185,7 +191,11 @@ export class SimulatedProcess {
   askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void, reader?: Reader): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
-    this.#storeWaiting.set(requestId, answer);
+    const check = this.#host.revisions.onRequest(this, request);
+    this.#storeWaiting.set(requestId, (response) => {
+      if (response.kind === 'done') check(response.revision);
+      answer(response);
+    });
     this.post({ kind: 'storeRequests', requests: [{ requestId, request, reader }] });
   }
 

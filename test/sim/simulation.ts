@@ -30,6 +30,7 @@ import { serfConfig } from '../../src/core/serf/config.ts';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
 import { Chance } from './chance.ts';
 import { type Checker, makeCheckers } from './checkers.ts';
+import { ReturnedRevisions } from './checkers/returned-revisions.ts';
 import type { Directory, ProcessExitKind } from './directory.ts';
 import { DiskDirectory } from './disk-directory.ts';
 import { EventQueue } from './event-queue.ts';
@@ -93,6 +94,7 @@ export class Simulation implements ProcessHost {
   readonly etcd: SimulatedEtcd;
   readonly machines: Machine[] = [];
   readonly checkers: readonly Checker[];
+  readonly revisions: ReturnedRevisions = new ReturnedRevisions();
   readonly watchers: ((process: SimulatedProcess, event: NodeEvent) => void)[] = [];
   readonly #queue: EventQueue;
   #processes: readonly SimulatedProcess[] | undefined;

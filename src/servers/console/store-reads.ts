@@ -32,10 +32,10 @@ export interface ReadKeys {
   readonly revision: Revision;
 }
 
-/** Reads keys from this node's local copy without waiting, so the result may be slightly stale. */
+/** Reads keys from this node's local copy without waiting, so the result may be stale. */
 export async function readKeys(store: StoreAccess, query: StoreQuery): Promise<ReadKeys> {
   const operation = { kind: 'range', ...query } as const;
-  const { result, revision } = await ask(store, { kind: 'store', operation, consistency: 'stale' });
+  const { result, revision } = await ask(store, { kind: 'store', operation, consistency: 'stale', mayRegress: true });
   return result.kind === 'range' ? { ...result, revision } : { kvs: [], count: 0, revision };
 }
 

@@ -207,7 +207,7 @@ export function toEtcdMessage({ kind }: Refusal, { token, identity }: Caller): s
 function requirementsForRequest(request: StoreRequest): readonly AccessRequirement[] {
   switch (request.kind) {
     case 'store':
-      return request === FRESH_READ ? KNOWN : permissionsForOperation(request.operation);
+      return request.operation === FRESH_READ.operation ? KNOWN : permissionsForOperation(request.operation);
     case 'hash':
     case 'changeAlarm':
     case 'changeAuth':

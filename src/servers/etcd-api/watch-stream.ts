@@ -7,6 +7,7 @@ import { compareBytes } from '../../base/bytes.ts';
 import type { WatchCreateRequest, WatchResponse } from '../../gen/etcd-messages.ts';
 import type { StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
 import type { KvEvent, Revision } from '../../model/kv.ts';
+import type { StoreAnswer } from '../../model/store-request.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import type { GrpcStatus } from '../../io/grpc/status.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
@@ -15,7 +16,7 @@ import { endWithError, EtcdError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
 import { batchBytes } from './large-events.ts';
 import type { ServiceContext } from './service.ts';
-import { codeOf, FRESH_READ } from './store-answers.ts';
+import { answerToEtcdError, codeOf, FRESH_READ } from './store-answers.ts';
 import { WatchOutbox } from './watch-outbox.ts';
 import type { Recipient, WatchedEvents, WatchReplies } from './watch-replies.ts';
 
@@ -172,10 +173,20 @@ export class WatchStream {
     }
     let now = 0;
     const waiting = this.#wait(() => this.#open(request, now + 1), false);
-    this.#context.store.ask(FRESH_READ, (answer) => {
+    const { store } = this.#context;
+    const start = (answer: StoreAnswer): void => {
       now = answer.kind === 'done' ? answer.revision : this.#revision();
       waiting.isReady = true;
       if (!this.#call.isOver) this.#guard(() => this.#processQueue());
+    };
+    store.ask(FRESH_READ, (fresh) => {
+      if (fresh.kind === 'done') return start(fresh);
+      store.ask({ ...FRESH_READ, consistency: 'stale' }, (local) => {
+        // A node that has not caught up would deliver old changes as new ones. Other refusals are reported by `#open`.
+        const isBehind = local.kind === 'refused' && (local.code === 'NO_LEADER' || local.code === 'BUSY');
+        if (!isBehind) start(local);
+        else if (!this.#call.isOver) this.#onError(answerToEtcdError(local));
+      });
     });
   }
 

@@ -78,7 +78,7 @@ export function judgeByLog(log: readonly KvEntry[], asked: readonly RecordedKvCa
     const expected = query === undefined ? effect?.reply : model.readAt(reply.revision, query);
     if (expected === undefined) fail(one, 'no log entry produces this result');
     else if (replyText(expected) !== replyText(reply)) fail(one, `according to the log it is ${replyText(expected)}`);
-    // Stale reads have no ordering guarantee.
+    // Stale reads are ordered only within one node (checkers/returned-revisions.ts).
     if (isStale(request)) continue;
     placed.push({ asked: one, revision: reply.revision, hasChanged: effect?.hasChanged === true });
   }

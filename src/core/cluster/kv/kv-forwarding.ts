@@ -13,7 +13,7 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { FIRST_PULLING_ID, FIRST_REPLICA_ID, PulledAnswers } from './large-answers.ts';
 import type { KvReads } from './kv-reads.ts';
-import type { OwnWrites } from './own-writes.ts';
+import type { MonotonicReads } from './monotonic-reads.ts';
 import { Pace } from './pace.ts';
 import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
 
@@ -43,7 +43,7 @@ export class KvForwarding {
   readonly #context: ClusterContext;
   readonly #pending: PendingRequests;
   readonly #reads: KvReads;
-  readonly #ownWrites: OwnWrites;
+  readonly #monotonic: MonotonicReads;
   /**
    * The IDs start at a random value, so that a response to an earlier run of this node is not mistaken for a response
    * to this run.
@@ -60,8 +60,8 @@ export class KvForwarding {
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   count = 0;
 
-  constructor(context: ClusterContext, pending: PendingRequests, reads: KvReads, ownWrites: OwnWrites) {
-    this.#ownWrites = ownWrites;
+  constructor(context: ClusterContext, pending: PendingRequests, reads: KvReads, monotonic: MonotonicReads) {
+    this.#monotonic = monotonic;
     this.#reads = reads;
     this.#context = context;
     this.#pending = pending;
@@ -112,7 +112,7 @@ export class KvForwarding {
         this.#reads.serveAt(sent.request, answer.index, now);
       else if (sent.request.request.kind === 'item' && answer.kind === 'refused' && answer.reason === OLD_TOO_LARGE)
         this.#pending.answer(sent.request.asker, committedWithoutResult(TOO_LARGE_FOR_OLD_LEADER));
-      else this.#ownWrites.answer(sent.request, answer, now);
+      else this.#monotonic.answer(sent.request, answer, now);
     }
   }
 
@@ -132,7 +132,7 @@ export class KvForwarding {
     this.#forget(id, sent);
     const { request } = sent;
     const done = (answer: ForwardedResponse | undefined, at: MonotonicMs): void => {
-      if (answer !== undefined) this.#ownWrites.answer(request, answer, at);
+      if (answer !== undefined) this.#monotonic.answer(request, answer, at);
       else if (request.request.kind !== 'item') this.#pending.retry(request, at);
       // The write must have been committed, because refusals are small and are never sent in parts.
       else this.#pending.answer(request.asker, committedWithoutResult('its response was lost between nodes'));

@@ -37,7 +37,7 @@ import { KvProposals } from './kv-proposals.ts';
 import { KvReads } from './kv-reads.ts';
 import { FIRST_PULLING_ID } from './large-answers.ts';
 import { LeaseClock } from './lease-clock.ts';
-import { OwnWrites } from './own-writes.ts';
+import { MonotonicReads } from './monotonic-reads.ts';
 import {
   type KvCaller,
   invalid,
@@ -70,7 +70,7 @@ export class KvService {
   readonly #proposals: KvProposals;
   readonly #leases: LeaseClock;
   readonly #reads: KvReads;
-  readonly #ownWrites: OwnWrites;
+  readonly #monotonic: MonotonicReads;
   readonly #forwarding: KvForwarding;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** The leader as of the last turn. */
@@ -83,8 +83,8 @@ export class KvService {
     this.#proposals = new KvProposals(context, this.#pending);
     this.#leases = new LeaseClock(context, this.#pending, this.#proposals);
     this.#reads = new KvReads(context, this.#pending, this.#leases);
-    this.#ownWrites = new OwnWrites(context, this.#pending);
-    this.#forwarding = new KvForwarding(context, this.#pending, this.#reads, this.#ownWrites);
+    this.#monotonic = new MonotonicReads(context, this.#pending);
+    this.#forwarding = new KvForwarding(context, this.#pending, this.#reads, this.#monotonic);
   }
 
   get stats(): KvDeskStats {
@@ -137,7 +137,7 @@ export class KvService {
       this.#sweepAt,
       this.#proposals.nextDeadline(),
       this.#forwarding.nextDeadline(),
-      this.#ownWrites.nextDeadline(),
+      this.#monotonic.nextDeadline(),
       this.#reads.nextDeadline(),
       this.#leases.nextDeadline(),
     );
@@ -164,9 +164,10 @@ export class KvService {
     for (const { requestId, request, reader } of requests) {
       if (request.kind === 'hash') {
         this.#pending.open += 1;
-        this.#ownWrites.afterApplied(now, (at) =>
-          this.#reads.hash({ kind: 'store', requestId, reader }, request.revision, at),
-        );
+        const open = { asker: { kind: 'store', requestId, reader }, deadline: now + this.#leaderTimeoutMs } as const;
+        const hash = (at: MonotonicMs): void => this.#reads.hash(open.asker, request.revision, at);
+        if (this.#context.config.kind === 'non-member') hash(now);
+        else this.#monotonic.whenCaughtUp(open, now, hash);
         continue;
       }
       const read = this.#readStoreRequest(request);
@@ -251,7 +252,9 @@ export class KvService {
     this.#watchLeader(now);
     this.#forwarding.tick(now, effects);
     this.#pending.kept.tick(now);
-    this.#ownWrites.tick(now);
+    this.#monotonic.tick(now);
+    const initialRead = this.#monotonic.takeInitialRead(now);
+    if (initialRead !== undefined) this.#begin(initialRead, now, effects);
     this.#reads.tick(now, effects);
     this.#retryHeld(now, effects);
     this.#sweepSessions(now);
@@ -269,7 +272,7 @@ export class KvService {
   /** Fails all requests when this node leaves the cluster. */
   end(reason: string, effects: ClusterEffect[]): void {
     this.#proposals.end(reason);
-    this.#ownWrites.end();
+    this.#monotonic.end();
     this.#reads.end(reason);
     this.#forwarding.end(reason);
     for (const { asker } of this.#pending.takeAllHeld()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
@@ -302,8 +305,11 @@ export class KvService {
         asker,
         refused('BUSY', `${WAITING_MAX} requests are already pending on this node`),
       );
+    this.#begin({ asker, request, hops, deadline: until }, now, effects);
+  }
+
+  #begin(open: OpenRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#pending.open += 1;
-    const open: OpenRequest = { asker, request, hops, deadline: until };
     if (!this.#dispatch(open, now, effects)) this.#pending.hold(open, now);
   }
 
@@ -324,9 +330,10 @@ export class KvService {
     const isInGroup = replica.isInGroup(self);
     const isRead = request.kind === 'read' || request.kind === 'store' || request.kind === 'readAuth';
     const isStale = 'consistency' in request && request.consistency === 'stale';
+    const mayRegress = request.kind === 'store' && request.mayRegress === true;
     if (isStale && replica.state.creation !== undefined) {
-      if (open.asker.kind === 'store') this.#ownWrites.afterApplied(now, (at) => this.#reads.serveStale(open, at));
-      else this.#reads.serveStale(open, now);
+      if (mayRegress) this.#reads.serveStale(open, now);
+      else this.#monotonic.whenCaughtUp(open, now, (at) => this.#reads.serveStale(open, at));
       return true;
     }
     if (replica.isLeader || (isInGroup && isRead)) {
@@ -348,7 +355,7 @@ export class KvService {
       this.#pending.answer(open.asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
       return true;
     }
-    this.#forwarding.forward(open, to, now, effects);
+    this.#forwarding.forward(isStale && !mayRegress ? this.#monotonic.forForwarding(open) : open, to, now, effects);
     return true;
   }
 

@@ -2,7 +2,7 @@
 import { ByteWriter } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
-import type { KvAnswer, KvRefusal } from '../../../model/kv.ts';
+import type { KvAnswer, KvRefusal, Revision } from '../../../model/kv.ts';
 import type { StoreAnswer, StoreResult } from '../../../model/store-request.ts';
 import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/item-list.ts';
 import type { ForwardedAnswer } from '../../../wire/peer/peer-message.ts';
@@ -60,8 +60,8 @@ type Caller =
       /** Whether password hashes are removed from the users in the response. */
       readonly hidesPasswords?: boolean;
     }
-  /** The leader itself, which does not need a response. */
-  | { readonly kind: 'nobody' };
+  /** This node itself, which usually does not need the response. */
+  | { readonly kind: 'nobody'; readonly onAnswer?: (answer: ForwardedResponse) => void };
 
 /** A request that has been accepted and awaits a response. */
 export interface OpenRequest {
@@ -73,6 +73,8 @@ export interface OpenRequest {
   readonly deadline: MonotonicMs;
   /** Whether an earlier attempt has failed. */
   readonly isRetried?: boolean;
+  /** A forwarded stale read is retried if the response has an older revision than this. */
+  readonly revisionMin?: Revision;
 }
 
 export class PendingRequests {
@@ -152,6 +154,8 @@ export class PendingRequests {
       const answers = this.#peers.get(asker.from);
       if (answers === undefined) this.#peers.set(asker.from, [forwarded]);
       else answers.push(forwarded);
+    } else {
+      asker.onAnswer?.(answer);
     }
   }
 

@@ -70,7 +70,8 @@ async function runChecks(checks: readonly (readonly [string, Check])[], query: U
 
 function readProblem(store: StoreAccess, consistency: KvConsistency): Promise<string | undefined> {
   return new Promise((resolve) => {
-    store.ask({ ...FRESH_READ, consistency }, (answer) =>
+    // No data is returned, and a liveness probe must pass while a restarted node waits for a leader.
+    store.ask({ ...FRESH_READ, consistency, mayRegress: true }, (answer) =>
       resolve(answer.kind === 'done' ? undefined : answerToEtcdError(answer).message),
     );
   });

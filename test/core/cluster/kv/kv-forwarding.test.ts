@@ -5,7 +5,7 @@ import { ByteReader, ByteWriter, utf8 } from '../../../../src/base/bytes.ts';
 import { KvForwarding } from '../../../../src/core/cluster/kv/kv-forwarding.ts';
 import type { KvReads } from '../../../../src/core/cluster/kv/kv-reads.ts';
 import { KeptAnswers, PulledAnswers } from '../../../../src/core/cluster/kv/large-answers.ts';
-import type { OwnWrites } from '../../../../src/core/cluster/kv/own-writes.ts';
+import type { MonotonicReads } from '../../../../src/core/cluster/kv/monotonic-reads.ts';
 import { PendingRequests } from '../../../../src/core/cluster/kv/pending-requests.ts';
 import type { MemberId } from '../../../../src/model/ids.ts';
 import { type ForwardedResponse, readAnswer, writeAnswer } from '../../../../src/wire/kv/reply.ts';
@@ -30,8 +30,8 @@ describe('a forwarding node', () => {
   it('sends a request at once when the earlier ones were answered in one message, or timed out', () => {
     const { context, sent } = recordingContext();
     const reads = { canServeLocally: () => false } as unknown as KvReads;
-    const ownWrites = { answer: () => undefined } as unknown as OwnWrites;
-    const forwarding = new KvForwarding(context, new PendingRequests(context), reads, ownWrites);
+    const monotonic = { answer: () => undefined } as unknown as MonotonicReads;
+    const forwarding = new KvForwarding(context, new PendingRequests(context), reads, monotonic);
     const forward = (now: number): number[] => {
       const request = { kind: 'item', item: utf8('x') } as const;
       forwarding.forward({ asker: { kind: 'nobody' }, request, hops: 0, deadline: now + 1_000 }, PEER, now, []);

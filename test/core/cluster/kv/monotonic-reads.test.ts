@@ -1,7 +1,6 @@
-/** Tests that etcd clients observe their own writes on a node that forwarded them. */
+/** Tests that a node never returns an older revision than it has returned before. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { OWN_WRITE_WAIT_MS } from '../../../../src/core/cluster/kv/own-writes.ts';
 import type { StoreAnswer, StoreRequest } from '../../../../src/model/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
@@ -28,7 +27,7 @@ function askRightAfter(
     assert(answer.kind === 'done');
     machine.process?.askStore(second(answer.revision), (heard) => answers.push(heard));
   });
-  simulation.run(OWN_WRITE_WAIT_MS / 2);
+  simulation.run(500);
   return answers[0] ?? assert.fail('the second request got no response');
 }
 
@@ -56,7 +55,7 @@ describe('a node that has acknowledged the write of an etcd client', () => {
     }
   });
 
-  it('serves its older state if it is cut off before it has applied the write', () => {
+  it('refuses stale reads if it is cut off before it has applied the write', () => {
     const simulation = cluster(23);
     const leader = leaderOf(simulation);
     const follower = simulation.machines.find((machine) => machine !== leader) ?? assert.fail();
@@ -67,9 +66,54 @@ describe('a node that has acknowledged the write of an etcd client', () => {
       for (const other of simulation.machines) if (other !== follower) simulation.crash(other, 'killed');
       follower.process?.askStore(store(getOperation('a'), 'stale'), (heard) => answers.push(heard));
     });
-    simulation.run(OWN_WRITE_WAIT_MS / 2);
+    simulation.run(500);
     assert.equal(answers.length, 0);
-    simulation.run(OWN_WRITE_WAIT_MS);
-    assert.deepEqual(answers.map(valueIn), ['old']);
+    simulation.run(5_000);
+    assert.deepEqual(answers.map(describeOutcome), ['NO_LEADER']);
+  });
+});
+
+describe('a restarted node', () => {
+  const STALE = store(getOperation('a'), 'stale');
+  const WRITES = 15;
+
+  /** Even seeds take frequent snapshots, so the last snapshot holds an old value. */
+  function written(): { readonly simulation: Simulation; readonly follower: Machine } {
+    const simulation = cluster(24);
+    const leader = leaderOf(simulation);
+    for (let at = 1; at <= WRITES; at++) askStore(simulation, leader, store(putOperation('a', `${at}`)));
+    return { simulation, follower: simulation.machines.find((machine) => machine !== leader) ?? assert.fail() };
+  }
+
+  it('refuses stale reads until it has caught up, and then serves them without a leader', () => {
+    const { simulation, follower } = written();
+    const others = simulation.machines.filter((machine) => machine !== follower);
+    assert.equal(valueIn(askStore(simulation, follower, STALE)), `${WRITES}`);
+    for (const machine of simulation.machines) simulation.crash(machine, 'killed');
+    simulation.start(follower);
+    for (const request of [STALE, { kind: 'hash', revision: 0 } as const])
+      assert.equal(describeOutcome(askStore(simulation, follower, request)), 'NO_LEADER');
+    const diagnostic = { kind: 'store', operation: getOperation('a'), consistency: 'stale', mayRegress: true } as const;
+    assert.ok(Number(valueIn(askStore(simulation, follower, diagnostic))) < WRITES);
+
+    for (const machine of others) simulation.start(machine);
+    simulation.run(5_000);
+    for (const machine of others) simulation.crash(machine, 'killed');
+    simulation.run(2_000);
+    assert.equal(valueIn(askStore(simulation, follower, STALE)), `${WRITES}`);
+  });
+
+  it('returns only the latest value from its first moment, in every role', () => {
+    const { simulation, follower } = written();
+    simulation.crash(follower, 'killed');
+    for (const machine of [follower, simulation.addMachine('non-voter'), simulation.addMachine('non-member')]) {
+      const answers: StoreAnswer[] = [];
+      simulation.start(machine);
+      for (let ms = 0; ms < 2_500; ms += 5) {
+        simulation.run(5);
+        machine.process?.askStore(STALE, (answer) => answers.push(answer));
+      }
+      assert.deepEqual([...new Set(answers.map(valueIn))], [`${WRITES}`], machine.kind);
+    }
   });
 });
