@@ -60,6 +60,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
 export const GATE_SIMULATIONS: readonly string[] = [
   'sim/sim',
   'sim/schedule',
+  'sim/deployment-stories',
   'io/storage/disk-log-crash',
   'io/storage/beginning-crash',
 ];

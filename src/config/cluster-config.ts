@@ -65,6 +65,7 @@ export function toClusterConfig(
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,
     votersMin: declaredVotersMin(config),
+    replacementTimeoutMs: config.replacementTimeout,
     leaderPriority: config.leaderPriority,
     hasLeaseReads: config.leaseReads,
     quotaBytes,

@@ -19,6 +19,7 @@ const UNSUPPORTED_SEED_OPTIONS: readonly OptionKey[] = [
   'autoJoin',
   'voters',
   'minVoters',
+  'replacementTimeout',
   'shards',
   'noShards',
   'lease',

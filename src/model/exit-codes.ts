@@ -9,6 +9,8 @@ export const EXIT_FAILED = 1;
 export const EXIT_BROKEN = 70;
 /** EX_OSERR: the process or the system has run out of file descriptors. */
 export const EXIT_NO_DESCRIPTORS = 71;
+/** EX_TEMPFAIL: the node stopped before a spare node had taken over its vote. */
+export const EXIT_NOT_REPLACED = 75;
 
 /** Returns true if a system error code means that no file descriptors are left. */
 export function isOutOfDescriptors(errno: unknown): boolean {

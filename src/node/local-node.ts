@@ -13,6 +13,7 @@ import type { HttpServer } from '../servers/metrics/http-server.ts';
 import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import { ContainedFailures } from '../model/contained-failures.ts';
 import { type Endpoint, isLoopback } from '../model/endpoint.ts';
+import { EXIT_NOT_REPLACED } from '../model/exit-codes.ts';
 import type { Boot, NodeId } from '../model/ids.ts';
 import type { History } from '../model/ports/history.ts';
 import type { NodeEvent } from '../model/node-event.ts';
@@ -30,6 +31,7 @@ import { createNodeDiscovery } from './node-discovery.ts';
 import { announced, NodeEndpoints } from './node-endpoints.ts';
 import { type NodeSockets, openSockets } from './node-sockets.ts';
 import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from './node-runner.ts';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { StoreAccess } from '../api/store-access.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { TlsMaterial } from '../io/tls/tls-identity.ts';
@@ -529,9 +531,10 @@ export class LocalNode implements NodeRunner {
   async #stop(): Promise<void> {
     await this.#starting?.catch(() => undefined);
     if (this.#loop !== undefined && !this.#loop.isStopped && !this.#isHalted) {
-      await this.#handle
-        ?.leave()
-        .catch((error: unknown) => this.#hooks.logger?.log('warn', 'leave', { text: String(error) }));
+      await this.#handle?.leave().catch((error: unknown) => {
+        if (error instanceof OutcomeUnknownError) this.#loop?.stop(error.message, EXIT_NOT_REPLACED);
+        else this.#hooks.logger?.log('warn', 'leave', { text: String(error) });
+      });
       this.#loop.stop('left gracefully', 0);
     }
     await this.#close();

@@ -3,7 +3,7 @@ import { it } from 'node:test';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { autoCompactionOf } from '../../src/config/options/client.ts';
 import { quotaWarning, storeQuota } from '../../src/config/store-quota.ts';
-import { cgroupLimit } from '../../src/io/platform/memory-limit.ts';
+import { cgroupLimit, memoryLimit } from '../../src/io/platform/memory-limit.ts';
 
 const MIB = 1024 * 1024;
 
@@ -29,6 +29,12 @@ it('the memory limit is the lowest one of the cgroup and its ancestors', () => {
   assert.equal(limitOf('5:cpu:/a\n4:memory:/docker/1\n', { 'memory/memory.limit_in_bytes': '300\n' }), 300);
   assert.equal(limitOf('0::/\n', { 'memory.max': 'max\n' }), Number.POSITIVE_INFINITY);
   assert.equal(limitOf('', {}), Number.POSITIVE_INFINITY);
+});
+
+it('a memory reservation is not a limit', { skip: process.platform !== 'linux' && 'needs Linux' }, (t) => {
+  const limit = memoryLimit();
+  t.mock.method(process, 'constrainedMemory', () => MIB);
+  assert.equal(memoryLimit(), limit);
 });
 
 it('the compaction options have the same meaning as in etcd', () => {

@@ -4,16 +4,18 @@ import assert from 'node:assert/strict';
 import { chownSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
+import { budget } from '../budget.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
-import { sameOnBothStores, type StoreCluster } from './etcd-stores.ts';
+import { sameOnBothStores, StoreCluster } from './etcd-stores.ts';
 import { PeerProcess, runProgram } from './peer.ts';
 import { skipUnlessAvailable } from './third-party.ts';
 
 const POSTGRES = '/usr/lib/postgresql';
 /** PostgreSQL refuses to run as root. */
 const NOBODY = 65_534;
+const RESTARTS: number = budget({ full: 6, long: 20 });
 const skip = skipUnlessAvailable({ files: ['/usr/bin/patroni', POSTGRES] });
 
 class Patroni implements AsyncDisposable {
@@ -23,11 +25,11 @@ class Patroni implements AsyncDisposable {
   readonly #port: number;
   readonly #process: PeerProcess;
 
-  static async start(name: string, store: StoreCluster): Promise<Patroni> {
-    return new Patroni(name, store, `127.0.0.1:${await freePort()}`, await freePort());
+  static async start(name: string, hosts: readonly string[]): Promise<Patroni> {
+    return new Patroni(name, hosts, `127.0.0.1:${await freePort()}`, await freePort());
   }
 
-  private constructor(name: string, store: StoreCluster, api: string, port: number) {
+  private constructor(name: string, hosts: readonly string[], api: string, port: number) {
     this.#api = api;
     this.#port = port;
     const settings = {
@@ -35,7 +37,7 @@ class Patroni implements AsyncDisposable {
       name,
       restapi: { listen: api, connect_address: api },
       // Otherwise, Patroni lists the members before it logs in.
-      etcd3: { hosts: store.endpoints, username: 'patroni', password: 'secret', use_proxies: true },
+      etcd3: { hosts, username: 'patroni', password: 'secret', use_proxies: true },
       watchdog: { mode: 'off' },
       bootstrap: { dcs: { ttl: 20, loop_wait: 1, retry_timeout: 9 }, initdb: ['no-sync', { auth: 'trust' }] },
       postgresql: {
@@ -68,6 +70,26 @@ class Patroni implements AsyncDisposable {
     });
   }
 
+  /** The number of times that this Patroni has promoted or demoted its server, or tried to take the leader lock. */
+  get roleChanges(): number {
+    return this.#process.lines.filter((line) => /promot|demot|Could not take out TTL lock/i.test(line)).length;
+  }
+
+  async switchOver(leader: string, candidate: string): Promise<void> {
+    await until('the switchover', async () => {
+      const body = JSON.stringify({ leader, candidate });
+      const response = await fetch(`http://${this.#api}/switchover`, { method: 'POST', body });
+      return response.ok || (await response.text());
+    });
+  }
+
+  /** Waits until Patroni has read the store twice more and found nothing to do. */
+  async waitUntilIdle(): Promise<void> {
+    const { lines } = this.#process;
+    const from = lines.length;
+    await until('two idle cycles', () => lines.slice(from).filter((line) => line.includes('no action')).length >= 2);
+  }
+
   async sql(statement: string): Promise<string> {
     const target = ['-h', '127.0.0.1', '-p', String(this.#port), '-U', 'postgres'];
     return (await runProgram(join(this.#binaries, 'psql'), [...target, '-XAtc', statement])).trim();
@@ -87,7 +109,7 @@ class Patroni implements AsyncDisposable {
   }
 }
 
-async function failOver(store: StoreCluster): Promise<string[]> {
+async function addUsers(store: StoreCluster): Promise<void> {
   for (const command of [
     'user add root:root-secret',
     'user grant-role root root',
@@ -99,11 +121,15 @@ async function failOver(store: StoreCluster): Promise<string[]> {
   ])
     await store.etcdctl(...command.split(' '));
   store.user = 'root:root-secret';
+}
+
+async function failOver(store: StoreCluster): Promise<string[]> {
+  await addUsers(store);
   const readLock = async (): Promise<string> =>
     (await store.etcdctl('get', '--print-value-only', '/service/shop/leader')).trim();
-  await using first = await Patroni.start('first', store);
+  await using first = await Patroni.start('first', store.endpoints);
   await first.waitForRole('primary');
-  await using second = await Patroni.start('second', store);
+  await using second = await Patroni.start('second', store.endpoints);
   await second.waitForRole('replica');
   const seen = [await readLock()];
 
@@ -124,4 +150,23 @@ async function failOver(store: StoreCluster): Promise<string[]> {
 
 it('Patroni keeps its primary when the store fails over, and replaces a dead primary', { skip }, async () => {
   assert.deepEqual(await sameOnBothStores({ members: 3 }, failOver), ['first', 'first', 'second', '3']);
+});
+
+it('Patroni keeps one primary while its only endpoint restarts', { skip }, async () => {
+  await using store = await StoreCluster.start('funknode', { members: 3 });
+  await addUsers(store);
+  const hosts = store.endpoints.slice(0, 1);
+  await using first = await Patroni.start('first', hosts);
+  await first.waitForRole('primary');
+  await using second = await Patroni.start('second', hosts);
+  await second.waitForRole('replica');
+  await first.switchOver('first', 'second');
+  await Promise.all([second.waitForRole('primary'), first.waitForRole('replica'), first.waitUntilIdle()]);
+  const before = [first.roleChanges, second.roleChanges];
+  for (let restart = 1; restart <= RESTARTS; restart++) {
+    await store.stop(0, restart % 2 === 0 ? 'SIGKILL' : 'SIGTERM');
+    await store.restart(0);
+    await Promise.all([first.waitUntilIdle(), second.waitUntilIdle()]);
+    assert.deepEqual([first.roleChanges, second.roleChanges], before, `after restart ${restart}`);
+  }
 });

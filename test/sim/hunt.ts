@@ -5,9 +5,9 @@ import type * as Schedules from '../core/raft/schedules.ts';
 import type * as RaftSimulation from '../core/raft/simulation.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 import { plant, planted } from './planting.ts';
+import type * as DeploymentStories from './deployment-stories.ts';
 import type * as EtcdStories from './etcd-stories.ts';
 import type * as Stories from './lease-stories.ts';
-import type * as OwnershipStories from './ownership-stories.ts';
 import type * as QuietStories from './quiet-stories.ts';
 import type * as Scenarios from './scenarios.ts';
 import type * as StopStories from './stop-stories.ts';
@@ -39,9 +39,9 @@ export async function loadTrial(bug: PlantedBug): Promise<Trial> {
     const { QUIET_STORIES } = await planted<typeof QuietStories>(folder, 'test/sim/quiet-stories.js');
     const { STOP_STORIES } = await planted<typeof StopStories>(folder, 'test/sim/stop-stories.js');
     const { TIMING_STORIES } = await planted<typeof TimingStories>(folder, 'test/sim/timing-stories.js');
-    const { OWNERSHIP_STORIES } = await planted<typeof OwnershipStories>(folder, 'test/sim/ownership-stories.js');
+    const { DEPLOYMENT_STORIES } = await planted<typeof DeploymentStories>(folder, 'test/sim/deployment-stories.js');
     const story = [
-      ...OWNERSHIP_STORIES,
+      ...DEPLOYMENT_STORIES,
       ...STOP_STORIES,
       ...TIMING_STORIES,
       ...LEASE_STORIES,

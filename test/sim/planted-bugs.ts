@@ -394,7 +394,7 @@ const NODE_BUGS: readonly PlantedBug[] = [
   {
     name: 'O-13: a process with the same node ID proves that the previous one is dead',
     by: 'story',
-    play: 'C-13: a voter is replaced under its own ID',
+    play: 'host replacement',
     file: 'src/core/sharding/rules.js',
     rule: 'older.boot === newer.exitedBoot',
     broken: 'true',

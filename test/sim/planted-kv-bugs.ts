@@ -77,6 +77,16 @@ export const KV_BUGS: readonly PlantedBug[] = [
     seeds: 20,
   },
   {
+    name: 'a restarted node serves stale reads before it has caught up',
+    by: 'story',
+    play: 'rolling restart',
+    file: 'src/core/cluster/kv/monotonic-reads.js',
+    rule: 'Math.max(this.#initial, passedOn)',
+    broken: 'passedOn',
+    foundBy: /MONOTONIC/,
+    seeds: 10,
+  },
+  {
     name: 'a paused watch resumes one revision too late',
     by: 'node',
     file: 'src/core/kv/watchers.js',

@@ -278,7 +278,7 @@ export class Simulation implements ProcessHost {
     else for (const other of this.processes()) other.links.onRemoteGone(process);
   }
 
-  /** Stops a node gracefully. It sends the request, waits up to 15 s for the response, and ends the process. */
+  /** Stops a node gracefully. It sends the request, waits up to 30 s for the response, and ends the process. */
   leave(machine: Machine, then?: (outcome: ClusterOutcome | undefined) => void): void {
     const { process } = machine;
     if (process === undefined) return;
@@ -293,7 +293,7 @@ export class Simulation implements ProcessHost {
       then?.(outcome);
     };
     process.request({ kind: 'leave' }, end);
-    this.at(this.now + 20_000, () => end(undefined));
+    this.at(this.now + 30_000, () => end(undefined));
   }
 
   request(machine: Machine, request: ClusterRequest, then?: (outcome: ClusterOutcome) => void): void {

@@ -176,6 +176,19 @@ export const STOP_STORIES: readonly Scenario[] = [
       assert.equal(leaderView(simulation).shrunkFrom, 0);
     },
   ),
+  story(
+    'a learner that never catches up does not keep other nodes from voting',
+    { voters: 1, votersWanted: 3 },
+    (simulation) => {
+      const stuck = simulation.addMachine('voter');
+      simulation.network.cut(leaderOf(simulation).number, stuck.number, ['peer']);
+      simulation.start(stuck);
+      simulation.run(2_000);
+      for (let i = 0; i < 2; i++) simulation.start(simulation.addMachine('voter'));
+      simulation.run(15_000);
+      assert.deepEqual(voterNames(simulation), names(simulation.machines.filter((machine) => machine !== stuck)));
+    },
+  ),
   story('an undeclared cluster of 3 survives two nodes that stop at once', { voters: 3 }, (simulation) => {
     leaveTogether(simulation, simulation.chance.shuffled(simulation.machines).slice(1));
     serves(simulation, 'the last one');

@@ -11,7 +11,7 @@ import { type Log, openLog } from '../logging.ts';
 import { Narrator } from '../narrator.ts';
 import { systemdSender, notifySystemd } from '../systemd.ts';
 import { isHangUp, listenForStop } from '../signals.ts';
-import { EXIT_FAILED } from '../../../src/model/exit-codes.ts';
+import { EXIT_FAILED, EXIT_NOT_REPLACED } from '../../../src/model/exit-codes.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 
 /**
@@ -95,12 +95,13 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     }
     const cause = first ?? (await Promise.race([stopRequested, ended]));
     stopTasks();
-    if (cause === EXIT_DONE) await node.stop();
+    if (cause === EXIT_DONE || cause === EXIT_NOT_REPLACED) await node.stop();
     if (typeof cause === 'number') return cause;
     log.say('info', 'stopping', `${cause}: leaving the cluster; a second signal exits immediately`);
     narrator.isStopping = true;
     await node.stop();
-    return EXIT_DONE;
+    // A node that was stopped during startup emits no `stopped` event.
+    return await Promise.race([ended, Promise.resolve(EXIT_DONE)]);
   } catch (error) {
     stopTasks();
     log.say('error', 'failed', abbreviated(errorMessage(error)));

@@ -6,8 +6,8 @@ import { type Endpoint, isLoopback, parseEndpoint } from '../../model/endpoint.t
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { NodeOptions, OptionKey, OptionValues } from '../option-table.ts';
-import { choice, joinAddresses, namedUrls, integerInRange } from '../option-values.ts';
-import { option, type OptionTable, switchOption } from '../option.ts';
+import { choice, duration, joinAddresses, namedUrls, integerInRange } from '../option-values.ts';
+import { type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
 
 export interface FoundingValues {
   readonly zeroconf: boolean;
@@ -18,6 +18,7 @@ export interface FoundingValues {
   readonly initialClusterState: 'new' | 'existing';
   readonly useStandaloneEtcd: boolean;
   readonly minVoters: number | undefined;
+  readonly replacementTimeout: number | undefined;
   readonly bootstrap: boolean;
   readonly bootstrapExpect: number | undefined;
 }
@@ -56,6 +57,11 @@ export interface FoundingOptions {
    * smaller), and otherwise no minimum.
    */
   readonly minVoters?: number | undefined;
+  /**
+   * How long a stopping voter keeps running while a spare node catches up, if its exit would cost the quorum. Accepts 5
+   * s to 1 h. Default: 20 s.
+   */
+  readonly replacementTimeout?: DurationOption | undefined;
   /**
    * Creates a new cluster. Set it on one node only, and only for its first start. Otherwise, a node that loses its data
    * would create a second cluster. Default: false.
@@ -111,6 +117,14 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
     valueName: 'count',
     fallback:
       '3 with --bootstrap-expect or --initial-cluster (or the initial number of nodes, if that is smaller); otherwise no minimum',
+  }),
+  replacementTimeout: option(duration(5_000, 3_600_000).optional(), {
+    group: 'Cluster',
+    text: "how long a stopping voter keeps running while a spare node catches up, if its exit would cost the quorum. Keep it 10s below the supervisor's stop timeout",
+    expected: 'a duration from 5s to 1h',
+    valueName: 'duration',
+    fallback: '20s',
+    isAdvanced: true,
   }),
   useStandaloneEtcd: switchOption(false, {
     group: 'Standalone etcd',

@@ -55,6 +55,8 @@ export interface ClusterConfig {
   readonly votersWanted: number;
   /** The minimum number of voters according to this node's options, or undefined if they do not specify one. */
   readonly votersMin?: number | undefined;
+  /** How long a stopping voter waits for a spare node if the quorum depends on it (raft.md 9.6). */
+  readonly replacementTimeoutMs?: number | undefined;
   /** A priority from -100 to 100. A voter with a higher priority is preferred as the leader. */
   readonly leaderPriority: number;
   /** Whether the node may own shards. It is false with `--no-shards`. */
@@ -120,3 +122,6 @@ export interface ClusterConfig {
   readonly sharding: ShardingConfig;
   readonly liveness: LivenessConfig;
 }
+
+/** Together with the time to leave gossip, this fits Kubernetes' default grace period of 30 s. */
+export const REPLACEMENT_TIMEOUT_MS = 20_000;

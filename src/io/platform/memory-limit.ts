@@ -6,14 +6,15 @@ const CGROUP_ROOT = '/sys/fs/cgroup';
 
 /** Returns the lowest of the machine's memory and the limits of the process, in bytes. */
 export function memoryLimit(): number {
+  if (process.platform === 'linux') return Math.min(totalmem(), cgroupLimit(readText));
   // Without a limit, `constrainedMemory` returns 0, undefined or a huge number, depending on the runtime.
-  const constrained = process.constrainedMemory?.() || Number.POSITIVE_INFINITY;
-  return Math.min(totalmem(), constrained, process.platform === 'linux' ? cgroupLimit(readText) : constrained);
+  return Math.min(totalmem(), process.constrainedMemory?.() || Number.POSITIVE_INFINITY);
 }
 
 /**
  * Returns the lowest memory limit of this process's cgroup and its ancestors, or Infinity if there is none.
- * `process.constrainedMemory` ignores the ancestors, such as a systemd slice or a Kubernetes pod.
+ * `process.constrainedMemory` ignores the ancestors, such as a systemd slice or a Kubernetes pod, and includes cgroup
+ * v1's soft limit, which is only a reservation.
  */
 export function cgroupLimit(read: (path: string) => string): number {
   let limit = Number.POSITIVE_INFINITY;

@@ -160,7 +160,8 @@ export class ThreadNode implements NodeRunner {
     // A failed start cleans up after itself.
     if (this.#worker === undefined) return;
     this.#post({ kind: 'stop' });
-    const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS + (this.#config.releaseTimeoutMs ?? 0));
+    const { releaseTimeoutMs = 0, replacementTimeout = 0 } = this.#config;
+    const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS + releaseTimeoutMs + replacementTimeout);
     await this.#exited;
     clearTimeout(limit);
   }

@@ -1,7 +1,7 @@
 /**
  * Checks I-35: a graceful stop is never less safe than a crash. A leader reduces the number of voters only at an
- * operator's request, to make the number odd, or when a stop would lose the quorum. It goes below a declared minimum
- * only at an operator's request.
+ * operator's request, to make the number odd, after a scale-in, or when a stop would lose the quorum. It goes below a
+ * declared minimum only at an operator's request.
  */
 import { type MemberId, nodeIdOf } from '../../../src/model/ids.ts';
 import type { Checker } from '../checkers.ts';
@@ -14,6 +14,8 @@ import { Violation } from '../violation.ts';
  * The maximum time for the leader to notice that a node is back, and the maximum age of a request from a stopping node.
  */
 const NOTICED_MS = 4_000;
+/** A node that has been stopped for less than this may only be restarting. */
+const SCALED_IN_MS = 40_000;
 /** The faults under which the leader knows exactly which nodes are running. */
 const VISIBLE_FAULTS: readonly FaultFamily[] = ['leave', 'kill', 'stepDown', 'drain', 'configure', 'churn'];
 
@@ -22,12 +24,15 @@ export class KeptVotes implements Checker {
     new WeakMap();
   readonly #stoppingAt: Map<Machine, number> = new Map();
   readonly #awayAt: Map<Machine, number> = new Map();
+  readonly #scaledInAt: Map<Machine, number> = new Map();
 
   afterTurn(simulation: Simulation, process: SimulatedProcess): void {
     const raft = process.cluster.raftStatus;
     for (const machine of simulation.machines) {
       if (machine.hasLeft && machine.process !== undefined) this.#stoppingAt.set(machine, simulation.now);
       if (machine.hasLeft || machine.process === undefined) this.#awayAt.set(machine, simulation.now);
+      if (machine.hasLeft && simulation.now - (this.#stoppingAt.get(machine) ?? 0) >= SCALED_IN_MS)
+        this.#scaledInAt.set(machine, simulation.now);
     }
     if (raft?.role !== 'leader') return;
     const { voters } = raft.configuration;
@@ -47,7 +52,7 @@ export class KeptVotes implements Checker {
   #findProblem(simulation: Simulation, before: readonly MemberId[], removed: readonly MemberId[]): string | undefined {
     const { options, machines, now } = simulation;
     const wasLately = (times: ReadonlyMap<Machine, number>, voter: MemberId): boolean => {
-      const machine = machines.find(({ nodeId }) => nodeId === nodeIdOf(voter));
+      const machine = machines.findLast(({ nodeId }) => nodeId === nodeIdOf(voter));
       return now - ((machine && times.get(machine)) ?? Number.NEGATIVE_INFINITY) <= NOTICED_MS;
     };
     const isStopping = (voter: MemberId): boolean => wasLately(this.#stoppingAt, voter);
@@ -55,6 +60,8 @@ export class KeptVotes implements Checker {
     if (before.length === 2 && removed.every(isStopping)) return undefined;
     if (before.length - removed.length < options.votersMin) return `${options.votersMin} are declared`;
     if (before.length % 2 === 0) return undefined;
+    const isScaledIn = (voter: MemberId): boolean => wasLately(this.#scaledInAt, voter);
+    if (before.length > 3 && removed.every(isScaledIn)) return undefined;
     const isVisible =
       options.faults.every((family) => VISIBLE_FAULTS.includes(family)) &&
       options.network.loss + options.network.lateness === 0;

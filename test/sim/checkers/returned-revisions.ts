@@ -5,12 +5,12 @@ import type { SimulatedProcess } from '../process.ts';
 import { Violation } from '../violation.ts';
 
 export class ReturnedRevisions {
-  /** The highest revision by cluster and node ID. It outlives the node's processes and its disk. */
+  /** The highest revision by cluster and machine. It outlives the machine's processes and its disk. */
   readonly #highest: Map<string, Revision> = new Map();
 
   /** Returns the function to call with the revision in the response. */
   onRequest(process: SimulatedProcess, request: KvRequest | StoreRequest): (revision: Revision) => void {
-    const keyOf = (): string => `${process.cluster.clusterId} ${process.name}`;
+    const keyOf = (): string => `${process.cluster.clusterId} ${process.machine}`;
     const key = keyOf();
     const before = this.#highest.get(key) ?? 0;
     // A retried write returns the revision of its first attempt.

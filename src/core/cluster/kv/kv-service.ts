@@ -115,6 +115,10 @@ export class KvService {
     return this.#pending.open === 0 && !this.#pending.hasAnswers;
   }
 
+  get quotaBytes(): number {
+    return this.#proposals.space.quotaBytes;
+  }
+
   /** The maximum number of keys in one result. */
   get keysMax(): number {
     return this.#proposals.limits.keysMax;

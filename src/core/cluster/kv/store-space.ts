@@ -4,7 +4,6 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { featureNumber } from '../../../model/features.ts';
-import { nodeIdOf } from '../../../model/ids.ts';
 import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { ClusterContext } from '../context.ts';
@@ -37,7 +36,7 @@ export class StoreSpace {
     this.#quotaBytes = Math.min(context.config.quotaBytes ?? KV_BYTES_MAX, KV_BYTES_MAX);
   }
 
-  /** This node's quota, or less if a member of the Raft group does not have the memory for it. */
+  /** This node's quota, or less if a voter does not have the memory for it. */
   get quotaBytes(): number {
     return this.#quotaBytes;
   }
@@ -81,11 +80,11 @@ export class StoreSpace {
     const { config, peers, ownMember } = this.#context;
     const { replica, features } = ownMember;
     const { kv } = replica.state;
-    const { voters, learners } = replica.configuration;
+    const { voters } = replica.configuration;
     const own = config.quotaBytes ?? KV_BYTES_MAX;
     this.#reviewAt = now + REVIEW_MS;
     const isUpgraded = (mayPropose || own > KV_BYTES_MAX) && features.isSupported('large-store');
-    const capacities = [...voters, ...learners].map((member) => peers.peer(nodeIdOf(member))?.capacityBytes ?? own);
+    const capacities = voters.map((member) => peers.peer(member)?.capacityBytes ?? own);
     this.#quotaBytes = Math.min(own, isUpgraded ? KV_LARGE_BYTES_MAX : KV_BYTES_MAX, ...capacities);
     if (!mayPropose || !kv.keepsHistory) return;
     const canDowngrade = replica.state.highestFeature < featureNumber('large-store');

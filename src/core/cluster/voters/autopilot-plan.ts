@@ -24,6 +24,10 @@ const STABILIZATION_MS = 10_000;
 const BETWEEN_CHANGES_MS = 30_000;
 /** If the number of voters has been even for this long and no node can join to make it odd, one voter is demoted. */
 const EVEN_VOTERS_TIMEOUT_MS = 2_000;
+/** A voter that has left gracefully, and has neither returned nor been replaced after this long, was scaled in. */
+const SCALED_IN_AFTER_MS = 45_000;
+/** A scale-in does not reduce the voters below this number, which is the smallest that tolerates a failure. */
+const SCALED_IN_VOTERS_MIN = 3;
 const LEARNERS_MAX = 4;
 
 export interface VoterCandidate {
@@ -59,6 +63,8 @@ export interface AutopilotInput {
    */
   readonly candidates: readonly VoterCandidate[];
   readonly isCaughtUp: (member: MemberId) => boolean;
+  /** Returns true if a learner has taken so long to catch up that other nodes should be tried as well. */
+  readonly isOverdue: (member: MemberId) => boolean;
   /** Returns how long gossip has considered the member failed or unknown, or 0 if it is alive. */
   readonly absentForMs: (member: MemberId) => number;
   /** Returns true if the member has left gossip gracefully and does not respond to the leader. */
@@ -86,6 +92,7 @@ export function nextChange(input: AutopilotInput): MembershipChange | undefined 
     (input.isAutoJoin
       ? (dropStale(input) ??
         replaceLeft(input) ??
+        removeScaledIn(input) ??
         grow(input) ??
         makeOdd(input) ??
         replaceDead(input) ??
@@ -145,9 +152,8 @@ function dropStale(input: AutopilotInput): MembershipChange | undefined {
     if (stale === undefined) continue;
     if (voters.includes(member) && !mayShrink(input)) continue;
     if (voters.includes(member)) return { kind: 'remove', member: stale };
-    if (!learners.includes(member)) return { kind: 'addLearner', member };
+    if (!learners.includes(member) && learners.length < LEARNERS_MAX) return { kind: 'addLearner', member };
     if (input.isCaughtUp(member)) return { kind: 'exchange', promote: [member], remove: [stale] };
-    return undefined;
   }
   return undefined;
 }
@@ -165,7 +171,7 @@ function mayShrink(input: AutopilotInput): boolean {
 }
 
 /** Returns a node outside the group that can be added as a learner now. */
-export function spareToAdd(input: AutopilotInput): MemberId | undefined {
+function spareToAdd(input: AutopilotInput): MemberId | undefined {
   const { voters, learners } = input.configuration;
   if (learners.length >= LEARNERS_MAX) return undefined;
   return input.candidates.find(
@@ -182,7 +188,7 @@ export function readyLearners(input: AutopilotInput): MemberId[] {
 }
 
 function grow(input: AutopilotInput): MembershipChange | undefined {
-  const { voters, learners } = input.configuration;
+  const { voters } = input.configuration;
   const wantedCount = target(input);
   const isHurried = input.isNewCluster || voters.length < 3;
   const mayChange = isHurried || input.now - input.lastChangeAt >= BETWEEN_CHANGES_MS;
@@ -198,10 +204,18 @@ function grow(input: AutopilotInput): MembershipChange | undefined {
   // Keep one learner ready while there is room for more voters, or while the only voter needs a successor.
   const needsSuccessor = voters.length === 1 && input.retiring.has(input.self);
   const mayGrow = voters.length < input.votersWanted || needsSuccessor;
-  const learnersWanted = Math.min(LEARNERS_MAX, mayGrow ? Math.max(1, missing) : 0);
-  // A failed learner that is awaiting removal must not prevent a live node from being added.
-  const failed = learners.filter((learner) => input.absentForMs(learner) > 0);
-  if (learners.length - failed.length >= learnersWanted) return undefined;
+  return mayGrow ? prepareLearners(input, Math.max(1, missing)) : undefined;
+}
+
+/**
+ * Returns the next change toward having `count` learners. A learner that has failed, may not vote or is overdue does
+ * not count, so it cannot keep another node from being added.
+ */
+export function prepareLearners(input: AutopilotInput, count: number): MembershipChange | undefined {
+  const { voters, learners } = input.configuration;
+  const failed = learners.filter((learner) => !input.candidates.some(({ member }) => member === learner));
+  const useful = learners.filter((one) => !failed.includes(one) && !input.isOverdue(one) && !input.retiring.has(one));
+  if (useful.length >= count) return undefined;
   const [member] = failed;
   if (member === undefined || learners.length < LEARNERS_MAX) return addLearner(input);
   const hasSpare = input.candidates.some((one) => !voters.includes(one.member) && !learners.includes(one.member));
@@ -225,16 +239,30 @@ function makeOdd(input: AutopilotInput): MembershipChange | undefined {
 }
 
 /**
- * Replaces a gracefully stopped voter with a spare node that has since become available. It does nothing during a
- * pause.
+ * Replaces a gracefully stopped voter with a spare node that has since become available. The same applies to the old
+ * member of a node that has lost its data and then taken over another vote. It does nothing during a pause.
  */
 function replaceLeft(input: AutopilotInput): MembershipChange | undefined {
-  const { voters, learners } = input.configuration;
-  const left = voters.find(input.hasLeft);
+  const { voters } = input.configuration;
+  const votesWithNewData = (voter: MemberId): boolean =>
+    input.candidates.some(
+      ({ member }) => member !== voter && voters.includes(member) && nodeIdOf(member) === nodeIdOf(voter),
+    );
+  const gone = voters.filter((voter) => input.hasLeft(voter) || votesWithNewData(voter));
+  const [left] = gone;
   if (left === undefined || input.isPaused) return undefined;
   const [substitute] = readyLearners(input);
   if (substitute !== undefined) return { kind: 'exchange', promote: [substitute], remove: [left] };
-  return input.candidates.some(({ member }) => learners.includes(member)) ? undefined : addLearner(input);
+  return prepareLearners(input, gone.length);
+}
+
+/** Removes a voter that was scaled in, because it would count as a failure for as long as it has a vote. */
+function removeScaledIn(input: AutopilotInput): MembershipChange | undefined {
+  const { voters } = input.configuration;
+  if (input.isPaused || voters.length <= SCALED_IN_VOTERS_MIN || !mayShrink(input)) return undefined;
+  const member = voters.find((voter) => input.hasLeft(voter) && input.absentForMs(voter) >= SCALED_IN_AFTER_MS);
+  const rest = voters.filter((voter) => voter !== member);
+  return member !== undefined && isViable(input, rest) ? { kind: 'remove', member } : undefined;
 }
 
 function replaceDead(input: AutopilotInput): MembershipChange | undefined {

@@ -13,6 +13,7 @@ import type { ClusterContext } from '../context.ts';
 import { notify, refusal } from '../effects.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from '../messages.ts';
 import { type AutopilotInput, nextChange, type Presence, successor } from './autopilot-plan.ts';
+import { SmallNodes } from './small-nodes.ts';
 import { planStops, type StoppingVoter } from './stop-plan.ts';
 import { type RespondToStop, StopRequests } from './stop-requests.ts';
 
@@ -27,6 +28,8 @@ const REQUESTS_MAX = 256;
 const LAG_MAX = 1_000;
 /** How long a stopping leader waits for stop requests from other nodes, each of which retries every 250 ms. */
 const COLLECT_STOPS_MS = 350;
+/** A learner that has not caught up after this long no longer keeps other nodes from being added. */
+const CATCH_UP_MS = 10_000;
 
 type PendingRequest =
   | { readonly kind: 'add'; readonly node: NodeId; readonly deadline: MonotonicMs; readonly done: Done }
@@ -40,7 +43,9 @@ export class Autopilot {
   readonly #caughtUp: Set<MemberId> = new Set();
   readonly #absentSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #aliveSince: Map<MemberId, MonotonicMs> = new Map();
+  readonly #learnerSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #stops: StopRequests = new StopRequests();
+  readonly #smallNodes: SmallNodes;
   #pendingRequests: PendingRequest[] = [];
   #changing: RequestId | undefined;
   /** Outcomes that are valid only if this node is still the leader. Each is waiting for a read index. */
@@ -55,6 +60,7 @@ export class Autopilot {
 
   constructor(context: ClusterContext) {
     this.#context = context;
+    this.#smallNodes = new SmallNodes(context);
   }
 
   nextDeadline(): MonotonicMs {
@@ -87,6 +93,7 @@ export class Autopilot {
   onRoleChanged(isLeader: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#caughtUp.clear();
     this.#absentSince.clear();
+    this.#learnerSince.clear();
     this.#changing = undefined;
     this.#evenSince = undefined;
     this.#stoppingSince = undefined;
@@ -119,7 +126,7 @@ export class Autopilot {
       done(refusal('REFUSED', `node ${node} runs as ${peer.kind}: start it with --role voter`), now, effects);
       return;
     }
-    const problem = features.problemOf(peer.member);
+    const problem = features.problemOf(peer.member) ?? this.#smallNodes.problemOf(peer);
     if (problem !== undefined) {
       done(refusal('REFUSED', problem), now, effects);
       return;
@@ -266,6 +273,7 @@ export class Autopilot {
     // dead owners.
     if (!isReady || this.#changing !== undefined || replica.isShortOfDiskSpace) return;
     if (!replica.hasVoters) return;
+    this.#smallNodes.report(effects);
     const change = this.#decideStops(now, effects) ?? this.#nextChange(now);
     if (change !== undefined) this.#change(change, now, effects);
     else if (this.#stoppingVoters(now).length === 0) this.#updateRecords(now, effects);
@@ -372,12 +380,17 @@ export class Autopilot {
   #observe(now: MonotonicMs): void {
     const { peers, ownMember } = this.#context;
     const { replica } = ownMember;
-    const { voters } = replica.configuration;
+    const { voters, learners } = replica.configuration;
+    const members = membersOf(replica.configuration);
+    // A member that is removed and added again must catch up again.
+    for (const known of [this.#caughtUp, this.#absentSince, this.#learnerSince])
+      for (const member of known.keys()) if (!members.includes(member)) known.delete(member);
+    for (const member of learners) if (!this.#learnerSince.has(member)) this.#learnerSince.set(member, now);
     this.#evenSince = voters.length % 2 === 0 ? (this.#evenSince ?? now) : undefined;
     const alive = new Set(peers.alive().map((peer) => peer.member));
     for (const member of alive) if (!this.#aliveSince.has(member)) this.#aliveSince.set(member, now);
     for (const member of this.#aliveSince.keys()) if (!alive.has(member)) this.#aliveSince.delete(member);
-    for (const member of membersOf(replica.configuration)) {
+    for (const member of members) {
       if (alive.has(member)) this.#absentSince.delete(member);
       else if (!this.#absentSince.has(member)) this.#absentSince.set(member, now);
     }
@@ -404,7 +417,7 @@ export class Autopilot {
       .alive()
       .filter((peer) => peer.kind === 'voter' && (peer.clusterId === undefined || peer.clusterId === clusterId))
       .filter((peer) => !replica.state.isExcluded(peer.member) && !peers.isLeaving(peer.node))
-      .filter((peer) => !features.isLockedOut(peer.member))
+      .filter((peer) => !features.isLockedOut(peer.member) && this.#smallNodes.problemOf(peer) === undefined)
       .filter((peer) => founders.length === 0 || founders.includes(peer.node))
       .map((peer) => ({ member: peer.member, aliveSince: this.#aliveSince.get(peer.member) ?? now }))
       .sort((a, b) => a.aliveSince - b.aliveSince || (a.member < b.member ? -1 : 1));
@@ -418,6 +431,8 @@ export class Autopilot {
       isPaused: ownMember.pauses.active(now).length > 0,
       candidates,
       isCaughtUp: (member) => this.#caughtUp.has(member),
+      isOverdue: (member) =>
+        !this.#caughtUp.has(member) && now - (this.#learnerSince.get(member) ?? now) >= CATCH_UP_MS,
       absentForMs: (member) => this.#absentFor(member, now),
       hasLeft: (member) => peers.hasLeft(member) && !this.#isInContactWith(member),
       presence: (member) => this.#presence(member),
@@ -441,7 +456,8 @@ export class Autopilot {
     const peer = peers.peer(member);
     if (peer !== undefined && peers.isLeaving(peer.node)) return 'stopped';
     if (!this.#isInContactWith(member)) return peer?.isAlive === true ? 'unknown' : 'stopped';
-    return this.#stops.members().includes(member) || peers.hasLeft(member) ? 'unknown' : 'running';
+    const isReplaced = peer === undefined && peers.peer(nodeIdOf(member)) !== undefined;
+    return isReplaced || this.#stops.members().includes(member) || peers.hasLeft(member) ? 'unknown' : 'running';
   }
 
   #isInContactWith(member: MemberId): boolean {

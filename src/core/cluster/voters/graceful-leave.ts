@@ -2,6 +2,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { followPace } from '../../../model/follow-pace.ts';
 import { type MemberId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
+import { REPLACEMENT_TIMEOUT_MS } from '../config.ts';
 import type { ClusterContext } from '../context.ts';
 import { refusal, reply, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -19,11 +20,22 @@ const RENEWAL_INTERVALS = 2.5;
 const NO_DECISION =
   'the leader did not respond in time, so this node is stopping but remains a voter: ' +
   'until it returns, the cluster can tolerate one less failure';
+const NOT_REPLACED =
+  'no spare node took over the vote in time, so this node remains a voter and the cluster may have lost its quorum: ' +
+  'restart it with its data, and raise --replacement-timeout';
+/**
+ * A voter whose replacement is still catching up after this long is needed for the quorum. Otherwise, the leader would
+ * have let it stop (stop-plan.ts).
+ */
+const NEEDED_AFTER_MS = 3_000;
 
 export class GracefulLeave {
   readonly #context: ClusterContext;
   readonly #drains: Set<RequestId> = new Set();
   #steps: LeaveSteps | undefined;
+  #startedAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  #hasWaitedForSpare = false;
+  #isNotReplaced = false;
   #isDraining = false;
   /** The time at which the leader reported that this member had been removed from the group. */
   #removedAt: MonotonicMs | undefined;
@@ -70,6 +82,7 @@ export class GracefulLeave {
     // Moving shards can take as long as the application's timeout for releasing them (O-20).
     const { ackTimeoutMs } = this.#context.ownMember.shardingDriver.sharding;
     const { releaseTimeoutMs } = this.#context.config.sharding;
+    this.#startedAt = Math.min(this.#startedAt, now);
     if (this.#steps === undefined) this.#steps = new LeaveSteps(requestId, now, ackTimeoutMs, releaseTimeoutMs);
     else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
   }
@@ -144,19 +157,30 @@ export class GracefulLeave {
     const { voters, votersOutgoing } = replica.configuration;
     this.#wasOnlyVoter ||= replica.isLeader && voters.length === 1 && votersOutgoing.length === 0;
     const keepsShards = this.#context.config.sharding.restartGraceMs > 0;
+    const mustRetire = this.#mustRetire(now);
+    const awaitsSpare = mustRetire && !this.hasReleased && this.#canBeReplaced();
+    this.#hasWaitedForSpare ||= awaitsSpare && this.phase === 'retiring' && now - this.#startedAt >= NEEDED_AFTER_MS;
+    const { replacementTimeoutMs = REPLACEMENT_TIMEOUT_MS } = this.#context.config;
     const input = {
       hasOthers: this.#hasOthers() && !this.#isDrainFutile,
       mustDrain: (shardingDriver.sharding.ownedCount > 0 || shardingDriver.sharding.isReleasing) && !keepsShards,
       hasSlowRelease: shardingDriver.sharding.hasSlowRelease,
       mustReleaseFirst: keepsShards && !replica.isLeader && replica.raft?.leader !== undefined,
       isDrained: shardingDriver.isDrained,
-      mustRetire: this.#mustRetire(now),
+      mustRetire,
       isHurried: this.#hasLocalVotersOnly(),
-      leaderlessUntil: this.#leaderlessUntil(now),
+      // Transfers to spare nodes load the voters, so a slow election is no reason to give up.
+      leaderlessUntil: this.#leaderlessUntil(now, awaitsSpare),
+      replacementUntil: awaitsSpare ? this.#startedAt + replacementTimeoutMs : undefined,
       earlyRetryAt: this.#nextEarlyRetry(now),
     };
     for (const step of this.#steps.evaluate(input, now)) {
-      if (step === 'release' && input.mustRetire && voters.includes(self)) warn(NO_DECISION, effects);
+      if (step === 'release' && voters.includes(self)) {
+        // The spare node may have failed, or another voter may have given up first.
+        const hasLostQuorum = this.#hasWaitedForSpare && !this.#hasQuorumWithout(self);
+        this.#isNotReplaced = !input.isHurried && (awaitsSpare || hasLostQuorum);
+        if (mustRetire && !this.#isNotReplaced) warn(NO_DECISION, effects);
+      }
       this.#performStep(step, this.#steps, now, effects);
     }
   }
@@ -165,7 +189,10 @@ export class GracefulLeave {
   onLeftGossip(effects: ClusterEffect[]): void {
     if (this.#steps === undefined || this.#steps.phase === 'gone') return;
     this.#steps.onLeftGossip();
-    reply(this.#steps.requestId, { kind: 'done', count: 1 }, effects);
+    const outcome = this.#isNotReplaced
+      ? refusal('OUTCOME_UNKNOWN', NOT_REPLACED)
+      : ({ kind: 'done', count: 1 } as const);
+    reply(this.#steps.requestId, outcome, effects);
   }
 
   /**
@@ -240,7 +267,37 @@ export class GracefulLeave {
     const hasSpare = this.#context.peers
       .alive()
       .some(({ kind, member }) => kind === 'voter' && !voters.includes(member));
-    return voters.length <= size.votersMin && !hasSpare;
+    return voters.length <= size.votersMin && !hasSpare && replica.configuration.learners.length === 0;
+  }
+
+  /** Returns true if this node votes, a spare node is running, and enough voters are left to commit the change. */
+  #canBeReplaced(): boolean {
+    const { peers, config, ownMember } = this.#context;
+    const { replica, self } = ownMember;
+    const { voters, votersOutgoing } = replica.configuration;
+    if (!config.isAutoJoin || !this.#hasQuorumWithout(undefined)) return false;
+    return (
+      (voters.includes(self) || votersOutgoing.includes(self)) &&
+      peers
+        .withVoterRole()
+        .some(
+          ({ member, clusterId }) =>
+            (clusterId ?? replica.clusterId) === replica.clusterId &&
+            !voters.includes(member) &&
+            this.#isRunning(member) &&
+            !replica.state.isExcluded(member),
+        )
+    );
+  }
+
+  #hasQuorumWithout(member: MemberId | undefined): boolean {
+    const { voters } = this.#context.ownMember.replica.configuration;
+    return voters.filter((voter) => voter !== member && this.#isRunning(voter)).length > voters.length / 2;
+  }
+
+  #isRunning(member: MemberId): boolean {
+    const { peers } = this.#context;
+    return peers.peer(member)?.isAlive === true && !peers.isLeaving(nodeIdOf(member));
   }
 
   /**
@@ -265,7 +322,7 @@ export class GracefulLeave {
     return this.#removedAt !== undefined && replica.configuration.voters.includes(self);
   }
 
-  #leaderlessUntil(now: MonotonicMs): MonotonicMs | undefined {
+  #leaderlessUntil(now: MonotonicMs, awaitsSpare: boolean): MonotonicMs | undefined {
     const { peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
     const { leader } = replica.knownLeader(self, now);
@@ -275,7 +332,7 @@ export class GracefulLeave {
     const hasLeader =
       leader !== undefined && !left.includes(leader) && left.length <= Math.max(0, voters.length - 1) / 2;
     // A removed member no longer receives messages from the leader, so a separate timeout applies to it.
-    const isLed = this.#removedAt !== undefined || hasLeader;
+    const isLed = this.#removedAt !== undefined || hasLeader || awaitsSpare;
     this.#leaderlessSince = isLed ? undefined : (this.#leaderlessSince ?? now);
     const { electionMs } = this.#context.timing;
     return this.#leaderlessSince === undefined ? undefined : this.#leaderlessSince + LEADERLESS_ELECTIONS * electionMs;

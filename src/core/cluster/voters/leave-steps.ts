@@ -49,6 +49,8 @@ export interface LeaveInput {
    * The deadline for draining and retiring while there is no leader, because shards and votes cannot move without one.
    */
   readonly leaderlessUntil?: MonotonicMs | undefined;
+  /** While a spare node could take over the vote, the time until which the stop may wait for the leader's decision. */
+  readonly replacementUntil?: MonotonicMs | undefined;
   /** The time at which to retry early, before the regular retry is due. */
   readonly earlyRetryAt?: MonotonicMs | undefined;
 }
@@ -110,6 +112,9 @@ export class LeaveSteps {
       this.#until = now + RETIRE_MS;
     }
     if (this.#phase === 'retiring') {
+      // The usual timeout starts when the last spare node has been promoted, so that the handover can finish.
+      if (input.replacementUntil !== undefined)
+        this.#until = Math.max(this.#until, Math.min(input.replacementUntil, now + RETIRE_MS));
       if (input.mustReleaseFirst && !this.#hasStoppedServing) {
         this.#hasStoppedServing = true;
         steps.push('stopServing');

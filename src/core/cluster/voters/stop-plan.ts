@@ -5,9 +5,9 @@
  */
 import type { MemberId } from '../../../model/ids.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
-import { type AutopilotInput, readyLearners, spareToAdd } from './autopilot-plan.ts';
+import { type AutopilotInput, prepareLearners, readyLearners } from './autopilot-plan.ts';
 
-/** How long a stopping voter waits for a spare node to catch up. */
+/** How long a stopping voter waits for a spare node to catch up, if the quorum does not depend on it. */
 const TAKEOVER_MS = 2_000;
 
 /** A voter that is waiting for the leader's decision before it stops. */
@@ -38,9 +38,24 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   const handedOver = voters.length === 2 ? stopping.find(({ hasSuccessor }) => hasSuccessor) : undefined;
   if (handedOver !== undefined && running.length === 1)
     return { kind: 'change', change: { kind: 'remove', member: handedOver.member }, shrinks: false };
-  const takeover = input.isPaused && keepsQuorum ? undefined : planTakeover(input, stopping);
+  const recent = stopping.filter(({ waitingForMs }) => waitingForMs < TAKEOVER_MS);
+  const takeover = input.isPaused && keepsQuorum ? undefined : planTakeover(input, recent);
   if (takeover !== undefined) return takeover;
-  if (keepsQuorum || voters.length <= input.votersMin) return KEEP_VOTES;
+  if (keepsQuorum) return KEEP_VOTES;
+  const shrink = planShrink(input, waiting, others);
+  // Unless the cluster shrinks, only a spare node can save the quorum. The voters wait for it until their own timeout.
+  return shrink.kind === 'change' ? shrink : (planTakeover(input, stopping) ?? awaitLearner(input) ?? shrink);
+}
+
+/** Gossip can briefly report a node as leaving after it has returned, so any live learner is worth waiting for. */
+function awaitLearner({ configuration, absentForMs, retiring, isAutoJoin }: AutopilotInput): StopPlan | undefined {
+  const isLive = (learner: MemberId): boolean => absentForMs(learner) === 0 && !retiring.has(learner);
+  return isAutoJoin && configuration.learners.some(isLive) ? WAIT : undefined;
+}
+
+function planShrink(input: AutopilotInput, waiting: readonly MemberId[], others: readonly MemberId[]): StopPlan {
+  const { voters } = input.configuration;
+  if (voters.length <= input.votersMin) return KEEP_VOTES;
   const stopped = others.filter((voter) => input.presence(voter) === 'stopped');
   const remaining = others.length - stopped.length;
   // The left-hand side is the size of the largest group in which the remaining voters would be a majority.
@@ -52,15 +67,19 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   return member === undefined ? KEEP_VOTES : { kind: 'change', change: { kind: 'remove', member }, shrinks: true };
 }
 
-/** Plans to hand a stopping voter's vote to a spare node. Returns undefined if no spare node can take over in time. */
+/** Plans to hand a stopping voter's vote to a spare node. Returns undefined if there is no spare node. */
 function planTakeover(input: AutopilotInput, stopping: readonly StoppingVoter[]): StopPlan | undefined {
-  const voter = stopping.find(({ waitingForMs }) => waitingForMs < TAKEOVER_MS);
+  const [voter] = stopping;
   if (voter === undefined || !input.isAutoJoin) return undefined;
   const [ready] = readyLearners(input);
   if (ready !== undefined)
     return { kind: 'change', change: { kind: 'exchange', promote: [ready], remove: [voter.member] }, shrinks: false };
-  const { learners } = input.configuration;
-  if (input.candidates.some(({ member }) => learners.includes(member) && !input.retiring.has(member))) return WAIT;
-  const spare = spareToAdd(input);
-  return spare && { kind: 'change', change: { kind: 'addLearner', member: spare }, shrinks: false };
+  const { voters, learners } = input.configuration;
+  // The replacements for all departing voters catch up at the same time.
+  const departing = voters.filter((one) => input.retiring.has(one) || input.presence(one) === 'stopped');
+  const change = prepareLearners(input, Math.max(stopping.length, departing.length));
+  if (change !== undefined) return { kind: 'change', change, shrinks: false };
+  return input.candidates.some(({ member }) => learners.includes(member) && !input.retiring.has(member))
+    ? WAIT
+    : undefined;
 }

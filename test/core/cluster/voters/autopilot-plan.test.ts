@@ -49,6 +49,7 @@ function facts(scenario: Scenario): AutopilotInput {
     isAutoJoin: true,
     isPaused: false,
     hasLeft: () => false,
+    isOverdue: () => false,
     presence: (one) => (absent[one] === undefined ? 'running' : 'stopped'),
     retiring: new Set(),
     excluded: new Set(),

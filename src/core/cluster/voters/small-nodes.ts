@@ -1,0 +1,40 @@
+/** Finds nodes that have too little memory for the stored data. As voters, they would stop all writes. */
+import type { MemberId } from '../../../model/ids.ts';
+import type { ClusterContext } from '../context.ts';
+import { warn } from '../effects.ts';
+import type { ClusterEffect } from '../messages.ts';
+import type { Peer } from '../peers/peers.ts';
+
+export class SmallNodes {
+  readonly #context: ClusterContext;
+  #reported: readonly MemberId[] = [];
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+  }
+
+  /** Returns the reason why the node must not be promoted, if there is one. */
+  problemOf({ node, member, capacityBytes }: Peer): string | undefined {
+    const { replica, kv } = this.#context.ownMember;
+    // A full store can exceed its quota, and a node that is as large as the voters must still be able to replace one.
+    if (capacityBytes === undefined || capacityBytes >= kv.quotaBytes) return undefined;
+    const { chargedBytes = 0 } = kv.stats;
+    if (capacityBytes > chargedBytes || replica.configuration.voters.includes(member)) return undefined;
+    return (
+      `node ${node} cannot become a voter, because it has memory for only ${capacityBytes} bytes and the store ` +
+      `holds ${chargedBytes}: raise its memory limit, or set --quota-backend-bytes on it`
+    );
+  }
+
+  /** Warns once about each such node. */
+  report(effects: ClusterEffect[]): void {
+    const small: MemberId[] = [];
+    for (const peer of this.#context.peers.withVoterRole()) {
+      const problem = peer.isAlive ? this.problemOf(peer) : undefined;
+      if (problem === undefined) continue;
+      if (!this.#reported.includes(peer.member)) warn(problem, effects);
+      small.push(peer.member);
+    }
+    this.#reported = small;
+  }
+}

@@ -1,0 +1,16 @@
+/** Tests simulated clusters under an orchestrator. */
+// Command: npm run test:proofs
+import { describe, it } from 'node:test';
+import { budget, TEST_SEED } from '../budget.ts';
+import { DEPLOYMENT_STORIES } from './deployment-stories.ts';
+import { playScenario } from './scenarios.ts';
+import { seedRangeStart } from './seed-ranges.ts';
+
+const SEEDS = budget({ quick: 1, full: 4, long: 200 });
+
+describe('deployments', () => {
+  for (const story of DEPLOYMENT_STORIES)
+    it(story.name, () => {
+      for (let offset = 0; offset < SEEDS; offset++) playScenario(story, seedRangeStart(TEST_SEED) + offset);
+    });
+});
