@@ -72,6 +72,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'compat/surface',
   'compat/data-sets',
   'install/loading',
+  'install/tarball-cluster',
   'e2e/lost-writes',
   'e2e/shard-writers',
   'e2e/secured',
@@ -87,5 +88,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'cmd/funkctl-removal',
   'cmd/funkctl-status',
   'cmd/help',
+  'e2e/in-place-of-etcd',
+  'io/tls/node-certificates',
   'tools/runner',
 ];
