@@ -119,6 +119,23 @@ describe('slow writes', () => {
     core.append(N2, 2, at(1, 1), [entry(2, 2)]);
     assert.equal(core.raft.lastIndex, 2);
   });
+
+  it('entries that become durable during an install are emitted only if it fails', () => {
+    const meta = {
+      clusterId: WORLD_CLUSTER,
+      lastLog: at(2, 20),
+      configuration: configurationOf(THREE),
+      configurationIndex: 1 as LogIndex,
+    };
+    const core = followingCore();
+    core.hasFastDisk = false;
+    core.append(N2, 2, at(1, 1), [entry(2, 2)], 2);
+    core.input({ kind: 'snapshotReceived', from: N2, term: 2 as Term, meta });
+    core.sync();
+    assert.equal(core.committed.at(-1)?.index, 1);
+    core.input({ kind: 'installRefused' });
+    assert.equal(core.committed.at(-1)?.index, 2);
+  });
 });
 
 describe('a node that steps down or stops', () => {
