@@ -278,7 +278,11 @@ export class FollowClient {
   }
 
   /** Returns the voter to poll, if a poll is due. Switches voters if the followed one is silent, cut off or gone. */
-  poll({ known, possible, answeredAt }: FollowChoice, now: MonotonicMs): MemberId | undefined {
+  poll(
+    { known, possible, answeredAt }: FollowChoice,
+    now: MonotonicMs,
+    toleratesSilence = false,
+  ): MemberId | undefined {
     if (now < this.#nextPollAt) return undefined;
     const rounds = Math.floor(this.#misses / (2 * Math.max(1, possible.length)));
     const seekMs = Math.min(SEEK_INTERVAL_MAX_MS, SEEK_INTERVAL_MS * 2 ** rounds);
@@ -288,7 +292,7 @@ export class FollowClient {
       this.#followed === undefined ||
       this.#isSeeking() ||
       this.#isCutOff ||
-      this.#isSilent(answeredAt, now) ||
+      (!toleratesSilence && this.#isSilent(answeredAt, now)) ||
       !possible.includes(this.#followed)
     ) {
       this.#misses = this.#heardAt > this.#chosenAt ? 0 : this.#misses + 1;

@@ -37,6 +37,9 @@ import { ChecksumExchange } from './state-checksums.ts';
 import { type Continuation, StoreBacklog } from './store-backlog.ts';
 import { applyEntry, unreadableEntry, unreadableSnapshot } from './unreadable-state.ts';
 
+/** A node without a lease gives up a snapshot transfer from its voter after this long without a chunk. */
+const TRANSFER_SILENCE_MS = 3_000;
+
 /** The peer messages that {@link Replica.onPeerMessage} accepts. */
 export type ReplicaMessage = Exclude<
   PeerMessage,
@@ -66,7 +69,7 @@ export class Replica {
   #leaderHeardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** Whether, as of the last tick, this node is the leader or is receiving messages from one. */
   #hasLiveLeader = false;
-  /** The last time that the followed voter sent a part of a snapshot. */
+  /** The last time that the followed voter sent a part of a snapshot that is still incomplete. */
   #followedChunkAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The cluster that this node belongs to. It is set by {@link OwnMember}. */
   clusterId: ClusterId | undefined;
@@ -310,10 +313,9 @@ export class Replica {
   follow(choice: FollowChoice, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { followed, isAnswered } = this.#client;
     const { ownMember, router } = this.#context;
-    // A member that was removed from the group while it was down gets no lease until a snapshot tells it so. Switching
-    // voters for that reason would restart the transfer indefinitely.
-    const isCatchingUp = this.#followedChunkAt > choice.answeredAt && this.isInGroup(ownMember.self);
-    const voter = this.#client.poll(isCatchingUp ? { ...choice, answeredAt: this.#followedChunkAt } : choice, now);
+    // Switching voters would restart a snapshot transfer, which is worthwhile only to keep a lease.
+    const isReceiving = now - this.#followedChunkAt < TRANSFER_SILENCE_MS;
+    const voter = this.#client.poll(choice, now, isReceiving && now >= ownMember.shardingDriver.sharding.leaseUntil);
     if (voter === undefined) return;
     if (voter !== followed) this.#context.hasChanged = true;
     ownMember.shardingDriver.renewThrough(voter, now, effects);
@@ -610,6 +612,7 @@ export class Replica {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
+    this.#followedChunkAt = Number.NEGATIVE_INFINITY;
     if (this.state.isLoading || this.#hasLiveLeaderAt(now) || meta.lastLog.index <= this.state.appliedIndex) return;
     this.#replaceState(meta, image, now, effects);
     this.#client.pollNow(now);
