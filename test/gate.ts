@@ -91,4 +91,6 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/in-place-of-etcd',
   'io/tls/node-certificates',
   'tools/runner',
+  'support/spawned-process',
+  'compat/findings',
 ];

@@ -42,10 +42,7 @@ export interface StartOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/**
- * The timeout for each wait. It is long because other processes may keep the machine busy, and long tests run at a
- * lower priority than all of them.
- */
+/** The timeout for each wait. It is long because other processes may keep the machine busy. */
 export const E2E_TIMEOUT_MS: number = budget({ full: 60_000, long: 300_000 });
 
 /** The polling interval. Each request costs a node more CPU time than it uses while idle. */
