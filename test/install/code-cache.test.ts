@@ -207,7 +207,7 @@ describe('the code cache', () => {
     user.run('funkctl', '--help');
     const bundle = join(installed, 'dist', 'bundle', 'funkctl.cjs');
     const text = readFileSync(bundle, 'latin1');
-    writeFileSync(bundle, text.replace('print the version', 'PRINT THE VERSION'), 'latin1');
+    writeFileSync(bundle, text.replaceAll('print the version', 'PRINT THE VERSION'), 'latin1');
     try {
       assert.match(user.run('funkctl', '--help'), /PRINT THE VERSION/);
     } finally {
