@@ -88,10 +88,16 @@ export async function assertClusterWorks(
   const leader = nodes.find(({ id }) => id === elected['leader']) ?? assert.fail('no leader was logged');
   const followers = nodes.filter((node) => node !== leader);
 
+  const calledAt = new Date().toISOString();
   await programs.funkctl(leader, 'kv', 'put', 'color', 'green');
   for (const node of [...followers, leader]) {
     const { leaderId, term, voterCount } = await programs.status(node);
-    assert.deepEqual({ leaderId, term, voterCount }, { leaderId: leader.id, term: elected['term'], voterCount: 3 });
+    const [actual, expected] = [
+      { leaderId, term, voterCount },
+      { leaderId: leader.id, term: elected['term'], voterCount: 3 },
+    ];
+    const message = `${node.id} reports ${JSON.stringify(actual)} after the first call at ${calledAt}:\n${leader.output}`;
+    assert.deepEqual(actual, expected, message);
   }
 
   const failovers = followers.map((node) => node.operationalUnder({ owners: 2, from: node.lines.length }));
