@@ -1,16 +1,12 @@
 /** The program that seed-process.ts starts. It runs the seeds that it receives, and reports each result. */
-import { getPriority, setPriority } from 'node:os';
 import { BlockCoverage } from './marks/block-coverage.ts';
 import { extendFaultPeriod } from './options.ts';
 import type { SeedJob, SeedReport } from './parallel.ts';
 import { findRuntimeCorruption } from './runtime-check.ts';
 
-/** The nice value, which gives priority to timing-sensitive tests that run concurrently. */
-const NICE = 10;
 /** The number of earlier seeds that a failure lists. */
 const LISTED_SEEDS_MAX = 64;
 
-setPriority(Math.max(NICE, getPriority()));
 const coverage: BlockCoverage | undefined = process.argv.includes('--marks') ? new BlockCoverage() : undefined;
 await coverage?.begin();
 const { runSeed } = await import('./swarm.ts');
