@@ -17,9 +17,12 @@ import { type OpenRequest, type PendingRequests, refused } from './pending-reque
 
 /** The longest time that the response to a compaction waits for this node to apply it. */
 const COMPACTION_WAIT_MS = 1_000;
-/** The timeout for the initial read, and the minimum interval between attempts. */
-const INITIAL_READ_TIMEOUT_MS = 4_000;
-const INITIAL_READ_INTERVAL_MS = 250;
+/**
+ * The timeout for the initial read doubles with each attempt. It starts low, because a leader cannot respond to a node
+ * that gossip has not introduced yet.
+ */
+const FIRST_TIMEOUT_MS = 250;
+const TIMEOUT_MAX_MS = 8_000;
 const INITIAL_READ: ForwardedKvRequest = {
   kind: 'read',
   query: { key: Uint8Array.of(0), rangeEnd: new Uint8Array(), limit: 0, keysOnly: true, countOnly: true },
@@ -47,6 +50,7 @@ export class MonotonicReads {
   #passedOn: Revision = 0;
   /** The earliest time for the next attempt at the initial read, or Infinity while one is in progress. */
   #attemptAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #timeoutMs = FIRST_TIMEOUT_MS;
 
   constructor(context: ClusterContext, pending: PendingRequests) {
     this.#context = context;
@@ -69,10 +73,11 @@ export class MonotonicReads {
     if (replica.knownLeader(self, now).leader === undefined || replica.state.hasRemoved(self)) return undefined;
     this.#attemptAt = Number.POSITIVE_INFINITY;
     const onAnswer = (answer: ForwardedResponse): void => {
-      this.#attemptAt = now + INITIAL_READ_INTERVAL_MS;
+      this.#attemptAt = now + FIRST_TIMEOUT_MS;
       this.#initial = Math.min(this.#initial, revisionOf(answer) ?? this.#initial);
     };
-    const deadline = now + INITIAL_READ_TIMEOUT_MS;
+    const deadline = now + this.#timeoutMs;
+    this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MAX_MS);
     return { asker: { kind: 'nobody', onAnswer }, request: INITIAL_READ, hops: 0, deadline };
   }
 

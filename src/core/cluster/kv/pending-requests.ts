@@ -138,6 +138,7 @@ export class PendingRequests {
   }
 
   answerUncounted(asker: KvCaller, answer: ForwardedResponse): void {
+    if (asker.kind === 'nobody' && asker.onAnswer !== undefined) return asker.onAnswer(answer);
     if (answer.kind === 'refused') this.counts.refused += 1;
     else if (answer.kind === 'unknown') this.counts.unknown += 1;
     if (asker.kind === 'store') {
@@ -154,8 +155,6 @@ export class PendingRequests {
       const answers = this.#peers.get(asker.from);
       if (answers === undefined) this.#peers.set(asker.from, [forwarded]);
       else answers.push(forwarded);
-    } else {
-      asker.onAnswer?.(answer);
     }
   }
 
