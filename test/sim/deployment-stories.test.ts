@@ -1,5 +1,6 @@
 /** Tests simulated clusters under an orchestrator. */
 // Command: npm run test:proofs
+import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget, TEST_SEED } from '../budget.ts';
 import { DEPLOYMENT_STORIES } from './deployment-stories.ts';
@@ -13,4 +14,8 @@ describe('deployments', () => {
     it(story.name, () => {
       for (let offset = 0; offset < SEEDS; offset++) playScenario(story, seedRangeStart(TEST_SEED) + offset);
     });
+
+  it('replace a voter that left before the leader joined', () => {
+    playScenario(DEPLOYMENT_STORIES.find(({ name }) => name.startsWith('surge')) ?? assert.fail(), 1_229_160_001);
+  });
 });

@@ -229,6 +229,11 @@ export class MemberRecords {
     return 'news';
   }
 
+  /** Returns true for a member that left before this node learned of it, as reported by the other members. */
+  hasLeftUnseen(name: string): boolean {
+    return !this.#records.has(name) && this.#intents.get(name)?.kind === 'leave';
+  }
+
   /** Records that a packet has arrived from this address. */
   heardFrom(address: Endpoint, now: MonotonicMs): void {
     const record = this.at(address);

@@ -211,6 +211,10 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return at === undefined || at === Number.NEGATIVE_INFINITY ? undefined : at;
   }
 
+  hasLeftUnseen(name: string): boolean {
+    return this.#memberRecords.hasLeftUnseen(name);
+  }
+
   /** Returns the time at which the member most recently joined or rejoined, or undefined if it is unknown or gone. */
   knownSince(name: string): MonotonicMs | undefined {
     const record = this.#memberRecords.get(name);

@@ -398,7 +398,7 @@ export class Autopilot {
   }
 
   #input(now: MonotonicMs): AutopilotInput {
-    const { peers, ownMember, config } = this.#context;
+    const { peers, ownMember, config, serf } = this.#context;
     const { self, replica, features } = ownMember;
     const { clusterId } = replica;
     // Once a stopping leader knows which other nodes are stopping, it may transfer leadership to a node that has just
@@ -434,7 +434,8 @@ export class Autopilot {
       isOverdue: (member) =>
         !this.#caughtUp.has(member) && now - (this.#learnerSince.get(member) ?? now) >= CATCH_UP_MS,
       absentForMs: (member) => this.#absentFor(member, now),
-      hasLeft: (member) => peers.hasLeft(member) && !this.#isInContactWith(member),
+      hasLeft: (member) =>
+        (peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member))) && !this.#isInContactWith(member),
       presence: (member) => this.#presence(member),
       retiring,
       excluded,
