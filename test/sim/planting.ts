@@ -17,7 +17,14 @@ export interface Change {
 }
 
 const built: string = fileURLToPath(new URL('../..', import.meta.url));
-const COPIED: readonly string[] = ['src', 'test/sim', 'test/core/kv', 'test/core/raft', 'test/io/storage'];
+const COPIED: readonly string[] = [
+  'src',
+  'test/sim',
+  'test/core/cluster/kv',
+  'test/core/kv',
+  'test/core/raft',
+  'test/io/storage',
+];
 /** A module that tests and simulators import, so it must be copied too. */
 const BUDGET = 'test/budget.js';
 const folders: string[] = [];

@@ -215,7 +215,8 @@ export function stopAndStart(simulation: Simulation): void {
     throw new Violation(`${rival.nodeId} left before ${last.nodeId}, but its disk lists it as the only voter`);
   simulation.run(1_000);
   const declared = simulation.chance.shuffled(sorted.filter(({ nodeId }) => voters.includes(nodeId)));
-  const first = simulation.options.votersMin > 1 ? declared.slice(0, Math.floor(voters.length / 2) + 1) : [last];
+  const { votersMin, hasEtcd } = simulation.options;
+  const first = votersMin > 1 && !hasEtcd ? declared.slice(0, Math.floor(voters.length / 2) + 1) : [last];
   for (const machine of first) simulation.start(machine);
   mustBecome(
     simulation,

@@ -182,7 +182,7 @@ const BREAKS: readonly Break[] = [
     mistake: 'shards of a silent owner are proposed to others',
     change: {
       file: 'src/core/sharding/grants.js',
-      rule: "return this.#isExempt(owner) ? 'gone' : 'pinned';",
+      rule: "return now > this.#exemptAt(owner) ? 'gone' : 'pinned';",
       broken: "return 'gone';",
     },
   },
