@@ -28,23 +28,25 @@ function addProcessPrng(wine: Wine): void {
   execFileSync(LINKER, ['--shared', '--entry=0', '-o', library, definition]);
 }
 
-if (budget({ full: false, long: true }))
-  it('the build and `npm test` pass under Wine', { skip: skipWithoutWine() || skipWithout(LINKER) }, async (t) => {
-    const directory = tempDir('wine');
-    let wine: Wine | undefined;
-    t.after(async () => {
-      await wine?.close();
-    });
-    wine = await Wine.create(directory);
-    addProcessPrng(wine);
-    // Wine has no network, so the Windows packages are installed from outside.
-    const checkout = join(directory, 'checkout');
-    execFileSync('git', ['clone', '--quiet', ROOT, checkout]);
-    execFileSync('npm', ['ci', '--os=win32', '--cpu=x64', '--ignore-scripts', '--no-audit'], { cwd: checkout });
-    await wine.run(['node', 'scripts/build.mjs'], checkout);
-    // The filter adds the slow files that `npm test` leaves to the gate.
-    const runner = wine.start(['node', '--enable-source-maps', PRELOAD, 'dist/test/run.js', 'test/'], checkout);
-    assert.equal(await runner.exits(TIMEOUT_MS), 0, runner.output);
-    assert.match(runner.output, /^ℹ pass [1-9]/m);
-    for (const line of runner.output.match(/(?<=^ℹ ).*|(?<=^✔ ).* skipped .*/gm) ?? []) t.diagnostic(line);
+const skip =
+  budget<string | false>({ full: 'runs in the long soak', long: false }) || skipWithoutWine() || skipWithout(LINKER);
+
+it('the build and `npm test` pass under Wine', { skip }, async (t) => {
+  const directory = tempDir('wine');
+  let wine: Wine | undefined;
+  t.after(async () => {
+    await wine?.close();
   });
+  wine = await Wine.create(directory);
+  addProcessPrng(wine);
+  // Wine has no network, so the Windows packages are installed from outside.
+  const checkout = join(directory, 'checkout');
+  execFileSync('git', ['clone', '--quiet', ROOT, checkout]);
+  execFileSync('npm', ['ci', '--os=win32', '--cpu=x64', '--ignore-scripts', '--no-audit'], { cwd: checkout });
+  await wine.run(['node', 'scripts/build.mjs'], checkout);
+  // The filter adds the slow files that `npm test` leaves to the gate.
+  const runner = wine.start(['node', '--enable-source-maps', PRELOAD, 'dist/test/run.js', 'test/'], checkout);
+  assert.equal(await runner.exits(TIMEOUT_MS), 0, runner.output);
+  assert.match(runner.output, /^ℹ pass [1-9]/m);
+  for (const line of runner.output.match(/(?<=^ℹ ).*|(?<=^✔ ).* skipped .*/gm) ?? []) t.diagnostic(line);
+});
