@@ -59,7 +59,7 @@ export function parseYaml(text: string, path: string): readonly YamlDocument[] {
   try {
     const composer = new yaml.Composer(options);
     const tokens = new yaml.Parser(lineCounter.addNewLine).parse(text);
-    const documents = [...composer.compose(withoutSurplusErrors(tokens))];
+    const documents = [...composer.compose(withinLimits(tokens))];
     const streamErrors = documents.length === 0 ? composer.streamInfo().errors : [];
     if (streamErrors.length > 0)
       return [{ problems: streamErrors.slice(0, PROBLEMS_MAX).map((error) => describe(error, placeAt)) }];
@@ -75,15 +75,31 @@ export function parseYaml(text: string, path: string): readonly YamlDocument[] {
 }
 
 /**
- * Drops excess error tokens. After a syntax error, every later token may be an error too, and creating an `Error` for
- * each would block a reloading node for seconds.
+ * Drops excess nesting and error tokens. After a syntax error, every later token may be an error too, and creating an
+ * `Error` for each would block a reloading node for seconds.
  */
-function* withoutSurplusErrors(tokens: Iterable<CST.Token>): Generator<CST.Token> {
+function* withinLimits(tokens: Iterable<CST.Token>): Generator<CST.Token> {
   let errors = 0;
   for (const token of tokens) {
-    if (token.type === 'document') errors = 0;
+    if (token.type === 'document') {
+      errors = 0;
+      pruneDeepValues(token.value, 0);
+    }
     if (token.type === 'error') errors += 1;
     if (token.type !== 'error' || errors <= PROBLEMS_MAX) yield token;
+  }
+}
+
+/**
+ * Empties the collections that are already too deep to be accepted. The composer is recursive, and V8 aborts the
+ * process if the stack overflows while it compiles a regular expression.
+ */
+function pruneDeepValues(token: CST.Token | null | undefined, depth: number): void {
+  if (token === undefined || token === null || !('items' in token)) return;
+  if (depth > DEPTH_MAX) token.items.length = 0;
+  for (const { key, value } of token.items) {
+    pruneDeepValues(key, depth + 1);
+    pruneDeepValues(value, depth + 1);
   }
 }
 

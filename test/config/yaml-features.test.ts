@@ -93,7 +93,12 @@ describe('a settings file', () => {
   it('is rejected if it has two documents or is nested too deeply', () => {
     assert.match(problemsOf({ yaml: 'voters: 3\n---\nshards: 8\n' }).join(), /expected one YAML document/);
     for (const depth of [200, 20_000])
-      assert.match(problemsOf({ yaml: `join: ${'['.repeat(depth)}${']'.repeat(depth)}` }).join(), /are nested/);
+      assert.match(
+        problemsOf({ yaml: `join: ${'['.repeat(depth)}${']'.repeat(depth)}` }).join(),
+        /nested more than 100 levels/,
+      );
+    for (const opening of ['- ', '? '])
+      assert.match(problemsOf({ yaml: `${opening.repeat(1_500)}a` }).join(), /nested more than 100 levels/);
   });
 
   it('is read only up to its size limit, and is reloaded only if it is a regular file', {
