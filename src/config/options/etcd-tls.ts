@@ -22,7 +22,10 @@ export interface EtcdTlsOptions {
   readonly clientCertAuth?: boolean | undefined;
   /** The oldest TLS version that the etcd port accepts. Default: `TLS1.2`. */
   readonly tlsMinVersion?: 'TLS1.2' | 'TLS1.3' | undefined;
-  /** The IANA names of the TLS 1.2 cipher suites that the etcd port may use. Default: all with ECDHE and AEAD. */
+  /**
+   * The IANA names of the TLS 1.2 cipher suites that the etcd port may use. Default: all with ECDHE and either AES-GCM
+   * or ChaCha20.
+   */
   readonly cipherSuites?: string | readonly string[] | undefined;
 }
 
