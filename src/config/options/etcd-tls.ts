@@ -24,7 +24,7 @@ export interface EtcdTlsOptions {
   readonly tlsMinVersion?: 'TLS1.2' | 'TLS1.3' | undefined;
   /**
    * The IANA names of the TLS 1.2 cipher suites that the etcd port may use. Default: all with ECDHE and either AES-GCM
-   * or ChaCha20.
+   * or ChaCha20-Poly1305.
    */
   readonly cipherSuites?: string | readonly string[] | undefined;
 }
