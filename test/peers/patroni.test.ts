@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { chownSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { budget } from '../budget.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
@@ -16,6 +17,7 @@ const POSTGRES = '/usr/lib/postgresql';
 /** PostgreSQL refuses to run as root. */
 const NOBODY = 65_534;
 const RESTARTS: number = budget({ full: 6, long: 20 });
+const CATCH_UP_DELAY_MS = 3_000;
 const skip = skipUnlessAvailable({ files: ['/usr/bin/patroni', POSTGRES] });
 
 class Patroni implements AsyncDisposable {
@@ -152,6 +154,18 @@ it('Patroni keeps its primary when the store fails over, and replaces a dead pri
   assert.deepEqual(await sameOnBothStores({ members: 3 }, failOver), ['first', 'first', 'second', '3']);
 });
 
+/** Writes enough for every node to take a snapshot, which is the state that a restarted node loads first. */
+async function causeSnapshot({ urls }: StoreCluster): Promise<void> {
+  const call = async (path: string, request: object, headers = {}): Promise<{ token?: string }> => {
+    const response = await fetch(`${urls[0]}/v3/${path}`, { method: 'POST', headers, body: JSON.stringify(request) });
+    assert.equal(response.status, 200);
+    return (await response.json()) as { token?: string };
+  };
+  const { token } = await call('auth/authenticate', { name: 'root', password: 'root-secret' });
+  const put = { key: btoa('filler'), value: btoa('x'.repeat(1_000_000)) };
+  for (let count = 0; count < 50; count++) await call('kv/put', put, { authorization: token });
+}
+
 it('Patroni keeps one primary while its only endpoint restarts', { skip }, async () => {
   await using store = await StoreCluster.start('funknode', { members: 3 });
   await addUsers(store);
@@ -160,12 +174,17 @@ it('Patroni keeps one primary while its only endpoint restarts', { skip }, async
   await first.waitForRole('primary');
   await using second = await Patroni.start('second', hosts);
   await second.waitForRole('replica');
+  await causeSnapshot(store);
   await first.switchOver('first', 'second');
   await Promise.all([second.waitForRole('primary'), first.waitForRole('replica'), first.waitUntilIdle()]);
   const before = [first.roleChanges, second.roleChanges];
   for (let restart = 1; restart <= RESTARTS; restart++) {
     await store.stop(0, restart % 2 === 0 ? 'SIGKILL' : 'SIGTERM');
-    await store.restart(0);
+    // Pausing the others keeps the restarted node from catching up before Patroni reads from it.
+    const others = store.pids.slice(-2);
+    for (const pid of others) process.kill(pid, 'SIGSTOP');
+    const resumed = sleep(CATCH_UP_DELAY_MS).then(() => others.map((pid) => process.kill(pid, 'SIGCONT')));
+    await Promise.all([store.restart(0), resumed]);
     await Promise.all([first.waitUntilIdle(), second.waitUntilIdle()]);
     assert.deepEqual([first.roleChanges, second.roleChanges], before, `after restart ${restart}`);
   }
