@@ -15,7 +15,13 @@ describe('deployments', () => {
       for (let offset = 0; offset < SEEDS; offset++) playScenario(story, seedRangeStart(TEST_SEED) + offset);
     });
 
-  it('replace a voter that left before the leader joined', () => {
-    playScenario(DEPLOYMENT_STORIES.find(({ name }) => name.startsWith('surge')) ?? assert.fail(), 1_229_160_001);
+  it('pass with the seeds that once failed', () => {
+    for (const [story, seed] of [
+      // A voter left before the leader joined.
+      ['surge', 1_229_160_001],
+      // A stopping voter knew of a spare node before the leader did.
+      ['rolling replacement', 5_035],
+    ] as const)
+      playScenario(DEPLOYMENT_STORIES.find(({ name }) => name.startsWith(story)) ?? assert.fail(), seed);
   });
 });

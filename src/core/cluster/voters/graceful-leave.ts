@@ -121,7 +121,9 @@ export class GracefulLeave {
 
   /** Called when the leader has decided that this node keeps its vote. */
   onVoteKept(from: MemberId): void {
-    if (this.#steps !== undefined && from === this.#notifiedLeader) this.#keepsVote = true;
+    if (this.#steps === undefined || from !== this.#notifiedLeader) return;
+    // Gossip may not have introduced a new spare node to the leader yet, so ask again if the quorum depends on it.
+    this.#keepsVote ||= !this.#canBeReplaced() || this.#hasQuorumWithout(this.#context.ownMember.self);
   }
 
   /** Called when the leader is stopping and no node can take this node's shards. */
