@@ -13,8 +13,7 @@ const SEEDS = budget({ quick: 20, full: 200, long: 20_000 });
  */
 const BUDGETS: Readonly<Record<string, number>> = {
   'O-1: old owners keep serving while a map is pending': 10,
-  'O-2: a grant counts from its receipt': 60,
-  'O-3: the grant of the predecessor is kept': 60,
+  'O-2: a grant counts from its receipt': 150,
   'O-7: winners start on the proposal': 10,
   'O-9: granting without a leader lease': 10,
   'O-13: a new boot is trusted without a lock': 30,

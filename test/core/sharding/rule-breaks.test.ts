@@ -45,6 +45,15 @@ const BREAKS: readonly Break[] = [
   },
   {
     id: 'O-3',
+    mistake: "the predecessor's grant outlives readiness",
+    change: {
+      file: 'src/core/sharding/rules.js',
+      rule: 'keepsAtReadiness: () => false',
+      broken: "keepsAtReadiness: (what) => what === 'grant'",
+    },
+  },
+  {
+    id: 'O-3',
     mistake: 'open requests outlive readiness',
     change: {
       file: 'src/core/sharding/lease.js',
@@ -157,6 +166,11 @@ const BREAKS: readonly Break[] = [
       rule: 'const prior = this.#election.priorLeaseHolder',
       broken: 'const prior = { node: this.#election.predecessor, ledAt: 0 }',
     },
+  },
+  {
+    id: 'O-15',
+    mistake: "an older process with the previous leader's ID is not waited for",
+    change: { file: 'src/core/sharding/rules.js', rule: 'times.ledAt + times.waitMs', broken: 'times.ledAt' },
   },
   {
     id: 'O-16',
