@@ -7,6 +7,7 @@ import type { HandlerSpec } from '../model/handler-spec.ts';
 import type { NodeKind } from '../model/node-state.ts';
 import type { IpNetwork } from '../wire/memberlist/network.ts';
 import { firstInterface } from './address-wait.ts';
+import { advertisedHost, advertisedInterface } from './advertised-address.ts';
 import { ConfigError } from './config-error.ts';
 import { type Host, type HostInterface, thisHost } from './host-interface.ts';
 import { nearestName } from './nearest-name.ts';
@@ -54,6 +55,7 @@ export { ConfigError, type EndpointConfig, type EndpointName, type HandlerSpec, 
 type HiddenKey =
   | 'role'
   | 'interface'
+  | 'advertise'
   | 'hostsNeverSuspend'
   | 'lease'
   | 'noShards'
@@ -84,6 +86,8 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly interface: HostInterface;
   /** The `interface` option as it was given, or undefined if the interface is chosen based on the machine's routes. */
   readonly wantedInterface?: string | undefined;
+  /** The host that is published in place of the interface's address, if there is one. */
+  readonly advertisedHost?: string | undefined;
   readonly wantsShards: boolean;
   /** The parent directory of the default data directories: `$XDG_STATE_HOME` or `~/.local/state`. */
   readonly dataRoot: string;
@@ -147,7 +151,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
     problems.push(`${name}: there is no such option${nearest === undefined ? '' : `; did you mean ${nearest}?`}`);
   }
   const read = applyFoundingOptions(readAll({ ...options }, placeOf, problems), options);
-  const values = { ...read, interface: read.interface ?? impliedAddress(read) };
+  const values = { ...read, interface: read.interface ?? impliedAddress(read) ?? advertisedInterface(read, host) };
   const chosen = firstInterface(values.interface, host, values.cidrsAllowed);
   if (typeof chosen === 'string') {
     problems.push(`${placeOf('interface')}: "${values.interface}" is not an address or an interface; ${chosen}`);
@@ -205,8 +209,8 @@ function complete(
   on: HostInterface,
   { host, kind }: { readonly host: Host; readonly kind: NodeKind },
 ): NodeConfig {
-  const endpoint = (name: EndpointName): EndpointConfig =>
-    endpointConfig(name, values[`${name}Endpoint`], values[`${name}EndpointAdvertise`], on);
+  const advertised = advertisedHost(values, host);
+  const endpoint = (name: EndpointName): EndpointConfig => endpointConfig(name, values, on, advertised);
   return {
     ...values,
     kind,
@@ -214,6 +218,7 @@ function complete(
     doors: openEndpoints(values, kind),
     interface: on,
     wantedInterface: values.interface,
+    advertisedHost: advertised,
     wantsShards: !values.noShards && kind !== 'non-member',
     dataRoot: host.stateHome,
     leaseMs: values.lease ?? LEASE_MS[values.raftProfile],

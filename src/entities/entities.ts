@@ -12,7 +12,7 @@ import {
 import { SystemClock } from '../io/system-clock.ts';
 import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
-import type { Endpoint } from '../model/endpoint.ts';
+import type { ServiceEndpoint } from '../model/endpoint.ts';
 import { type EntityCounts, noEntityCounts } from '../model/entity-counts.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { Timers } from '../model/ports/timers.ts';
@@ -93,7 +93,9 @@ export class EntityRuntime implements Entities {
   readonly #unsubscribe: () => void;
   /** Set once the node has started. */
   #stopReports: (() => void) | undefined;
-  #endpoint: Endpoint | undefined;
+  /** The node's address when the listener was opened. */
+  #address: string | undefined;
+  #endpoint: ServiceEndpoint | undefined;
   #isRefreshDue = false;
   #closing: Promise<void> | undefined;
 
@@ -106,8 +108,8 @@ export class EntityRuntime implements Entities {
   ) {
     this.node = node;
     this.settings = checkSetup(node, classes, options);
-    const { name, port } = this.settings;
-    const { postgres } = options;
+    const { name } = this.settings;
+    const { postgres, port } = options;
     this.store = wrapStore(
       postgres === undefined ? new ClusterStore(node.kv, name) : new PostgresStore(postgres, name),
     );
@@ -171,8 +173,10 @@ export class EntityRuntime implements Entities {
   #refresh(): void {
     this.#isRefreshDue = false;
     if (this.#closing !== undefined || this.node.state === 'Invalid') return;
-    if (this.#stopReports === undefined) {
-      this.#stopReports = startReports(this);
+    this.#stopReports ??= startReports(this);
+    if (this.#address !== this.node.config.interface.address) {
+      this.#address = this.node.config.interface.address;
+      this.#endpoint = undefined;
       void this.#listen();
     }
     const version = this.placement.map?.version;

@@ -1,5 +1,5 @@
 /** The clocks and connections that entities use. A node in a test cluster supplies simulated ones. */
-import type { Endpoint } from '../model/endpoint.ts';
+import type { Endpoint, ServiceEndpoint } from '../model/endpoint.ts';
 import type { Timers } from '../model/ports/timers.ts';
 
 /** One end of a connection that carries lines of text in order. */
@@ -15,8 +15,8 @@ export interface ChannelListener {
 }
 
 export interface EntityNetwork {
-  /** Resolves with the endpoint to publish. */
-  listen(accept: (channel: Channel) => ChannelListener): Promise<Endpoint>;
+  /** Resolves with the endpoint to publish. It is called again when the node has moved to another address. */
+  listen(accept: (channel: Channel) => ChannelListener): Promise<ServiceEndpoint>;
   connect(to: Endpoint, listener: ChannelListener): Channel;
   /** Stops listening, and closes all connections. */
   close(): void;

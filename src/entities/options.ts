@@ -25,7 +25,7 @@ export interface EntitiesOptions {
    * Default: `entities`.
    */
   readonly name?: string;
-  /** The TCP port for calls from other nodes. Default: 0, which picks a free port. */
+  /** The TCP port for calls from other nodes. Default: 7951, or any free port if that one is in use. */
   readonly port?: number;
   /** How long an entity stays in memory without calls, in milliseconds. Default: 300,000. */
   readonly idleMs?: number;
@@ -42,7 +42,7 @@ export interface EntitiesOptions {
   readonly onError?: (error: unknown, operation: string) => void;
 }
 
-export interface Settings extends Required<Omit<EntitiesOptions, 'postgres' | 'onError'>> {}
+export interface Settings extends Required<Omit<EntitiesOptions, 'port' | 'postgres' | 'onError'>> {}
 
 const NAME = /^[\w$.-]{1,64}$/;
 
@@ -87,7 +87,6 @@ export function checkSetup(
     throw new InvalidArgumentError(`options.${unknown} is unknown; the options are ${Object.keys(OPTIONS).join(', ')}`);
   return {
     name: options.name ?? 'entities',
-    port: options.port ?? 0,
     idleMs: options.idleMs ?? 300_000,
     entitiesMax: options.entitiesMax ?? 100_000,
     mailboxMax: options.mailboxMax ?? 1_000,

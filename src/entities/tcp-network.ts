@@ -5,12 +5,13 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { connect as connectTls, createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import { isHandshake } from '../io/tls/secure-accept.ts';
 import type { ClusterTls } from '../io/tls/secure-options.ts';
-import { EndpointUnusableError } from '../io/transport/bind-error.ts';
-import type { Endpoint } from '../model/endpoint.ts';
+import { bindAny } from '../io/transport/bind.ts';
+import type { Endpoint, ServiceEndpoint } from '../model/endpoint.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import type { Channel, ChannelListener, EntityNetwork } from './environment.ts';
 import { checkPeer, plainConnections, trustCheck } from './peer-trust.ts';
 
+const DEFAULT_PORT = 7951;
 const LINE_LENGTH_MAX = 2 * 1024 * 1024;
 /** A caller that leaves this much unread is disconnected. */
 const UNREAD_LENGTH_MAX = 256 * 1024 * 1024;
@@ -22,17 +23,17 @@ const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 
 
 export class TcpNetwork implements EntityNetwork {
   readonly #node: FunkNode;
-  readonly #port: number;
+  readonly #port: number | undefined;
   readonly #sockets: Set<Socket> = new Set();
   #server: Server | undefined;
   #secure: { readonly certificates: string; readonly server: TlsServer } | undefined;
 
-  constructor(node: FunkNode, port: number) {
+  constructor(node: FunkNode, port: number | undefined) {
     this.#node = node;
     this.#port = port;
   }
 
-  async listen(accept: (channel: Channel) => ChannelListener): Promise<Endpoint> {
+  async listen(accept: (channel: Channel) => ChannelListener): Promise<ServiceEndpoint> {
     const serve = (socket: Socket): void => {
       const isTrusted = trustCheck(this.#node, socket);
       let checkedAt = Number.NEGATIVE_INFINITY;
@@ -54,16 +55,18 @@ export class TcpNetwork implements EntityNetwork {
         else this.#tlsServer(tls, serve).emit('connection', socket);
       });
     });
+    this.#server?.close();
     this.#server = server;
     server.maxConnections = CONNECTIONS_MAX;
     // A failure to accept one connection does not affect the others, and its caller retries.
     server.on('error', () => undefined);
-    const at = { host: this.#node.config.interface.address, port: this.#port };
-    await once(server.listen({ ...at, exclusive: true }), 'listening').catch((error: unknown) => {
-      throw new EndpointUnusableError('entities', at, error, 'FUNK_ENDPOINT_UNUSABLE');
-    });
-    if (this.#server === undefined) server.close();
-    return { host: at.host, port: (server.address() as AddressInfo | null)?.port ?? 0 };
+    // Like Raft, this port is only for other nodes, so it belongs on the same network.
+    const bind = { host: this.#node.config.endpoints.raft.bind.host, port: this.#port ?? DEFAULT_PORT };
+    await bindAny('entities', { bind, isPortSet: this.#port !== undefined }, (at) =>
+      once(server.listen({ ...at, exclusive: true }), 'listening'),
+    );
+    if (this.#server !== server) server.close();
+    return { port: (server.address() as AddressInfo | null)?.port ?? 0 };
   }
 
   connect(to: Endpoint, listener: ChannelListener): Channel {

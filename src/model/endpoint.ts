@@ -7,6 +7,12 @@ export interface Endpoint {
   readonly port: number;
 }
 
+/** The address of a server that runs next to a node. Without a host, it has the node's advertised address. */
+export interface ServiceEndpoint {
+  readonly host?: string | undefined;
+  readonly port: number;
+}
+
 /** Formats an endpoint as `host:port`, with brackets around an IPv6 host. */
 export function formatEndpoint(endpoint: Endpoint): string {
   if (typeof endpoint?.host !== 'string') checkCall({ endpoint: fields({ host: text }) }, endpoint);
@@ -64,6 +70,11 @@ function isIPv6(text: string): boolean {
  */
 export function grpcTarget(endpoint: Endpoint): string {
   return `dns:///${formatEndpoint(endpoint)}`;
+}
+
+/** Returns true for the hosts that make a server listen on all interfaces. */
+export function isWildcard(host: string): boolean {
+  return host === '0.0.0.0' || host === '::';
 }
 
 /** Returns true if only programs on the same machine can reach the host. */

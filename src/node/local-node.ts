@@ -508,6 +508,7 @@ export class LocalNode implements NodeRunner {
     ];
     await listening.moveTo(config);
     this.#config = config;
+    this.#hooks.onMoved?.(to);
     const [gossip, endpoints] = [listening.gossip(config), listening.published(config)];
     await new Promise((resolve) => loop.request({ kind: 'readdress', gossip, endpoints }, resolve));
     await this.#discovery?.moveTo(to, announced(endpoints));

@@ -4,6 +4,7 @@
  */
 import { FunkError } from '../base/errors.ts';
 import type { ReloadReport } from '../model/reload-report.ts';
+import type { HostInterface } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import type { TlsMaterial } from '../io/tls/tls-identity.ts';
 import type { NodeEvent } from '../model/node-event.ts';
@@ -26,6 +27,8 @@ export interface NodeRunnerHooks {
   readonly ownerships?: Ownerships;
   /** Called when an operator requests a reload through the management API. */
   readonly onReloadRequested?: () => Promise<ReloadReport>;
+  /** Called when the node has moved to another address, before the events that report its new endpoints. */
+  readonly onMoved?: (to: HostInterface) => void;
   /** Receives every event, in order. It must not throw. */
   readonly onEvent: (event: NodeEvent) => void;
 }

@@ -34,6 +34,7 @@ function run(main: MessagePort, data: NodeThreadData): void {
     ...(hasAcquireHook && { onAcquire: (call: AcquireCall) => host.acquire(call) }),
     servesBeforeAcquired,
     onReloadRequested: () => host.reload(),
+    onMoved: (to) => host.moved(to),
     onEvent: (event) => host.send(event),
     publish: (loop) => ownership.publish(loop),
     onRunning: (handle) => host.run(handle, node),

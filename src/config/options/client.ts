@@ -39,8 +39,8 @@ export interface ClientOptions {
    */
   readonly clientEndpoint?: EndpointOption | undefined;
   /**
-   * The advertised address of the etcd client endpoint, as `host:port` or `host`. Set it if the node is behind NAT or
-   * in a container. Default: the listen address.
+   * The advertised address of the etcd client endpoint, as `host:port` or `host`. Default: the `advertise` address,
+   * or else the listen address.
    */
   readonly clientEndpointAdvertise?: EndpointOption | undefined;
   /** Additional listen addresses for etcd clients, each as `host:port`. Default: none. */
@@ -114,9 +114,9 @@ export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
     alias: 'listen-client-urls',
   }),
   clientEndpointAdvertise: endpointOption(advertisedEndpoint().optional(), {
-    text: 'advertised address of the etcd endpoint, if it differs from the listen address (for example, behind NAT or in a container)',
+    text: 'advertised address of the etcd endpoint, if it has its own host or a translated port',
     expected: 'host:port, host or a single http://host:port URL',
-    fallback: 'the listen address',
+    fallback: '--advertise, or else the listen address',
     alias: 'advertise-client-urls',
   }),
   extraClientEndpoints: option(bindEndpoints().default([]), {

@@ -1,8 +1,9 @@
 /** Derives the listen and advertised addresses of the endpoints, and updates them when the node's interface changes. */
-import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { isIP } from 'node:net';
+import { type Endpoint, formatEndpoint, isLoopback, isWildcard } from '../../model/endpoint.ts';
 import type { HostInterface } from '../host-interface.ts';
 import type { NodeConfig } from '../node-config.ts';
-import type { OptionKey } from '../option-table.ts';
+import type { OptionKey, OptionValues } from '../option-table.ts';
 import { advertisedEndpoint, bindEndpoint, GOSSIP_PORT } from '../option-values.ts';
 import { type EndpointOption, type Option, option, type OptionTable } from '../option.ts';
 
@@ -26,13 +27,19 @@ export interface EndpointConfig {
 
 export interface EndpointOptions {
   /**
+   * The IP address at which other machines reach this node, for example behind NAT. It applies to all endpoints,
+   * including those of entities and `setEndpoint`, unless an endpoint's own option overrides it. A port, if given, is
+   * the gossip port. Default: the `interface` address.
+   */
+  readonly advertise?: EndpointOption | undefined;
+  /**
    * The listen address for gossip over UDP and TCP, as `host:port` or `:port`. Default: port 7946 on the `interface`
    * address, or any free port if that one is in use.
    */
   readonly serfEndpoint?: EndpointOption | undefined;
   /**
-   * The advertised address of the gossip endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in a
-   * container. Default: the listen address.
+   * The advertised address of the gossip endpoint, as `host:port` or `host`. Default: the `advertise` address,
+   * or else the listen address.
    */
   readonly serfEndpointAdvertise?: EndpointOption | undefined;
   /**
@@ -41,8 +48,8 @@ export interface EndpointOptions {
    */
   readonly raftEndpoint?: EndpointOption | undefined;
   /**
-   * The advertised address of the Raft endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in a
-   * container. Default: the listen address.
+   * The advertised address of the Raft endpoint, as `host:port` or `host`. Default: the `advertise` address,
+   * or else the listen address.
    */
   readonly raftEndpointAdvertise?: EndpointOption | undefined;
   /**
@@ -51,8 +58,8 @@ export interface EndpointOptions {
    */
   readonly managementEndpoint?: EndpointOption | undefined;
   /**
-   * The advertised address of the management endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in
-   * a container. Default: the listen address.
+   * The advertised address of the management endpoint, as `host:port` or `host`. Default: the `advertise` address,
+   * or else the listen address.
    */
   readonly managementEndpointAdvertise?: EndpointOption | undefined;
   /**
@@ -61,8 +68,8 @@ export interface EndpointOptions {
    */
   readonly livenessEndpoint?: EndpointOption | undefined;
   /**
-   * The advertised address of the liveness endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in a
-   * container. Default: the listen address.
+   * The advertised address of the liveness endpoint, as `host:port` or `host`. Default: the `advertise` address,
+   * or else the listen address.
    */
   readonly livenessEndpointAdvertise?: EndpointOption | undefined;
   /**
@@ -71,13 +78,14 @@ export interface EndpointOptions {
    */
   readonly httpEndpoint?: EndpointOption | undefined;
   /**
-   * The advertised address of the HTTP endpoint, as `host:port` or `host`. Set it if the node is behind NAT or in a
-   * container. Default: the listen address.
+   * The advertised address of the HTTP endpoint, as `host:port` or `host`. Default: the `advertise` address,
+   * or else the listen address.
    */
   readonly httpEndpointAdvertise?: EndpointOption | undefined;
 }
 
 export interface EndpointValues {
+  readonly advertise: Endpoint | undefined;
   readonly serfEndpoint: Endpoint | undefined;
   readonly serfEndpointAdvertise: Endpoint | undefined;
   readonly raftEndpoint: Endpoint | undefined;
@@ -101,6 +109,18 @@ export const DEFAULT_PORTS: Readonly<Record<EndpointName, number>> = {
 };
 
 export const ENDPOINT_OPTIONS: OptionTable<EndpointValues> = {
+  advertise: option(
+    advertisedEndpoint()
+      .refine(({ host }) => isIP(host) !== 0 && !isWildcard(host))
+      .optional(),
+    {
+      group: 'Endpoints',
+      text: 'IP address at which other machines reach all endpoints of this node (for example, behind NAT or in a container)',
+      expected: 'an IP address that other machines can reach, optionally with the gossip port',
+      valueName: 'address',
+      fallback: "the selected interface's address",
+    },
+  ),
   serfEndpoint: listenOption('gossip (UDP and TCP)', DEFAULT_PORTS.serf),
   serfEndpointAdvertise: advertiseOption('gossip'),
   raftEndpoint: listenOption('Raft and shard leases (gRPC between nodes)', DEFAULT_PORTS.raft, 'listen-peer-urls'),
@@ -134,28 +154,35 @@ function listenOption(what: string, port: number, alias?: string): Option<Endpoi
 function advertiseOption(what: string, alias?: string): Option<Endpoint | undefined> {
   return option(advertisedEndpoint().optional(), {
     group: 'Endpoints',
-    text: `advertised address of the ${what} endpoint, if it differs from the listen address (for example, behind NAT or in a container)`,
+    text: `advertised address of the ${what} endpoint, if it has its own host or a translated port`,
     expected: 'host:port or host',
     valueName: 'host:port',
-    fallback: 'the listen address',
+    fallback: '--advertise, or else the listen address',
     ...(alias !== undefined && { aliases: [{ name: alias }] }),
   });
 }
 
+/** `advertised` is the host that is published in place of the interface's address. */
 export function endpointConfig(
   name: EndpointName,
-  bind: Endpoint | undefined,
-  advertise: Endpoint | undefined,
+  values: OptionValues,
   on: HostInterface,
+  advertised: string | undefined,
 ): EndpointConfig {
+  const bind = values[`${name}Endpoint`];
   const isOnInterface = bind === undefined || bind.host === '';
   const host = isOnInterface ? on.address : bind.host;
-  const isWildcard = host === '0.0.0.0' || host === '::';
+  const reachedAt = isWildcard(host) ? on.address : host;
+  // An explicit listen host is replaced only by `--advertise`, and never if it confines the endpoint to loopback.
+  const isReplaced = isOnInterface || isWildcard(host) || (values.advertise !== undefined && !isLoopback(host));
+  const port = name === 'serf' ? (values.advertise?.port ?? 0) : 0;
+  const shared = isReplaced && advertised !== undefined ? { host: advertised, port } : undefined;
+  const advertise = values[`${name}EndpointAdvertise`] ?? shared;
   return {
     bind: { host, port: bind?.port ?? DEFAULT_PORTS[name] },
     isPortSet: bind !== undefined,
-    advertise: advertise ?? { host: isWildcard ? on.address : host, port: 0 },
-    follows: { bind: isOnInterface, advertise: advertise === undefined && (isOnInterface || isWildcard) },
+    advertise: advertise ?? { host: reachedAt, port: 0 },
+    follows: { bind: isOnInterface, advertise: advertise === undefined && (isOnInterface || isWildcard(host)) },
   };
 }
 
@@ -185,7 +212,7 @@ export function advertiseProblems(config: NodeConfig, placeOf: (key: OptionKey) 
   const problems: string[] = [];
   for (const name of Object.keys(config.endpoints) as EndpointName[]) {
     const { advertise } = config.endpoints[name];
-    if (advertise.host === '0.0.0.0' || advertise.host === '::') {
+    if (isWildcard(advertise.host)) {
       problems.push(
         `${placeOf(`${name}EndpointAdvertise`)}: other nodes cannot reach ${advertise.host}; use an address of this machine`,
       );

@@ -5,7 +5,7 @@ import { checkArguments } from '../../api/checked-methods.ts';
 import type { ClusterReader } from '../../client/cluster-reader.ts';
 import { type NodeStreams, nodeStreams } from '../../servers/events/node-streams.ts';
 import { endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
-import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import type { Endpoint, ServiceEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeRole, NodeState } from '../../model/node-state.ts';
@@ -15,7 +15,10 @@ import { withLiveOptions } from '../../config/live-options.ts';
 import { type ReloadReport, reloadLines } from '../../model/reload-report.ts';
 import { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../config/node-config.ts';
 import { withAddress } from '../../config/address-wait.ts';
-import { isOnMachine } from '../../config/host-interface.ts';
+import { type HostInterface, isOnMachine } from '../../config/host-interface.ts';
+import { withInterface } from '../../config/options/endpoints.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
+import { OwnServices } from './own-services.ts';
 import { NodeGossip } from './node-gossip.ts';
 import { HOOKS, NODE_ARGUMENTS } from './node-arguments.ts';
 import { type ReadyOptions, whenReady } from './node-ready.ts';
@@ -86,6 +89,7 @@ export class FunkNode implements AsyncDisposable {
   /** Aborts the wait for a network address. */
   readonly #stopRequested: AbortController = new AbortController();
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
+  readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(tags));
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
   #ownerships: Ownerships | undefined;
@@ -196,7 +200,7 @@ export class FunkNode implements AsyncDisposable {
     await this.stop();
   }
 
-  /** All settings, including defaults. After `start`, they include the address that the node uses. */
+  /** All settings, including defaults. After `start`, they include the address that the node currently uses. */
   get config(): NodeConfig {
     return this.#config;
   }
@@ -286,13 +290,13 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Publishes an endpoint as `ep.<name>`, or withdraws it if `endpoint` is undefined. If it rejects with
-   * `TagsTooLargeError` or `StoppedError`, nothing has changed.
+   * Publishes an endpoint as `ep.<name>`, or withdraws it if `endpoint` is undefined. If the host is omitted, a
+   * wildcard or the node's own address, the node's advertised address is published, and is updated when the node moves.
+   * If it rejects with `TagsTooLargeError` or `StoppedError`, nothing has changed.
    */
-  async setEndpoint(name: string, endpoint: Endpoint | undefined): Promise<void> {
-    await this.handle.setTags(
-      new Map([[endpointTag(name), endpoint === undefined ? undefined : formatEndpoint(endpoint)]]),
-    );
+  async setEndpoint(name: string, endpoint: Endpoint | ServiceEndpoint | undefined): Promise<void> {
+    if (endpoint === undefined) await this.#services.setTags(new Map([[endpointTag(name), undefined]]));
+    else await this.#services.publish(endpointTag(name), endpoint, this.#config);
   }
 
   /**
@@ -300,7 +304,7 @@ export class FunkNode implements AsyncDisposable {
    * `StoppedError`, nothing has changed.
    */
   async setTags(tags: Readonly<Record<string, string | undefined>>): Promise<void> {
-    await this.handle.setTags(new Map(Object.entries(tags)));
+    await this.#services.setTags(new Map(Object.entries(tags)));
   }
 
   /**
@@ -434,6 +438,7 @@ export class FunkNode implements AsyncDisposable {
       ...hookCalls(this.#hooks, ownerships),
       ownerships,
       onReloadRequested: () => this.reload(),
+      onMoved: (to) => this.#onMoved(to),
       onEvent: (event) => {
         ownerships.onEvent(event);
         for (const listener of this.#listeners) callListener(listener, event);
@@ -447,6 +452,15 @@ export class FunkNode implements AsyncDisposable {
       return new LocalNode(this.#config, hooks);
     }
     return new ThreadNode(this.#config, hooks);
+  }
+
+  #onMoved(to: HostInterface): void {
+    const before = this.#config;
+    this.#config = withInterface(before, to);
+    this.#services.move(before, this.#config).catch((error: unknown) => {
+      if (this.#stopping === undefined)
+        this.#report('warn', 'network', `failed to publish the endpoints at ${to.address}: ${errorMessage(error)}`);
+    });
   }
 
   async #stop(): Promise<void> {

@@ -18,9 +18,11 @@ import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { FunkNode } from './funk-node.ts';
 
 /** Accepts an endpoint that other nodes can parse and dial. */
-const published: Check = kind('{ host, port } with a host and a port from 1 to 65535', (value) => {
-  if (!isObject(value) || typeof value['host'] !== 'string' || !Number.isInteger(value['port'])) return false;
-  const endpoint = { host: value['host'], port: value['port'] as number };
+const published: Check = kind('{ port } or { host, port } with a port from 1 to 65535', (value) => {
+  if (!isObject(value) || !Number.isInteger(value['port'])) return false;
+  const { host = '0.0.0.0' } = value;
+  if (typeof host !== 'string') return false;
+  const endpoint = { host, port: value['port'] as number };
   const read = parseEndpoint(formatEndpoint(endpoint));
   return read !== undefined && read.port > 0 && read.port === endpoint.port;
 });

@@ -2,6 +2,7 @@
  * The node's end of the channel between its thread and the application. It passes requests to the node, and sends back
  * responses, events and log lines.
  */
+import type { HostInterface } from '../../config/host-interface.ts';
 import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
@@ -67,6 +68,10 @@ export class ThreadHost {
   started(outcome: { readonly failure: unknown } | undefined): void {
     if (outcome === undefined) this.#queue.send({ kind: 'started' });
     else this.#queue.send({ kind: 'startFailed', failure: toThreadFailure(outcome.failure) });
+  }
+
+  moved(to: HostInterface): void {
+    this.#queue.send({ kind: 'moved', to });
   }
 
   send(event: NodeEvent): void {

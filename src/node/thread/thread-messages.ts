@@ -1,4 +1,5 @@
 /** The messages between an application and its node's thread. They are plain values that can be cloned. */
+import type { HostInterface } from '../../config/host-interface.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
@@ -70,6 +71,7 @@ export type FromThread =
       readonly nowMs: number;
     }
   | { readonly kind: 'started' }
+  | { readonly kind: 'moved'; readonly to: HostInterface }
   | { readonly kind: 'startFailed'; readonly failure: ThreadFailure }
   /** `seq` is the event's sequence number. */
   | { readonly kind: 'event'; readonly seq: number; readonly event: NodeEvent }

@@ -181,6 +181,9 @@ export class ThreadNode implements NodeRunner {
       case 'startFailed':
         this.#started?.reject(errorFrom(notice.failure, KNOWN_ERRORS));
         return;
+      case 'moved':
+        this.#hooks.onMoved?.(notice.to);
+        return;
       case 'event':
         this.#hooks.onEvent(notice.event);
         this.#handle?.deliver(notice.seq, notice.event);
