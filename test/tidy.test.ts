@@ -94,6 +94,9 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   express: ['examples'],
   fastify: ['examples'],
   ws: ['examples'],
+  bullmq: ['bench'],
+  ioredis: ['bench'],
+  'redis-semaphore': ['bench'],
   funknode: ['examples'],
 };
 
