@@ -86,6 +86,7 @@ describe('a secured cluster', () => {
     writeFileSync(token, done(await ask('token', 'create')), { mode: 0o600 });
     const second = await restarted(plain[1] as NodeProcess, '--token', token);
     await first.operationalUnder({ owners: 2 });
+    await first.waitFor('readiness', ({ fields }) => /all nodes have a certificate/.test(JSON.stringify(fields)));
     done(await ask('secure'));
     assert.match(done(await ask('whoami')), /User: +root/);
     const stranger = ['--endpoint', await second.endpoint('ep.clusterfunk.management'), 'status'];

@@ -219,7 +219,10 @@ export class PushPulls {
       this.#context.emit({ kind: 'mergeRefused', reason: refusal, peer });
       return refusal;
     }
+    const { incarnation } = this.#memberUpdates;
     this.#memberUpdates.merge(claims, peer);
+    // The members still know this node's previous run, and would report it as gone while it is already serving.
+    if (state.join && this.#memberUpdates.incarnation > incarnation) this.#memberUpdates.sendSelfDirectly();
     if (state.userState.length > 0) delegate.mergeRemoteState(state.userState, state.join, now, effects);
     return undefined;
   }

@@ -177,12 +177,14 @@ function isUp({ status }: MemberView): boolean {
  * Lists the nodes that would be locked out if this node advanced, grouped by the action that they require. A node that
  * is down but has a certificate is not listed, because it fetches the current round when it starts.
  */
-function lagging({ id, members, configuration }: NodeView, round: PlainConnections): readonly string[] {
+function lagging({ id, members, configuration, shardMap }: NodeView, round: PlainConnections): readonly string[] {
   const known = new Set<string>(members.map(({ name }) => name));
-  const silent = [...configuration.voters, ...configuration.learners].map(nodeIdOf).filter((name) => !known.has(name));
+  const owners = new Set<string>(shardMap?.owners.map(({ node }) => node));
+  const expected = new Set([...[...configuration.voters, ...configuration.learners].map(nodeIdOf), ...owners]);
+  const silent = [...expected].filter((name) => !known.has(name));
   const found = members
-    .filter(({ name, status }) => name !== id && status !== 'left' && status !== 'leaving')
-    .map((one) => [one.name, findBlocker(one, round)] as const);
+    .filter(({ name }) => name !== id)
+    .map((one) => [one.name, !isUp(one) && owners.has(one.name) ? BLOCKERS.owner : findBlocker(one, round)] as const);
   const all = [...found, ...silent.map((name) => [name, BLOCKERS.silent] as const)];
   return Object.values(BLOCKERS).flatMap(([what, remedy]) => {
     const names = all.filter(([, need]) => need?.[0] === what).map(([name]) => name);
@@ -191,6 +193,7 @@ function lagging({ id, members, configuration }: NodeView, round: PlainConnectio
 }
 
 function findBlocker(member: MemberView, round: PlainConnections): readonly [string, string] | undefined {
+  if (member.status === 'left' || member.status === 'leaving') return undefined;
   const at = roundOf(member);
   if (at >= ROUNDS.indexOf(round) || (at >= 0 && !isUp(member))) return undefined;
   if (at >= 0) return BLOCKERS.late;
@@ -204,5 +207,7 @@ const BLOCKERS = {
   down: ['down, and without a certificate', 'start with --token, or remove with "funkctl node rm"'],
   silent: ['not reachable', 'start with --token, or remove with "funkctl node rm"'],
   agent: ['Serf agents', 'stop them until the cluster is secured, then give them its gossip key'],
+  // A restarted node can own shards before gossip reports its return.
+  owner: ['stopping or restarting', 'wait a moment'],
   late: ['about to use TLS', 'wait a moment'],
 } as const;

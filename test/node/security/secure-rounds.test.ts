@@ -4,7 +4,7 @@ import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { PlainConnections } from '../../../src/io/tls/tls-identity.ts';
 import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
 import type { MemberStatus } from '../../../src/model/member.ts';
-import type { MemberView } from '../../../src/model/node-view.ts';
+import type { MemberView, NodeView } from '../../../src/model/node-view.ts';
 import { TAG_PLAIN, TAG_ROLE } from '../../../src/model/tags.ts';
 import { saveRound, readSavedRound, SecureRounds } from '../../../src/node/security/secure-rounds.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
@@ -22,6 +22,7 @@ class Cluster {
   readonly steps: string[] = [];
   readonly #handles: FakeNodeHandle[] = [];
   #members: MemberView[] = [];
+  shardMap: NodeView['shardMap'];
 
   /** Adds a node. `round` is undefined for a node without a certificate. */
   add(id: string, round: PlainConnections | undefined, status: MemberStatus = 'alive'): void {
@@ -47,13 +48,13 @@ class Cluster {
     const rounds = new SecureRounds({ identity, dataDir: undefined, logger: new RecordingLogger() });
     this.rounds.set(id, rounds);
     this.identities.set(id, identity);
-    handle.change({ members: this.#members, configuration: EMPTY_CONFIGURATION });
+    handle.change({ members: this.#members, configuration: EMPTY_CONFIGURATION, shardMap: this.shardMap });
     rounds.run({ handle, onRound: async (next) => void this.steps.push(`${id} ${next}`) });
   }
 
   #spread(): void {
     for (const handle of this.#handles) {
-      handle.change({ members: this.#members, configuration: EMPTY_CONFIGURATION });
+      handle.change({ members: this.#members, configuration: EMPTY_CONFIGURATION, shardMap: this.shardMap });
       handle.emit({ kind: 'leaseGained' });
     }
   }
@@ -102,6 +103,18 @@ describe('securing a running cluster', () => {
     cluster.add('c', 'accepted');
     await first.finish(signal);
     assert.equal(cluster.identities.get('c')?.plain, 'refused');
+  });
+
+  it('does not finish without a shard owner whose return gossip has not reported yet', async () => {
+    const cluster = new Cluster();
+    cluster.shardMap = { owners: [{ node: 'a' }, { node: 'b' }] } as unknown as NodeView['shardMap'];
+    cluster.add('a', 'sent');
+    cluster.add('b', undefined, 'left');
+    const first = cluster.rounds.get('a') ?? assert.fail();
+    await assert.rejects(first.finish(signal), /stopping or restarting: b/);
+    cluster.add('b', 'sent');
+    await first.finish(signal);
+    assert.equal(cluster.identities.get('b')?.plain, 'refused');
   });
 
   it('persists its progress on each node', () => {
