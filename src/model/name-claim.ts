@@ -1,10 +1,13 @@
 /** Decides which of two processes with the same node name keeps running. */
+import type { ClusterClaim } from './cluster-claim.ts';
 import type { Endpoint } from './endpoint.ts';
 
 /** The information that a process sends about itself to another process with the same name. */
 export interface NameClaim {
   readonly node: string;
   readonly clusterName: string;
+  /** The process's cluster and its origin (merge-status.ts). It is absent without a cluster, and before 0.4.0. */
+  readonly cluster?: { readonly claim: ClusterClaim; readonly origin: string } | undefined;
   /** A random value that is generated each time a process starts. */
   readonly run: string;
   /** The data ID. A copy of the data has the same ID. */

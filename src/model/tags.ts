@@ -33,6 +33,9 @@ export const TAG_ZONE = 'zone';
  */
 export const TAG_YIELDS = 'fn.yields';
 
+/** How the node treats another cluster with the same name. See {@link MergeStatus}. */
+export const TAG_MERGE = 'fn.merge';
+
 /** Present only on a node that an operator has removed from the cluster, but that is still running. */
 export const TAG_REMOVED = 'fn.removed';
 
@@ -96,6 +99,7 @@ export const ESSENTIAL_TAGS: readonly string[] = [
  */
 export const META_ORDER: readonly string[] = [
   ...ESSENTIAL_TAGS,
+  TAG_MERGE,
   TAG_YIELDS,
   TAG_CERTIFICATE,
   TAG_PLAIN,

@@ -1,57 +1,16 @@
 /** Tests real nodes that are replaced or restarted without an operator. */
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { connectKv, type KvClient } from '../../src/client.ts';
-import { budget } from '../budget.ts';
 import { freePort } from '../support/ports.ts';
-import { E2E_TIMEOUT_MS, freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
+import { freshClusterName, type NodeProcess, Scratch, settled, type LogLine } from './node-process.ts';
 import { kill } from './program-runs.ts';
-import { IDS, ThreeVoters, Writer } from './three-voters.ts';
+import { IDS } from './three-voters.ts';
 
-const MEGABYTES: number = budget({ full: 30, long: 100 });
-const DEPLOYMENTS: number = budget({ full: 1, long: 10 });
 const LEASE_MS = 12_000;
 
-async function connect(node: NodeProcess): Promise<KvClient> {
-  const { credentials } = node;
-  return connectKv(await node.endpoint('ep.clusterfunk.management'), credentials && { credentials });
-}
-
-describe('a blue/green deployment with new IDs and empty disks', () => {
-  for (const security of ['plain', 'secured'] as const)
-    it(`keeps the data and tolerates a crash afterwards (${security})`, async (t) => {
-      await using three = new ThreeVoters(['--voters=3', '--min-voters=3', '--raft-profile=steady']);
-      await three.startAll(security);
-      await settled(three.running, { voters: 3 });
-      {
-        await using kv = await connect(three.node('n1'));
-        for (let at = 0; at < 4 * MEGABYTES; at++)
-          await kv.put(`bulk/${at}`, randomBytes(250_000), { timeoutMs: E2E_TIMEOUT_MS });
-      }
-      await using writer = new Writer(three);
-      for (let round = 1; round <= DEPLOYMENTS; round++) {
-        const blue = three.running;
-        const green = IDS.map((id) => three.add(`${id}-${round}`));
-        await Promise.all(green.map((node) => node.waitForState('Operational')));
-        const startedAt = performance.now();
-        await Promise.all(blue.map(({ id }) => three.stop(id)));
-        t.diagnostic(`the old nodes stopped within ${Math.round(performance.now() - startedAt)} ms`);
-        const isGreen = (id: string): boolean => green.some((node) => node.id === id);
-        for (const node of green)
-          await node.waitFor('three new voters', ({ event, fields }) => {
-            return event === 'configurationChanged' && (fields['voters'] as string[]).every(isGreen);
-          });
-        const { leader } = await settled(green, { voters: 3 });
-        await kill(three.node(leader));
-        await writer.assertServing(`after deployment ${round}`);
-        three.start(leader);
-        await settled(three.running, { voters: 3 });
-      }
-    });
-
+describe('a stopping voter that the quorum depends on', () => {
   it('ends with exit code 75 if the replacement never catches up', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
@@ -84,5 +43,63 @@ describe('a voter that returns after kill -9', () => {
       waited.push((await follower.waitForState('Operational')).at - killedAt > 0.8 * LEASE_MS);
     }
     assert.deepEqual(waited, [false, true]);
+  });
+});
+
+describe('two declared clusters with the same name and node IDs', () => {
+  for (const disk of ['its own', 'an empty'])
+    it(`keep running when a node restarts with ${disk} disk at an address of the other cluster`, async () => {
+      await using scratch = new Scratch();
+      const cluster = freshClusterName();
+      const address = (host: number): string => `127.${1 + (process.pid % 200)}.7.${host}`;
+      const start = (id: string, host: number, directory: string, peers: readonly number[]): NodeProcess => {
+        const args = [`--join=${peers.map(address).join()}`, '--bootstrap-expect=3', '--min-voters=3'];
+        const dataDir = join(scratch.folder, directory, id);
+        return scratch.start({ id, cluster, interface: address(host), dataDir, args });
+      };
+      const production = IDS.map((id, at) => start(id, 1 + at, 'production', [1, 2, 3]));
+      const staging = IDS.map((id, at) => start(id, 4 + at, 'staging', [4, 5, 6]));
+      const clusterIds = (): Promise<string[]> =>
+        Promise.all([production, staging].map(async (nodes) => (await settled(nodes, { voters: 3 })).clusterId));
+      const before = await clusterIds();
+
+      await Promise.all([kill(production.pop() ?? assert.fail()), kill(staging.shift() ?? assert.fail())]);
+      staging.unshift(start('n1', 3, disk === 'its own' ? 'staging' : 'empty', [3, 5, 6]));
+      const isReport = ({ fields }: LogLine): boolean => /ignore each other/.test(String(fields['msg']));
+      for (const nodes of [production, staging])
+        await Promise.any(nodes.map((node) => node.waitFor('a report', isReport)));
+      production.push(start('n3', 4, 'production', [1, 2, 4]));
+      assert.deepEqual(await clusterIds(), before);
+    });
+});
+
+describe('a first start', () => {
+  it('creates one cluster even if the node that should create it is paused', async () => {
+    await using scratch = new Scratch();
+    const options = {
+      cluster: freshClusterName(),
+      args: ['--zeroconf', '--bootstrap-expect=3', '--profile=wan'],
+    };
+    const [first, second] = ['n1', 'n2'].map((id) => scratch.start({ id, ...options })) as [NodeProcess, NodeProcess];
+    await second.waitFor('n1', ({ fields }) => fields['member'] === 'n1');
+    first.signal('SIGSTOP');
+    const third = scratch.start({ id: 'n3', ...options });
+    await second.waitFor('n3', ({ fields }) => fields['member'] === 'n3');
+    await assert.rejects(second.waitFor('a cluster', ({ event }) => event === 'clusterFounded', 13_000));
+    first.signal('SIGCONT');
+    await settled([first, second, third], { voters: 3 });
+  });
+});
+
+describe('a cluster that was scaled from three nodes to five and back', () => {
+  it('tolerates a crash a minute later', async () => {
+    await using scratch = new Scratch();
+    const cluster = freshClusterName();
+    const nodes = [...IDS, 'n4', 'n5'].map((id) => scratch.start({ id, cluster }));
+    await settled(nodes, { voters: 5 });
+    for (const node of nodes.splice(3)) node.signal('SIGTERM');
+    await settled(nodes, { voters: 3, ms: 75_000 });
+    await kill(nodes.pop() ?? assert.fail());
+    await settled(nodes);
   });
 });

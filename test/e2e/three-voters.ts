@@ -1,5 +1,7 @@
 /** A cluster of real nodes, and a client that checks that it keeps every acknowledged write. */
 import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectKv, type KvClient } from '../../src/client.ts';
 import { until } from '../support/until.ts';
@@ -38,6 +40,11 @@ export class ThreeVoters implements AsyncDisposable {
   /** Starts a node for the first time. */
   add(id: string): NodeProcess {
     return this.#secured === undefined ? this.start(id) : this.start(id, '--token', this.#secured.token);
+  }
+
+  /** Deletes the data of a node that has stopped. */
+  wipe(id: string): void {
+    rmSync(join(this.#scratch.folder, id), { recursive: true });
   }
 
   start(id: string, ...args: readonly string[]): NodeProcess {

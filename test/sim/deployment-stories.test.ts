@@ -21,6 +21,10 @@ describe('deployments', () => {
       ['surge', 1_229_160_001],
       // A stopping voter knew of a spare node before the leader did.
       ['rolling replacement', 5_035],
+      // The other cluster's node with the same ID responded at a dead member's address.
+      ['addresses shared', 101],
+      // Two new nodes with the same ID were joining different clusters.
+      ['addresses shared', 147],
     ] as const)
       playScenario(DEPLOYMENT_STORIES.find(({ name }) => name.startsWith(story)) ?? assert.fail(), seed);
   });

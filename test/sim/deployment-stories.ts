@@ -5,6 +5,7 @@
 import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
 import { askStore, getOperation, putOperation, resultOf, store } from '../core/cluster/kv/kv-calls.ts';
 import { missing, missingVoters } from './health.ts';
+import { NeighborCluster } from './neighbor-cluster.ts';
 import type { SimulationOptions } from './options.ts';
 import { DEPLOYMENT_KINDS, type DeploymentKind, Orchestrator } from './orchestrator.ts';
 import { form, leaderOf, type Scenario } from './scenarios.ts';
@@ -21,9 +22,11 @@ function runClients(simulation: Simulation): readonly string[] {
   const staleRead = store(getOperation('k'), 'stale');
   const send = (count: number): void => {
     const key = `k${count}`;
-    simulation.chance.pick(simulation.processes())?.askStore(store(putOperation(key, key)), ({ kind }) => {
-      if (kind === 'done') acknowledged.push(key);
-    });
+    simulation.chance
+      .pick(simulation.machines.filter(({ process, isNeighbor }) => process && !isNeighbor))
+      ?.process?.askStore(store(putOperation(key, key)), ({ kind }) => {
+        if (kind === 'done') acknowledged.push(key);
+      });
     // checkers/returned-revisions.ts checks the responses.
     for (const process of simulation.processes()) process.askStore(staleRead, () => undefined);
     simulation.at(simulation.now + REQUEST_INTERVAL_MS, () => send(count + 1));
@@ -50,13 +53,15 @@ function deployments(
   const play = (simulation: Simulation): number => {
     form(simulation);
     const acknowledged = runClients(simulation);
-    const orchestrator = new Orchestrator(simulation);
+    const neighbor = options.hasJoinName ? new NeighborCluster(simulation) : undefined;
+    const orchestrator = new Orchestrator(simulation, neighbor);
     for (const kind of kindsFor(simulation)) {
       orchestrator.deploy(kind);
       mustBecome(simulation, `the voters after ${kind}`, () => missingVoters(simulation), SETTLE_MS);
       // Let the last membership change commit.
       simulation.run(1_000);
     }
+    neighbor?.check();
     const running = simulation.chance.shuffled(simulation.running());
     for (const machine of running.slice(0, (running.length - 1) >> 1)) simulation.crash(machine, 'killed');
     mustBecome(simulation, 'serving with a bare majority', () => missing(simulation, 'gossip may lag'), 30_000);
@@ -88,5 +93,10 @@ export const DEPLOYMENT_STORIES: readonly Scenario[] = [
       { voters, votersMin, votersWanted: 5 },
       ({ chance }) => chance.shuffled(DEPLOYMENT_KINDS).slice(0, 2),
     ),
+  ),
+  deployments(
+    'addresses shared with another cluster of the same name',
+    { voters: 3, votersMin: 3, votersWanted: 3, hasJoinName: true },
+    ({ chance }) => ['rescheduling', ...chance.shuffled(DEPLOYMENT_KINDS).slice(0, 2)],
   ),
 ];

@@ -86,6 +86,8 @@ export interface SimulationOptions {
   readonly priorities: readonly number[];
   /** The `--initial-cluster` of all machines, which replaces discovery. */
   readonly founders?: readonly NodeId[];
+  /** Whether machines use `--join` with a DNS name and `--bootstrap-expect 3`, instead of mDNS. */
+  readonly hasJoinName?: boolean;
   /** The `--lease` of all machines at their first start. */
   readonly leaseMs: number;
   /** Whether the cluster is created with an adaptive timing. */

@@ -2,6 +2,7 @@
  * Deploys a simulated cluster as an orchestrator would. It sees only readiness, stops a node with a signal followed by
  * a kill, and never calls the management API.
  */
+import type { NeighborCluster } from './neighbor-cluster.ts';
 import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 
@@ -19,14 +20,17 @@ export const DEPLOYMENT_KINDS = [
   'blue/green',
   'autoscaling',
   'host replacement',
+  'rescheduling',
 ] as const;
 export type DeploymentKind = (typeof DEPLOYMENT_KINDS)[number];
 
 export class Orchestrator {
   readonly #simulation: Simulation;
+  readonly #neighbor: NeighborCluster | undefined;
 
-  constructor(simulation: Simulation) {
+  constructor(simulation: Simulation, neighbor?: NeighborCluster) {
     this.#simulation = simulation;
+    this.#neighbor = neighbor;
   }
 
   /** Runs a deployment, which ends with as many nodes as it started with. */
@@ -52,6 +56,9 @@ export class Orchestrator {
         this.#add(2);
         simulation.run(simulation.chance.pick([1_000, 45_000]) as number);
         return this.#stop(simulation.chance.shuffled(simulation.running()).slice(0, 2));
+      case 'rescheduling':
+        simulation.crash(old[0] as Machine, 'killed');
+        return this.#restart(old[0] as Machine, simulation.chance.isHit(0.5));
       case 'host replacement':
         return this.#replaceHost(old[0] as Machine);
     }
@@ -107,5 +114,6 @@ export class Orchestrator {
     for (const machine of machines) simulation.leave(machine);
     simulation.runUntil(() => machines.every(({ process }) => process === undefined), GRACE_MS);
     for (const machine of machines) simulation.crash(machine, 'killed');
+    this.#neighbor?.swapAddresses(machines[0] as Machine);
   }
 }

@@ -74,4 +74,14 @@ export const STOP_BUGS: readonly PlantedBug[] = [
     foundBy: /the voters after autoscaling/,
     seeds: 10,
   },
+  {
+    name: '9.5: a cluster merges its gossip with another that reuses an address',
+    by: 'story',
+    play: 'addresses shared',
+    file: 'src/core/cluster/context.js',
+    rule: 'relations: this.boundary,',
+    broken: '',
+    foundBy: /stopped unexpectedly \(78\)/,
+    seeds: 10,
+  },
 ];

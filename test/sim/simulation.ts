@@ -41,6 +41,7 @@ import { type ProcessHost, SimulatedProcess } from './process.ts';
 import { SimulatedClock } from './simulated-clock.ts';
 import { SimulatedDirectory } from './simulated-directory.ts';
 import { SimulatedDiscovery } from './simulated-discovery.ts';
+import { resolveJoinName } from './simulated-dns.ts';
 import { SimulatedEtcd } from './simulated-etcd.ts';
 import type { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
@@ -64,6 +65,10 @@ export interface Machine {
   readonly rate: number;
   /** The number that determines the ports that the machine binds. Changing it changes the address. */
   address: number;
+  /** An IP address that replaces the one derived from `address`. */
+  host?: string;
+  /** Whether the machine belongs to a second cluster on the same network (neighbor-cluster.ts). */
+  isNeighbor?: boolean;
   boots: number;
   /** The last process that had a lease since the machine was powered on (io/storage/lock-holder.ts). */
   lockHolder?: Boot | undefined;
@@ -219,7 +224,8 @@ export class Simulation implements ProcessHost {
     this.#processes = undefined;
     this.note(`${machine.nodeId} starts (boot ${machine.boots})`);
     process.start();
-    this.discovery.join(process);
+    if (this.options.hasJoinName) resolveJoinName(this, machine, process);
+    else this.discovery.join(process);
   }
 
   /** Changes the machine's address while its process is running, as a new DHCP lease would. */
@@ -312,9 +318,9 @@ export class Simulation implements ProcessHost {
     return this.#processes;
   }
 
-  /** Returns the machines whose process is running and not leaving. */
+  /** Returns this cluster's machines whose process is running and not leaving. */
   running(): Machine[] {
-    return this.machines.filter(({ process, hasLeft }) => process !== undefined && !hasLeft);
+    return this.machines.filter(({ process, hasLeft, isNeighbor }) => process !== undefined && !hasLeft && !isNeighbor);
   }
 
   view(machine: Machine): NodeView | undefined {
@@ -411,6 +417,10 @@ export class Simulation implements ProcessHost {
       kind: machine.kind,
       reads: machine.reads,
       creation: { isZeroconf: founders === undefined, isBootstrap: false, expect: 0, founders: founders ?? [] },
+      ...(this.options.hasJoinName && {
+        creation: { isZeroconf: false, isBootstrap: false, expect: 3 },
+        seekers: { zeroconf: false, join: true },
+      }),
       isAutoJoin: true,
       votersWanted: this.options.votersWanted,
       votersMin: machine.votersMin || undefined,
@@ -445,8 +455,12 @@ export function calm(network: NetworkOptions): NetworkOptions {
   return { ...network, loss: 0, duplication: 0, lateness: 0, replay: 0 };
 }
 
+export function hostOf(machine: Machine): string {
+  return machine.host ?? `10.0.${machine.address}.${machine.number + 1}`;
+}
+
 function endpointsOf(machine: Machine): ReadonlyMap<PortName, Endpoint> {
-  const host = `10.0.${machine.address}.${machine.number + 1}`;
+  const host = hostOf(machine);
   return new Map<PortName, Endpoint>([
     ['gossip', { host, port: 7946 }],
     ['streams', { host, port: 7946 }],

@@ -460,6 +460,7 @@ export class Cluster {
     const { times } = input;
     gossip.step({ kind: 'start', tags: new Map(peers.tags), ...(times && { times }) }, now, effects);
     if (config.etcd !== undefined || (clusterIdentity.isBound && config.kind === 'voter')) startCheck.begin(now);
+    this.#context.boundary.evaluate(now, effects);
     if (this.#isLogMissing) clusterJoin.startOver(effects);
     clusterIdentity.hasten(now);
     for (const request of this.#earlyRequests.splice(0)) this.#onInput(request, now, effects);
@@ -474,6 +475,7 @@ export class Cluster {
       gossip.joinNext(now, effects);
       startCheck.evaluate(now, effects);
       if (clusterJoin.mayDecide) clusterJoin.evaluate(now, effects);
+      this.#context.boundary.evaluate(now, effects);
     }
     this.#context.diskSpace.evaluate(now, effects);
     if (gracefulLeave.phase === undefined) this.#context.leaderHealth.evaluate(now, effects);

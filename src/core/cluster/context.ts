@@ -14,6 +14,7 @@ import { DiskSpaceWatch } from './health/disk-space.ts';
 import { LeaderHealth } from './health/leader-health.ts';
 import { LivenessWatch } from './health/liveness-watch.ts';
 import { NodeStateTracker } from './health/node-state-tracker.ts';
+import { ClusterBoundary } from './identity/cluster-boundary.ts';
 import { ClusterCreation, mintBoot } from './identity/cluster-creation.ts';
 import { ClusterIdentity } from './identity/cluster-identity.ts';
 import { ClusterJoin } from './identity/cluster-join.ts';
@@ -29,7 +30,6 @@ import { GracefulLeave } from './voters/graceful-leave.ts';
 export class ClusterContext {
   readonly config: ClusterConfig;
   readonly random: Random;
-  /** The contents of the disk when the node started. */
   /** The log that was found at startup. Once the log has been opened, only its outline is kept. */
   recovered: RecoveredLog;
   /** The gossip protocol and its member list, which can include programs other than funknode. */
@@ -43,6 +43,7 @@ export class ClusterContext {
   readonly peers: Peers;
   readonly router: PeerRouter;
   readonly startCheck: StartCheck;
+  readonly boundary: ClusterBoundary;
   readonly clusterCreation: ClusterCreation;
   readonly clusterIdentity: ClusterIdentity;
   readonly clusterJoin: ClusterJoin;
@@ -69,7 +70,14 @@ export class ClusterContext {
     this.random = random;
     this.recovered = recovered;
     const mergeFilter = mergeFilterFor(config.clusterName);
-    this.serf = new Serf({ config: config.serf, random, mergeFilter, ownClaim: () => this.startCheck.ownClaim() });
+    this.boundary = new ClusterBoundary(this);
+    this.serf = new Serf({
+      config: config.serf,
+      random,
+      mergeFilter,
+      relations: this.boundary,
+      ownClaim: () => this.startCheck.ownClaim(),
+    });
     this.peers = new Peers(this);
     this.gossip = new Gossip(this);
     this.router = new PeerRouter(this);

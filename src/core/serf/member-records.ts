@@ -273,6 +273,12 @@ export class MemberRecords {
     assert(recorded === present, 'a member that is recorded as present must be present in SWIM');
   }
 
+  /** Erases a member that is gone, so that no attempt is made to reconnect to it. */
+  forget(name: string): void {
+    const record = this.#records.get(name);
+    if (record !== undefined) this.#erase(record);
+  }
+
   check(): void {
     this.#intents.check();
     assert(this.#records.size <= this.#config.membersMax, 'the member table must not exceed its limit');

@@ -7,7 +7,7 @@ import type { NameClaim } from '../../model/name-claim.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
 
 /** The information that this process sends about itself to another process with the same name. */
-export type OwnClaim = Pick<NameClaim, 'clusterName' | 'dataId' | 'stage' | 'lastIndex' | 'term'>;
+export type OwnClaim = Pick<NameClaim, 'clusterName' | 'dataId' | 'stage' | 'lastIndex' | 'term' | 'cluster'>;
 
 export const NO_CLAIM: OwnClaim = { clusterName: '', dataId: '', stage: 0, lastIndex: 0, term: 0 };
 
@@ -68,6 +68,8 @@ export type SerfInput =
   | WithRequestId<GossipRequest>
   /** The result of the `saveKeyring` effect with this number. `error` is set if the file could not be written. */
   | { readonly kind: 'keyringSaved'; readonly save: number; readonly error: string | undefined }
+  /** This node's relation to other clusters has changed, so some members may have become strangers. */
+  | { readonly kind: 'reviewMembers' }
   /** The liveness checker suspects a member, so a SWIM suspicion should start immediately. */
   | { readonly kind: 'hint'; readonly node: string; readonly hint: 'suspect' };
 

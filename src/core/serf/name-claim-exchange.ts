@@ -34,6 +34,8 @@ export interface NameClaimExchangeHost {
   readonly random: Random;
   address(): Endpoint;
   ownClaim(): OwnClaim;
+  /** Returns false if the claimant belongs to another cluster with the same name. */
+  onNameClaim(claim: NameClaim): boolean;
   request(to: Endpoint, request: SwimRequest): void;
   /** Raises this node's incarnation above the incarnation of a stale claim. */
   refuteAbove(incarnation: number): void;
@@ -202,8 +204,9 @@ export class NameClaimExchange {
    * Returns true if the claim is for this node's name in the same cluster. The address of a process that has exited may
    * have been reused by another cluster, which has its own namespace.
    */
-  #isRival({ node, clusterName, run }: NameClaim): boolean {
-    return node === this.#host.name && clusterName === this.#host.ownClaim().clusterName && run !== this.#ownRun();
+  #isRival(claim: NameClaim): boolean {
+    const isSameName = claim.node === this.#host.name && claim.clusterName === this.#host.ownClaim().clusterName;
+    return isSameName && claim.run !== this.#ownRun() && this.#host.onNameClaim(claim);
   }
 
   #claimantAt(theirs: Endpoint): Claimant | undefined {

@@ -11,7 +11,7 @@ import { isFunknode, isSameNode } from './merge-policy.ts';
 import { ConflictLog } from './conflict-log.ts';
 import type { SerfConfig } from './config.ts';
 import { type OwnClaim, NO_CLAIM, type SerfEvent } from './messages.ts';
-import { NameClaimExchange } from './name-claim-exchange.ts';
+import { NameClaimExchange, type NameClaimExchangeHost } from './name-claim-exchange.ts';
 import { NameVote, type NameVoteHost } from './name-vote.ts';
 
 const FOREIGN_MAX = 64;
@@ -25,6 +25,7 @@ export interface NameConflictsHost {
   readonly random: Random;
   readonly openQuery: NameVoteHost['openQuery'];
   readonly ownClaim: (() => OwnClaim) | undefined;
+  readonly onNameClaim: NameClaimExchangeHost['onNameClaim'];
   request(to: Endpoint, request: SwimRequest): void;
   /** Raises this node's incarnation above the claim's. */
   refuteAbove(incarnation: number): void;
@@ -57,6 +58,7 @@ export class NameConflicts {
       random: host.random,
       address,
       ownClaim: host.ownClaim ?? (() => NO_CLAIM),
+      onNameClaim: host.onNameClaim,
       request: host.request,
       refuteAbove: host.refuteAbove,
       onOlder: (at, now) => this.#beginVote(at, false, now),

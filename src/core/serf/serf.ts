@@ -23,7 +23,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { RequestId } from '../../model/ids.ts';
 import type { Member } from '../../model/member.ts';
 import type { SerfStats, SwimStats } from '../../model/node-stats.ts';
-import type { SwimDelegate, SwimEffect, SwimEvent, SwimInput, SwimOutcome } from '../swim/messages.ts';
+import type { SwimDelegate, SwimEffect, SwimEvent, SwimInput, SwimMember, SwimOutcome } from '../swim/messages.ts';
 import { type Keyring, Swim } from '../swim/swim.ts';
 import { checkTags } from '../../wire/serf/tag-set.ts';
 import { decodeTags } from '../../wire/serf/tags.ts';
@@ -42,11 +42,13 @@ import { NameConflicts } from './name-conflicts.ts';
 import { QueueWatch } from './queue-watch.ts';
 import { QueryHandler, type SendDirect } from './query-handler.ts';
 import { MessageHandler } from './message-handler.ts';
+import { type ClusterRelations, StrangerFilter } from './stranger-filter.ts';
 import { TagStore } from './tag-store.ts';
 import { isFunknode, tagSources } from './tag-sources.ts';
 import { UserEvents } from './user-events.ts';
 
-export type { MergeFilter };
+export type { ClusterRelations, MergeFilter };
+export type { Relation } from './stranger-filter.ts';
 
 export interface SerfOptions {
   readonly config: SerfConfig;
@@ -55,6 +57,7 @@ export interface SerfOptions {
   readonly mergeFilter?: MergeFilter;
   /** Returns the claim that decides a conflict with another process that has the same name. */
   readonly ownClaim?: () => OwnClaim;
+  readonly relations?: ClusterRelations;
 }
 
 /** The purpose of a pending request to SWIM. */
@@ -70,6 +73,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   readonly #swim: Swim;
   readonly #memberRecords: MemberRecords;
   readonly #mergePolicy: MergePolicy;
+  readonly #strangers: StrangerFilter | undefined;
   readonly #keys: KeyQueryHandler;
   readonly #receivedQueries: QueryHandler;
   readonly #userEvents: UserEvents;
@@ -96,7 +100,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return this.#swim.keyring;
   }
 
-  constructor({ config, random, mergeFilter, ownClaim }: SerfOptions) {
+  constructor({ config, random, mergeFilter, ownClaim, relations }: SerfOptions) {
     const problems = validateSerfConfig(config);
     assert(problems.length === 0, `the configuration must be valid: ${problems.join('; ')}`);
     this.#config = config;
@@ -151,6 +155,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       address: () => this.#swim.self.address,
       random,
       ownClaim,
+      onNameClaim: (claim) => relations?.onNameClaim(claim) ?? true,
       request: (to, request) => this.#swim.request(to, request, this.#swimEffects),
       refuteAbove: (incarnation) => this.#swim.refuteAbove(incarnation, this.#swimEffects),
       openQuery: (ownQuery, listener, now) => this.#requests.openQuery(ownQuery, listener, now),
@@ -175,11 +180,13 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     });
     this.#messageHandler = this.#makeMessageHandler();
     this.#swim = new Swim({ config: config.swim, random, delegate: this.#delegate() });
+    const held = (name: string): SwimMember | undefined => this.#swim.member(name);
+    this.#strangers = relations && new StrangerFilter({ relations, records: memberRecords, held });
     this.#mergePolicy = new MergePolicy({
       selfName: config.swim.name,
       mergeFilter,
       validatesNames: config.validatesNames,
-      held: (name) => this.#swim.member(name),
+      held,
     });
   }
 
@@ -324,6 +331,9 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       case 'leave':
         this.#leaveStages.leave(input.requestId, now);
         break;
+      case 'reviewMembers':
+        this.#strangers?.review();
+        break;
       case 'keyringSaved':
         this.#keys.onSaved(input.save, input.error);
         break;
@@ -410,7 +420,9 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
         if (this.#memberRecords.get(node) !== undefined) this.#coordinates?.onAck(node, payload, roundTripMs);
       },
       refuseMerge: (claims) => this.#mergePolicy.refuseMerge(claims),
-      refuseAlive: (claim) => this.#mergePolicy.refuseAlive(claim),
+      refuseAlive: (claim) => this.#strangers?.refuseAlive(claim) ?? this.#mergePolicy.refuseAlive(claim),
+      filterState: (claims, dialed) => this.#strangers?.filterState(claims, dialed) ?? claims,
+      isIgnored: (address) => this.#strangers?.isIgnored(address) === true,
       mayReclaim: (held, claim) => this.#mergePolicy.mayReclaim(held, claim),
       mayReplaceSilent: (held, claim) => mayTakeOverName(held.meta, claim.meta),
       isFunknode: (name) => isFunknode(this.#memberRecords.get(name)),
@@ -419,6 +431,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
 
   /** Forwards SWIM's effects and handles its replies, which may produce further effects. */
   #handleSwimEffects(now: MonotonicMs): void {
+    if (this.#strangers?.evictions.size) this.#evict(this.#strangers.evictions, now);
     for (;;) {
       this.#leaveStages.settle(now);
       if (this.#leaveStages.stage !== 'gone') this.#tags.pump(now);
@@ -433,6 +446,15 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
         else this.#out.push(effect);
       }
     }
+  }
+
+  #evict(nodes: Set<string>, now: MonotonicMs): void {
+    nodes.delete(this.name);
+    for (const node of nodes) {
+      this.#stepSwim({ kind: 'evict', node }, now);
+      this.#memberRecords.forget(node);
+    }
+    nodes.clear();
   }
 
   #onSwimReply(id: RequestId, outcome: SwimOutcome, now: MonotonicMs): void {

@@ -277,6 +277,14 @@ export class MemberUpdates {
     this.onSuspect({ node, incarnation: row.incarnation, from: this.#context.config.name }, undefined);
   }
 
+  evict(node: string): void {
+    const row = this.#context.table.get(node);
+    if (row === undefined || !isPresent(row.state) || this.#context.isSelf(node)) return;
+    this.#endSuspicion(row);
+    this.#context.table.setState(row, 'dead', this.#context.now);
+    this.#context.emit({ kind: 'memberLeft', member: toSwimMember(row) });
+  }
+
   /**
    * Removes old dead rows after each pass through the probing order (serf-wire.md 8.7). As in newer versions of
    * memberlist, the same rule applies to members that have left.

@@ -44,6 +44,8 @@ export type SwimInput =
    * otherwise, including if it did not respond.
    */
   | { readonly kind: 'portAsked'; readonly ask: number; readonly isRefused: boolean }
+  /** Declares a member dead without notifying other members, which may know another process by the same name. */
+  | { readonly kind: 'evict'; readonly node: string }
   /** Another layer suspects a member, so a normal suspicion should start immediately. */
   | { readonly kind: 'hint'; readonly node: string; readonly hint: 'suspect' };
 
@@ -219,6 +221,13 @@ export interface SwimDelegate {
    * called only for joins.
    */
   refuseMerge(members: readonly SwimClaim[]): string | undefined;
+  /**
+   * Returns the part of a peer's member list to merge, or a reason to ignore the peer. It is called for every
+   * push/pull. `dialed` is the peer's address if this node started the exchange.
+   */
+  filterState?(members: readonly SwimClaim[], dialed: Endpoint | undefined): readonly SwimClaim[] | string;
+  /** Returns true if datagrams and pings from this address must have no effect. */
+  isIgnored?(address: Endpoint): boolean;
   /** Returns a reason to ignore a gossiped or merged alive message entirely, or undefined to accept it. */
   refuseAlive(claim: SwimClaim): string | undefined;
   /**

@@ -128,7 +128,7 @@ export class PingResponder {
 }
 
 /** Returns the address to respond to, which is the one in the ping if there is one, and otherwise the sender's. */
-function replyAddress(source: SourceFields, from: Endpoint): Endpoint {
+export function replyAddress(source: SourceFields, from: Endpoint): Endpoint {
   const host = source.sourceAddress === undefined ? undefined : formatIpAddress(source.sourceAddress);
   return host === undefined || source.sourcePort === 0 ? from : { host, port: source.sourcePort };
 }

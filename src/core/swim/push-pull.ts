@@ -19,6 +19,7 @@ import type { Row } from './member-table.ts';
 import type { SwimClaim } from './messages.ts';
 import type { Neighbours } from './neighbours.ts';
 import type { Outbox } from './outbox.ts';
+import { replyAddress } from './ping-responder.ts';
 import type { HeldStream, StreamAnswer, Streams } from './streams.ts';
 
 /** The maximum number of concurrent exchanges per join. Further addresses are queued. */
@@ -95,6 +96,7 @@ export class PushPulls {
           this.#context.drop('pingForAnother', from);
           return undefined;
         }
+        if (this.#context.delegate.isIgnored?.(replyAddress(message, from)) === true) return undefined;
         const held = message.isHeld === true ? this.#neighbours.accept(message.sourceNode, id) : undefined;
         if (held !== undefined) return held;
         return {
@@ -178,7 +180,7 @@ export class PushPulls {
         fail(`the peer responded with a message of kind ${message.kind}`, true);
         return;
       }
-      const refusal = this.#onRemoteState({ ...message, join }, peer);
+      const refusal = this.#onRemoteState({ ...message, join }, peer, peer);
       if (join && refusal === undefined) this.#introduceSelf(peer);
       onDone(refusal, true);
     };
@@ -209,9 +211,10 @@ export class PushPulls {
   }
 
   /** Merges a peer's state, or returns the reason for rejecting it. Each side decides independently. */
-  #onRemoteState(state: PushPull, peer: Endpoint): string | undefined {
+  #onRemoteState(state: PushPull, peer: Endpoint, dialed?: Endpoint): string | undefined {
     const { delegate, effects, now, stats, table } = this.#context;
     const claims = state.nodes.map(toClaim);
+    const accepted = delegate.filterState?.(claims, dialed) ?? claims;
     const refusal =
       versionConflict(claims, [...table.rows()]) ?? (state.join ? delegate.refuseMerge(claims) : undefined);
     if (refusal !== undefined) {
@@ -219,8 +222,9 @@ export class PushPulls {
       this.#context.emit({ kind: 'mergeRefused', reason: refusal, peer });
       return refusal;
     }
+    if (typeof accepted === 'string') return accepted;
     const { incarnation } = this.#memberUpdates;
-    this.#memberUpdates.merge(claims, peer);
+    this.#memberUpdates.merge(accepted, peer);
     // The members still know this node's previous run, and would report it as gone while it is already serving.
     if (state.join && this.#memberUpdates.incarnation > incarnation) this.#memberUpdates.sendSelfDirectly();
     if (state.userState.length > 0) delegate.mergeRemoteState(state.userState, state.join, now, effects);

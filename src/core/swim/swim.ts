@@ -248,6 +248,9 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       case 'portAsked':
         this.#refusals.onPortAsked(input.ask, input.isRefused);
         break;
+      case 'evict':
+        this.#memberUpdates.evict(input.node);
+        break;
       case 'hint':
         this.#memberUpdates.suspect(input.node);
         break;
@@ -364,6 +367,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       this.#context.drop('networkNotAllowed', from);
       return;
     }
+    if (this.#context.delegate.isIgnored?.(from) === true) return;
     const { messages, failures } = decodePacket(bytes, this.#context.guard);
     for (const message of messages) this.#onMessage(message, from);
     for (const failure of failures) this.#context.drop(failure.reason, from);

@@ -170,6 +170,10 @@ export function encodeKvCommand(timeMs: number, items: readonly Uint8Array[]): U
   return out.take();
 }
 
+export function isKvCommand(bytes: Uint8Array): boolean {
+  return bytes[0] === KV;
+}
+
 /** Decodes a command. Throws {@link DecodeError} if it is malformed or unknown. */
 export function decodeCommand(bytes: Uint8Array): Command {
   const reader = new ByteReader(bytes);

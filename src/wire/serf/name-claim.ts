@@ -3,9 +3,11 @@
  * are sent on a dedicated stream, with type bytes that Serf does not use. Each contains the sender's identity, and the
  * state that it was in when it first encountered the other node.
  */
+import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { NameClaim } from '../../model/name-claim.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
+import { readClaim, writeClaim } from '../peer/cluster-claim.ts';
 import { tryDecodeSerf, type SerfDecodeFailure } from './messages.ts';
 
 export interface NameClaimMessage {
@@ -22,8 +24,13 @@ const FIELD_BYTES_MAX = 1_024;
 export const NAME_CLAIM_BYTES_MAX: number = 4_096;
 
 export function encodeNameClaim({ kind, claim, to }: NameClaimMessage): Uint8Array {
-  const { node, clusterName, run, dataId, stage, lastIndex, term, address } = claim;
-  const out = new MsgpackWriter().u8(TYPES[kind]).mapHeader(10);
+  const { node, clusterName, run, dataId, stage, lastIndex, term, address, cluster } = claim;
+  const out = new MsgpackWriter().u8(TYPES[kind]).mapHeader(cluster === undefined ? 10 : 12);
+  if (cluster !== undefined) {
+    const encoded = new ByteWriter();
+    writeClaim(encoded, cluster.claim);
+    out.text('Claim').bytes(encoded.finish()).text('Origin').text(cluster.origin);
+  }
   out
     .text('Cluster')
     .text(clusterName)
@@ -38,6 +45,8 @@ export function encodeNameClaim({ kind, claim, to }: NameClaimMessage): Uint8Arr
 }
 
 interface RawClaim {
+  readonly Claim: Uint8Array | undefined;
+  readonly Origin: string;
   readonly Cluster: string;
   readonly Host: string;
   readonly LastIndex: number;
@@ -60,6 +69,8 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
   return tryDecodeSerf(() => {
     const reader = new MsgpackReader(bytes, 1, NAME_CLAIM_BYTES_MAX);
     const zero: RawClaim = {
+      Claim: undefined,
+      Origin: '',
       Cluster: '',
       Host: '',
       LastIndex: 0,
@@ -75,6 +86,8 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
     const count = (r: MsgpackReader): number => r.u64();
     const raw = reader.struct(
       {
+        Claim: (r) => r.bytesOrNil(FIELD_BYTES_MAX),
+        Origin: text,
         Cluster: text,
         Host: text,
         LastIndex: count,
@@ -91,6 +104,7 @@ export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecod
     const claim = {
       node: raw.Node,
       clusterName: raw.Cluster,
+      ...(raw.Claim && { cluster: { claim: readClaim(new ByteReader(raw.Claim)), origin: raw.Origin } }),
       run: raw.Run,
       dataId: raw.Stamp,
       stage: raw.Standing,

@@ -33,6 +33,7 @@ export function fakeContext(parts: { readonly [Part in keyof ClusterContext]?: o
       return lastRequestId;
     },
     timing: TIMING,
+    boundary: { status: { mode: 'ranked', origin: '' } },
     ...parts,
   };
   return context as unknown as ClusterContext;

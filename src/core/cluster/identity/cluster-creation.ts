@@ -26,6 +26,8 @@ const DELAY_PER_RANK_MS = 3_000;
  * than a delay.
  */
 const DECLARED_DELAY_PER_RANK_MS = 10_000;
+/** The additional delay if a node with a smaller ID is known to be allowed to create the cluster, and is just slow. */
+const SLOW_CREATOR_MS = 30_000;
 const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
 export interface CreationMode {
@@ -43,6 +45,8 @@ export interface CreationInput {
   readonly self: NodeId;
   /** The live nodes with this cluster name that may vote and have no cluster ID, including this node. */
   readonly undecided: readonly NodeId[];
+  /** The other undecided nodes that have announced that they may create the cluster. */
+  readonly eligible?: readonly NodeId[];
   /** Whether the search has finished, and a gossip join has been attempted with every node that it found. */
   readonly isSearchAnswered: boolean;
 }
@@ -87,13 +91,17 @@ export class ClusterCreation {
     }
     const rank = ranked.indexOf(input.self);
     const isDeclared = founders.length > 0 || this.#mode.expect > 0;
-    const delayMs = rank * (isDeclared ? DECLARED_DELAY_PER_RANK_MS : DELAY_PER_RANK_MS);
+    const isPreceded = input.eligible?.some((node) => isEligible(node) && node < input.self) === true;
+    const delayMs =
+      rank * (isDeclared ? DECLARED_DELAY_PER_RANK_MS : DELAY_PER_RANK_MS) + (isPreceded ? SLOW_CREATOR_MS : 0);
     if (founders.length > 0) {
       // Two disjoint groups cannot both be a majority, so a network partition cannot produce a second cluster.
       if (rank === -1 || ranked.length * 2 <= founders.length) return false;
       return now - this.#stableSince >= delayMs + (ranked.length === founders.length ? 0 : FOUNDERS_TIMEOUT_MS);
     }
-    if (this.#mode.expect > 0) return ranked.length >= this.#mode.expect && now - this.#stableSince >= delayMs;
+    // More nodes than expected may be starting, and one of them may already be creating the cluster.
+    const { expect } = this.#mode;
+    if (expect > 0) return ranked.length >= expect && now - this.#stableSince >= delayMs + (expect > 1 ? STABLE_MS : 0);
     return this.#mode.isZeroconf && input.isSearchAnswered && now - this.#stableSince >= STABLE_MS + delayMs;
   }
 }

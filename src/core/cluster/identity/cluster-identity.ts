@@ -128,7 +128,12 @@ export class ClusterIdentity {
   get awaited(): ClusterId | undefined {
     const { followed } = this.#context.config;
     const isIrrelevant = this.#clusterId !== undefined || this.#context.clusterCreation.isBootstrap;
-    return isIrrelevant || followed === undefined || this.#hasLeft(followed) ? undefined : followed;
+    return isIrrelevant || followed === undefined || this.hasLeft(followed) ? undefined : followed;
+  }
+
+  get mayCreate(): boolean {
+    const { config, clusterCreation } = this.#context;
+    return config.kind === 'voter' && clusterCreation.mayCreate && this.awaited === undefined;
   }
 
   nextDeadline(): MonotonicMs {
@@ -209,6 +214,12 @@ export class ClusterIdentity {
     this.hasten(now);
   }
 
+  /** Called when this node has met its successor in a cluster that replaces this one. */
+  onReplaced(yielded: Yielded, now: MonotonicMs): void {
+    this.#others.onReplaced(yielded);
+    this.hasten(now);
+  }
+
   /** Returns the next step to perform, if there is one. */
   evaluate(now: MonotonicMs): ClusterIdentityStep | undefined {
     if (now < this.#nextAt) return undefined;
@@ -268,8 +279,8 @@ export class ClusterIdentity {
 
   /** Decides whether a node without a cluster should follow one or create one. */
   #decide(others: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
-    const { config, clusterCreation, ownMember, peers } = this.#context;
-    const members = inActiveClusters(others).filter((peer) => !this.#hasLeft(peer.clusterId));
+    const { clusterCreation, ownMember, peers } = this.#context;
+    const members = inActiveClusters(others).filter((peer) => !this.hasLeft(peer.clusterId));
     // Prefer clusters that have a voter. Non-voters keep their cluster ID after all its voters are gone, and may
     // outnumber the voters of the cluster that replaces it.
     const voters = members.filter((peer) => peer.kind === 'voter');
@@ -277,10 +288,11 @@ export class ClusterIdentity {
     const largest = largestCluster(served.length > 0 ? served : members);
     if (largest !== undefined) return { kind: 'follow', clusterId: largest };
     if (others.some(({ clusterId }) => clusterId !== undefined)) return undefined;
-    if (config.kind !== 'voter' || !clusterCreation.mayCreate || this.awaited !== undefined) return undefined;
+    if (!this.mayCreate || others.some(({ merge }) => merge?.mode === 'creating')) return undefined;
     const self = nodeIdOf(ownMember.self);
     const undecided = others.filter((peer) => peer.kind === 'voter').map((peer) => peer.node);
-    const input = { self, undecided: [...undecided, self], isSearchAnswered: peers.isSearchAnswered };
+    const eligible = others.filter(({ merge }) => merge?.mode === 'eligible').map((peer) => peer.node);
+    const input = { self, undecided: [...undecided, self], eligible, isSearchAnswered: peers.isSearchAnswered };
     return clusterCreation.evaluate(input, now) ? { kind: 'create' } : undefined;
   }
 
@@ -288,7 +300,7 @@ export class ClusterIdentity {
    * Returns true for a cluster that this node has left, or abandoned in an earlier run. It never returns to such a
    * cluster.
    */
-  #hasLeft(clusterId: ClusterId | undefined): boolean {
+  hasLeft(clusterId: ClusterId | undefined): boolean {
     if (clusterId === undefined) return false;
     return clusterId === this.#left || this.abandonedCluster(clusterId) !== undefined;
   }
@@ -313,7 +325,8 @@ export class ClusterIdentity {
     const { voters, votersOutgoing } = replica.configuration;
     // A newly added member that has not received a configuration yet cannot make a claim on behalf of its cluster.
     this.#claim = voters.length === 0 ? undefined : ownMember.claim(now);
-    const winner = this.#claim && this.#others.winnerOver(this.#claim, foreignPeers, now);
+    const winner =
+      this.#claim && this.#others.winnerOver(this.#claim, this.#context.boundary.status, foreignPeers, now);
     const isReplaced = winner !== undefined && this.#claim !== undefined && replaces(winner, this.#claim);
     if (seenMs < CONFLICT_DELAY_MS && !isReplaced) return this.#ask(foreignPeers, now);
     const foreignPeer =

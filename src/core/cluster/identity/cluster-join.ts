@@ -59,6 +59,11 @@ export class ClusterJoin {
     return gracefulLeave.phase === undefined && config.etcd === undefined && !startCheck.isWaiting;
   }
 
+  /** Whether this node is writing a new cluster to disk. */
+  get isCreating(): boolean {
+    return this.#pending?.log !== undefined;
+  }
+
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#pending !== undefined || this.#isResetting) return;
     this.#epochLift.evaluate(now, effects);

@@ -39,6 +39,15 @@ export function conflictAdvice({ theirs, node, gossip, goesOn }: Conflict, { our
   );
 }
 
+export function strangerAdvice({ theirs, node, gossip }: Pick<Conflict, 'theirs' | 'node' | 'gossip'>): string {
+  return (
+    `node ${node}${formatLocation(gossip)} belongs to another cluster with the same name, ${theirs}. ` +
+    'The two clusters ignore each other, and both keep serving. If they are meant to be separate, this is harmless: ' +
+    'an address was probably reused. Otherwise, stop the nodes of one cluster, run ' +
+    '`funknode recover rejoin DATA_DIR --yes` on each, and restart them'
+  );
+}
+
 /** Returns the error message for writes and changes that are rejected because the cluster has yielded. */
 export function yieldedMessage(clusterId: ClusterId): string {
   return (

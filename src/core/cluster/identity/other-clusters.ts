@@ -6,6 +6,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
 import type { ClusterId, MemberId } from '../../../model/ids.ts';
+import { areRelated, type MergeStatus } from '../../../model/merge-status.ts';
 import type { Yielded } from '../../../model/yielded-cluster.ts';
 import type { Peer } from '../peers/peers.ts';
 
@@ -57,11 +58,19 @@ export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
   return one.clusterId < other.clusterId;
 }
 
+/**
+ * Returns true if `one` was restored or forced later than `other`, given that they have the same origin. Both
+ * operations raise all fencing tokens.
+ */
+export function isSuccessor(one: ClusterClaim, other: ClusterClaim): boolean {
+  return one.replaces.includes(other.clusterId) || one.lowestEpoch > other.highestEpoch;
+}
+
 export class OtherClusters {
   readonly #others: Map<ClusterId, OtherClusterState> = new Map();
   #yielded: Yielded | undefined;
-  /** The record that an earlier run of this node stored when its cluster yielded. */
-  readonly #remembered: Yielded | undefined;
+  /** The record of a decision to yield that an earlier run of this node made, or that has yet to be carried out. */
+  #remembered: Yielded | undefined;
 
   constructor(remembered: Yielded | undefined) {
     this.#remembered = remembered;
@@ -78,6 +87,10 @@ export class OtherClusters {
    */
   setYielded(yielded: Yielded | undefined): void {
     this.#yielded = yielded;
+  }
+
+  onReplaced(yielded: Yielded): void {
+    this.#remembered = yielded;
   }
 
   onClaim(claim: ClusterClaim, now: MonotonicMs): void {
@@ -152,15 +165,25 @@ export class OtherClusters {
   }
 
   /** Returns the claim of the cluster that prevails over this one, or undefined if no such cluster is known. */
-  winnerOver(ours: ClusterClaim, foreignPeers: readonly Peer[], now: MonotonicMs): ClusterClaim | undefined {
-    let best = ours;
-    for (const { clusterId } of foreignPeers) {
+  winnerOver(
+    ours: ClusterClaim,
+    own: MergeStatus,
+    foreignPeers: readonly Peer[],
+    now: MonotonicMs,
+  ): ClusterClaim | undefined {
+    let best: ClusterClaim | undefined;
+    for (const { clusterId, merge } of foreignPeers) {
       const other = clusterId === undefined ? undefined : this.#others.get(clusterId);
       const claim = other?.claim;
       if (other === undefined || claim === undefined || now - other.heardAt > CLAIM_MAX_AGE_MS) continue;
-      if (claim.isLed && claim.yieldsTo === undefined && prevails(claim, best)) best = claim;
+      if (!claim.isLed || claim.yieldsTo !== undefined) continue;
+      const isRelated = claim.replaces.includes(ours.clusterId) || (merge !== undefined && areRelated(own, merge));
+      if (own.mode === 'closed' && !(isRelated && isSuccessor(claim, ours))) continue;
+      // A cluster that has yielded stays stopped, even if it has gained voters since.
+      const hasLost = this.#yielded !== undefined || (own.mode === 'open' && merge?.mode === 'closed' && !isRelated);
+      if ((hasLost || prevails(claim, ours)) && (best === undefined || prevails(claim, best))) best = claim;
     }
-    return best === ours ? undefined : best;
+    return best;
   }
 
   /**

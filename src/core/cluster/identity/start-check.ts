@@ -90,6 +90,7 @@ export class StartCheck {
     const isOpen = replica.raft !== undefined;
     return {
       clusterName: this.#context.config.clusterName,
+      cluster: this.#context.boundary.ownClaim,
       dataId: dataIdOf(self),
       stage: this.#hasLeader() ? 2 : isOpen ? 1 : 0,
       lastIndex: replica.raft?.lastIndex ?? recovered,

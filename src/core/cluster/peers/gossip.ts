@@ -87,7 +87,12 @@ export class Gossip {
    * and other nodes need the tag to report why the map changed.
    */
   publishDrained(isDrained: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const tags = this.#fitTags(new Map([[TAG_DRAINED, isDrained ? 'yes' : undefined]]));
+    this.publishUrgently(new Map([[TAG_DRAINED, isDrained ? 'yes' : undefined]]), now, effects);
+  }
+
+  /** Like {@link changeTags}, but also sends the tags to all members directly. */
+  publishUrgently(changes: ReadonlyMap<string, string | undefined>, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const tags = this.#fitTags(changes);
     if (this.#context.peers.setTags(tags)) this.step({ kind: 'setTags', tags, isUrgent: true }, now, effects);
   }
 

@@ -10,6 +10,7 @@ import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { isClusterId, isNodeId, isDataId, memberId, nodeIdOf } from '../../../model/ids.ts';
 import type { JoinName } from '../../../model/join-name.ts';
 import { isPresent, type Member } from '../../../model/member.ts';
+import { type MergeStatus, mergeStatusOf } from '../../../model/merge-status.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
 import {
   APPLICATION_STATES,
@@ -62,6 +63,7 @@ export interface Peer {
   readonly clusterId: ClusterId | undefined;
   /** The cluster that the peer's cluster has yielded to. */
   readonly yieldsTo?: ClusterId | undefined;
+  readonly merge?: MergeStatus;
   readonly raft: Endpoint;
   readonly liveness: Endpoint | undefined;
   readonly isAlive: boolean;
@@ -328,6 +330,15 @@ export class Peers {
     return false;
   }
 
+  /** Whether this node is alone, and has yet to get a response or an error from one of its `--join` addresses. */
+  get isFirstJoinPending(): boolean {
+    return this.alive().length <= 1 && (!this.areJoinNamesResolved || this.hasPendingJoins);
+  }
+
+  isJoinAddress(endpoint: Endpoint): boolean {
+    return this.#joinNames?.some(({ addresses }) => addresses.some((at) => sameEndpoint(at, endpoint))) ?? false;
+  }
+
   /** Whether any discovered address has neither responded nor failed yet. */
   get hasPendingJoins(): boolean {
     for (const found of this.#found.values())
@@ -367,7 +378,11 @@ export class Peers {
    * stale, so it is synchronized with another node immediately instead of at the next regular push/pull.
    */
   onHeardFrom(member: MemberId, now: MonotonicMs): void {
-    if (this.peer(member)?.isAlive === true) return;
+    if (this.peer(member)?.isAlive !== true) this.synchronizeSoon(now);
+  }
+
+  /** Schedules a push/pull with a random member. */
+  synchronizeSoon(now: MonotonicMs): void {
     if (this.#isTableStale) return;
     this.#isTableStale = true;
     this.#compareAt = Math.max(this.#compareAt, now);
@@ -464,6 +479,7 @@ export class Peers {
       kind,
       clusterId: parseClusterIdTag(member.tags.get(TAG_CLUSTER_ID)),
       yieldsTo: parseClusterIdTag(member.tags.get(TAG_YIELDS)),
+      merge: mergeStatusOf(member.tags),
       raft,
       liveness: parseEndpoint(member.tags.get(TAG_EP_LIVENESS) ?? ''),
       isAlive: isPresent(member) || member.name === this.#self,

@@ -96,7 +96,8 @@ export function nextChange(input: AutopilotInput): MembershipChange | undefined 
         grow(input) ??
         makeOdd(input) ??
         replaceDead(input) ??
-        dropLearners(input))
+        dropLearners(input) ??
+        prepareSpares(input))
       : undefined)
   );
 }
@@ -283,6 +284,17 @@ function dropLearners(input: AutopilotInput): MembershipChange | undefined {
     (learner) => input.hasLeft(learner) || input.absentForMs(learner) >= LEARNER_TIMEOUT_MS,
   );
   return gone === undefined ? undefined : { kind: 'remove', member: gone };
+}
+
+/**
+ * Keeps enough spare nodes up to date to form a new majority, so that they can take over as soon as voters stop. A
+ * cluster without a declared size can shrink instead.
+ */
+function prepareSpares(input: AutopilotInput): MembershipChange | undefined {
+  const { voters, learners } = input.configuration;
+  // One place stays free for a voter's replacement, or for a node that an operator adds.
+  if (input.votersMin < 2 || learners.length >= LEARNERS_MAX - 1) return undefined;
+  return prepareLearners(input, Math.floor(voters.length / 2) + 1);
 }
 
 function aliveFor(input: AutopilotInput, member: MemberId): number {

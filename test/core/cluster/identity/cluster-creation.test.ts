@@ -54,7 +54,18 @@ describe('a new cluster', () => {
     const creation = new ClusterCreation({ ...NEVER, expect: 3 });
     const self = 'a' as NodeId;
     assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), isSearchAnswered: false }, 60_000), false);
-    assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b', 'c'), isSearchAnswered: false }, 60_001), true);
+    const facts = { self, undecided: nodes('a', 'b', 'c'), isSearchAnswered: false };
+    assert.equal(creation.evaluate(facts, 60_001), false, 'another node may already be creating it');
+    assert.equal(creation.evaluate(facts, 60_501), true);
+  });
+
+  it('waits much longer for a node that is known to be allowed to create it', () => {
+    const creation = new ClusterCreation({ ...NEVER, isZeroconf: true });
+    const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), eligible: nodes('a'), isSearchAnswered: true };
+    assert.deepEqual(
+      [0, 30_000, 33_500].map((now) => creation.evaluate(facts, now)),
+      [false, false, true],
+    );
   });
 
   it('gives the first node more time to create it with --bootstrap-expect', () => {
@@ -62,7 +73,7 @@ describe('a new cluster', () => {
     const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), isSearchAnswered: false };
     assert.equal(creation.evaluate(facts, 0), false);
     assert.equal(creation.evaluate(facts, 9_900), false, 'its machine may be busy');
-    assert.equal(creation.evaluate(facts, 10_000), true);
+    assert.equal(creation.evaluate(facts, 10_500), true);
   });
 
   it('requires a majority of the founders, and is created immediately by the smallest ID if all are present', () => {

@@ -12,6 +12,7 @@ import type { KvAnswer, KvRequest } from '../../../../src/model/kv.ts';
 import { EMPTY_CONFIGURATION, type RecoveredLog } from '../../../../src/model/log.ts';
 import { missing, missingVoters } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
+import { form } from '../../../sim/scenarios.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
@@ -96,10 +97,12 @@ function twoClusters(
   seed: number,
   sizes: readonly [number, number],
   hasKeys = true,
+  votersMin: readonly [number, number] = [0, 0],
 ): [Simulation, Machine[], Machine[]] {
   const simulation = new Simulation(quietOptions(seed, { votersWanted: 3, shards: SHARDS }), new Trace());
   const groups = sizes.map((size) => Array.from({ length: size }, () => simulation.addMachine('voter')));
   const [ours, theirs] = groups as [Machine[], Machine[]];
+  for (const [at, group] of groups.entries()) for (const machine of group) machine.votersMin = votersMin[at] ?? 0;
   partitionMachines(simulation, ours, theirs);
   for (const machine of simulation.machines) simulation.start(machine);
   const isFormed = (group: readonly Machine[]): boolean =>
@@ -212,13 +215,13 @@ function setAside({ directory }: Machine): void {
 }
 
 /** Applies `funknode recover force-new-cluster` to the simulated disk. */
-function forceNewCluster({ directory, nodeId }: Machine): void {
+function forceNewCluster({ directory, nodeId }: Machine, isRestore = false): void {
   const image = directory.durable;
   const { hardState, snapshot, entries, commitHint, clusterId } = image;
   const log: RecoveredLog = { hardState, snapshot, entries, commitHint, tornTail: undefined };
   const copy = copyOfLog(log, clusterId);
   assert.ok(copy !== undefined);
-  const forced = forcedState(logOfCopy(copy), clusterId, Date.UTC(2027, 0));
+  const forced = forcedState(logOfCopy(copy), isRestore ? undefined : clusterId, Date.UTC(2027, 0));
   const dataId = 'f'.repeat(16) as DataId;
   const configuration = { ...EMPTY_CONFIGURATION, voters: [memberId(nodeId, dataId)] };
   const { base } = forced;
@@ -278,4 +281,78 @@ describe('lost machines that return after a new cluster was forced', () => {
     assert.equal(clusterOf(survivor), FORCED);
     assert.ok(epochOf(simulation, 7) > 1_000_000);
   });
+});
+
+describe('a cluster with a declared size', () => {
+  for (const [what, sizes, votersMin] of [
+    ['another declared cluster', [3, 3], [3, 3]],
+    ['a larger undeclared cluster', [1, 3], [3, 0]],
+  ] as const)
+    it(`ignores ${what} if both have data, and both report it`, () => {
+      const [simulation, ours, theirs] = twoClusters(1, sizes, true, votersMin);
+      const reported = new Set<string>();
+      simulation.watchers.push((_, event) => {
+        if (event.kind === 'clusterConflict' && /ignore each other/.test(event.advice ?? '')) reported.add(event.ours);
+      });
+      simulation.network.heal();
+      simulation.run(15_000);
+      for (const machine of ours) simulation.crash(machine, 'killed');
+      for (const machine of ours) simulation.start(machine);
+      simulation.run(20_000);
+      assert.ok(simulation.machines.every(serves));
+      assert.equal(reported.size, 2);
+      for (const group of [ours, theirs])
+        for (const machine of group) assert.equal(simulation.view(machine)?.members.length, group.length);
+    });
+
+  it('absorbs a larger cluster that is empty', () => {
+    const [simulation, [one]] = twoClusters(2, [1, 3], false, [3, 3]) as [Simulation, [Machine], Machine[]];
+    put(simulation, one, 'k');
+    simulation.run(500);
+    simulation.network.heal();
+    mustBecome(simulation, 'becoming one', () => missing(simulation), 60_000);
+    for (const machine of simulation.machines) assert.equal(read(simulation, machine, 'k'), 1);
+  });
+
+  for (const kind of ['forced', 'restored'] as const)
+    for (const names of ['the same', 'other'] as const)
+      it(`yields to its ${kind} successor, whose nodes have ${names} IDs`, () => {
+        const simulation = new Simulation(quietOptions(3, { votersWanted: 3, votersMin: 3 }), new Trace());
+        const all = Array.from({ length: 3 }, () => simulation.addMachine('voter'));
+        const [survivor, ...lost] = all as [Machine, ...Machine[]];
+        form(simulation);
+        put(simulation, survivor, 'k');
+        for (const machine of all) simulation.crash(machine, 'killed');
+        forceNewCluster(survivor, kind === 'restored');
+        const added = lost.map(({ nodeId }) => simulation.addMachine('voter', names === 'other' ? undefined : nodeId));
+        for (const machine of [survivor, ...added]) simulation.start(machine);
+        mustBecome(simulation, 'the successor', () => missing(simulation) ?? missingVoters(simulation), 60_000);
+        for (const machine of lost) simulation.start(machine);
+        simulation.run(10_000);
+        assertSingleOwner(simulation, 10_000);
+        for (const machine of lost) assert.equal(simulation.view(machine)?.waiting?.reason, 'conflict');
+        assert.ok([survivor, ...added].every(serves));
+      });
+});
+
+describe('a first start with slow disks', () => {
+  for (const hasJoinName of [false, true])
+    it(`creates one cluster with ${hasJoinName ? 'more nodes than expected' : 'mDNS'}`, () => {
+      for (let seed = 1; seed <= 8; seed++) {
+        const simulation = new Simulation(quietOptions(seed, { hasJoinName }), new Trace());
+        let created = 0;
+        simulation.watchers.push((_, { kind }) => {
+          if (kind === 'clusterFounded') created += 1;
+        });
+        for (let at = 0; at < 5; at++) {
+          const machine = simulation.addMachine('voter');
+          machine.slowness = 2_000;
+          simulation.at(simulation.chance.between(0, 3_000), () => simulation.start(machine));
+        }
+        simulation.run(12_000);
+        for (const machine of simulation.machines) machine.slowness = 0;
+        mustBecome(simulation, 'one cluster', () => missing(simulation), 60_000);
+        assert.equal(created, 1, `seed ${seed}`);
+      }
+    });
 });

@@ -1,0 +1,196 @@
+/**
+ * Decides which other clusters this node ignores, publishes the status that lets them make the same decision, and
+ * reports them. See "Two clusters with the same name" in recovery.md.
+ */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { Endpoint } from '../../../model/endpoint.ts';
+import { type ClusterId, isClusterId, isNodeId } from '../../../model/ids.ts';
+import {
+  areRelated,
+  areStrangers,
+  formatMergeStatus,
+  type MergeMode,
+  type MergeStatus,
+  mergeStatusOf,
+} from '../../../model/merge-status.ts';
+import type { NameClaim } from '../../../model/name-claim.ts';
+import { TAG_CLUSTER_ID, TAG_MERGE, TAG_SERVICE_NAME } from '../../../model/tags.ts';
+import { isKvCommand } from '../../../wire/command/command.ts';
+import type { ClusterRelations, Relation } from '../../serf/serf.ts';
+import type { ClusterContext } from '../context.ts';
+import { notify } from '../effects.ts';
+import type { ClusterEffect } from '../messages.ts';
+import type { Peer } from '../peers/peers.ts';
+import { findCreationRecord } from '../replica/replicated-state.ts';
+import type { Conflict } from './cluster-identity.ts';
+import { strangerAdvice } from './conflict-advice.ts';
+import { isSuccessor, prevails } from './other-clusters.ts';
+
+type Tags = ReadonlyMap<string, string>;
+
+/** How long a new node waits for its `--join` addresses before it accepts a cluster that contacts it. */
+const JOIN_TIMEOUT_MS = 5_000;
+const REPORT_INTERVAL_MS = 60_000;
+const INTRODUCED_MAX = 16;
+
+export class ClusterBoundary implements ClusterRelations {
+  readonly #context: ClusterContext;
+  /** What the log on disk shows before it has been applied, which requires a leader. */
+  #recovered: { readonly createdMs: number | undefined; readonly hasKeys: boolean } | undefined;
+  /** The clusters that were found at a `--join` address. */
+  readonly #introduced: Set<string> = new Set();
+  #status: MergeStatus = { mode: 'ranked', origin: '' };
+  #clusterId: ClusterId | undefined;
+  #startedAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  #now: MonotonicMs = 0;
+  #unreported: Pick<Conflict, 'theirs' | 'node' | 'gossip'> | undefined;
+  /** Whether members may have refused this node's name because a process outside the cluster responds to it. */
+  #hasNamesake = false;
+  #reportAt: MonotonicMs = 0;
+
+  constructor(context: ClusterContext) {
+    this.#context = context;
+    const hasKeys = context.recovered.entries.some(({ kind, data }) => kind === 'command' && isKvCommand(data));
+    this.#recovered = { createdMs: findCreationRecord(context.recovered)?.createdMs, hasKeys };
+  }
+
+  get status(): MergeStatus {
+    return this.#status;
+  }
+
+  /** The description of this cluster for a process that has the same node name. */
+  get ownClaim(): NameClaim['cluster'] {
+    const claim = this.#context.ownMember.claim(this.#now);
+    return claim && { claim, origin: this.#status.origin };
+  }
+
+  evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { gossip, ownMember, nodeState, peers } = this.#context;
+    const ours = ownMember.replica.clusterId;
+    this.#now = now;
+    this.#startedAt = Math.min(this.#startedAt, now);
+    const status = this.#currentStatus();
+    const hasChanged = status.mode !== this.#status.mode || status.origin !== this.#status.origin;
+    const mustReview = hasChanged || ours !== this.#clusterId;
+    this.#status = status;
+    this.#clusterId = ours;
+    if (hasChanged) {
+      const tags = new Map([[TAG_MERGE, formatMergeStatus(status)]]);
+      if (status.mode === 'creating') gossip.publishUrgently(tags, now, effects);
+      else gossip.changeTags(tags, now, effects);
+    }
+    this.#hasNamesake &&= nodeState.leader === undefined && nodeState.state !== 'Operational';
+    if (this.#hasNamesake) peers.synchronizeSoon(now);
+    if (ours === undefined) return;
+    if (mustReview) gossip.step({ kind: 'reviewMembers' }, now, effects);
+    const stranger = this.#unreported;
+    this.#unreported = undefined;
+    if (stranger === undefined || now < this.#reportAt) return;
+    this.#reportAt = now + REPORT_INTERVAL_MS;
+    const { theirs, node } = stranger;
+    notify(
+      { kind: 'clusterConflict', ours, theirs, node, goesOn: undefined, advice: strangerAdvice(stranger) },
+      effects,
+    );
+  }
+
+  relationTo(tags: Tags): Relation {
+    const { config, ownMember } = this.#context;
+    const theirs = tags.get(TAG_CLUSTER_ID);
+    const ours = ownMember.replica.clusterId;
+    if (theirs === undefined) return 'none';
+    if (theirs === ours) return 'own';
+    if (tags.get(TAG_SERVICE_NAME) !== config.clusterName) return 'stranger';
+    const status = mergeStatusOf(tags);
+    if (status.mode === 'closed' && !areRelated(this.#status, status) && this.#isUninvited(theirs)) return 'stranger';
+    return ours !== undefined && areStrangers(this.#status, status) ? 'stranger' : 'rival';
+  }
+
+  onListed(tags: Tags, dialed: Endpoint): void {
+    const clusterId = tags.get(TAG_CLUSTER_ID);
+    if (clusterId === undefined || this.#introduced.has(clusterId) || !this.#context.peers.isJoinAddress(dialed))
+      return;
+    if (this.#introduced.size >= INTRODUCED_MAX) this.#introduced.clear();
+    this.#introduced.add(clusterId);
+  }
+
+  onStranger(tags: Tags, node: string, gossip: Endpoint): void {
+    const theirs = tags.get(TAG_CLUSTER_ID) ?? '';
+    if (this.#clusterId === undefined || tags.get(TAG_SERVICE_NAME) !== this.#context.config.clusterName) return;
+    // Gossip about a cluster that has merged into this one can circulate for a while.
+    if (isClusterId(theirs) && isNodeId(node) && !this.#context.clusterIdentity.hasLeft(theirs))
+      this.#unreported = { theirs, node, gossip };
+  }
+
+  onNameClaim(claim: NameClaim): boolean {
+    const isRival = this.#isRival(claim);
+    this.#hasNamesake ||= !isRival;
+    return isRival;
+  }
+
+  #isRival({ cluster, stage, address: gossip }: NameClaim): boolean {
+    const { config, clusterIdentity } = this.#context;
+    // Two new nodes may be joining different clusters. If they are not, they meet again after they have joined.
+    if (cluster === undefined) return stage > 0 || !this.#isUninvited('');
+    const { claim } = cluster;
+    const theirs = claim.clusterId;
+    const ours = this.ownClaim?.claim;
+    if (ours === undefined)
+      return this.#introduced.size > 0 ? this.#introduced.has(theirs) : !this.#isUninvited(theirs);
+    if (ours.clusterId === theirs) return true;
+    // Nodes with the same name cannot be in each other's member list, so this may be the only contact.
+    const isReplaced = areRelated(this.#status, cluster) && isSuccessor(claim, ours) && prevails(claim, ours);
+    if (isReplaced && claim.isLed && claim.yieldsTo === undefined && ours.voters > 0)
+      clusterIdentity.onReplaced({ ours: ours.clusterId, to: theirs, node: config.nodeId, gossip }, this.#now);
+    else if (ours.yieldsTo === undefined && claim.yieldsTo === undefined)
+      this.#unreported = { theirs, node: config.nodeId, gossip };
+    return false;
+  }
+
+  /**
+   * Returns true if this node, which has no data, expects its cluster at the `--join` addresses and has not found this
+   * one there. A cluster keeps contacting the address of a failed member, which this node may have been given.
+   */
+  #isUninvited(clusterId: string): boolean {
+    const { config, peers, clusterIdentity } = this.#context;
+    if (clusterIdentity.isBound || config.creation.isZeroconf || config.seekers?.join !== true) return false;
+    if (this.#introduced.has(clusterId) || clusterId === config.followed) return false;
+    if (clusterIdentity.clusterId !== undefined) return this.#introduced.size > 0;
+    return this.#now < this.#startedAt + JOIN_TIMEOUT_MS && (this.#introduced.size > 0 || peers.isFirstJoinPending);
+  }
+
+  #currentStatus(): MergeStatus {
+    const { clusterIdentity, clusterJoin, ownMember, peers } = this.#context;
+    const { clusterId, configuration, state, yieldsTo } = ownMember.replica;
+    if (clusterId === undefined) {
+      this.#recovered = undefined;
+      if (clusterJoin.isCreating) return { mode: 'creating', origin: '' };
+      return { mode: clusterIdentity.mayCreate ? 'eligible' : 'ranked', origin: '' };
+    }
+    // A node that is catching up, or does not follow the log, relies on the voters.
+    const isOtherVoter = (peer: Peer | undefined): peer is Peer =>
+      peer?.isAlive === true && peer.clusterId === clusterId && peer.member !== ownMember.self;
+    const known = configuration.voters.map((voter) => peers.peer(voter)).filter(isOtherVoter);
+    const isCurrent = configuration.voters.length > 0 && (known.length > 0 || !clusterIdentity.isBound);
+    const voters = isCurrent ? known : peers.withVoterRole().filter(isOtherVoter);
+    const published = (voters.find(({ merge }) => merge?.mode === 'closed') ?? voters[0])?.merge;
+    const createdMs = state.creation?.createdMs ?? this.#recovered?.createdMs;
+    const origin = createdMs?.toString(36) ?? published?.origin ?? '';
+    if (yieldsTo !== undefined) return { mode: 'open', origin };
+    if (published?.mode === 'closed' || !clusterIdentity.isBound) return { mode: published?.mode ?? 'open', origin };
+    return { mode: this.#modeFromLog(), origin };
+  }
+
+  #modeFromLog(): MergeMode {
+    const { config, ownMember, startCheck } = this.#context;
+    const { replica, size, shardingDriver } = ownMember;
+    if (!startCheck.isOver) return 'ranked';
+    const hasKeys = this.#recovered?.hasKeys === true || !replica.state.kv.isUntouched;
+    const hasData = hasKeys || shardingDriver.sharding.settings.version > 0;
+    const { votersMin } = size;
+    // A first start can split. With mDNS, all nodes on the network that share a name are meant to be one cluster.
+    const mayBeSplit = config.creation.isZeroconf || replica.configuration.voters.length < Math.max(2, votersMin);
+    if (!hasData && mayBeSplit) return 'open';
+    return votersMin > 0 ? 'closed' : 'ranked';
+  }
+}
