@@ -5,6 +5,7 @@
 import { Agent as PlainAgent } from 'node:http';
 import { Agent as TlsAgent, type RequestOptions } from 'node:https';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { LostConnections } from './lost-connections.ts';
 import { GRACE_MS } from './owner-connections.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 import type { ShardRouter } from './shard-router.ts';
@@ -26,6 +27,7 @@ class SharedTlsAgent extends TlsAgent {
 }
 
 export class OwnerAgents implements Disposable {
+  readonly lost: LostConnections = new LostConnections();
   readonly #router: ShardRouter;
   readonly #agents: Map<string, PlainAgent> = new Map();
   readonly #leaving: Set<PlainAgent> = new Set();

@@ -12,6 +12,7 @@ import { finished, type Readable } from 'node:stream';
 import { checkServerIdentity } from 'node:tls';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { HeaderValues } from './http-headers.ts';
+import type { LostConnections } from './lost-connections.ts';
 import type { OwnerAgents } from './owner-agents.ts';
 import { CONNECT_MS, type OwnerTlsSettings, REDIAL_MS, tlsSettings } from './owner-connections.ts';
 import type { Away } from '../../api/routing/route-decision.ts';
@@ -85,7 +86,10 @@ export function askOwner(
       release();
       throw error;
     }
-    new OwnerExchange(request, away, ownerRequest, { resolve, reject, release }).start(router.tls !== undefined);
+    new OwnerExchange(request, away, ownerRequest, { resolve, reject, release }).start(
+      router.tls !== undefined,
+      agents.lost,
+    );
   });
 }
 
@@ -113,15 +117,19 @@ class OwnerExchange {
     this.#outcome = outcome;
   }
 
-  start(isTls: boolean): void {
+  start(isTls: boolean, lost: LostConnections): void {
     const request = this.#request;
     const { signal, onInformation } = this.#ownerRequest;
     const onAbort = (): void => this.#fail(new RouteAbandonedError('the caller cancelled the request'));
     signal.addEventListener('abort', onAbort, { once: true });
     this.#timer = setTimeout(() => this.#onLost(undefined), CONNECT_MS);
     request.once('socket', (socket) => {
-      if (socket.connecting) socket.once(isTls ? 'secureConnect' : 'connect', () => this.#send());
-      else this.#send();
+      const send = (): void => {
+        lost.watch(socket);
+        this.#send();
+      };
+      if (socket.connecting) socket.once(isTls ? 'secureConnect' : 'connect', send);
+      else send();
     });
     if (onInformation !== undefined) request.on('information', onInformation);
     request.on('response', (message) => this.#answer({ kind: 'answer', message }));
