@@ -26,5 +26,5 @@ function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>, shardCount: number)
 const routing = new HttpRouting(new ShardRouter(node, { service: 'users' }));
 const server = createServer(routing.handler(shardOf, (request, response) => app(request, response))).listen(port);
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => server.close()));
-await node.setEndpoint('users', { host: node.config.interface.address, port });
+await node.setEndpoint('users', { port });
 console.log(`listening on port ${port}`);

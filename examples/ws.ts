@@ -43,5 +43,5 @@ server.on(
   ),
 );
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => process.exit()));
-await node.setEndpoint('rooms', { host: node.config.interface.address, port });
+await node.setEndpoint('rooms', { port });
 console.log(`listening on port ${port}`);

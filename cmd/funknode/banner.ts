@@ -1,5 +1,6 @@
 /** The banner that a node prints at startup: its name, its addresses, and a command to try next. */
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
+import { localEndpoint } from '../../src/model/local-endpoint.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
 import type { NodeConfig } from '../../src/config/node-config.ts';
@@ -39,8 +40,9 @@ function bannerRows({ config, view, dataDir, isSecured }: BannerFacts): [string,
   if (isSecured) rows.push(['security', 'TLS on every port']);
   rows.push(['data', dataDir ?? 'in memory']);
   const management = view.endpoints.get(TAG_EP_MANAGEMENT);
-  if (management !== undefined)
-    rows.push(['try', `${programCommand('funkctl')} status --endpoint ${formatEndpoint(management)}`]);
+  const local = management && localEndpoint(config, 'management', management);
+  if (local !== undefined)
+    rows.push(['try', `${programCommand('funkctl')} status --endpoint ${formatEndpoint(local)}`]);
   return rows;
 }
 

@@ -2,7 +2,8 @@
 import { joinOptions } from '../../src/config/join-options.ts';
 import type { NodeConfig } from '../../src/config/node-config.ts';
 import { programCommand } from '../../src/config/program-command.ts';
-import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
+import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
+import { localEndpoint } from '../../src/model/local-endpoint.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import type { Log } from './logging.ts';
 
@@ -45,7 +46,10 @@ export async function printJoinCommand(
   try {
     const { connectManagement, readCredential } = await import('../../src/client.ts');
     const { endpoints, ...credentials } = readCredential(credential);
-    using client = await connectManagement(endpoints[0] ?? '', { credentials });
+    const published = parseEndpoint(endpoints[0] ?? '');
+    using client = await connectManagement(published ? localEndpoint(config, 'management', published) : '', {
+      credentials,
+    });
     const { token } = await client.createToken({ nodeRole: 'voter' });
     const { text, onlyHere } = joinOptions(formatEndpoint(gossip), token, config.clusterName);
     const where = onlyHere === undefined ? 'on its machine' : 'on this machine';

@@ -6,7 +6,7 @@
  * - If loopback was chosen as a last resort, the node switches as soon as another address appears.
  * - During the first minute, and whenever the node is not on its original interface, it switches to a better address if
  *   there is one (IPv4 over IPv6, a physical interface over a tunnel).
- * - A node that has not found a cluster moves once, to the interface where mDNS discovers one.
+ * - A node moves to the interface where mDNS discovers its peers.
  */
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
@@ -14,16 +14,8 @@ import { networkInterfaces } from 'node:os';
 import { isZoned } from '../model/endpoint.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { NodeConfig } from './node-config.ts';
-import { isHostIn } from '../wire/memberlist/network.ts';
-import {
-  type Candidate,
-  candidates,
-  chooseInterface,
-  type Host,
-  type HostInterface,
-  isOnMachine,
-  thisHost,
-} from './host-interface.ts';
+import { usableAddresses } from './peer-network.ts';
+import { chooseInterface, type Host, type HostInterface, isOnMachine, thisHost } from './host-interface.ts';
 
 const POLL_INTERVAL_MS = 1_000;
 /**
@@ -53,7 +45,7 @@ export class AddressWatch implements AsyncDisposable {
   /** The interface to return to. This is either the original one or the one where the cluster was discovered. */
   #homeInterface: string | undefined;
   /** Whether the node has moved to its cluster's interface, after which it stops switching to better addresses. */
-  #isSettled = false;
+  #isSettled: boolean;
   #current: HostInterface;
   /** The time at which the machine lost the node's address. */
   #lostAt: number | undefined;
@@ -68,23 +60,24 @@ export class AddressWatch implements AsyncDisposable {
     this.#startedAt = host.now();
     this.#current = config.interface;
     this.#homeInterface = config.interface.name;
+    this.#isSettled = config.interface.defaultAddress !== undefined;
     this.#timer = setInterval(() => void this.look(), POLL_INTERVAL_MS).unref();
   }
 
   /**
-   * Permanently moves the node to the given local address, which is on the network where mDNS discovered the cluster.
+   * Moves the node to the given local address, which is on the network where mDNS discovered the cluster.
    * Returns false if `--interface` is set or the address cannot be used.
    */
   async goTo(address: string): Promise<boolean> {
     await this.#pendingCheck;
     const usable =
-      this.#config.wantedInterface === undefined ? this.#usableAddresses((this.#host.host ?? thisHost)()) : [];
+      this.#config.wantedInterface === undefined ? usableAddresses(this.#config, (this.#host.host ?? thisHost)()) : [];
     const found = usable.find((candidate) => candidate.address === address);
     if (found === undefined) return false;
     this.#isSettled = true;
     this.#homeInterface = found.name;
     const moving = this.#moveTo(
-      found,
+      { ...found, defaultAddress: this.#current.defaultAddress ?? this.#current.address },
       `the cluster was discovered on ${found.name}, where this machine has the address ${address}`,
     );
     const ended = moving.then(
@@ -168,8 +161,9 @@ export class AddressWatch implements AsyncDisposable {
     this.#isLossReported = false;
   }
 
-  async #moveTo({ name, address, chosenBy }: HostInterface, why: string): Promise<void> {
-    const next: HostInterface = { name, address, chosenBy };
+  async #moveTo(to: HostInterface, why: string): Promise<void> {
+    const { name, address, chosenBy, defaultAddress = this.#current.defaultAddress } = to;
+    const next: HostInterface = { name, address, chosenBy, ...(defaultAddress !== undefined && { defaultAddress }) };
     await this.#host.move(next);
     if (this.#current.chosenBy === 'loopback') this.#homeInterface = name;
     this.#current = next;
@@ -182,7 +176,7 @@ export class AddressWatch implements AsyncDisposable {
   #next(host: Host, lostMs: number): HostInterface | undefined {
     const { wantedInterface: option } = this.#config;
     const { name, address } = this.#current;
-    const usable = option === undefined ? this.#usableAddresses(host) : namedAddress(option, host);
+    const usable = option === undefined ? usableAddresses(this.#config, host) : namedAddress(option, host);
     const same = usable.find((found) => found.name === name && isIPv6Address(found.address) === isIPv6Address(address));
     return same ?? (lostMs >= SWITCH_INTERFACE_AFTER_MS ? usable[0] : undefined);
   }
@@ -196,19 +190,12 @@ export class AddressWatch implements AsyncDisposable {
     }
     const isAway = name !== this.#homeInterface;
     if (!isSettling && !isAway && chosenBy !== 'loopback') return undefined;
-    const usable = this.#usableAddresses(host);
+    const usable = usableAddresses(this.#config, host);
     const rank = usable.find((found) => found.address === address)?.rank ?? Number.POSITIVE_INFINITY;
     const home = isAway ? usable.find((found) => found.name === this.#homeInterface) : undefined;
-    if (home !== undefined && Math.floor(home.rank) <= Math.floor(rank)) return home;
+    if (home !== undefined && (this.#isSettled || Math.floor(home.rank) <= Math.floor(rank))) return home;
     const [best] = usable;
     return best !== undefined && Math.floor(best.rank) < Math.floor(rank) ? best : undefined;
-  }
-
-  /** Returns all addresses that the node may use, excluding loopback. */
-  #usableAddresses(host: Host): readonly Candidate[] {
-    const { networksAllowed } = this.#config;
-    const isAllowed = (address: string): boolean => networksAllowed.length === 0 || isHostIn(address, networksAllowed);
-    return candidates(host).filter(({ address, chosenBy }) => chosenBy !== 'loopback' && isAllowed(address));
   }
 }
 

@@ -1,7 +1,7 @@
 /** Translates between the addresses that a node listens on and those that it publishes, which differ behind NAT. */
-import { type Endpoint, isLoopback, isWildcard } from '../model/endpoint.ts';
+import { isLoopback, isWildcard } from '../model/endpoint.ts';
 import { type Host, isOnMachine } from './host-interface.ts';
-import type { EndpointConfig, NodeConfig } from './node-config.ts';
+import type { NodeConfig } from './node-config.ts';
 import type { EndpointValues } from './options/endpoints.ts';
 
 /**
@@ -26,16 +26,4 @@ export function publishedHost(config: NodeConfig, host: string | undefined): str
   // Other nodes already connect to the Raft endpoint's host, however it was configured.
   if (host === undefined || isWildcard(host)) return config.endpoints.raft.advertise.host;
   return host === config.interface.address ? (config.advertisedHost ?? host) : host;
-}
-
-/**
- * Returns the address at which the node's own machine reaches one of its published endpoints. Many NATs do not forward
- * a connection back to the machine that it came from.
- */
-export function localEndpoint(config: NodeConfig, { bind, advertise }: EndpointConfig, published: Endpoint): Endpoint {
-  if (config.advertisedHost === undefined || (bind.port === 0 && advertise.port !== 0)) return published;
-  return {
-    host: isWildcard(bind.host) ? config.interface.address : bind.host,
-    port: advertise.port === 0 ? published.port : bind.port,
-  };
 }

@@ -32,6 +32,8 @@ export interface HostInterface {
   readonly address: string;
   /** How the address was chosen. */
   readonly chosenBy: 'option' | 'default route' | 'first address' | 'loopback';
+  /** The address that the node had before it moved to its peers' network. It still serves clients there. */
+  readonly defaultAddress?: string;
 }
 
 /** A placeholder that is used until the node starts, if the interface has no address yet. */

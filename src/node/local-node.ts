@@ -22,7 +22,8 @@ import type { NodeConfig } from '../config/node-config.ts';
 import { AddressWatch } from '../config/address-watch.ts';
 import { ConfigError, emptyDirectoryProblem, openRpcProblem, ownLogProblem } from '../config/config-error.ts';
 import { withInterface } from '../config/options/endpoints.ts';
-import type { HostInterface } from '../config/host-interface.ts';
+import { type HostInterface, thisHost } from '../config/host-interface.ts';
+import { followsPeers, onPeersNetwork } from '../config/peer-network.ts';
 import { idPrefixOf } from '../config/service-node.ts';
 import { loadLargeSnapshot } from './load-snapshot.ts';
 import { checkForEtcdData, defaultEtcdDataProblem } from './etcd-data.ts';
@@ -205,6 +206,7 @@ export class LocalNode implements NodeRunner {
       ? (defaultEtcdDataProblem(this.#config) ?? emptyDirectoryProblem(this.#config, this.dataDir))
       : ownLogProblem(this.#config, storage.log.clusterId);
     if (problem !== undefined) throw new ConfigError([problem]);
+    this.#returnToPeers(remembered);
     const secured = await this.#openSecurity(storage, remembered, clock);
     const config = this.#config;
 
@@ -224,7 +226,7 @@ export class LocalNode implements NodeRunner {
       failures: this.#failures,
       connections: this.#connections,
     });
-    const listening = new NodeEndpoints(sockets);
+    const listening = new NodeEndpoints(sockets, this.#logger('network'));
     this.#endpoints = listening;
     const cluster = await createCore(config, {
       storage,
@@ -248,6 +250,9 @@ export class LocalNode implements NodeRunner {
     this.#closers.push(() => this.#serfAgent.close());
     await this.#serfAgent.listen(handle, () => void this.stop(), this.#connections.gate('serf_rpc'));
     this.#serfAgent.handleEvents(handle, this.#logger('handlers'));
+    this.#closers.push(async () => listening.secondary.close());
+    await listening.secondary.open(config);
+    for (const text of listening.warnings(config)) this.#logger('network').log('warn', 'network', { text });
     const endpoints = listening.published(config);
     snapshot?.follow(handle);
     const times = snapshot?.before.times;
@@ -263,7 +268,7 @@ export class LocalNode implements NodeRunner {
     const access = present(this.#access, 'a running node must have an access controller');
     secured?.run({ handle, loop, access, config: () => this.#config });
     this.#closers.push(checkApplication({ handle, config, beats: this.#beats, logger: this.#logger('application') }));
-    if (config.zeroconf) await this.#discover(random, storage.nodeId, endpoints);
+    if (config.zeroconf) await this.#discover(random, storage.nodeId, endpoints, remembered);
     this.#followAddresses(handle, loop);
     this.#applyRootPassword();
     const host = { handle, dataDir: this.dataDir, logger: this.#logger('cluster'), Node: LocalNode };
@@ -468,10 +473,16 @@ export class LocalNode implements NodeRunner {
     return this.#serfAgent.tee(component, this.#hooks.logger?.child(component) ?? SILENT);
   }
 
-  async #discover(random: SystemRandom, nodeId: NodeId, endpoints: ReadonlyMap<string, Endpoint>): Promise<void> {
+  async #discover(
+    random: SystemRandom,
+    nodeId: NodeId,
+    endpoints: ReadonlyMap<string, Endpoint>,
+    remembered: readonly Endpoint[],
+  ): Promise<void> {
     const discovery = createNodeDiscovery({
       handle: present(this.#handle, 'a running node must have a handle'),
       nodeId,
+      remembered,
       random,
       dataDir: this.dataDir,
       logger: this.#logger('discovery'),
@@ -485,6 +496,13 @@ export class LocalNode implements NodeRunner {
     this.#closers.push(() => discovery.stop());
     await discovery.start();
     discovery.announce(announced(endpoints));
+  }
+
+  #returnToPeers(remembered: readonly Endpoint[]): void {
+    if (!followsPeers(this.#config)) return;
+    const hosts = remembered.map(({ host }) => host);
+    this.#config = onPeersNetwork(this.#config, thisHost(), hosts);
+    if (this.#config.interface.defaultAddress !== undefined) this.#hooks.onMoved?.(this.#config.interface);
   }
 
   /** Moves the node to another address if the machine loses the address that the node is using. */

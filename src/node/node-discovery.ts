@@ -1,6 +1,8 @@
 /** Connects mDNS discovery to a running node. */
 import type { ReportFailure } from '../model/contained-failures.ts';
 import type { NodeConfig } from '../config/node-config.ts';
+import { thisHost } from '../config/host-interface.ts';
+import { alternativeAddresses, followsPeers } from '../config/peer-network.ts';
 import type { Random } from '../base/random.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { listSiblingSlots } from '../io/storage/sibling-slots.ts';
@@ -8,7 +10,7 @@ import type { Endpoint } from '../model/endpoint.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { Discovery } from '../servers/discovery/discovery.ts';
-import { strandedText, type StrandedNode } from '../servers/discovery/stranded.ts';
+import { strandedText, type StrandedNode } from '../servers/discovery/other-networks.ts';
 
 /**
  * The time to wait before warning about a node that mDNS advertises but that is unreachable. If that node does not have
@@ -25,6 +27,8 @@ export interface NodeDiscoveryOptions {
   readonly handle: NodeHandle;
   readonly nodeId: NodeId;
   readonly dataDir: string | undefined;
+  /** The gossip addresses of the members that the node knew in its previous run. */
+  readonly remembered: readonly Endpoint[];
   readonly random: Random;
   readonly logger: Logger;
   readonly reportFailure: ReportFailure;
@@ -52,13 +56,26 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
       if (waitMs > 0) setTimeout(() => handle.discovered({ gossip: [], searched: true }), waitMs).unref();
       options.onFound(found.gossip);
     },
-    // A node that belongs to a cluster does not move, because its peers know it by this address.
-    goTo: async (address) => handle.view().clusterId === undefined && (await options.goTo(address)),
+    alternatives: () => alternatives(options),
+    goTo: options.goTo,
     onStranded: (node) => void setTimeout(() => warnIfStranded(node, options), STRANDED_MS).unref(),
     reportFailure: options.reportFailure,
     onNote: (text) => logger.log('info', 'mdns', { text }),
     onWarning: (text) => logger.log('warn', 'mdns', { text }),
   });
+}
+
+/** Failed and remembered members count as peers, so that a node does not leave their network during a partition. */
+function alternatives({ handle, config, remembered, logger }: NodeDiscoveryOptions): readonly string[] {
+  if (!followsPeers(config())) return [];
+  const members = handle.view().members.flatMap(({ status, address }) => (status === 'left' ? [] : [address]));
+  const peers = [...new Set([...members, ...remembered].map(({ host }) => host))];
+  try {
+    return alternativeAddresses(config(), thisHost(), peers).map(({ address }) => address);
+  } catch (error) {
+    logger.log('debug', 'mdns', { text: `failed to list the network interfaces: ${String(error)}` });
+    return [];
+  }
 }
 
 /** Returns true if this node does not belong to a cluster, but another default data directory on this machine does. */

@@ -2,8 +2,10 @@
  * Tracks the addresses that a running node listens on, and rebinds the listeners when the node moves to another of the
  * machine's addresses.
  */
+import type { Socket } from 'node:net';
 import { present } from '../base/assert.ts';
-import type { Endpoint } from '../model/endpoint.ts';
+import { isOnMachine } from '../config/host-interface.ts';
+import { type Endpoint, isLoopback, isWildcard } from '../model/endpoint.ts';
 import {
   TAG_EP_CLIENT,
   TAG_EP_HTTP,
@@ -17,6 +19,8 @@ import type { EndpointName, NodeConfig } from '../config/node-config.ts';
 import { bindAny, type GossipSockets, moveGossip, type WantedEndpoint } from '../io/transport/bind.ts';
 import type { PeerLinks } from '../io/transport/peer-links.ts';
 import type { UdpSocket } from '../io/transport/udp-socket.ts';
+import type { Logger } from '../model/ports/logger.ts';
+import { SecondaryListeners } from './secondary-listeners.ts';
 
 const TAGS: Readonly<Record<EndpointName, string>> = {
   serf: TAG_EP_SERF,
@@ -33,22 +37,36 @@ interface MovableListener {
   readonly moveTo: (wanted: WantedEndpoint) => Promise<void>;
 }
 
+interface MovableServer {
+  moveTo(at: Endpoint): Promise<void>;
+}
+
 export class NodeEndpoints {
+  readonly secondary: SecondaryListeners;
   readonly #listeners: Map<EndpointName, MovableListener> = new Map();
 
-  constructor(sockets: {
-    readonly gossip: GossipSockets;
-    readonly liveness: UdpSocket | undefined;
-    readonly links: PeerLinks;
-  }) {
+  constructor(
+    sockets: {
+      readonly gossip: GossipSockets;
+      readonly liveness: UdpSocket | undefined;
+      readonly links: PeerLinks;
+    },
+    logger: Logger,
+  ) {
+    this.secondary = new SecondaryListeners(logger);
     const { gossip, liveness, links } = sockets;
     this.#listeners.set('serf', { local: () => gossip.udp.local, moveTo: (wanted) => moveGossip(gossip, wanted) });
-    this.add('raft', links, () => links.local);
-    if (liveness !== undefined) this.add('liveness', liveness, () => liveness.local);
+    this.#add('raft', links, () => links.local);
+    if (liveness !== undefined) this.#add('liveness', liveness, () => liveness.local);
   }
 
-  /** Adds a server. `local` returns the address that it listens on. */
-  add(name: EndpointName, server: { moveTo(at: Endpoint): Promise<void> }, local: MovableListener['local']): void {
+  /** Adds a server for clients. `local` returns the address that it listens on. */
+  add(name: EndpointName, server: MovableServer & { take(socket: Socket): void }, local: () => Endpoint): void {
+    this.#add(name, server, local);
+    this.secondary.add({ name, local, take: (socket) => server.take(socket) });
+  }
+
+  #add(name: EndpointName, server: MovableServer, local: MovableListener['local']): void {
     this.#listeners.set(name, {
       local,
       moveTo: (wanted) => bindAny(`${name}-endpoint`, wanted, (at) => server.moveTo(at)),
@@ -72,17 +90,33 @@ export class NodeEndpoints {
     );
   }
 
+  /** Returns warnings about endpoints that other machines probably cannot reach at the advertised address. */
+  warnings({ endpoints, advertisedHost, interface: on }: NodeConfig): string[] {
+    if (advertisedHost === undefined || advertisedHost === on.address) return [];
+    const { host } = endpoints.serf.bind;
+    if (host !== advertisedHost && !isWildcard(host) && !isLoopback(advertisedHost) && isOnMachine(advertisedHost))
+      return [`this node advertises ${advertisedHost}, but listens on ${host}: use --interface ${advertisedHost}`];
+    return [...this.#listeners].flatMap(([name, { local }]) => {
+      const [wanted, port] = [endpoints[name].bind.port, local()?.port];
+      if (wanted === 0 || port === undefined || port === wanted) return [];
+      return `port ${wanted} is in use, so the ${name} endpoint has port ${port}, which ${advertisedHost} may not forward: set --${name}-endpoint`;
+    });
+  }
+
   /**
    * Moves the listeners to the addresses in the settings, keeping their ports if possible. Endpoints with an explicitly
    * configured address do not move. If it rejects with `EndpointUnusableError`, call it again to move the remaining
    * endpoints.
    */
-  async moveTo({ endpoints }: NodeConfig): Promise<void> {
+  async moveTo(config: NodeConfig): Promise<void> {
+    const { endpoints } = config;
+    this.secondary.close();
     for (const [name, { local, moveTo }] of this.#listeners) {
       const [{ bind, isPortSet }, from] = [endpoints[name], local()];
       if (from === undefined || from.host === bind.host) continue;
       await moveTo({ bind: { host: bind.host, port: from.port }, isPortSet });
     }
+    await this.secondary.open(config);
   }
 }
 

@@ -63,11 +63,11 @@ interface PendingCall<Path extends EtcdPath> {
 }
 
 interface OpenConnection {
-  readonly members: EtcdMembers;
+  members: EtcdMembers;
   readonly tls: StoreTls;
   /** The credentials that `members` use to connect. */
   credentials: grpc.ChannelCredentials;
-  readonly address: ResolvedSource;
+  address: ResolvedSource;
 }
 
 export class EtcdCalls {
@@ -107,6 +107,7 @@ export class EtcdCalls {
       else if (answer.isRefused && isWrite && tally.doubtful > 0)
         throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
       else if (answer.isRefused) throw new StoreRefusedError(answer.reason);
+      await this.#followNode();
       if (this.#isClosed || performance.now() + pauseMs >= until) {
         const advice = this.#cluster === undefined && !this.#isClosed ? await adviseTls(address, answer.reason) : '';
         const why = `no response: ${answer.reason}${advice}`;
@@ -149,6 +150,17 @@ export class EtcdCalls {
       opened.members.reconnect(credentials);
     }
     return opened;
+  }
+
+  /** Connects again if an embedded node has moved to another address. */
+  async #followNode(): Promise<void> {
+    const opened = await this.#open();
+    const address = this.#isClosed ? opened.address : this.#find();
+    if (address.endpoints[0] === opened.address.endpoints[0]) return;
+    opened.members[Symbol.dispose]();
+    opened.members = new EtcdMembers(address.endpoints, opened.credentials, { logger: NO_LOG, onMoved: this.#onMoved });
+    opened.address = address;
+    this.#onMoved();
   }
 
   async #connect(): Promise<OpenConnection> {

@@ -17,6 +17,7 @@ import { type LocalProcesses, localProcesses } from '../io/platform/local-proces
 import type { ClusterTls } from '../io/tls/secure-options.ts';
 import type { EtcdCertificateFiles } from '../io/etcd-client/etcd-certificates.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
+import { type ListenSettings, localEndpoint } from '../model/local-endpoint.ts';
 import { TAG_EP_CLIENT, TAG_EP_SERF } from '../model/tags.ts';
 
 export interface StoreAddress extends EtcdCertificateFiles {
@@ -45,6 +46,7 @@ export interface ResolvedSource extends StoreAddress {
 /** A node that is embedded in this process. */
 export interface NodeWithClients {
   view(): { readonly endpoints: ReadonlyMap<string, Endpoint> };
+  readonly config?: ListenSettings<'client'>;
   /** The node's TLS settings, if it is secured. */
   readonly tls?: ClusterTls | undefined;
 }
@@ -121,9 +123,10 @@ function resolveAddress(given: StoreAddress): ResolvedSource {
 }
 
 function resolveNode(node: NodeWithClients): ResolvedSource {
-  const endpoint = node.view().endpoints.get(TAG_EP_CLIENT);
-  if (endpoint === undefined)
+  const published = node.view().endpoints.get(TAG_EP_CLIENT);
+  if (published === undefined)
     throw new NoClientEndpointError('the node is not serving clients: it must be started and have a client endpoint');
+  const endpoint = node.config === undefined ? published : localEndpoint(node.config, 'client', published);
   if (node.tls === undefined) return { endpoints: [`http://${formatEndpoint(endpoint)}`] };
   return { endpoints: [`https://${formatEndpoint(endpoint)}`], nodeTls: () => node.tls };
 }

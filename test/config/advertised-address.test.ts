@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
-import { localEndpoint } from '../../src/config/advertised-address.ts';
+import { localEndpoint } from '../../src/model/local-endpoint.ts';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { withInterface } from '../../src/config/options/endpoints.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
@@ -54,7 +54,7 @@ describe('the advertised address', () => {
 
   it('is not used for connections from the node to itself', () => {
     const config = resolve({ advertise: PUBLIC, clientEndpointAdvertise: `${PUBLIC}:12379` });
-    const local = localEndpoint(config, config.endpoints.client, { host: PUBLIC, port: 12_379 });
+    const local = localEndpoint(config, 'client', { host: PUBLIC, port: 12_379 });
     assert.equal(formatEndpoint(local), `${OWN}:2379`);
   });
 });

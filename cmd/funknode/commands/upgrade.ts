@@ -9,6 +9,7 @@ import { CallRefusedError, type ClusterCredentials, connectManagement } from '..
 import { ConfigError, type NodeConfig } from '../../../src/config/node-config.ts';
 import type { FunkNode } from '../../../src/index.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../../../src/io/user-file.ts';
+import { localEndpoint } from '../../../src/model/local-endpoint.ts';
 import { TAG_EP_MANAGEMENT } from '../../../src/model/tags.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { runningProcess } from '../../../src/offline.ts';
@@ -96,7 +97,7 @@ async function permitRefusal(node: FunkNode): Promise<string | undefined> {
   const at = node.view().endpoints.get(TAG_EP_MANAGEMENT);
   if (at === undefined) return "the node's management port is not open yet";
   try {
-    const client = await connectManagement(at, credentialsOf(node));
+    const client = await connectManagement(localEndpoint(node.config, 'management', at), credentialsOf(node));
     try {
       await client.takeRestartPermit();
       return undefined;

@@ -3,6 +3,8 @@
  * from a voter, authenticating with their current certificate.
  */
 import { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
+import { backoffMs } from '../../base/backoff.ts';
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -12,11 +14,14 @@ import { parseCertificateIdentity } from '../../io/tls/identity-folder.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { requestCertificateFromVoter } from './certificate-by-voter.ts';
-import { type NodeSecurity, ownCertificate } from './open-security.ts';
+import { hostsOf, type NodeSecurity, ownCertificate } from './open-security.ts';
 
 /** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
 const CHECK_INTERVAL_MS_MAX = 300_000;
 const RETRY_MS_MIN = 100;
+/** The back-off for a certificate that lacks one of the node's addresses. The node may not have met a voter yet. */
+const ADDRESS_RETRY_MS = 1_000;
+const ADDRESS_RETRY_MS_MAX = 30_000;
 
 export interface RenewalDependencies {
   readonly security: NodeSecurity;
@@ -38,12 +43,22 @@ export class CertificateRenewal implements Disposable {
   readonly #stop: AbortController = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #logged = '';
+  /** The number of attempts to get a certificate for new addresses, or undefined if none is needed. */
+  #addressAttempts: number | undefined;
   /** The CA that must sign the certificate. It is specified because a lagging voter would sign with the previous CA. */
   #signer: string | undefined;
   #pendingRenewal: Promise<boolean> = Promise.resolve(true);
 
   constructor(parts: RenewalDependencies) {
     this.#deps = parts;
+    this.checkAddresses();
+  }
+
+  /** Schedules a renewal, which is retried until it succeeds, if the certificate lacks one of the node's addresses. */
+  checkAddresses(): void {
+    const certificate = new X509Certificate(this.#deps.security.identity.material.certificate);
+    const isMissing = (host: string): boolean => isIP(host) !== 0 && certificate.checkIP(host) === undefined;
+    if (hostsOf(this.#deps.config()).some(isMissing)) this.#addressAttempts = 0;
     this.#schedule();
   }
 
@@ -53,8 +68,8 @@ export class CertificateRenewal implements Disposable {
   }
 
   /**
-   * Renews the certificate immediately, because the node's addresses have changed or a new CA is signing. Resolves with
-   * false if the renewal must be retried.
+   * Renews the certificate immediately, because it is due or a new CA is signing. Resolves with false if the renewal
+   * must be retried.
    */
   renew(signer?: string): Promise<boolean> {
     this.#signer = signer ?? this.#signer;
@@ -76,10 +91,12 @@ export class CertificateRenewal implements Disposable {
       const text = `renewed this node's certificate; it is valid until ${new X509Certificate(material.certificate).validTo}`;
       logger.log('info', 'security', { text });
       this.#logged = '';
+      this.#addressAttempts = undefined;
       this.#schedule();
       return true;
     } catch (error) {
       if (this.#stop.signal.aborted) return false;
+      if (this.#addressAttempts !== undefined) this.#addressAttempts += 1;
       const { validTo } = new X509Certificate(security.identity.material.certificate);
       const text = `this node's certificate expires on ${validTo} and cannot be renewed yet: ${String(error)}`;
       if (text !== this.#logged) logger.log('warn', 'security', { text });
@@ -90,6 +107,7 @@ export class CertificateRenewal implements Disposable {
   }
 
   #schedule(): void {
+    clearTimeout(this.#timer);
     const { security, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#deps;
     const { certificate } = security.identity.material;
     const { validFrom, validTo } = new X509Certificate(certificate);
@@ -105,7 +123,10 @@ export class CertificateRenewal implements Disposable {
     // After a failure, retry after a tenth of the remaining time. A node that has been down for a long time tries
     // immediately.
     const laterMs = this.#logged === '' ? 0 : (endsAt - now()) / 10;
-    const waitMs = inMs > 0 ? inMs : Math.max(RETRY_MS_MIN, laterMs);
+    const attempts = this.#addressAttempts;
+    const addressMs =
+      attempts === undefined ? Number.POSITIVE_INFINITY : backoffMs(attempts, ADDRESS_RETRY_MS, ADDRESS_RETRY_MS_MAX);
+    const waitMs = Math.min(addressMs, inMs > 0 ? inMs : Math.max(RETRY_MS_MIN, laterMs));
     const isDue = waitMs <= CHECK_INTERVAL_MS_MAX;
     this.#timer = setTimeout(
       () => (isDue ? void this.renew() : this.#schedule()),

@@ -17,11 +17,15 @@ import { NodeNotReachedError, WrongAuthorityError } from '../../io/tls/presented
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { browse } from '../../servers/discovery/browse.ts';
+import { thisHost } from '../../config/host-interface.ts';
+import { alternativeAddresses } from '../../config/peer-network.ts';
 import { resolveAddresses } from '../join-addresses.ts';
 
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 10_000;
 const SEARCH_MS = 1_500;
+/** The name in mDNS queries of a node whose ID is not configured. */
+const JOINING_NODE = 'joining';
 /** The gRPC statuses that are not worth retrying. */
 const FINAL: readonly string[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'INVALID_ARGUMENT', 'UNIMPLEMENTED'];
 
@@ -109,9 +113,11 @@ export async function findJoinAddresses(
  * `DiscoveryError` if mDNS cannot be used.
  */
 export async function discoverNodesByMdns(
-  { interface: on, clusterName }: NodeConfig,
+  config: NodeConfig,
   { isThorough, signal }: { readonly isThorough: boolean; readonly signal: AbortSignal },
 ): Promise<readonly Endpoint[]> {
+  const { interface: on, clusterName, nodeId = JOINING_NODE } = config;
+  const addresses = [on, ...alternativeAddresses(config, thisHost(), [])].map(({ address }) => address);
   const reach = on.chosenBy === 'option' ? 'own interface' : 'every interface';
   const found = await browse({
     interface: on,
@@ -120,6 +126,7 @@ export async function discoverNodesByMdns(
     random: new SystemRandom(),
     clusterName,
     kind: 'serf',
+    offer: { clusterName, nodeId, addresses },
     isEnough: (services) => !isThorough && services.length > 0,
     signal,
   });

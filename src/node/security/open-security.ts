@@ -227,7 +227,12 @@ export function storedNodeId(config: NodeConfig): NodeId | undefined {
 
 /** Returns the addresses and host names that clients may use to reach the node. */
 export function hostsOf({ endpoints, interface: on }: NodeConfig): readonly string[] {
-  const hosts = [on.address, hostname(), ...Object.values(endpoints).map(({ advertise }) => advertise.host)];
+  const hosts = [
+    on.address,
+    on.defaultAddress ?? on.address,
+    hostname(),
+    ...Object.values(endpoints).map(({ advertise }) => advertise.host),
+  ];
   return [...new Set(hosts)].filter((host) => /^[\w.:-]+$/.test(host) && host !== '0.0.0.0' && host !== '::');
 }
 

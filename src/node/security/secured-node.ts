@@ -186,7 +186,8 @@ export class SecuredNode implements Disposable {
 
   /** Renews the certificate after an address change, because it lists the node's addresses. */
   async onAddressChanged(): Promise<void> {
-    await this.#renewal?.renew();
+    if (this.#security.keys.signing === undefined) this.#renewal?.checkAddresses();
+    else await this.#renewal?.renew();
   }
 
   /**

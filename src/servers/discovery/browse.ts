@@ -1,7 +1,7 @@
 /** Searches for mDNS services for a limited time. This is used by `funkctl`. */
 import type { Random } from '../../base/random.ts';
 import type { MdnsInterface, InterfaceScope } from './links.ts';
-import { MdnsLinks } from './mdns-links.ts';
+import { MdnsLinks, type MoveOffer } from './mdns-links.ts';
 import { parseInstanceLabel, SERVICE_TYPE, type ServiceKind } from './records.ts';
 import { Schedule } from './schedule.ts';
 import { type FoundService, ServiceTable } from './service-table.ts';
@@ -16,6 +16,8 @@ export interface BrowseOptions {
   readonly clusterName?: string;
   /** Restricts the search to this kind of service. Requires `clusterName`. */
   readonly kind?: ServiceKind;
+  /** Invites nodes that have no peers yet to move to a network that they share with this machine. */
+  readonly offer?: MoveOffer | undefined;
   /** Return true to end the search early. */
   readonly isEnough?: (found: readonly FoundService[]) => boolean;
   readonly signal?: AbortSignal;
@@ -51,7 +53,7 @@ export async function browse(options: BrowseOptions): Promise<FoundService[]> {
   });
   try {
     const signals = [enough.signal, ...(options.signal === undefined ? [] : [options.signal])];
-    await queryUntil(links, table, () => schedule, options.forMs, signals);
+    await queryUntil(links, table, () => schedule, options, signals);
     return found();
   } finally {
     await links.close();
@@ -62,7 +64,7 @@ async function queryUntil(
   links: MdnsLinks,
   table: ServiceTable,
   scheduleNow: () => Schedule,
-  forMs: number,
+  { forMs, offer }: BrowseOptions,
   signals: readonly AbortSignal[],
 ): Promise<void> {
   const endsAt = performance.now() + forMs;
@@ -71,7 +73,7 @@ async function queryUntil(
     const schedule = scheduleNow();
     if (schedule.takeQuery(performance.now())) {
       const details = table.unresolved().map((label) => ({ name: `${label}.${SERVICE_TYPE}`, type: 'SRV' }));
-      links.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...details.slice(0, 8)], []);
+      links.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...details.slice(0, 8)], [], offer);
     }
     schedule.takeSearched(performance.now());
     // Wake up at least once a second to pick up new links.

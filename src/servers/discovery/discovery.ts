@@ -2,11 +2,10 @@
  * Finds a cluster's nodes through mDNS and announces this node. Several nodes can run on one machine.
  *
  * A node has one address, and is announced only on links where peers can reach that address without a router. This is
- * usually one interface, with both IPv4 and IPv6. Without `--interface`, the node also listens on all other interfaces,
- * but does not join the nodes that it finds there. If some members cannot reach each other, gossip repeatedly suspects
- * them and marks them as failed. Instead, a node that does not belong to a cluster yet, and cannot find one on its own
- * link, switches its address to the other interface. Once it belongs to a cluster, it only reports the nodes that it
- * finds on other interfaces, along with the local address that could reach them.
+ * usually one interface, with both IPv4 and IPv6. Without `--interface`, the node also queries all other interfaces,
+ * but does not join the nodes that it finds there, because gossip requires that all members can reach each other.
+ * Instead, its queries offer to move, and nodes that see each other move to one shared network (`network-choice.ts`).
+ * A node that may not move reports the nodes on other interfaces, along with the local address that could reach them.
  */
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
@@ -20,7 +19,8 @@ import type { ReceivedQuery } from './mdns-socket.ts';
 import { RateLimit } from './rate-limit.ts';
 import { type DnsRecord, keyOfRecord, labelOf, parseInstanceLabel, SERVICE_TYPE, type ServiceKind } from './records.ts';
 import { Schedule } from './schedule.ts';
-import { Stranded, type StrandedNode } from './stranded.ts';
+import { chooseNetwork } from './network-choice.ts';
+import { OtherNetworks, type StrandedNode } from './other-networks.ts';
 import { type FoundService, ServiceTable, type TableChanges } from './service-table.ts';
 
 export interface FoundNode {
@@ -48,6 +48,8 @@ export interface DiscoveryOptions {
    * be passed to `NodeHandle.discovered`.
    */
   readonly onDiscovered?: (discovered: Discovered) => void;
+  /** Returns the other local addresses that the node may currently move to. By default, there are none. */
+  readonly alternatives?: () => readonly string[];
   /**
    * Moves the node to the given local address, which can reach its cluster, by calling `moveTo`. Resolves with false if
    * the node does not move.
@@ -88,6 +90,10 @@ const WARNINGS_MAX = 20;
  * The maximum number of re-announcements per second when another process sends goodbye packets for this node's records.
  */
 const REPEATS_PER_SECOND_MAX = 2;
+/** The time for offers and answers to arrive on all links before a network is chosen. */
+const CHOICE_DELAY_MS = 500;
+/** The longest first search while nodes that have offered to move to this node's network have not arrived. */
+const ARRIVAL_MS = 5_000;
 
 export class Discovery implements AsyncDisposable {
   readonly #options: DiscoveryOptions;
@@ -104,7 +110,7 @@ export class Discovery implements AsyncDisposable {
   readonly #packets: RateLimit = new RateLimit(PACKETS_PER_SECOND_MAX);
   readonly #legacy: RateLimit = new RateLimit(LEGACY_REPLIES_PER_SECOND_MAX);
   readonly #reannouncements: RateLimit = new RateLimit(REPEATS_PER_SECOND_MAX);
-  readonly #stranded: Stranded;
+  #others: OtherNetworks;
   /** Pending queries from other hosts, which are answered together. */
   #pendingQueries: ReceivedQuery[] = [];
   #announcement: Announcement;
@@ -112,11 +118,15 @@ export class Discovery implements AsyncDisposable {
   #links: MdnsLinks | undefined;
   #timer: NodeJS.Timeout | undefined;
   #searched = false;
+  #searchStartedAt = 0;
+  #chooseAt = Number.POSITIVE_INFINITY;
+  #isOffering = false;
+  #isMoving = false;
   #stopping: Promise<void> | undefined;
 
   constructor(options: DiscoveryOptions) {
     this.#options = options;
-    this.#stranded = new Stranded(options);
+    this.#others = new OtherNetworks(options);
     this.#on = options.interface;
     this.#announcement = new Announcement(options, {});
     this.#table = tableFor(options.interface);
@@ -146,6 +156,9 @@ export class Discovery implements AsyncDisposable {
     this.#on = on;
     this.#schedule = undefined;
     this.#searched = false;
+    this.#isMoving = false;
+    this.#chooseAt = Number.POSITIVE_INFINITY;
+    this.#others = new OtherNetworks(this.#options);
     this.#pendingQueries = [];
     this.#replaceAnnouncement(endpoints);
     const gone = this.#table.found();
@@ -241,7 +254,8 @@ export class Discovery implements AsyncDisposable {
       this.#warn(`no interface has the address ${this.#on.address} yet: mDNS discovery will start once it is assigned`);
       return;
     }
-    this.#schedule = new Schedule(this.#options.random, performance.now());
+    this.#searchStartedAt = performance.now();
+    this.#schedule = new Schedule(this.#options.random, this.#searchStartedAt);
     if (!this.#announcement.isEmpty) this.#schedule.announce(performance.now());
     this.#turn();
   }
@@ -254,15 +268,25 @@ export class Discovery implements AsyncDisposable {
       void this.#links?.respond(this.#announcement.everything());
     }
     if (this.#schedule.takeAnswer(now)) this.#sendAnswers();
-    if (this.#schedule.takeQuery(now)) this.#sendQuery(now);
-    // Wait two more event loop iterations, so that packets that arrived while this timer was delayed are read first.
-    if (this.#schedule.takeSearched(now)) setImmediate(() => setImmediate(() => void this.#declareSearched()));
+    if (this.#schedule.takeQuery(now, this.#isAlone())) this.#sendQuery(now);
+    if (this.#schedule.takeSearched(now) || now >= this.#chooseAt) {
+      this.#chooseAt = Number.POSITIVE_INFINITY;
+      const report = (error: unknown): void => this.#options.reportFailure?.(error, 'choosing a network');
+      // Wait two more event loop iterations, so that packets that arrived while this timer was delayed are read first.
+      setImmediate(() => setImmediate(() => void this.#chooseNetwork().catch(report)));
+    }
     this.#sleep();
+  }
+
+  /** Returns whether the node is on a network, but has not found a peer on another machine. */
+  #isAlone(): boolean {
+    for (const { endpoint } of this.#nodes.values()) if (endpoint.host !== this.#on.address) return false;
+    return !isLoopback(this.#on.address);
   }
 
   #sleep(): void {
     clearTimeout(this.#timer);
-    const next = Math.min(this.#schedule?.next() ?? Number.POSITIVE_INFINITY, this.#table.nextExpiry());
+    const next = Math.min(this.#schedule?.next() ?? Number.POSITIVE_INFINITY, this.#table.nextExpiry(), this.#chooseAt);
     const delay = Math.min(Math.max(next - performance.now(), 1), 60_000);
     this.#timer = setTimeout(() => this.#turn(), delay);
   }
@@ -276,20 +300,29 @@ export class Discovery implements AsyncDisposable {
       .slice(0, this.#searched ? KNOWN_ANSWERS_MAX : KNOWN_IN_SEARCH_MAX);
     const details = this.#table.unresolved().slice(0, UNRESOLVED_MAX);
     const questions = details.flatMap((label) => [{ name: `${label}.${SERVICE_TYPE}`, type: 'SRV' }]);
-    this.#links?.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...questions], known);
+    const { clusterName, nodeId } = this.#options;
+    const alternatives = this.#options.alternatives?.() ?? [];
+    this.#isOffering = alternatives.length > 0;
+    const offer = this.#isOffering
+      ? { clusterName, nodeId, addresses: [this.#on.address, ...alternatives] }
+      : undefined;
+    this.#links?.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...questions], known, offer);
+    if (this.#isOffering && this.#searched) this.#chooseAt = Math.min(this.#chooseAt, now + CHOICE_DELAY_MS);
   }
 
   #onQuery(query: ReceivedQuery): void {
     const now = performance.now();
     const { questions, known, from, isContinued } = query;
     const schedule = this.#schedule;
-    if (schedule === undefined || this.#isStopping() || !query.link.isOurs || !this.#packets.take(now)) return;
+    if (schedule === undefined || this.#isStopping() || !this.#packets.take(now)) return;
+    if (this.#others.hearOffer(query, now)) this.#onNewcomer(now);
+    if (!query.link.isOurs) return;
     if (questions.length === 0) {
       this.#onMoreKnown(query, now);
       return;
     }
     const isOfOurType = questions.some(({ name }) => name.toLowerCase() === SERVICE_TYPE);
-    if (isOfOurType && this.#knowsAll(known, now)) schedule.onDuplicateQuery(now);
+    if (isOfOurType && !this.#isOffering && this.#knowsAll(known, now)) schedule.onDuplicateQuery(now);
     const reply = this.#announcement.answer(questions, known);
     if (reply === undefined) return;
     if (from.port !== MDNS_PORT) {
@@ -342,7 +375,7 @@ export class Discovery implements AsyncDisposable {
     const now = performance.now();
     if (this.#isStopping() || !this.#packets.take(now)) return;
     if (!link.isOurs) {
-      this.#stranded.hear(records, link, now);
+      if (this.#others.hear(records, link, now)) this.#onNewcomer(now);
       this.#reportStranded();
     }
     if (!link.isOurs || this.#schedule === undefined) return;
@@ -363,7 +396,7 @@ export class Discovery implements AsyncDisposable {
 
   /** Reports unreachable nodes, but not during the first search, when this node may still move to their interface. */
   #reportStranded(): void {
-    if (this.#searched) for (const node of this.#stranded.takeNewNodes()) this.#options.onStranded?.(node);
+    if (this.#searched) for (const node of this.#others.takeNewNodes()) this.#options.onStranded?.(node);
   }
 
   #apply(changes: TableChanges, link?: MdnsLink): void {
@@ -377,7 +410,7 @@ export class Discovery implements AsyncDisposable {
     for (const service of changes.found) {
       const node = this.#nodeOf(service);
       if (node === undefined) {
-        if (link !== undefined && this.#endpointOf(service) === undefined) this.#stranded.add(service, link.name);
+        if (link !== undefined && this.#endpointOf(service) === undefined) this.#others.add(service, link.name);
         continue;
       }
       isChanged = true;
@@ -412,13 +445,39 @@ export class Discovery implements AsyncDisposable {
     return host === undefined ? undefined : { host, port };
   }
 
-  async #declareSearched(): Promise<void> {
-    const stranded = this.#nodes.size === 0 && !this.#searched ? this.#stranded.takeNewNodes() : [];
-    for (const { reachedFrom } of stranded)
-      if (reachedFrom !== undefined && (await this.#options.goTo?.(reachedFrom)) === true) return;
-    if (this.#isStopping()) return;
+  /** Makes sure that a node that has just appeared sees this node's offer before either chooses a network. */
+  #onNewcomer(now: number): void {
+    if (!this.#searched) return;
+    if (this.#isOffering) this.#schedule?.querySoon(now);
+    this.#chooseAt = Math.min(this.#chooseAt, now + CHOICE_DELAY_MS);
+    this.#sleep();
+  }
+
+  /** Moves the node if its peers are on another network. Otherwise, it ends the first search. */
+  async #chooseNetwork(): Promise<void> {
+    if (this.#isMoving || this.#isStopping()) return;
+    const [{ nodeId, goTo }, current, now] = [this.#options, this.#on.address, performance.now()];
+    const alternatives = this.#others.isEmpty ? [] : (this.#options.alternatives?.() ?? []);
+    const isRelevant = alternatives.length > 0 || !(this.#searched || this.#others.isEmpty);
+    const sightings = isRelevant ? this.#others.sightings(this.#on, this.#table, now) : [];
+    const chosen = chooseNetwork({ nodeId, current, alternatives }, sightings);
+    if (chosen !== current && goTo !== undefined) {
+      this.#isMoving = true;
+      const hasMoved = await goTo(chosen).finally(() => {
+        this.#isMoving = false;
+      });
+      if (hasMoved) return;
+    }
+    if (this.#searched || this.#isStopping()) return;
+    const peers = sightings.filter(({ network }) => network === current);
+    const residents = new Set(peers.filter(({ isResident }) => isResident).map((peer) => peer.nodeId));
+    // A node that is about to move here may bring a cluster with it.
+    if (peers.some((peer) => !residents.has(peer.nodeId)) && now < this.#searchStartedAt + ARRIVAL_MS) {
+      this.#chooseAt = now + CHOICE_DELAY_MS;
+      this.#sleep();
+      return;
+    }
     this.#searched = true;
-    for (const node of stranded) this.#options.onStranded?.(node);
     this.#reportStranded();
     this.#report();
   }

@@ -89,6 +89,11 @@ export function addressTowards(peer: string, name: string, { interfaces }: Machi
   return interfaces[name]?.find((entry) => entry.family === family && !isZoned(entry.address))?.address;
 }
 
+export function isOwnAddress(address: string, { interfaces }: MachineInterfaces): boolean {
+  const [bare] = address.split('%');
+  return Object.values(interfaces).some((list) => list?.some((entry) => entry.address === bare));
+}
+
 /**
  * Parses `/proc/net/if_inet6` and returns the tentative and failed addresses. The columns are the address, index,
  * prefix length, scope and flags in hexadecimal, followed by the name.

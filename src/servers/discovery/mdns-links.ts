@@ -7,6 +7,7 @@ import { isIPv6Address } from '../../base/ip-family.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { Question, Reply } from './announcement.ts';
 import {
+  contains,
   keyOfLink,
   LOOPBACK,
   findMdnsLinks,
@@ -16,7 +17,7 @@ import {
   type InterfaceScope,
 } from './links.ts';
 import { type MdnsDrops, type MdnsListener, type MdnsSide, MdnsSocket, noDrops } from './mdns-socket.ts';
-import type { DnsRecord } from './records.ts';
+import { type DnsRecord, type Identity, offerName } from './records.ts';
 
 export interface LinksListener extends MdnsListener {
   /**
@@ -41,6 +42,11 @@ export interface LinksOptions {
   readonly reach: InterfaceScope;
   readonly side?: MdnsSide;
   readonly listener: LinksListener;
+}
+
+/** A node's offer to meet its peers at any of these local addresses. */
+export interface MoveOffer extends Identity {
+  readonly addresses: readonly string[];
 }
 
 const CHECK_INTERVAL_MS = 1_000;
@@ -87,8 +93,11 @@ export class MdnsLinks implements AsyncDisposable {
     return [...this.#sockets.values()].some(({ link }) => this.#isHome(link));
   }
 
-  query(questions: readonly Question[], known: readonly DnsRecord[]): void {
-    for (const socket of this.#sockets.values()) socket.query(questions, known);
+  query(questions: readonly Question[], known: readonly DnsRecord[], offer?: MoveOffer): void {
+    for (const socket of this.#sockets.values()) {
+      const isOffered = offer?.addresses.some((address) => contains(socket.link.neighbours, address)) === true;
+      socket.query(isOffered ? [...questions, { name: offerName(offer), type: 'TXT' }] : questions, known);
+    }
   }
 
   /**

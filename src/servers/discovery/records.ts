@@ -103,6 +103,20 @@ export function parseInstanceLabel(
   return undefined;
 }
 
+/**
+ * Returns the name that a node adds to its queries to offer to move to the link on which they are sent. No record has
+ * this name, so older versions and other responders ignore it.
+ */
+export function offerName({ clusterName, nodeId }: Identity): string {
+  return `${clusterName}_move_${nodeId}.${SERVICE_TYPE}`;
+}
+
+/** Returns the node that a question offers, if it belongs to this cluster. */
+export function parseOffer(name: string, clusterName: string): string | undefined {
+  const [label, prefix] = [labelOf(name), `${clusterName}_move_`];
+  return label?.startsWith(prefix) === true ? label.slice(prefix.length) : undefined;
+}
+
 export function buildServiceRecords(identity: Identity, kind: ServiceKind, endpoint: Endpoint): ServiceRecords {
   const name = `${instanceLabel(identity, kind)}.${SERVICE_TYPE}`;
   const family = isIP(endpoint.host);

@@ -10,6 +10,8 @@ const BACKOFF_FACTOR = 2;
 const INITIAL_INTERVAL_MS = 800;
 const PAUSE_MIN_MS = 10_000;
 const PAUSE_MAX_MS = 30_000;
+/** The longest pause for a node without peers. It bounds how long two such nodes stay apart once they share a link. */
+const PAUSE_ALONE_MS = 4_000;
 /** The delay before the second announcement (RFC 6762 §8.3). */
 const ANNOUNCE_AGAIN_MS = 1000;
 /** The range of the random delay before an answer, which avoids collisions (RFC 6762 §6). */
@@ -39,6 +41,7 @@ export class Schedule {
   #lastQueryAt = Number.NEGATIVE_INFINITY;
   #nextQuery: number;
   #pause = INITIAL_INTERVAL_MS;
+  #pauseMax = PAUSE_MAX_MS;
   #announceAt: number[] = [];
   #answerAt = Number.POSITIVE_INFINITY;
   #lastResponseAt = Number.NEGATIVE_INFINITY;
@@ -59,6 +62,11 @@ export class Schedule {
   again(now: number): void {
     this.#nextQuery = now;
     this.announce(now);
+  }
+
+  /** Schedules a query as soon as the rate of responses allows. */
+  querySoon(now: number): void {
+    this.#nextQuery = Math.min(this.#nextQuery, Math.max(now, this.#lastQueryAt + ANSWER_INTERVAL_MIN_MS));
   }
 
   /** Schedules an answer to a query for our records. */
@@ -85,8 +93,9 @@ export class Schedule {
   }
 
   /** Returns whether to send a query now. The interval between queries increases over time. */
-  takeQuery(now: number): boolean {
+  takeQuery(now: number, isAlone = false): boolean {
     if (now < this.#nextQuery) return false;
+    this.#pauseMax = isAlone ? PAUSE_ALONE_MS : PAUSE_MAX_MS;
     this.#queryCount++;
     this.#lastQueryAt = now;
     const planned = FIRST_QUERIES_MS[this.#queryCount];
@@ -129,7 +138,7 @@ export class Schedule {
   }
 
   #postponeQuery(now: number): void {
-    this.#pause = Math.min(this.#pause * BACKOFF_FACTOR, PAUSE_MAX_MS);
+    this.#pause = Math.min(this.#pause * BACKOFF_FACTOR, this.#pauseMax);
     const low = this.#pause >= PAUSE_MIN_MS ? PAUSE_MIN_MS : this.#pause * 0.8;
     this.#nextQuery = now + randomBetween(this.#random, low, this.#pause);
   }

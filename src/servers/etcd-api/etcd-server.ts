@@ -1,4 +1,5 @@
 /** The server for etcd clients, which serves gRPC and HTTP/1.1 on the same port. */
+import type { Socket } from 'node:net';
 import type { AccessControl, Logins } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
@@ -144,6 +145,11 @@ export class EtcdServer {
       await grpc.close(CLOSE_GRACE_MS);
       http.closeAllConnections();
     }
+  }
+
+  /** Serves a connection that arrived on another listener. */
+  take(socket: Socket): void {
+    this.#listener.take(socket);
   }
 
   /** Serves clients on an additional address. */

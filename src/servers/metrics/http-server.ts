@@ -3,6 +3,7 @@
  * are counted, and logged at most a few times per minute.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Peer } from '../../model/access.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
@@ -62,6 +63,8 @@ export interface HttpServer extends AsyncDisposable {
    * `EndpointUnusableError`, the server is left without a listening socket.
    */
   moveTo(endpoint: Endpoint): Promise<void>;
+  /** Serves a connection that arrived on another listener. */
+  take(socket: Socket): void;
   /** Returns the statistics for `ServerStats.http`. */
   stats(): HttpReading;
   /** Stops listening and closes all connections, after a short grace period for in-flight responses. */
@@ -155,6 +158,10 @@ class RunningServer implements HttpServer {
       throw error;
     }
     return this;
+  }
+
+  take(socket: Socket): void {
+    this.#listener.take(socket);
   }
 
   async moveTo(endpoint: Endpoint): Promise<void> {
