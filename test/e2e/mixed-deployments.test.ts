@@ -110,7 +110,7 @@ describe('mixed deployments, each followed by a crash', () => {
       }
       assert.equal((await settled(cluster.running)).clusterId, clusterId);
       await using kv = await connect(deployer.pick());
-      assert.equal((await kv.range({ prefix: 'bulk/' }, { countOnly: true })).count, VALUES);
+      assert.equal((await kv.range({ prefix: 'bulk/' }, { limit: 1 })).count, VALUES);
       const { ownerships } = deployer.probe.register.figures();
       t.diagnostic(
         `${writer.acknowledged.length} writes, ${ownerships} ownerships, ${cluster.started.length} processes`,
