@@ -123,7 +123,8 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
  * when compared with `<`.
  */
 export function binaryText(bytes: Uint8Array): string {
-  if (bytes.length <= CHARACTERS_PER_CALL) return String.fromCharCode(...bytes);
+  // Spreading the bytes would run an iterator, which takes several times as long.
+  if (bytes.length <= CHARACTERS_PER_CALL) return Reflect.apply(String.fromCharCode, undefined, bytes) as string;
   let text = '';
   for (let at = 0; at < bytes.length; at += CHARACTERS_PER_CALL)
     text += String.fromCharCode(...bytes.subarray(at, at + CHARACTERS_PER_CALL));

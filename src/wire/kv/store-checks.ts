@@ -3,6 +3,7 @@
  * it to the log, and the replicas check it again.
  */
 import { binaryText } from '../../base/bytes.ts';
+import { crc32c } from '../../base/crc32c.ts';
 import { type KeyRange, NO_LEASE, type StoreOperation, type StoreTransaction } from '../../model/kv.ts';
 import { KV_TXN_PARTS_MAX, LARGE_TXN_PARTS_MAX } from './limits.ts';
 import { STORE_ERRORS } from './store-errors.ts';
@@ -14,7 +15,7 @@ export function validateStoreRequest(
 ): string | undefined {
   const problem = validateOperation(operation, partsMax);
   if (problem !== undefined || operation.kind !== 'txn') return problem;
-  const hasDuplicates = [operation.success, operation.failure].some((branch) => collectWrites(branch) === undefined);
+  const hasDuplicates = [operation.success, operation.failure].some((branch) => mayWriteTwice(branch) && collectWrites(branch) === undefined);
   return hasDuplicates ? STORE_ERRORS.duplicateKey : undefined;
 }
 
@@ -26,7 +27,7 @@ export function markIfLarge(operation: StoreOperation): StoreOperation {
 
 /** Returns whether the request can be served without a log entry. */
 export function isReadOnly(operation: StoreOperation): boolean {
-  if (operation.kind === 'txn') return [...operation.success, ...operation.failure].every(isReadOnly);
+  if (operation.kind === 'txn') return operation.success.every(isReadOnly) && operation.failure.every(isReadOnly);
   return operation.kind === 'range';
 }
 
@@ -56,6 +57,20 @@ function validateTransaction({ compares, success, failure }: StoreTransaction, p
 
 function countTransactions(branch: readonly StoreOperation[]): number {
   return branch.filter(({ kind }) => kind === 'txn').length;
+}
+
+/** Rules out duplicates cheaply for the usual branch, which writes only single keys that have different hashes. */
+function mayWriteTwice(branch: readonly StoreOperation[]): boolean {
+  const hashes = new Set<number>();
+  for (const operation of branch) {
+    if (operation.kind === 'range') continue;
+    if (operation.kind === 'txn' || (operation.kind === 'delete' && operation.rangeEnd.length > 0)) return true;
+    // V8 stores 30 bits without allocating.
+    const hash = crc32c(operation.key) >>> 2;
+    if (hashes.has(hash)) return true;
+    hashes.add(hash);
+  }
+  return false;
 }
 
 interface Writes {

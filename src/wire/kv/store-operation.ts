@@ -70,7 +70,7 @@ export function readStoreOperation(reader: ByteReader, depth = 0, partsMax: numb
       return { kind: 'delete', key: reader.blob(), rangeEnd: reader.blob(), prevKv };
     }
     case RANGE:
-      return { kind: 'range', ...readStoreQuery(reader) };
+      return readRange(reader);
     case TXN:
       if (depth > KV_TXN_PARTS_MAX) throw new DecodeError('transactions are nested too deeply');
       return readTransaction(reader, depth + 1, partsMax);
@@ -103,13 +103,19 @@ export function writeStoreQuery(out: ByteWriter, query: StoreQuery): void {
   out.varint(minModRevision).varint(maxModRevision).varint(minCreateRevision).varint(maxCreateRevision);
 }
 
-export function readStoreQuery(reader: ByteReader): StoreQuery {
-  const range = { key: reader.blob(), rangeEnd: reader.blob(), limit: reader.varint() };
+/** Like `readCompare`, this avoids object spreads, which would dominate the cost of applying a transaction. */
+function readRange(reader: ByteReader): Extract<StoreOperation, { kind: 'range' }> {
+  const key = reader.blob();
+  const rangeEnd = reader.blob();
+  const limit = reader.varint();
   const flags = readFlags(reader, 2);
   const [order, target] = [reader.u8(), TARGETS[reader.u8()]];
   if (order >= ORDERS.length || target === undefined) throw new DecodeError('unknown sort order in a range request');
   return {
-    ...range,
+    kind: 'range',
+    key,
+    rangeEnd,
+    limit,
     keysOnly: (flags & 1) !== 0,
     countOnly: (flags & 2) !== 0,
     order: ORDERS[order],
@@ -150,11 +156,12 @@ function writeCompare(out: ByteWriter, compare: StoreCompare): void {
 function readCompare(reader: ByteReader): StoreCompare {
   const [target, relation] = [COMPARE_TARGETS[reader.u8()], RELATIONS[reader.u8()]];
   if (target === undefined || relation === undefined) throw new DecodeError('unknown key comparison');
-  const range = { key: reader.blob(), rangeEnd: reader.blob(), relation };
-  if (target === 'value') return { ...range, target, operand: reader.blob() };
+  const key = reader.blob();
+  const rangeEnd = reader.blob();
+  if (target === 'value') return { key, rangeEnd, relation, target, operand: reader.blob() };
   return target === 'lease'
-    ? { ...range, target, operand: readLease(reader) }
-    : { ...range, target, operand: reader.f64() };
+    ? { key, rangeEnd, relation, target, operand: readLease(reader) }
+    : { key, rangeEnd, relation, target, operand: reader.f64() };
 }
 
 function readList<T>(reader: ByteReader, partsMax: number, readOne: () => T): T[] {

@@ -204,11 +204,10 @@ function readCompare(bytes: Uint8Array): StoreCompare {
   }
   const [related, compared] = [RELATIONS[relation], COMPARED[target]];
   if (related === undefined || compared === undefined) throw new DecodeError('unknown comparison');
-  const subject = { key, rangeEnd, relation: related };
   const matchesTarget = field === target + 4;
-  if (compared === 'value') return { ...subject, target: compared, operand: matchesTarget ? value : EMPTY_BYTES };
-  if (compared === 'lease') return { ...subject, target: compared, operand: matchesTarget ? lease : NO_LEASE };
-  return { ...subject, target: compared, operand: matchesTarget ? number : 0 };
+  if (compared === 'value') return { key, rangeEnd, relation: related, target: compared, operand: matchesTarget ? value : EMPTY_BYTES };
+  if (compared === 'lease') return { key, rangeEnd, relation: related, target: compared, operand: matchesTarget ? lease : NO_LEASE };
+  return { key, rangeEnd, relation: related, target: compared, operand: matchesTarget ? number : 0 };
 }
 
 /** Reads a non-negative integer. A negative value is treated as 0, which means that the field is not set. */
