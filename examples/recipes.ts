@@ -131,6 +131,20 @@ async function queue(): Promise<void> {
   }
 }
 
+async function workers(): Promise<void> {
+  const receipts = shared.queue('receipts');
+  const worker = receipts.work(({ text, signal }) => work(`send ${text}`, signal), { concurrency: 10 });
+  await receipts.put('receipt for Ann');
+  await worker.close(); // waits for the jobs that are running
+}
+
+async function delayedItems(): Promise<void> {
+  const reminders = shared.queue('reminders');
+  await reminders.put('remind Ann', { id: 'cart-17', delayMs: 60_000 });
+  await reminders.put('remind Ann', { id: 'cart-17', delayMs: 60_000 }); // has no effect
+  console.log(await reminders.counts()); // { waiting: 0, active: 0, delayed: 1, failed: 0 }
+}
+
 async function failedItems(): Promise<void> {
   const send = (letter: QueueItem): Promise<void> => Promise.reject(new Error(`cannot deliver ${letter.text}`));
   const letters = shared.queue('letters', { maxAttempts: 1, onError: (error) => console.log(`${error}`) });
@@ -168,7 +182,7 @@ function aborted(signal: AbortSignal): Promise<void> {
 }
 
 const recipes = [lock, semaphore, readWriteLock, election, singleton, once, schedule, ephemeralKey, serviceTracker];
-for (const recipe of [...recipes, healthMonitor, transaction, observer, syncer, counter, queue, failedItems, barrier])
-  await recipe();
+recipes.push(healthMonitor, transaction, observer, syncer, counter, queue, workers, delayedItems, failedItems, barrier);
+for (const recipe of recipes) await recipe();
 await shared.close();
 console.log('done');

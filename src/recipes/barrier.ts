@@ -32,17 +32,20 @@ async function arrive(
   const { store } = context;
   const joined = await joinWaitQueue(context, { name, room: `${keyPrefix}here/`, value: context.me });
   await using here = joined.hold;
+  const countArrivals = async (): Promise<number> =>
+    (await store.read(reading({ prefix: `${keyPrefix}here/` }, { countOnly: true }))).count;
   for (;;) {
     // Start the wait at this revision, because another process may open the barrier and leave before the next read.
     const { kvs: opened, revision } = await store.read(reading(open));
     if (opened.length > 0) return;
-    const { kvs } = await store.read(reading({ prefix: `${keyPrefix}here/` }, { keysOnly: true }));
-    if (kvs.length >= count) {
+    if ((await countArrivals()) >= count) {
       await context.write([], [putting(open, EMPTY_BYTES)]);
       return;
     }
-    const range = reading({ prefix: keyPrefix });
-    if (!(await waiting.event({ ...range, after: revision, without: 'delete' }, here.signal)))
-      throw new TimedOutError(`barrier ${name}: only ${kvs.length} of ${count} participants arrived in time`);
+    // The last process to arrive opens the barrier, so the others need not be notified of each arrival.
+    if (!(await waiting.event({ ...reading(open), after: revision, without: 'delete' }, here.signal)))
+      throw new TimedOutError(
+        `barrier ${name}: only ${await countArrivals()} of ${count} participants arrived in time`,
+      );
   }
 }

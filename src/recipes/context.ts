@@ -10,12 +10,15 @@ import type { Clocks } from './lease-clock.ts';
 import type { ScheduleDefinition } from './schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import { reading, type Store } from './store.ts';
+import type { Committed, Write } from './write-batches.ts';
 
 /** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;
 
 /** The maximum time that `close` waits for the store to record the outcome of scheduled runs. */
 const CLOSE_WAIT_MS = 500;
+/** The maximum time that `close` waits for queue items that are being worked on. */
+const JOBS_WAIT_MS = 10_000;
 
 export interface ContextDependencies {
   readonly store: Store;
@@ -44,6 +47,12 @@ export class Context {
   readonly #closed: AbortController = manyListeners(new AbortController());
   /** The work that `close` waits for. */
   readonly #unfinished: Set<Promise<unknown>> = new Set();
+  readonly #closing: AbortController = manyListeners(new AbortController());
+  readonly #jobs: Set<() => void> = new Set();
+  #stopWaitingForJobs: (() => void) | undefined;
+  #closure: Promise<void> = Promise.resolve();
+  readonly #idSuffix: string = randomInt(LEASE_IDS).toString(36);
+  #lastId = 0;
   #isDisconnected = false;
   #session: Session | undefined;
   #opening: Promise<Session> | undefined;
@@ -56,6 +65,11 @@ export class Context {
   /** A signal that is aborted when the `Coordination` is closed. */
   get closed(): AbortSignal {
     return this.#closed.signal;
+  }
+
+  /** A signal that is aborted as soon as `close` is called. Running jobs can use the store until `closed` follows. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
   }
 
   /** Whether `close` has finished. */
@@ -100,6 +114,12 @@ export class Context {
     return `${this.#deps.namespace}/.${recipe}/${name.replace(/[%/]/g, encodeURIComponent)}/`;
   }
 
+  /** Returns a unique ID that sorts after this instance's earlier IDs, and roughly by time among all others. */
+  newId(): string {
+    this.#lastId = Math.max(this.#lastId + 1, Math.floor(this.clocks.wall()) * 1_000);
+    return `${this.#lastId.toString(36).padStart(11, '0')}-${this.#idSuffix}`;
+  }
+
   /**
    * Returns a live session, opening a new one if the previous one was lost. Rejects if the store is unreachable or
    * rejects the request.
@@ -115,10 +135,15 @@ export class Context {
 
   /** Applies a write exactly once. Resolves with false if a condition failed, in which case nothing has changed. */
   async write(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<boolean> {
+    return (await this.commit({ compares, operations })).succeeded;
+  }
+
+  /** Applies a write that does not depend on the session's lease exactly once. */
+  async commit(write: Write): Promise<Committed> {
     for (;;) {
       const session = await this.session();
       try {
-        return (await session.commit(compares, operations)).succeeded;
+        return await session.write(write);
       } catch (error) {
         // Retry if the lease expired before the write, because nothing has changed in that case.
         if (!(error instanceof LostError) || this.closed.aborted) throw error;
@@ -149,9 +174,36 @@ export class Context {
     await work.finally(() => this.#unfinished.delete(work));
   }
 
-  async close(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
-    if (this.closed.aborted) return;
-    this.#closed.abort(new CoordinationClosedError('the Coordination instance was closed'));
+  /**
+   * Makes `close` wait for a running job, until the returned function is called. `onClosing` must tell the job to stop.
+   */
+  keepOpen(onClosing: () => void): () => void {
+    this.#jobs.add(onClosing);
+    return () => {
+      this.#jobs.delete(onClosing);
+      if (this.#jobs.size === 0) this.#stopWaitingForJobs?.();
+    };
+  }
+
+  /** With a `waitMs` of 0, it does not wait for jobs either. */
+  close(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
+    if (waitMs === 0) this.#stopWaitingForJobs?.();
+    if (!this.#closing.signal.aborted) this.#closure = this.#close(waitMs);
+    return this.#closure;
+  }
+
+  async #close(waitMs: number): Promise<void> {
+    this.#closing.abort(new CoordinationClosedError('the Coordination instance was closed'));
+    for (const onClosing of this.#jobs) onClosing();
+    if (waitMs > 0 && this.#jobs.size > 0)
+      await new Promise<void>((resolve) => {
+        const timer = this.timers.after(JOBS_WAIT_MS, resolve);
+        this.#stopWaitingForJobs = () => {
+          timer.cancel();
+          resolve();
+        };
+      });
+    this.#closed.abort(this.closing.reason);
     // If the session cannot be opened, there is nothing to close. The error is reported to the caller that opened it.
     await this.#opening?.catch(() => undefined);
     await this.#session?.close(() => this.#awaitUnfinished(waitMs));

@@ -235,7 +235,10 @@ export class Coordination implements AsyncDisposable {
     return barrier(this.#context, name, count, options);
   }
 
-  /** Releases everything that this coordination holds, and disconnects. Any active iterators over changes complete. */
+  /**
+   * Releases everything that this coordination holds, and disconnects. Any active iterators over changes complete. If
+   * queue items are being worked on, it first aborts their signals and waits up to 10 seconds for them.
+   */
   close(): Promise<void> {
     return this.#context.close();
   }

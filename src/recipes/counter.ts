@@ -1,10 +1,13 @@
 /** An integer counter that all processes share. */
-import { type Check, InvalidArgumentError, optional, wholeNumber } from '../base/arguments.ts';
+import { type Check, optional, wholeNumber } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import type { Context } from './context.ts';
-import { type Transaction, transaction } from './transaction.ts';
+import { counterKey, CounterWriter, parseCounter } from './counter-writer.ts';
+import { SharedByName } from './shared-by-name.ts';
+import { reading } from './store.ts';
 
 const STEP: Check = wholeNumber(-Number.MAX_SAFE_INTEGER);
+const WRITERS: SharedByName<CounterWriter> = new SharedByName((...parts) => new CounterWriter(...parts));
 
 export class Counter {
   static {
@@ -12,29 +15,20 @@ export class Counter {
   }
 
   readonly #context: Context;
-  readonly #key: string;
+  readonly #name: string;
 
   constructor(context: Context, name: string) {
     this.#context = context;
-    this.#key = `.counter/${name}`;
+    this.#name = name;
   }
 
   /** Adds `step` to the counter, and resolves with the new value. */
   add(step = 1): Promise<number> {
-    return transaction(this.#context, async (tx) => {
-      const sum = (await this.#read(tx)) + step;
-      if (!Number.isSafeInteger(sum))
-        throw new InvalidArgumentError(`the counter cannot be set to ${sum}, which is not a safe integer`);
-      tx.put(this.#key, `${sum}`);
-      return sum;
-    });
+    return WRITERS.get(this.#context, this.#name).add(step);
   }
 
-  get(): Promise<number> {
-    return transaction(this.#context, (tx) => this.#read(tx));
-  }
-
-  async #read(tx: Transaction): Promise<number> {
-    return Number((await tx.get(this.#key))?.text ?? 0);
+  async get(): Promise<number> {
+    const { kvs } = await this.#context.store.read(reading(counterKey(this.#context, this.#name)));
+    return parseCounter(kvs[0]).value;
   }
 }

@@ -36,12 +36,10 @@ const RELATIONS: Readonly<Record<KvRelation, 'EQUAL' | 'NOT_EQUAL' | 'LESS' | 'G
   greater: 'GREATER',
 };
 
-export function rangeRequest({ order, target, ...same }: StoreQuery): MessageInit<RangeRequest> {
-  return {
-    ...same,
-    ...(order !== undefined && { sortOrder: ORDERS[order] }),
-    ...(target !== undefined && { sortTarget: TARGETS[target] }),
-  };
+export function rangeRequest(query: StoreQuery): MessageInit<RangeRequest> {
+  const { order, target } = query;
+  if (order === undefined && target === undefined) return query;
+  return { ...query, sortOrder: order && ORDERS[order], sortTarget: target && TARGETS[target] };
 }
 
 export function txnRequest({ compares, success, failure }: StoreTransaction): MessageInit<TxnRequest> {
@@ -50,18 +48,12 @@ export function txnRequest({ compares, success, failure }: StoreTransaction): Me
 
 function toRequestOp(operation: StoreOperation): MessageInit<RequestOp> {
   switch (operation.kind) {
-    case 'put': {
-      const { kind: _, ...requestPut } = operation;
-      return { requestPut };
-    }
-    case 'delete': {
-      const { kind: _, ...requestDeleteRange } = operation;
-      return { requestDeleteRange };
-    }
-    case 'range': {
-      const { kind: _, ...query } = operation;
-      return { requestRange: rangeRequest(query) };
-    }
+    case 'put':
+      return { requestPut: operation };
+    case 'delete':
+      return { requestDeleteRange: operation };
+    case 'range':
+      return { requestRange: rangeRequest(operation) };
     case 'txn':
       return { requestTxn: txnRequest(operation) };
     default:
@@ -69,21 +61,22 @@ function toRequestOp(operation: StoreOperation): MessageInit<RequestOp> {
   }
 }
 
-function toCompare({ key, rangeEnd, relation, ...rest }: StoreCompare): MessageInit<Compare> {
-  const common = { key, rangeEnd, result: RELATIONS[relation] };
-  switch (rest.target) {
+function toCompare(compare: StoreCompare): MessageInit<Compare> {
+  const { key, rangeEnd } = compare;
+  const result = RELATIONS[compare.relation];
+  switch (compare.target) {
     case 'version':
-      return { ...common, target: 'VERSION', version: rest.operand };
+      return { key, rangeEnd, result, target: 'VERSION', version: compare.operand };
     case 'createRevision':
-      return { ...common, target: 'CREATE', createRevision: rest.operand };
+      return { key, rangeEnd, result, target: 'CREATE', createRevision: compare.operand };
     case 'modRevision':
-      return { ...common, target: 'MOD', modRevision: rest.operand };
+      return { key, rangeEnd, result, target: 'MOD', modRevision: compare.operand };
     case 'value':
-      return { ...common, target: 'VALUE', value: rest.operand };
+      return { key, rangeEnd, result, target: 'VALUE', value: compare.operand };
     case 'lease':
-      return { ...common, target: 'LEASE', lease: rest.operand };
+      return { key, rangeEnd, result, target: 'LEASE', lease: compare.operand };
     default:
-      return unreachable(rest);
+      return unreachable(compare);
   }
 }
 
@@ -103,8 +96,8 @@ export function toKvResult(answer: ResponseOp): KvResult {
 }
 
 export function toKeyValue({ key, value, createRevision, modRevision, version, lease }: KeyValueMessage): KeyValue {
-  const kv = { key, value, createRevision, modRevision, version };
-  return lease === '0' ? kv : { ...kv, lease };
+  if (lease === '0') return { key, value, createRevision, modRevision, version };
+  return { key, value, createRevision, modRevision, version, lease };
 }
 
 export function toKvEvent({ type, kv, prevKv }: Event): KvEvent {

@@ -3,6 +3,7 @@ import { LEASE_EXISTS, NO_LEASE } from '../io/etcd-client/etcd-failures.ts';
 import { RPC } from '../io/etcd-client/etcd-rpc.ts';
 import type { LeaseId, StoreQuery, StoreTransaction } from '../model/kv.ts';
 import type { WatchRequest } from '../model/store-request.ts';
+import { isReadOnly } from '../wire/kv/store-checks.ts';
 import { StoreRefusedError } from './errors.ts';
 import { EtcdCalls, type EtcdCallOptions } from './etcd-calls.ts';
 import { toKeyValue, rangeRequest, toKvResult, txnRequest } from './etcd-messages.ts';
@@ -29,11 +30,11 @@ export class EtcdStore implements Store {
 
   async read(query: StoreQuery, limitMs: number = DEFAULT_OPTIONS.limitMs): Promise<ReadAnswer> {
     const { response } = await this.#calls.ask(RPC.range, rangeRequest(query), { limitMs });
-    return { revision: response.header?.revision ?? 0, kvs: response.kvs.map(toKeyValue) };
+    return { revision: response.header?.revision ?? 0, kvs: response.kvs.map(toKeyValue), count: response.count };
   }
 
   async txn(transaction: StoreTransaction, limitMs: number = DEFAULT_OPTIONS.limitMs): Promise<TxnAnswer> {
-    const callOptions = { limitMs, isWrite: true };
+    const callOptions = { limitMs, isWrite: !isReadOnly(transaction) };
     const { response, isRepeated } = await this.#calls.ask(RPC.txn, txnRequest(transaction), callOptions);
     const { succeeded, responses, header } = response;
     return { revision: header?.revision ?? 0, succeeded, results: responses.map(toKvResult), isRepeated };

@@ -1,5 +1,5 @@
 /** Represents a lock, a permit or leadership that a process holds. */
-import type { Revision, StoreCompare } from '../model/kv.ts';
+import type { Revision } from '../model/kv.ts';
 import { LostError } from './errors.ts';
 import type { Session } from './session.ts';
 
@@ -22,11 +22,6 @@ export interface HoldDependencies {
   readonly key: string;
   /** The revision that created the key. */
   readonly token: Revision;
-  /**
-   * The condition that must hold for a release to delete the key. By default, the key must still be the one that was
-   * created at revision `token`.
-   */
-  readonly releaseIf?: StoreCompare;
   /** Called when the key has been removed after a release. */
   readonly onRemoved?: () => void;
 }
@@ -39,9 +34,9 @@ export class Hold implements Term, AsyncDisposable {
   /** The fencing token, which is higher than any previous holder's token. */
   readonly token: Revision;
   readonly #parts: HoldDependencies;
-  readonly #lost: AbortController = new AbortController();
+  /** It is created on demand, because a signal is the most expensive part of a hold. */
+  #lost: AbortController | undefined;
   readonly #unguard: () => void;
-  readonly #onSessionLost = (): void => this.#lose(this.#parts.session.signal.reason as LostError);
   #isReleased = false;
 
   constructor(parts: HoldDependencies) {
@@ -50,8 +45,7 @@ export class Hold implements Term, AsyncDisposable {
     this.token = parts.token;
     this.#parts = parts;
     this.#unguard = parts.session.guard(parts.key, (error) => this.#lose(error));
-    if (parts.session.signal.aborted) this.#onSessionLost();
-    else parts.session.signal.addEventListener('abort', this.#onSessionLost);
+    if (parts.session.signal.aborted) this.#lose(parts.session.signal.reason as LostError);
   }
 
   /**
@@ -59,6 +53,7 @@ export class Hold implements Term, AsyncDisposable {
    * it.
    */
   get signal(): AbortSignal {
+    this.#lost ??= new AbortController();
     return this.#lost.signal;
   }
 
@@ -67,7 +62,7 @@ export class Hold implements Term, AsyncDisposable {
    * true again.
    */
   held(): boolean {
-    return !this.#isReleased && this.#parts.session.held() && !this.#lost.signal.aborted;
+    return !this.#isReleased && this.#parts.session.held() && this.#lost?.signal.aborted !== true;
   }
 
   /**
@@ -77,8 +72,8 @@ export class Hold implements Term, AsyncDisposable {
   async release(): Promise<void> {
     if (this.#isReleased) return;
     this.#isReleased = true;
-    this.#forget();
-    await this.#parts.session.remove(this.key, this.token, this.#parts.releaseIf);
+    this.#unguard();
+    await this.#parts.session.remove(this.key, this.token);
     this.#parts.onRemoved?.();
   }
 
@@ -87,14 +82,9 @@ export class Hold implements Term, AsyncDisposable {
   }
 
   #lose(error: LostError): void {
-    if (this.#isReleased) return;
-    this.#forget();
-    this.#lost.abort(error);
-  }
-
-  #forget(): void {
     this.#unguard();
-    this.#parts.session.signal.removeEventListener('abort', this.#onSessionLost);
+    this.#lost ??= new AbortController();
+    this.#lost.abort(error);
   }
 }
 

@@ -50,3 +50,11 @@ export function pause({ closed, timers }: Context, ms: number, signal?: AbortSig
     return end;
   });
 }
+
+/**
+ * Returns true if an error should be ignored because the embedded node has not started yet. A schedule or worker may be
+ * created before its node starts, so the error is reported only if it persists for several seconds.
+ */
+export function isNodeStarting(error: unknown, errors: number): boolean {
+  return errors < 8 && error instanceof Error && 'code' in error && error.code === 'FUNK_NOT_RUNNING';
+}

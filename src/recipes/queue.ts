@@ -2,33 +2,65 @@
  * A work queue that any process can consume. Items are delivered oldest first, each to one consumer at a time, until
  * they are done or have exhausted their attempts.
  */
-import { fields, optional, textOrBytes, wholeNumber } from '../base/arguments.ts';
-import { TimedOutError } from '../client/client-errors.ts';
+import {
+  type Check,
+  fields,
+  InvalidArgumentError,
+  kind,
+  callback,
+  optional,
+  text,
+  textOrBytes,
+  wholeNumber,
+} from '../base/arguments.ts';
+import { EMPTY_BYTES } from '../base/bytes.ts';
 import { checkArguments } from '../api/checked-methods.ts';
-import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
+import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
-import type { KeyValue } from '../model/kv.ts';
+import type { StoreOperation } from '../model/kv.ts';
+import { queueCountQueries, type QueueCounts, toQueueCounts } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
 import { errorReporter } from './failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
-import { Hold } from './hold.ts';
-import { isOutage, retryDuringOutage } from './outage-retry.ts';
-import { QueueItem, type QueueSettings } from './queue-item.ts';
-import { formatLog, itemIdFromKey, parseLog, queueKeys } from './queue-keys.ts';
+import { retryDuringOutage } from './outage-retry.ts';
+import type { QueueSettings } from './queue-delivery.ts';
+import { QueueDispatcher } from './queue-dispatcher.ts';
+import { QueueItem } from './queue-item.ts';
+import { isUnusedId, itemIdFromKey, parseLog, queueKeys, timerKey } from './queue-keys.ts';
+import { type QueueJob, QueueWorker, type WorkOptions } from './queue-worker.ts';
 import type { RetryOptions } from './retry-policy.ts';
-import { created, deleting, putting, reading, unchanged } from './store.ts';
-import { WAIT_OPTIONS, Waiting, type WaitOptions } from './waiting.ts';
+import { SharedByName } from './shared-by-name.ts';
+import { deleting, putting, reading, unchanged } from './store.ts';
+import { WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
 
 const ATTEMPTS = 10;
 const DEFAULT_FAILED_LIMIT = 100;
-const SWEEP_EVERY_MS = 60_000;
-/**
- * The maximum number of attempt logs to delete in one sweep. It is below etcd's limit of 128 operations per
- * transaction.
- */
-const SWEPT_MAX = 100;
+const CONCURRENCY_MAX = 10_000;
+const ID_CHARS_MAX = 256;
+const DELAY_MS_MAX: number = 3_650 * 86_400_000;
 const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
-const CONSUMER_LOST_MESSAGE = 'its consumer died or lost its lease';
+const DISPATCHERS: SharedByName<QueueDispatcher> = new SharedByName((...parts) => new QueueDispatcher(...parts));
+
+const itemId: Check = (value, name) => {
+  text(value, name);
+  const { length } = value as string;
+  if (length === 0 || length > ID_CHARS_MAX)
+    throw new InvalidArgumentError(`${name} must have 1 to ${ID_CHARS_MAX} characters, not ${length}`);
+};
+const itemDelay: Check = kind(
+  `milliseconds from 0 to ${DELAY_MS_MAX} (ten years)`,
+  (value) => typeof value === 'number' && value >= 0 && value <= DELAY_MS_MAX,
+);
+
+export interface QueuePutOptions {
+  /**
+   * The item's ID, of at most 256 characters. The call has no effect if a waiting, delayed, active or failed item has
+   * this ID. Default: a new unique ID.
+   */
+  readonly id?: string;
+  /** The time after which the item joins the back of the queue, in milliseconds. Default: 0. */
+  readonly delayMs?: number;
+}
 
 /**
  * Options for a queue's consumers. `maxAttempts` defaults to 10. The store rounds delays up to whole seconds, and to at
@@ -36,8 +68,8 @@ const CONSUMER_LOST_MESSAGE = 'its consumer died or lost its lease';
  */
 export interface QueueOptions extends RetryOptions {
   /**
-   * Receives a `WorkFailedError` for each item that this process gives up on, and any errors that the consumer loop
-   * recovers from. Default: errors are emitted as process warnings.
+   * Receives a `WorkFailedError` for each item that this process gives up on, errors that a worker's job throws, and
+   * any errors that a consumer recovers from. Default: errors are emitted as process warnings.
    */
   readonly onError?: (error: unknown) => void;
 }
@@ -63,18 +95,20 @@ export class Queue implements AsyncIterable<QueueItem> {
   static {
     checkArguments(Queue, {
       rejecting: {
-        put: { value: textOrBytes },
+        put: { value: textOrBytes, options: optional(fields({ id: optional(itemId), delayMs: optional(itemDelay) })) },
         take: { options: WAIT_OPTIONS },
         failed: { options: optional(fields({ limit: optional(wholeNumber(1)) })) },
       },
-      throwing: { items: { options: FOLLOW_OPTIONS } },
+      throwing: {
+        items: { options: FOLLOW_OPTIONS },
+        work: { job: callback, options: optional(fields({ concurrency: optional(wholeNumber(1, CONCURRENCY_MAX)) })) },
+      },
     });
   }
 
   readonly name: string;
   readonly #context: Context;
   readonly #settings: QueueSettings;
-  #sweepAt = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context, name: string, { onError, maxAttempts = ATTEMPTS, ...delay }: QueueOptions = {}) {
     this.#context = context;
@@ -83,9 +117,37 @@ export class Queue implements AsyncIterable<QueueItem> {
     this.#settings = { ...delay, name, keys: queueKeys(context, name), maxAttempts, report };
   }
 
-  async put(value: KvBytes): Promise<void> {
-    const session = await this.#context.session();
-    await this.#context.write([], [putting(session.newKey(this.#settings.keys.items), toKvBytes(value))]);
+  /** Adds an item to the back of the queue. */
+  async put(value: KvBytes, options?: QueuePutOptions): Promise<void> {
+    const context = this.#context;
+    const { keys } = this.#settings;
+    const { id = context.newId(), delayMs = 0 } = options ?? {};
+    const [subject, bytes] = [keys.items + id, Buffer.from(value)];
+    let operations: StoreOperation[] = [putting(subject, bytes)];
+    if (delayMs > 0) {
+      const due = Math.ceil(context.clocks.wall() + delayMs);
+      operations = [putting(timerKey(keys, due, id), bytes), putting(keys.delayed + id, EMPTY_BYTES)];
+    }
+    // The conditions are nested, so that a duplicate does not fail its batch. They also make a delayed item's request
+    // larger than the one that later moves it, so an item that is too large is rejected now.
+    if (options?.id !== undefined || delayMs > 0)
+      operations = [{ kind: 'txn', compares: isUnusedId(keys, id), success: operations, failure: [] }];
+    await context.commit({ compares: [], operations, subject });
+  }
+
+  /** Calls `job` for each item, until the worker or the coordination is closed. */
+  work(job: QueueJob, options?: WorkOptions): QueueWorker {
+    const dependencies = { context: this.#context, settings: this.#settings, dispatcher: () => this.#dispatcher };
+    return new QueueWorker(dependencies, job, options);
+  }
+
+  /** Returns the number of items in each state, across all processes. */
+  async counts(): Promise<QueueCounts> {
+    const { store, clocks } = this.#context;
+    const queries = queueCountQueries(this.#settings.keys.all, clocks.wall());
+    const success = queries.map((query): StoreOperation => ({ kind: 'range', ...query }));
+    const { results } = await store.txn({ kind: 'txn', compares: [], success, failure: [] });
+    return toQueueCounts(results.filter((result) => result.kind === 'range'));
   }
 
   /**
@@ -93,40 +155,29 @@ export class Queue implements AsyncIterable<QueueItem> {
    * retry.
    */
   async take(options?: WaitOptions): Promise<QueueItem> {
-    const { store, closed } = this.#context;
-    const { keys } = this.#settings;
-    const waiting = new Waiting(this.#context, options);
-    for (;;) {
-      const claims = await store.read(reading({ prefix: keys.taken }, { keysOnly: true }));
-      const taken = new Set(claims.kvs.map((kv) => itemIdFromKey(kv, keys.taken)));
-      const oldest = { ...OLDEST_FIRST, limit: taken.size + 1, keysOnly: true };
-      const items = await store.read(reading({ prefix: keys.items }, oldest));
-      const free = items.kvs.map((kv) => itemIdFromKey(kv, keys.items)).find((id) => !taken.has(id));
-      if (free !== undefined) {
-        const item = await this.#claim(free);
-        if (item !== undefined) return item;
-      } else {
-        await this.#sweep(taken);
-        if (!(await waiting.event({ ...reading({ prefix: keys.all }), after: claims.revision }, closed)))
-          throw new TimedOutError(`no item arrived in queue ${this.name} in time`);
-      }
-    }
+    return new QueueItem(await this.#dispatcher.take(this.#settings, options ?? {}));
   }
 
   /**
    * Yields items one at a time. An item is marked as done when the loop requests the next one, unless you have called
-   * `fail` on it or its claim was lost. It is released if the loop exits early. The iteration ends when the
+   * `fail` on it or its claim was lost. Its attempt fails if the loop exits early. The iteration ends when the
    * coordination is closed.
    */
   async *items({ signal }: FollowOptions = {}): AsyncGenerator<QueueItem, void, undefined> {
+    const take = () =>
+      this.#dispatcher.take(this.#settings, signal ? { signal } : {}).catch((error: unknown) => {
+        if (!this.#context.closing.aborted) throw error;
+        return undefined;
+      });
     for (;;) {
-      const item = await retryDuringOutage(this.#context, () => this.take(signal && { signal }), signal);
-      if (item === undefined) return;
+      const delivery = await retryDuringOutage(this.#context, take, signal);
+      if (delivery === undefined) return;
+      let hasExited = true;
       try {
-        yield item;
-        await this.#acknowledge(item);
+        yield new QueueItem(delivery);
+        hasExited = false;
       } finally {
-        await item.release();
+        await (hasExited ? delivery.fail() : delivery.acknowledge());
       }
     }
   }
@@ -145,7 +196,8 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { store } = this.#context;
     const { keys } = this.#settings;
     const { kvs, revision } = await store.read(reading({ prefix: keys.failed }, { ...OLDEST_FIRST, limit }));
-    const logs = await store.read(reading({ prefix: keys.errors }, { ...OLDEST_FIRST, limit, revision }));
+    const maxCreateRevision = kvs.at(-1)?.createRevision ?? 1;
+    const logs = await store.read(reading({ prefix: keys.errors }, { maxCreateRevision, revision }));
     const logById = new Map(logs.kvs.map((kv) => [itemIdFromKey(kv, keys.errors), kv]));
     return kvs.map((kv) => {
       const id = itemIdFromKey(kv, keys.failed);
@@ -164,75 +216,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     });
   }
 
-  /**
-   * Marks an item as done, unless its claim was lost. In that case, the loop body may have stopped on the item's signal
-   * without finishing its work. An outage does not terminate the loop, and the item is redelivered.
-   */
-  async #acknowledge(item: QueueItem): Promise<void> {
-    try {
-      if (item.held()) await item.done();
-      else item.signal.throwIfAborted();
-    } catch (error) {
-      if (this.#context.closed.aborted) return;
-      if (!isOutage(error)) throw error;
-      this.#settings.report(error);
-    }
-  }
-
-  /**
-   * Claims an item and counts the attempt immediately, so that an item that crashes its consumers also reaches the
-   * attempt limit. Returns undefined if another consumer claimed it first or the item has exhausted its attempts.
-   */
-  async #claim(id: string): Promise<QueueItem | undefined> {
-    const { keys, maxAttempts } = this.#settings;
-    const [logKey, key] = [`${keys.attempts}${id}`, `${keys.taken}${id}`];
-    const [item, log] = await Promise.all([this.#get(`${keys.items}${id}`), this.#get(logKey)]);
-    if (item === undefined) return undefined;
-    const entry = toKvEntry(item);
-    const { attempts, error } = parseLog(log);
-    const isExhausted = attempts >= maxAttempts;
-    const attempt = isExhausted ? attempts : attempts + 1;
-    const session = await this.#context.session();
-    const { succeeded, revision } = await session.commit(
-      [created(key, 0), created(entry.keyText, item.createRevision), unchanged(logKey, log?.modRevision ?? 0)],
-      [
-        putting(key, toKvBytes(this.#context.me), session.lease),
-        ...(isExhausted ? [] : [putting(logKey, formatLog({ attempts: attempt, error: '' }))]),
-      ],
-    );
-    if (!succeeded) return undefined;
-    const claim = new Hold({ name: this.name, session, key, token: revision, releaseIf: unchanged(key, revision) });
-    const delivered = new QueueItem(this.#context, this.#settings, { id, entry, attempt, claim });
-    if (!isExhausted) return delivered;
-    await delivered.fail(error || CONSUMER_LOST_MESSAGE);
-    return undefined;
-  }
-
-  /**
-   * Deletes the attempt logs for items that were removed by an operator or by a process that runs version 0.2.0. It is
-   * called when all remaining items are claimed.
-   */
-  async #sweep(taken: ReadonlySet<string>): Promise<void> {
-    const { store, clocks } = this.#context;
-    const { keys } = this.#settings;
-    if (clocks.monotonic() < this.#sweepAt) return;
-    this.#sweepAt = clocks.monotonic() + SWEEP_EVERY_MS;
-    const { kvs } = await store.read(reading({ prefix: keys.attempts }, { keysOnly: true }));
-    const ids = kvs
-      .map((kv) => itemIdFromKey(kv, keys.attempts))
-      .filter((id) => !taken.has(id))
-      .slice(0, SWEPT_MAX);
-    if (ids.length === 0) return;
-    const compares = ids.map((id) => created(`${keys.items}${id}`, 0));
-    await store.txn({
-      kind: 'txn',
-      compares,
-      success: ids.map((id) => deleting(`${keys.attempts}${id}`)),
-      failure: [],
-    });
-  }
-
-  async #get(key: string): Promise<KeyValue | undefined> {
-    return (await this.#context.store.read(reading(key))).kvs[0];
+  get #dispatcher(): QueueDispatcher {
+    return DISPATCHERS.get(this.#context, this.name);
   }
 }

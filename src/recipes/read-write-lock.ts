@@ -9,12 +9,12 @@ import type { WaitOptions } from './waiting.ts';
 
 export function readLock(context: Context, name: string, options?: WaitOptions): Promise<Hold> {
   const all = context.room('read-write-lock', name);
-  const waiter = { room: `${all}read/`, before: `${all}write/`, value: context.me };
+  const waiter = { room: `${all}read/`, before: `${all}write/`, resource: all, value: context.me };
   return takeTurn(context, { what: `read lock ${name}`, name, ...waiter }, options);
 }
 
 export function writeLock(context: Context, name: string, options?: WaitOptions): Promise<Hold> {
   const all = context.room('read-write-lock', name);
-  const waiter = { room: `${all}write/`, before: all, value: context.me };
+  const waiter = { room: `${all}write/`, before: all, resource: all, value: context.me };
   return takeTurn(context, { what: `write lock ${name}`, name, ...waiter }, options);
 }

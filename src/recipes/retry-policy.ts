@@ -1,10 +1,12 @@
 /** Determines how often failed work is retried, and the delay between attempts. */
+import { randomInt } from 'node:crypto';
 import { type ArgumentChecks, callback, optional, wholeNumber } from '../base/arguments.ts';
 
 const RETRY_DELAY_MS = 1_000;
 const RETRY_DELAY_MS_MAX = 86_400_000;
 /** The delay stops growing at this multiple of the initial delay. */
 const GROWTH_MAX = 64;
+const CONFLICT_BACKOFF_MS_MAX = 1_000;
 
 export interface RetryOptions {
   /**
@@ -27,4 +29,12 @@ export const RETRY_CHECKS: ArgumentChecks = {
 
 export function backoffMs(failures: number, { retryDelayMs = RETRY_DELAY_MS }: RetryOptions = {}): number {
   return failures < 2 ? 0 : retryDelayMs * Math.min(2 ** (failures - 2), GROWTH_MAX);
+}
+
+/**
+ * Returns a random delay after a write conflict. It is proportional to the time that the attempt took, which grows with
+ * the number of competitors and with the distance to the store.
+ */
+export function conflictBackoffMs(doublings: number, attemptMs: number): number {
+  return 1 + randomInt(Math.ceil(Math.min(CONFLICT_BACKOFF_MS_MAX, Math.max(1, attemptMs) * 2 ** doublings)));
 }

@@ -46,6 +46,8 @@ export interface ScheduleState {
   readonly record: RunRecord | undefined;
   /** The revision of the record's last change, or 0 if there is no record. */
   readonly recordRevision: Revision;
+  /** The time at which a schedule with `catchUp` was first registered. It is kept until the first run. */
+  readonly since: number | undefined;
   /** The fencing token for the run in progress, or 0 if there is none. */
   readonly runningToken: Revision;
   /** The oldest scheduled time with a pending {@link FailedRun.retry} request. */
@@ -72,6 +74,7 @@ export class ScheduleKeys {
   readonly #context: Context;
   readonly #name: string;
   readonly #last: string;
+  readonly #since: string;
   readonly #running: string;
   readonly #requests: string;
   /** The prefix for failed runs. It is outside `prefix`, because all keys under `prefix` are read before every run. */
@@ -82,6 +85,7 @@ export class ScheduleKeys {
     this.#name = name;
     this.prefix = context.room('schedule', name);
     this.#last = `${this.prefix}last`;
+    this.#since = `${this.prefix}since`;
     this.#running = `${this.prefix}running`;
     this.#requests = `${this.prefix}retry/`;
     this.#failed = context.room('schedule-failed', name);
@@ -91,13 +95,22 @@ export class ScheduleKeys {
     const { kvs, revision } = await this.#context.store.read(reading({ prefix: this.prefix }));
     const entries = kvs.map(toKvEntry);
     const last = entries.find(({ keyText }) => keyText === this.#last);
+    const since = Date.parse(entries.find(({ keyText }) => keyText === this.#since)?.text ?? '');
     return {
       revision,
+      since: Number.isNaN(since) ? undefined : since,
       record: last && parseRecord(last.text),
       recordRevision: last?.modRevision ?? 0,
       runningToken: entries.find(({ keyText }) => keyText === this.#running)?.createRevision ?? 0,
       requested: entries.map(({ keyText }) => parseTimeFromKey(keyText, this.#requests)).find((at) => at !== undefined),
     };
+  }
+
+  /** Records when the schedule started, so that a first run that is missed can be caught up on. */
+  async register({ revision }: ScheduleState, at: number): Promise<void> {
+    const compares = [{ ...unchanged(this.#since, revision + 1), relation: 'less' } as const];
+    const success = [putting(this.#since, utf8(formatTime(at)))];
+    await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] });
   }
 
   /**
@@ -107,7 +120,7 @@ export class ScheduleKeys {
   claim(state: ScheduleState, at: number, joinsFrom: number): Promise<Attempt | undefined> {
     const { record } = state;
     const history = record?.history ?? [];
-    const before = spanBefore(history, at)?.[1] ?? at - 1;
+    const before = spanBefore(history, at)?.[1] ?? Math.min((record ? undefined : state.since) ?? at, at - 1);
     const isLatest = record !== undefined && record.at < at && record.at >= before;
     const missedAfter = isLatest && record.state !== 'done' ? record.missedAfter : before;
     const isRepeated = history.some(([from, to]) => from <= at && at <= to);
@@ -188,7 +201,11 @@ export class ScheduleKeys {
     const pending = isRequested ? [exists(requestKey)] : [];
     const { succeeded, revision } = await session.commit(
       [...this.#unchangedSince(state), ...pending],
-      [isRequested ? deleting(requestKey) : this.#putRecord(record), putting(this.#running, utf8(me), session.lease)],
+      [
+        isRequested ? deleting(requestKey) : this.#putRecord(record),
+        putting(this.#running, utf8(me), session.lease),
+        ...(state.since === undefined ? [] : [deleting(this.#since)]),
+      ],
     );
     if (!succeeded) return undefined;
     return { hold: new Hold({ name: this.#name, session, key: this.#running, token: revision }), record, isRequested };

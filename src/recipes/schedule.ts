@@ -8,7 +8,7 @@ import { StoreRefusedError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener, errorReporter } from './failure-reports.ts';
 import type { Term } from './hold.ts';
 import { JobTerm } from './job-term.ts';
-import { isOutage, pause } from './outage-retry.ts';
+import { isNodeStarting, isOutage, pause } from './outage-retry.ts';
 import { backoffMs, type RetryOptions } from './retry-policy.ts';
 import { formatTime, RunArbiter } from './run-arbiter.ts';
 import { type RunRecord, spanBefore } from './run-record.ts';
@@ -171,7 +171,9 @@ export class Schedule implements AsyncDisposable {
       if (await this.#keys.markAborted(state, record, why)) this.#reportFailure(record, why);
       return;
     }
-    const due = await this.#findDue(record, now);
+    if (record === undefined && state.since === undefined && this.#options.catchUp === true)
+      return await this.#keys.register(state, this.#handledUpTo);
+    const due = await this.#findDue(state, now);
     if (due !== undefined) return await this.#start(state, due);
     const retryInMs = record === undefined ? Number.POSITIVE_INFINITY : this.#untilRetry(record, now);
     if (record !== undefined && retryInMs <= 0) return await this.#work(await this.#keys.claimAgain(state, record));
@@ -183,9 +185,10 @@ export class Schedule implements AsyncDisposable {
   }
 
   /** Returns the scheduled time that this process should run now, if there is one. */
-  async #findDue(record: RunRecord | undefined, now: number): Promise<number | undefined> {
+  async #findDue({ record, since }: ScheduleState, now: number): Promise<number | undefined> {
     const awaited = this.#times.newest(this.#handledUpTo, now);
-    if (record === undefined) return awaited;
+    if (record === undefined)
+      return awaited ?? (this.#options.catchUp === true ? this.#times.newest(since ?? now, now) : undefined);
     const ranUpTo = this.#options.catchUp === true ? spanBefore(record.history, now)?.[1] : undefined;
     const at = awaited ?? (ranUpTo === undefined ? undefined : this.#times.newest(ranUpTo, now));
     if (at === undefined) return undefined;
@@ -336,12 +339,4 @@ export class Schedule implements AsyncDisposable {
 
 function stoppedBy({ by }: RunRecord): Outcome {
   return { state: 'aborted', error: `${by} stopped the schedule`, isFailure: false };
-}
-
-/**
- * Returns true if an error should be ignored because the embedded node has not started yet. A schedule may be created
- * before its node starts, so the error is reported only if it persists for several seconds.
- */
-function isNodeStarting(error: unknown, errors: number): boolean {
-  return errors < 8 && error instanceof Error && 'code' in error && error.code === 'FUNK_NOT_RUNNING';
 }

@@ -1,14 +1,25 @@
 /** A session keeps one of this process's leases alive, and manages everything that is attached to it. */
 import { setMaxListeners } from 'node:events';
-import { binaryText, EMPTY_BYTES, utf8 } from '../base/bytes.ts';
+import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
-import type { KvResult, LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv.ts';
+import type { LeaseId, Revision, StoreCompare, StoreOperation, StoreTransaction } from '../model/kv.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import { type Clocks, LeaseClock } from './lease-clock.ts';
 import { SessionAudit } from './session-audit.ts';
-import { created, deleting, putting, reading, type Store, type TxnAnswer, unchanged } from './store.ts';
+import {
+  created,
+  decodeText,
+  deleting,
+  firstIn,
+  getting,
+  putting,
+  type Store,
+  type TxnAnswer,
+  unchanged,
+} from './store.ts';
+import { type Committed, type Write, WriteBatches } from './write-batches.ts';
 
 /** The lease is renewed when this fraction of its TTL has passed. */
 const RENEW_AFTER = 1 / 3;
@@ -16,6 +27,7 @@ const RENEW_AFTER = 1 / 3;
 const RETRY_MS = 250;
 /** The maximum number of attempts per write. Each attempt may take the lease's whole remaining time. */
 const WRITE_ATTEMPTS_MAX = 3;
+const CANCELED: Uint8Array = utf8('canceled');
 const NO_LEASE_TEXT = /requested lease not found/;
 
 export interface SessionParts {
@@ -37,16 +49,9 @@ interface Lane {
   revision: Revision;
 }
 
-export interface Committed {
-  /** False if a condition failed, in which case nothing has changed. */
-  readonly succeeded: boolean;
-  /** The revision of the write. */
-  readonly revision: Revision;
-  /**
-   * The results of the operations. The list is empty if the write succeeded in an earlier attempt whose response was
-   * lost.
-   */
-  readonly results: readonly KvResult[];
+interface Guard {
+  readonly key: string;
+  readonly onLost: (error: LostError) => void;
 }
 
 export class Session {
@@ -54,8 +59,8 @@ export class Session {
   readonly #deps: SessionParts;
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
-  /** For each monitored key, the callback to invoke when the key disappears from the store. */
-  readonly #keys: Map<string, (error: LostError) => void> = new Map();
+  readonly #guards: Set<Guard> = new Set();
+  readonly #batches: WriteBatches;
   readonly #lanes: Lane[] = [];
   readonly #audit: SessionAudit = new SessionAudit();
   #isAuditing = false;
@@ -79,6 +84,7 @@ export class Session {
     this.#deps = parts;
     this.lease = parts.lease;
     this.#clock = clock;
+    this.#batches = new WriteBatches((write) => this.#send(write), timersOf(parts));
     this.#renewLater(this.#untilRenewal(ttlSeconds));
     this.#watchExpiry();
   }
@@ -122,44 +128,25 @@ export class Session {
    * the lease was lost before the write, in which case nothing has changed. Rejects with an `OutcomeUnknownError` if
    * there was no response, in which case none of the write's keys remains attached to the lease.
    */
-  async commit(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<Committed> {
-    if (!this.held()) throw this.#reason;
-    const lane = this.#lanes.pop() ?? { key: this.newKey(this.#deps.lanes), revision: 0 };
-    const transaction: StoreTransaction = {
-      kind: 'txn',
-      compares: [unchanged(lane.key, lane.revision), ...compares],
-      success: [...operations, putting(lane.key, EMPTY_BYTES, this.lease)],
-      failure: [{ kind: 'range', ...reading(lane.key) }],
-    };
-    // After an error, the lane is not reused, because a delayed copy of the write may still arrive.
-    const createsKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
-    const answer = await this.#untilAnswered(transaction, createsKey);
-    const { succeeded, results, isRepeated } = answer;
-    const revision = succeeded ? answer.revision : revisionIn(results);
-    // If the lane has changed, then an earlier copy of this write succeeded, the lane was deleted with the lease, or
-    // the store was restored.
-    const hasLaneChanged = !succeeded && revision !== lane.revision;
-    if (hasLaneChanged && revision < lane.revision) {
-      this.#lose(revision === 0 ? GONE : RESTORED);
-      throw isRepeated ? new OutcomeUnknownError('the lease ended while the write was being retried') : this.#reason;
-    }
-    lane.revision = revision;
-    this.#audit.wrote(lane.key, revision);
-    this.#lanes.push(lane);
-    return { succeeded: succeeded || hasLaneChanged, revision, results: succeeded ? results : [] };
+  write(write: Write): Promise<Committed> {
+    return this.#batches.add(write);
+  }
+
+  /** Like {@link write}, for a write that gets its own transaction. */
+  commit(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<Committed> {
+    return this.#send({ compares, operations });
   }
 
   /**
-   * Calls `onGone` if another client deletes the key. This is detected at the next lease renewal. Returns a function
-   * that stops the monitoring.
+   * Calls `onLost` when the lease is lost, or if another client deletes the key, which is detected at the next lease
+   * renewal. Returns a function that stops the monitoring.
    */
-  guard(key: string, onGone: (error: LostError) => void): () => void {
-    const name = binaryText(utf8(key));
-    this.#keys.set(name, onGone);
-    this.#expiryTimer?.keepAlive(true);
+  guard(key: string, onLost: (error: LostError) => void): () => void {
+    const guard = { key, onLost };
+    if (this.#guards.add(guard).size === 1) this.#expiryTimer?.keepAlive(true);
     return () => {
-      this.#keys.delete(name);
-      if (this.#keys.size === 0) this.#expiryTimer?.keepAlive(false);
+      this.#guards.delete(guard);
+      if (this.#guards.size === 0) this.#expiryTimer?.keepAlive(false);
     };
   }
 
@@ -172,15 +159,10 @@ export class Session {
     createRevision: Revision,
     only: StoreCompare = created(key, createRevision),
   ): Promise<void> {
-    const transaction = {
-      kind: 'txn',
-      compares: [only],
-      success: [deleting(key)],
-      failure: [],
-    } as const;
+    const write = { compares: [only], operations: [deleting(key)], subject: key, isIdempotent: true };
     while (this.held()) {
       try {
-        const { succeeded } = await this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+        const { succeeded } = await this.write(write);
         if (succeeded) this.#audit.deleted(key, createRevision);
         return;
       } catch {
@@ -207,12 +189,61 @@ export class Session {
     return this.signal.reason as LostError;
   }
 
+  async #send({ compares, operations, otherwise = [], isIdempotent = false }: Write): Promise<Committed> {
+    if (!this.held()) throw this.#reason;
+    if (isIdempotent) {
+      const transaction = { kind: 'txn', compares, success: operations, failure: otherwise } as const;
+      return await this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+    }
+    // After an error, the lane is not reused, because a delayed copy of the write may still arrive.
+    const lane = this.#lanes.pop() ?? { key: this.newKey(this.#deps.lanes), revision: 0 };
+    const transaction: StoreTransaction = {
+      kind: 'txn',
+      compares: [unchanged(lane.key, lane.revision), ...compares],
+      success: [...operations, putting(lane.key, EMPTY_BYTES, this.lease)],
+      failure: [...otherwise, getting(lane.key)],
+    };
+    const createsKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
+    const answer = await this.#untilAnswered(transaction, createsKey);
+    const committed = answer.succeeded ? answer : await this.#resolveFailure(lane, answer, createsKey);
+    lane.revision = committed.revision;
+    this.#audit.wrote(lane.key, lane.revision);
+    this.#lanes.push(lane);
+    return committed;
+  }
+
+  /** Finds out why a write's conditions failed. The result has the lane's current revision. */
+  async #resolveFailure(lane: Lane, { results, isRepeated }: TxnAnswer, createsKey: boolean): Promise<Committed> {
+    let stored = firstIn(results.at(-1));
+    if (isRepeated && (stored?.modRevision ?? 0) === lane.revision) {
+      // A delayed copy of the write could still arrive when its conditions hold, so change the lane first.
+      const compares = [unchanged(lane.key, lane.revision)];
+      const success = [putting(lane.key, CANCELED, this.lease), getting(lane.key)];
+      const cancellation = { kind: 'txn', compares, success, failure: [getting(lane.key)] } as const;
+      const doubt = new OutcomeUnknownError('an attempt got no response, and could not be canceled');
+      stored = firstIn((await this.#untilAnswered(cancellation, createsKey, doubt)).results.at(-1));
+    }
+    // If the lane has changed, then an earlier copy of this write succeeded, the lane was deleted with the lease, or
+    // the store was restored.
+    const revision = stored?.modRevision ?? 0;
+    if (revision < lane.revision) {
+      this.#lose(revision === 0 ? GONE : RESTORED);
+      throw isRepeated ? new OutcomeUnknownError('the lease ended while the write was being retried') : this.#reason;
+    }
+    const succeeded = revision > lane.revision && stored?.value.length === 0;
+    return { succeeded, revision, results: succeeded ? [] : results.slice(0, -1) };
+  }
+
   /**
    * Retries an unanswered write, and abandons the lease if the outcome remains unknown. A key that the write may have
    * created would otherwise block other processes for as long as the lease is renewed.
    */
-  async #untilAnswered(transaction: StoreTransaction, createsKey: boolean): Promise<TxnAnswer> {
-    let unknownOutcome: OutcomeUnknownError | undefined;
+  async #untilAnswered(
+    transaction: StoreTransaction,
+    createsKey: boolean,
+    doubt?: OutcomeUnknownError,
+  ): Promise<TxnAnswer> {
+    let unknownOutcome = doubt;
     for (let tries = 1; ; tries++) {
       try {
         const answer = await this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
@@ -268,7 +299,7 @@ export class Session {
    */
   async #auditKeys(): Promise<void> {
     const { store } = this.#deps;
-    const guarded = [...this.#keys];
+    const guarded = [...this.#guards];
     this.#isAuditing = true;
     try {
       if (await this.#audit.hasLostWrites(store)) this.#lose(RESTORED);
@@ -279,13 +310,10 @@ export class Session {
     this.#isAuditing = false;
   }
 
-  #compare(
-    guarded: readonly (readonly [string, (error: LostError) => void])[],
-    storedKeys: readonly Uint8Array[],
-  ): void {
-    const names = new Set(storedKeys.map(binaryText));
-    for (const [name, onGone] of guarded)
-      if (!names.has(name) && this.#keys.get(name) === onGone) onGone(new LostError('its key was deleted'));
+  #compare(guarded: readonly Guard[], storedKeys: readonly Uint8Array[]): void {
+    const stored = new Set(storedKeys.map(decodeText));
+    for (const guard of guarded)
+      if (!stored.has(guard.key) && this.#guards.has(guard)) guard.onLost(new LostError('its key was deleted'));
   }
 
   #watchExpiry(): void {
@@ -296,7 +324,7 @@ export class Session {
         if (this.held()) this.#watchExpiry();
       }),
     );
-    if (this.#keys.size === 0) this.#expiryTimer.keepAlive(false);
+    if (this.#guards.size === 0) this.#expiryTimer.keepAlive(false);
   }
 
   #lose(why: string): void {
@@ -311,12 +339,8 @@ export class Session {
     this.#renewal?.cancel();
     this.#expiryTimer?.cancel();
     this.#lost.abort(error);
+    for (const { onLost } of this.#guards) onLost(error);
   }
-}
-
-/** Returns the modification revision of the key in a read result, or 0 if the key does not exist. */
-function revisionIn([found]: readonly KvResult[]): Revision {
-  return found?.kind === 'range' ? (found.kvs[0]?.modRevision ?? 0) : 0;
 }
 
 const RESTORED =
@@ -324,8 +348,7 @@ const RESTORED =
 const GONE = 'the store expired or revoked the lease';
 
 /**
- * Removes the listener limit, because each lock listens to its session's signal, and a process may hold thousands of
- * locks.
+ * Removes the listener limit, because thousands of waiting calls may listen to one signal.
  */
 export function manyListeners(controller: AbortController): AbortController {
   setMaxListeners(0, controller.signal);

@@ -1,6 +1,5 @@
 /** The interface that recipes use to access an etcd-compatible store. Tests use an in-memory implementation. */
-import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
-import { toKeyRange } from '../api/kv/kv-arguments.ts';
+import { EMPTY_BYTES } from '../base/bytes.ts';
 import type {
   KeyValue,
   KvResult,
@@ -48,6 +47,8 @@ export interface ReadAnswer {
   /** The store's revision at the time of the read. */
   readonly revision: Revision;
   readonly kvs: readonly KeyValue[];
+  /** The number of keys in the range, regardless of the limit. */
+  readonly count: number;
 }
 
 export interface TxnAnswer {
@@ -71,30 +72,69 @@ export function isMissingRevision(error: unknown): boolean {
 
 // Helpers for building requests.
 
+type Key = string | Uint8Array;
+
+/** Encodes text into the shared buffer pool, which is several times faster than allocating memory for each key. */
+export function encodeText(text: string): Uint8Array {
+  return Buffer.from(text);
+}
+
+export function decodeText(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
+}
+
+function encodeKey(key: Key): Uint8Array {
+  return typeof key === 'string' ? encodeText(key) : key;
+}
+
 /** Builds a query for one key, or for all keys that start with a prefix. */
 export function reading(keys: string | { readonly prefix: string }, more: Partial<StoreQuery> = {}): StoreQuery {
-  return { ...toKeyRange(keys), limit: 0, keysOnly: false, countOnly: false, ...more };
+  const key = encodeText(typeof keys === 'string' ? keys : keys.prefix);
+  const rangeEnd = typeof keys === 'string' ? EMPTY_BYTES : endOfPrefix(keys.prefix);
+  return { key, rangeEnd, limit: 0, keysOnly: false, countOnly: false, ...more };
 }
 
-export function putting(key: string, value: Uint8Array, lease?: LeaseId): StoreOperation {
-  return { kind: 'put', key: utf8(key), value, prevKv: false, ...(lease !== undefined && { lease }) };
+/** A prefix starts with the namespace, so it is never empty, and UTF-8 has no byte that would overflow. */
+function endOfPrefix(prefix: string): Uint8Array {
+  const end = encodeText(prefix);
+  end[end.length - 1] = (end[end.length - 1] as number) + 1;
+  return end;
 }
 
-export function deleting(key: string): StoreOperation {
-  return { kind: 'delete', key: utf8(key), rangeEnd: EMPTY_BYTES, prevKv: false };
+export function getting(key: Key): StoreOperation {
+  return { kind: 'range', key: encodeKey(key), rangeEnd: EMPTY_BYTES, limit: 0, keysOnly: false, countOnly: false };
+}
+
+export function counting(prefix: string): StoreOperation {
+  const key = encodeText(prefix);
+  return { kind: 'range', key, rangeEnd: endOfPrefix(prefix), limit: 0, keysOnly: false, countOnly: true };
+}
+
+/** Returns the first key that a read in a transaction has found. */
+export function firstIn(result: KvResult | undefined): KeyValue | undefined {
+  return result?.kind === 'range' ? result.kvs[0] : undefined;
+}
+
+export function putting(key: Key, value: Uint8Array, lease?: LeaseId): StoreOperation {
+  if (lease === undefined) return { kind: 'put', key: encodeKey(key), value, prevKv: false };
+  return { kind: 'put', key: encodeKey(key), value, prevKv: false, lease };
+}
+
+export function deleting(key: Key): StoreOperation {
+  return { kind: 'delete', key: encodeKey(key), rangeEnd: EMPTY_BYTES, prevKv: false };
 }
 
 /**
  * Builds a comparison that succeeds if the key was last modified at this revision. 0 means that the key must not exist.
  */
-export function unchanged(key: string, modRevision: Revision): StoreCompare {
-  return { key: utf8(key), relation: 'equal', target: 'modRevision', operand: modRevision };
+export function unchanged(key: Key, modRevision: Revision): StoreCompare {
+  return { key: encodeKey(key), relation: 'equal', target: 'modRevision', operand: modRevision };
 }
 
 /**
  * Builds a comparison that succeeds if the key was created at this revision and has not been deleted since. 0 means
  * that the key must not exist.
  */
-export function created(key: string, createRevision: Revision): StoreCompare {
-  return { key: utf8(key), relation: 'equal', target: 'createRevision', operand: createRevision };
+export function created(key: Key, createRevision: Revision): StoreCompare {
+  return { key: encodeKey(key), relation: 'equal', target: 'createRevision', operand: createRevision };
 }

@@ -1,20 +1,15 @@
 /** Optimistic transactions. A transaction is retried if another writer changes a key that it has read. */
 import { anything, text, textOrBytes } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
-import { randomInt } from 'node:crypto';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
-import { backoffMs } from '../base/backoff.ts';
 import type { Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';
 import { pause } from './outage-retry.ts';
+import { conflictBackoffMs } from './retry-policy.ts';
 import { created, deleting, isMissingRevision, putting, reading, unchanged } from './store.ts';
-
-/** The initial back-off after a conflict, so that the competing transactions do not all retry at the same time. */
-const CONFLICT_BACKOFF_MS = 5;
-const CONFLICT_BACKOFF_MS_MAX = 200;
 
 export interface TransactionOptions {
   /** Aborts the call, which then rejects with the signal's abort reason. */
@@ -90,6 +85,7 @@ export async function transaction<T>(
   for (let retries = 0; ; retries++) {
     signal?.throwIfAborted();
     if (holding?.held() === false) throw toLostError(holding);
+    const startedAt = context.clocks.monotonic();
     const tx = new OpenTransaction(context);
     try {
       const result = await run(tx);
@@ -99,6 +95,6 @@ export async function transaction<T>(
     }
     if (holding !== undefined && (await context.store.read(reading(holding.key))).kvs.length === 0)
       throw toLostError(holding);
-    await pause(context, randomInt(backoffMs(retries, CONFLICT_BACKOFF_MS, CONFLICT_BACKOFF_MS_MAX)), signal);
+    await pause(context, conflictBackoffMs(retries + 2, context.clocks.monotonic() - startedAt), signal);
   }
 }

@@ -2,17 +2,21 @@
  * A wait queue that works like `etcdctl lock`. Each waiter creates a key, and may proceed once there are fewer older
  * keys than permits. The key's create revision serves as the fencing token.
  */
-import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import { abortable } from '../api/abortable.ts';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
-import type { Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
 import { Hold, toLostError } from './hold.ts';
-import { putting, type ReadAnswer, reading, type Store } from './store.ts';
+import { LocalWaiters } from './local-waiters.ts';
+import { SharedByName } from './shared-by-name.ts';
+import { counting, decodeText, putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
+
+const LOCAL_WAITERS: SharedByName<LocalWaiters> = new SharedByName(
+  ({ store }, prefix, onUnused) => new LocalWaiters(store, prefix, onUnused),
+);
 
 export interface Waiter {
   /** A description of the resource for error messages, such as `lock invoice-17`. */
@@ -22,6 +26,8 @@ export interface Waiter {
   readonly room: string;
   /** The prefix of the keys to wait for. Default: `room`. */
   readonly before?: string;
+  /** The prefix of all waiters' keys. Default: `room`. */
+  readonly resource?: string;
   /** The number of waiters that may proceed at the same time. Default: 1. */
   readonly permits?: number;
   /** The value that identifies this waiter to the others. */
@@ -36,17 +42,12 @@ export async function takeTurn(context: Context, waiter: Waiter, options?: WaitO
   const waiting = new Waiting(context, options);
   for (;;) {
     const joining = joinWaitQueue(context, waiter);
-    const { hold, nearest } = await abortable<Joined>(options?.signal, (resolve, reject) => {
-      joining.then(resolve, reject);
-      // If the caller aborts in the meantime, remove the key once it has been created.
-      return () =>
-        void joining.then(
-          (late) => late.hold.release(),
-          () => undefined,
-        );
-    });
+    const { hold, isFirst } = await (options?.signal === undefined ? joining : unlessAborted(joining, options.signal));
     try {
-      if (await waitForTurn(context, { hold, nearest, place: waiter, waiting })) return hold;
+      if (isFirst === true || (await waitForTurn(context, waiter, { hold, isFirst }, waiting))) {
+        if (hold.held()) return hold;
+        throw toLostError(hold);
+      }
       throw new TimedOutError(`${waiter.what} ${await describeHolder(context, waiter)}`);
     } catch (error) {
       await hold.release();
@@ -58,27 +59,39 @@ export async function takeTurn(context: Context, waiter: Waiter, options?: WaitO
 
 interface Joined {
   readonly hold: Hold;
-  /** The newest keys in the queue right after this waiter's key was created, or undefined if that response was lost. */
-  readonly nearest: ReadAnswer | undefined;
+  /** Whether it was this waiter's turn when its key was created, or undefined if that is unknown. */
+  readonly isFirst: boolean | undefined;
+}
+
+function unlessAborted(joining: Promise<Joined>, signal: AbortSignal): Promise<Joined> {
+  return abortable<Joined>(signal, (resolve, reject) => {
+    joining.then(resolve, reject);
+    return () => undefined;
+  }).catch((error: unknown) => {
+    // Remove the key once it has been created.
+    joining.then(
+      (late) => late.hold.release(),
+      () => undefined,
+    );
+    throw error;
+  });
 }
 
 /** Resolves when this waiter's key has been created at the back of the queue. */
-export async function joinWaitQueue(
-  context: Context,
-  waiter: Pick<Waiter, 'name' | 'room' | 'value' | 'before' | 'permits'>,
-): Promise<Joined> {
-  const { name, room, value, before = room, permits = 1 } = waiter;
+export async function joinWaitQueue(context: Context, waiter: Omit<Waiter, 'what'>): Promise<Joined> {
+  const { name, room, value, before = room, resource = room, permits = 1 } = waiter;
   for (;;) {
     const session = await context.session();
     const number = session.takeNumber();
     const key = `${room}${session.lease}-${number}`;
-    const put = putting(key, toKvBytes(value), session.lease);
+    const operations = [counting(before), putting(key, toKvBytes(value), session.lease)];
     try {
-      const { revision, results } = await session.commit([], [put, { kind: 'range', ...newest(before, permits + 1) }]);
-      const seen = results[1];
-      const nearest = seen?.kind === 'range' ? { kvs: seen.kvs, revision } : undefined;
+      // Waiters for the same resource have the same subject, so that each gets its own revision.
+      const { revision, results } = await session.write({ compares: [], operations, subject: resource });
+      const [ahead] = results;
       const onRemoved = (): void => session.giveNumber(number);
-      return { hold: new Hold({ name, session, key, token: revision, onRemoved }), nearest };
+      const hold = new Hold({ name, session, key, token: revision, onRemoved });
+      return { hold, isFirst: ahead?.kind === 'range' ? ahead.count < permits : undefined };
     } catch (error) {
       // Retry if the session was lost, because any key that was created is deleted with the lease.
       if (!session.signal.aborted || context.closed.aborted) throw error;
@@ -86,39 +99,21 @@ export async function joinWaitQueue(
   }
 }
 
-function newest(prefix: string, limit: number, maxCreateRevision: Revision = 0): StoreQuery {
-  return reading({ prefix }, { target: 'createRevision', order: 'descend', maxCreateRevision, limit, keysOnly: true });
-}
-
-interface Turn extends Joined {
-  readonly place: Waiter;
-  readonly waiting: Waiting;
-}
-
 /** Waits for this waiter's turn. Resolves with false on timeout. */
-async function waitForTurn({ store }: Context, { hold, nearest, place: waiter, waiting }: Turn): Promise<boolean> {
-  const { room, before = room, permits = 1 } = waiter;
-  for (let seen = nearest; ; seen = undefined) {
-    // Read the waiters directly ahead of this one. Watching only the closest one means that a release wakes a single
-    // waiter rather than all of them.
-    const { kvs, revision } = seen ?? (await store.read(newest(before, permits, hold.token - 1)));
-    const older = kvs.filter(({ createRevision }) => createRevision < hold.token);
-    hold.signal.throwIfAborted();
-    const isFirst = older.length < permits;
-    // This waiter's own key may have been deleted while it waited, so an empty queue does not prove that it is first.
-    if (isFirst && seen === undefined) await checkStillThere(store, hold);
-    if (isFirst && hold.held()) return true;
-    const [last] = older;
-    const range =
-      permits === 1 && last !== undefined ? { key: last.key, rangeEnd: EMPTY_BYTES } : reading({ prefix: before });
-    const hasChanged = await waiting.event({ ...range, after: revision, without: 'put' }, hold.signal);
-    if (!hasChanged) return false;
+async function waitForTurn(context: Context, waiter: Waiter, joined: Joined, waiting: Waiting): Promise<boolean> {
+  const { room, before = room, resource = room, permits = 1 } = waiter;
+  const { key, token, signal } = joined.hold;
+  if (joined.isFirst === undefined) {
+    // The response was lost. The call must succeed if the resource is free, even if there is no time left to wait.
+    const { kvs } = await context.store.read(reading({ prefix: resource }, { keysOnly: true }));
+    const ahead = kvs.filter((kv) => kv.createRevision < token && decodeText(kv.key).startsWith(before));
+    if (ahead.length < permits && kvs.some((kv) => kv.createRevision === token && decodeText(kv.key) === key))
+      return true;
   }
-}
-
-async function checkStillThere(store: Store, hold: Hold): Promise<void> {
-  const [own] = (await store.read(reading(hold.key, { keysOnly: true }))).kvs;
-  if (own?.createRevision !== hold.token) throw toLostError(hold);
+  return await waiting.waitFor(
+    (resolve, reject) => LOCAL_WAITERS.get(context, resource).add({ key, token, before, permits, resolve, reject }),
+    signal,
+  );
 }
 
 async function describeHolder({ store }: Context, { room, before = room }: Waiter): Promise<string> {

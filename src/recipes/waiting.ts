@@ -34,7 +34,7 @@ export class Waiting {
    * Resolves with true if `begin` calls `resolve` in time, and with false on timeout. Rejects with the abort reason if
    * the caller's signal or `other` is aborted. `begin` returns a function that cancels what it started.
    */
-  async #waitFor(
+  async waitFor(
     begin: (resolve: () => void, reject: (error: unknown) => void) => () => void,
     other: AbortSignal,
   ): Promise<boolean> {
@@ -72,7 +72,7 @@ export class Waiting {
       prevKv: false,
       without: without === undefined ? [] : [without],
     };
-    return this.#waitFor(
+    return this.waitFor(
       (resolve, reject) =>
         this.#context.store.watch(request, (outcome) =>
           outcome.kind === 'ended' ? reject(new StoreRefusedError(outcome.reason)) : resolve(),

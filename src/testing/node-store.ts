@@ -42,7 +42,7 @@ export class NodeStore implements Store {
   async read(query: StoreQuery, limitMs?: number): Promise<ReadAnswer> {
     const request = { kind: 'store', operation: { kind: 'range', ...query }, consistency: 'linearizable' } as const;
     const { revision, result } = await this.#ask(request, 'range', limitMs);
-    return { revision, kvs: result.kvs };
+    return { revision, kvs: result.kvs, count: result.count };
   }
 
   async txn(operation: StoreTransaction, limitMs?: number): Promise<TxnAnswer> {

@@ -50,7 +50,7 @@ describe('an item that always fails', () => {
       'good 1 at 0',
     ]);
     assert.match(reports.join(), /^WorkFailedError: gave up on item \S+ of queue q after attempt 5: [^,]+$/);
-    assert.deepEqual(keysOf(world).sort(), ['errors', 'failed']);
+    assert.deepEqual(keysOf(world).sort(), ['errors', 'failed', 'wants', 'wants']);
   });
 
   it('is listed with its error, and can be retried once or removed', async () => {

@@ -19,6 +19,7 @@ import type {
 import type { WatchRequest } from '../../src/model/store-request.ts';
 import { StoreRefusedError } from '../../src/recipes/errors.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../../src/recipes/store.ts';
+import { validateStoreRequest } from '../../src/wire/kv/store-checks.ts';
 
 const RETRY_DELAY_MS = 100;
 const LIMIT_MS = 10_000;
@@ -38,6 +39,8 @@ interface Lease {
 export class FakeStore {
   revision = 1;
   compacted = 0;
+  /** The number of requests and watches that all clients have started. */
+  requests = 0;
   readonly keys: Map<string, KeyValue> = new Map();
   readonly leases: Map<LeaseId, Lease> = new Map();
   readonly watches: Set<Watch> = new Set();
@@ -109,35 +112,46 @@ export class FakeStore {
   }
 
   select({ key, rangeEnd, revision = 0 }: KeyRange & { readonly revision?: number }): KeyValue[] {
-    const isIn = ({ key: one }: KeyValue): boolean =>
-      rangeEnd.length === 0
-        ? compareBytes(one, key) === 0
-        : compareBytes(one, key) >= 0 && compareBytes(one, rangeEnd) < 0;
+    if (rangeEnd.length === 0) return [this.#keysAt(revision).get(binaryText(key)) ?? []].flat();
+    const isIn = ({ key: one }: KeyValue): boolean => compareBytes(one, key) >= 0 && compareBytes(one, rangeEnd) < 0;
     return [...this.#keysAt(revision).values()].filter(isIn).sort((a, b) => compareBytes(a.key, b.key));
   }
 
-  read({ order = 'ascend', target = 'key', limit, maxCreateRevision = 0, ...range }: StoreQuery): KeyValue[] {
+  read({
+    order = 'ascend',
+    target = 'key',
+    limit,
+    minCreateRevision = 0,
+    maxCreateRevision = 0,
+    ...range
+  }: StoreQuery): KeyValue[] {
     const found = this.select(range).filter(
-      ({ createRevision }) => maxCreateRevision === 0 || createRevision <= maxCreateRevision,
+      ({ createRevision }) =>
+        createRevision >= minCreateRevision && (maxCreateRevision === 0 || createRevision <= maxCreateRevision),
     );
-    if (target === 'createRevision') found.sort((a, b) => a.createRevision - b.createRevision);
+    if (target === 'createRevision' || target === 'modRevision') found.sort((a, b) => a[target] - b[target]);
     if (order === 'descend') found.reverse();
     return limit === 0 ? found : found.slice(0, limit);
   }
 
   holds({ key, target, operand, relation }: StoreCompare): boolean {
-    if (target === 'value' || target === 'lease' || relation === 'less' || relation === 'notEqual')
-      throw new Error('no recipe compares this');
+    if (target === 'value' || target === 'lease' || relation === 'notEqual') throw new Error('no recipe compares this');
     const found = this.keys.get(binaryText(key))?.[target] ?? 0;
-    return relation === 'equal' ? found === operand : found > operand;
+    return Math.sign(found - operand) === { less: -1, equal: 0, greater: 1 }[relation];
   }
 
   apply(operations: readonly StoreOperation[]): KvResult[] {
     const events: KvEvent[] = [];
     const revision = this.revision + 1;
-    const results = operations.map((operation): KvResult => {
-      if (operation.kind === 'range') return { kind: 'range', kvs: this.read(operation), more: false, count: 0 };
-      if (operation.kind === 'txn') throw new Error('no recipe nests transactions');
+    // As in etcd, the conditions of nested transactions are evaluated before anything is written.
+    const holding = new Set(operations.filter((one) => one.kind === 'txn' && one.compares.every((c) => this.holds(c))));
+    const perform = (operation: StoreOperation): KvResult => {
+      if (operation.kind === 'range')
+        return { kind: 'range', kvs: this.read(operation), more: false, count: this.select(operation).length };
+      if (operation.kind === 'txn') {
+        const succeeded = holding.has(operation);
+        return { kind: 'txn', succeeded, results: (succeeded ? operation.success : operation.failure).map(perform) };
+      }
       if (operation.kind === 'put') {
         const { key, value, lease } = operation;
         const former = this.keys.get(binaryText(key));
@@ -163,7 +177,8 @@ export class FakeStore {
         });
       }
       return { kind: 'delete', deleted: gone.length, prevs: [] };
-    });
+    };
+    const results = operations.map(perform);
     if (events.length > 0) this.revision = revision;
     this.#events.push(...events);
     for (const watch of this.watches) this.tell(watch);
@@ -184,7 +199,9 @@ export class FakeStore {
       (rangeEnd.length === 0
         ? compareBytes(kv.key, key) === 0
         : compareBytes(kv.key, key) >= 0 && compareBytes(kv.key, rangeEnd) < 0);
-    const events = this.#events.filter(isIn);
+    const events = this.#events
+      .slice(this.#events.findLastIndex(({ kv }) => kv.modRevision < watch.next) + 1)
+      .filter(isIn);
     watch.next = Math.max(watch.next, this.revision + 1);
     const { revision } = this;
     if (events.length > 0)
@@ -206,6 +223,9 @@ export class FakeClient implements Store {
   refusal: string | undefined;
   /** The delay before the response to a lease grant. */
   grantTakesMs = 0;
+  /** The store's limits for one transaction. */
+  valueBytesMax = 1_000_000;
+  partsMax = 128;
   #isClosed = false;
   readonly #store: FakeStore;
 
@@ -221,13 +241,16 @@ export class FakeClient implements Store {
 
   async read(query: StoreQuery, limitMs?: number): Promise<ReadAnswer> {
     await this.#arrive(limitMs);
-    return { revision: this.#store.revision, kvs: this.#store.read(query) };
+    return { revision: this.#store.revision, kvs: this.#store.read(query), count: this.#store.select(query).length };
   }
 
   async txn(transaction: StoreTransaction, limitMs?: number): Promise<TxnAnswer> {
     await this.#arrive(limitMs);
     if (this.refusal !== undefined) throw new StoreRefusedError(this.refusal);
     const { compares, success, failure } = transaction;
+    const isTooLarge = success.some((one) => one.kind === 'put' && one.value.length > this.valueBytesMax);
+    const problem = isTooLarge ? 'etcdserver: request is too large' : validateStoreRequest(transaction, this.partsMax);
+    if (problem !== undefined) throw new StoreRefusedError(problem);
     const unknown = success.some(
       (one) => one.kind === 'put' && one.lease !== undefined && !this.#store.leases.has(one.lease),
     );
@@ -273,6 +296,7 @@ export class FakeClient implements Store {
 
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void {
     const watch = { request, listener, client: this, next: request.startRevision };
+    this.#store.requests += 1;
     this.#store.watches.add(watch);
     this.#store.tell(watch);
     return () => this.#store.watches.delete(watch);
@@ -285,6 +309,7 @@ export class FakeClient implements Store {
 
   /** Retries for a limited time, as the real client does. */
   async #arrive(limitMs = LIMIT_MS): Promise<void> {
+    this.#store.requests += 1;
     const until = Date.now() + limitMs;
     do {
       await Promise.resolve();
@@ -295,7 +320,7 @@ export class FakeClient implements Store {
   }
 }
 
-function sleep(ms: number): Promise<void> {
+export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => {
     setTimeout(resolve, ms);
   });

@@ -53,14 +53,19 @@ export class FakeWorld implements AsyncDisposable {
     for (const { connection } of this.#processes) connection.mend();
     const closed = Promise.all(this.#processes.map(({ shared }) => shared.close()));
     await this.pass(STEP_MS);
+    // Closing waits for queue items that the test has left unfinished.
+    await this.pass(TTL_MS, TTL_MS);
     await closed;
     mock.timers.reset();
   }
 }
 
+/** Resolves when all work that is not waiting for a timer has run. */
 export async function settled(): Promise<void> {
-  for (let turn = 0; turn < 4; turn++)
+  for (let turn = 0; turn < 4 || process.getActiveResourcesInfo().includes('Immediate'); turn++)
     await new Promise<void>((resolve) => {
       soon(resolve);
     });
 }
+
+export { sleep } from './fake-store.ts';

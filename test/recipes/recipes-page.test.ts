@@ -9,7 +9,7 @@ it('docs/recipes.md quotes its example, and has a section of at most twenty line
   const page = readFileSync(join(ROOT, 'docs/recipes.md'), 'utf8');
   const program = plain(readFileSync(join(ROOT, 'examples/recipes.ts'), 'utf8'));
   const [, ...blocks] = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gmu)].map(([, text = '']) => plain(text));
-  assert.equal(blocks.length, 17);
+  assert.equal(blocks.length, 19);
   for (const block of blocks) assert.ok(program.includes(block), `not in examples/recipes.ts:\n${block}`);
   for (const section of page.split(/^## /mu).slice(2))
     assert.ok(section.trimEnd().split('\n').length <= 20, section.slice(0, 40));

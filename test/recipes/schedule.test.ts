@@ -388,3 +388,21 @@ describe('scheduled times', () => {
     assert.throws(() => shared.schedule('s', { nextRun: () => null }, throws, { timezone: 'UTC' }), /cron expression/);
   });
 });
+
+describe('a schedule that is down at its first scheduled times', () => {
+  for (const catchUp of [true, false])
+    it(`${catchUp ? 'runs the latest with' : 'skips them without'} catchUp`, async () => {
+      await using world = new FakeWorld();
+      const runs: number[][] = [];
+      for (const downMs of [20_000, 130_000, 0, 0]) {
+        const { shared } = world.start();
+        shared.schedule('s', '* * * * *', ({ at, missed }) => void runs.push([at.getUTCMinutes(), missed.length]), {
+          catchUp,
+        });
+        await world.pass(1_000, 1_000);
+        await shared.close();
+        world.block(downMs);
+      }
+      assert.deepEqual(runs, catchUp ? [[2, 1]] : []);
+    });
+});

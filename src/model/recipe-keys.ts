@@ -1,0 +1,56 @@
+/** The parts of the recipes' stored data that a node also reads, for its metrics and its console. */
+import { compareBytes, utf8 } from '../base/bytes.ts';
+import type { KeyValue, StoreQuery } from './kv.ts';
+import { prefixRange } from './prefix-range.ts';
+
+/** The value of a queue item's key in `taken/` while the item waits for its next attempt. */
+export const BACK_OFF = 'back-off';
+
+export interface QueueCounts {
+  /** The items that are ready for a consumer. */
+  readonly waiting: number;
+  /** The items that a consumer is working on. */
+  readonly active: number;
+  /** The items that are waiting for their `delayMs` to pass, or for their next attempt. */
+  readonly delayed: number;
+  /** The items that have exhausted their attempts. */
+  readonly failed: number;
+}
+
+/** Formats a due time, so that the keys of delayed items sort by it. */
+export function formatDue(due: number): string {
+  return `${due}`.padStart(16, '0');
+}
+
+/** Returns the queries whose results {@link toQueueCounts} needs, for the queue with the given key prefix. */
+export function queueCountQueries(prefix: string, now: number): StoreQuery[] {
+  const under = (folder: string, countOnly = true): StoreQuery => ({
+    ...prefixRange(utf8(`${prefix}${folder}/`)),
+    limit: 0,
+    keysOnly: false,
+    countOnly,
+  });
+  const future = utf8(`${prefix}timers/${formatDue(Math.floor(now) + 1)}`);
+  const timers = under('timers');
+  return [
+    under('items'),
+    under('taken', false),
+    { ...timers, rangeEnd: future },
+    { ...timers, key: future },
+    under('failed'),
+  ];
+}
+
+export function toQueueCounts(
+  results: readonly { readonly count: number; readonly kvs: readonly KeyValue[] }[],
+): QueueCounts {
+  const [items = 0, taken = 0, due = 0, future = 0, failed = 0] = results.map(({ count }) => count);
+  const marker = utf8(BACK_OFF);
+  const backingOff = results[1]?.kvs.filter(({ value }) => compareBytes(value, marker) === 0).length ?? 0;
+  return {
+    waiting: Math.max(0, items - taken) + due,
+    active: taken - backingOff,
+    delayed: future + backingOff,
+    failed,
+  };
+}

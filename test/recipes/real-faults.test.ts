@@ -1,0 +1,170 @@
+/**
+ * Kills, pauses and partitions the members of a real store and its clients, and then checks the clients' histories. One
+ * of the clients runs release 0.3.0.
+ */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import { randomInt } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { it, type TestContext } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { coordination } from '../../src/recipes.ts';
+import { releasedBuildOrSkip } from '../compat/released-build.ts';
+import { freshClusterName, Scratch } from '../e2e/node-process.ts';
+import { SeverableProxy } from '../e2e/severable-proxy.ts';
+import { pause, PeerProcess, skipWithout } from '../peers/peer.ts';
+import { freePort } from '../support/ports.ts';
+import { until } from '../support/until.ts';
+import { ROOT } from '../tools/source-tree.ts';
+
+const WAIT_MS = 90_000;
+
+/** A process that can be killed, paused, and cut off at its proxies. */
+class Victim {
+  process: PeerProcess;
+  readonly #words: readonly [string, ...string[]];
+  readonly #proxies: readonly SeverableProxy[];
+
+  constructor(words: readonly [string, ...string[]], proxies: readonly SeverableProxy[]) {
+    this.#words = words;
+    this.#proxies = proxies;
+    this.process = this.#start();
+  }
+
+  /** Some faults are shorter than a client's lease, and some are longer. */
+  async suffer(fault: 'kill' | 'pause' | 'partition'): Promise<void> {
+    await pause(randomInt(500));
+    assert.equal(this.process.hasEnded, false, this.process.lines.slice(-20).join('\n'));
+    if (fault === 'kill') await this.process.stop();
+    else if (fault === 'pause') this.process.signal('SIGSTOP');
+    else for (const proxy of this.#proxies) proxy.cut();
+    await pause(randomInt(600, 4_500));
+    if (fault === 'kill') this.process = this.#start();
+    else if (fault === 'pause') this.process.signal('SIGCONT');
+    else for (const proxy of this.#proxies) proxy.mend();
+  }
+
+  async stop(): Promise<void> {
+    await this.process.stop();
+    for (const proxy of this.#proxies) await proxy[Symbol.asyncDispose]();
+  }
+
+  #start(): PeerProcess {
+    return new PeerProcess(this.#words[0], this.#words.slice(1));
+  }
+}
+
+const local = (port: number): string => `127.0.0.1:${port}`;
+
+/** A member's proxy carries the connections that its peers open to it. */
+async function startStore(kind: 'funknode' | 'etcd', folder: string): Promise<{ ports: number[]; members: Victim[] }> {
+  const places = [];
+  for (const name of ['m1', 'm2', 'm3']) {
+    const [client, peer, gossip] = [await freePort(), await freePort(), await freePort()];
+    places.push({ name, client, peer, gossip, proxy: await SeverableProxy.to(peer) });
+  }
+  const cluster = freshClusterName();
+  const peerUrls = places.map(({ name, proxy }) => `${name}=http://${local(proxy.port)}`).join();
+  const seeds = places.map(({ gossip }) => local(gossip)).join();
+  const members = places.map(({ name, client, peer, gossip, proxy }) => {
+    const etcd: [string, ...string[]] = [
+      'etcd',
+      ...['--name', name, '--initial-cluster', peerUrls, '--listen-peer-urls', `http://${local(peer)}`],
+      ...['--listen-client-urls', `http://${local(client)}`, '--advertise-client-urls', `http://${local(client)}`],
+      ...['--initial-advertise-peer-urls', `http://${local(proxy.port)}`],
+    ];
+    const funknode: [string, ...string[]] = [
+      process.execPath,
+      join(ROOT, 'dist/cmd/funknode/start.js'),
+      ...['--node-id', name, '--cluster-name', cluster, '--interface', '127.0.0.1', '--bootstrap-expect', '3'],
+      ...['--join', seeds, '--serf-endpoint', local(gossip), '--client-endpoint', local(client)],
+      ...['--raft-endpoint', local(peer), '--raft-endpoint-advertise', local(proxy.port)],
+    ];
+    return new Victim([...{ etcd, funknode }[kind], '--data-dir', join(folder, name)], [proxy]);
+  });
+  return { ports: places.map(({ client }) => client), members };
+}
+
+type History = (kind: string) => string[][];
+
+function checkQueue(history: History): void {
+  const finished = new Set(history('finished').map(([text]) => text));
+  assert.deepEqual(
+    history('put').filter(([text]) => !finished.has(text)),
+    [],
+    'items were lost',
+  );
+  const done = new Map(history('done').map(([text, token, at]) => [text, { token: Number(token), at: Number(at) }]));
+  assert.equal(done.size, history('done').length, 'an item was done twice');
+  for (const [text, token, heldAt] of history('delivered')) {
+    const end = done.get(text);
+    assert.ok(!end || (Number(token) <= end.token && Number(heldAt) <= end.at), `${text} was delivered after done()`);
+  }
+}
+
+function checkLocks(history: History): void {
+  const previous = new Map<string | undefined, { readonly token: number; readonly to: number }>();
+  for (const [name, ...numbers] of history('held').sort((a, b) => Number(a[2]) - Number(b[2]))) {
+    const [token = 0, from = 0, to = 0] = numbers.map(Number);
+    const before = previous.get(name) ?? { token: 0, to: 0 };
+    assert.ok(token > before.token && from >= before.to, `${name} was held with ${before.token} and ${token}`);
+    previous.set(name, { token, to });
+  }
+}
+
+async function run(t: TestContext, kind: 'funknode' | 'etcd'): Promise<void> {
+  const released = releasedBuildOrSkip(t, '0.3.0');
+  if (released === undefined) return;
+  await using scratch = new Scratch();
+  const file = join(scratch.folder, 'history');
+  writeFileSync(file, '');
+  const history: History = (wanted) =>
+    [...readFileSync(file, 'utf8').matchAll(new RegExp(`^${wanted} (.*)\n`, 'gm'))].map(([, rest = '']) =>
+      rest.split(' '),
+    );
+  const totals = (): number[] => ['done', 'held', 'count'].map((one) => history(one).length);
+  const { ports, members } = await startStore(kind, scratch.folder);
+  const clients: Victim[] = [];
+  const progress = async (): Promise<void> => {
+    const before = totals();
+    const hasStarted = ({ process }: Victim): boolean => history('started').flat().includes(`${process.pid}`);
+    const hasGrown = (): boolean => totals().every((total, at) => total > (before[at] as number) + 20);
+    await until(
+      'all recipes make progress',
+      () => (clients.every(hasStarted) && hasGrown()) || `${before} to ${totals()}`,
+      WAIT_MS,
+    );
+  };
+  try {
+    for (const root of [ROOT, ROOT, released.root]) {
+      const proxies = await Promise.all(ports.map((port) => SeverableProxy.to(port)));
+      const program = join(ROOT, 'dist/test/recipes/programs/checked-client.js');
+      const recipes = pathToFileURL(join(root, 'dist/src/recipes.js')).href;
+      clients.push(
+        new Victim([process.execPath, program, recipes, file, ...proxies.map(({ port }) => local(port))], proxies),
+      );
+    }
+    await progress();
+    for (const fault of ['kill', 'pause', 'partition'] as const)
+      for (const [at, member] of members.entries()) {
+        await Promise.all([member.suffer(fault), clients[at]?.suffer(fault)]);
+        await progress();
+      }
+    for (const client of clients) client.process.signal('SIGUSR2');
+    await until('the producers stop', () => history('stopped').length === clients.length || 'not yet', WAIT_MS);
+    await using shared = coordination(ports.map(local), { namespace: 'checked' });
+    const counts = async (): Promise<string> => Object.values(await shared.queue('jobs').counts()).join();
+    await until('the queue is empty', () => counts().then((text) => text === '0,0,0,0' || text, String), WAIT_MS);
+  } finally {
+    await Promise.all([...clients, ...members].map((victim) => victim.stop()));
+  }
+  assert.deepEqual(history('error'), []);
+  checkQueue(history);
+  checkLocks(history);
+  assert.equal(new Set(history('count').flat()).size, history('count').length, 'a counter value was repeated');
+  t.diagnostic(`items, locks and counter values: ${totals().join(', ')}`);
+}
+
+it('recipes keep their guarantees under faults on funknode', (t) => run(t, 'funknode'));
+it('recipes keep their guarantees under faults on etcd', { skip: skipWithout('etcd') }, (t) => run(t, 'etcd'));
