@@ -111,6 +111,17 @@ describe('a node', { skip }, () => {
     await assertWorks(site);
   });
 
+  it('publishes its entities and router behind NAT when each endpoint has its own option', async () => {
+    await using site = new Site();
+    for (const at of MACHINES) site.addNat(at);
+    const names = ['serf', 'raft', 'management', 'liveness', 'http', 'client'];
+    await startInTurn(site, false, (at) => ({
+      ...joining(at),
+      ...Object.fromEntries(names.map((name) => [`${name}EndpointAdvertise`, addressOf(at)])),
+    }));
+    for (const name of ['entities', 'routing']) await site.untilChecked(1, name, ALL);
+  });
+
   it('keeps its entities, router and recipes when its address changes', async () => {
     await using site = new Site();
     await startInTurn(site, false, joining);
