@@ -22,6 +22,7 @@ const CHANNEL: grpc.ChannelOptions = {
   'grpc.keepalive_timeout_ms': 3_000,
   'grpc.max_receive_message_length': -1,
   'grpc.enable_http_proxy': 0,
+  'grpc.enable_channelz': 0,
   // Use separate connections, so that large messages do not delay lease renewals.
   'grpc.use_local_subchannel_pool': 1,
 };

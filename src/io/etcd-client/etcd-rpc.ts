@@ -1,6 +1,7 @@
 /** Sends a single call or watch request to a single etcd member, without retries. */
 import { type Call, type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Event, METHODS, type Messages, type Methods, type WatchCreateRequest } from '../../gen/etcd-messages.ts';
+import { readRangeResponse, readTxnResponse, readWatchResponse } from '../../wire/etcd/kv-responses.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import { classifyError, type EtcdFailure, NO_LEADER } from './etcd-failures.ts';
 
@@ -22,6 +23,12 @@ export const RPC = {
   authenticate: '/etcdserverpb.Auth/Authenticate',
 } as const;
 
+const DECODERS: { readonly [Path in EtcdPath]?: (bytes: Buffer) => ResponseFor<Path> } = {
+  [RPC.range]: (bytes) => readRangeResponse(bytes),
+  [RPC.txn]: (bytes) => readTxnResponse(bytes),
+  [RPC.watch]: readWatchResponse,
+};
+
 export interface CallOptions {
   /** The deadline, in milliseconds since the Unix epoch. */
   readonly deadline: number;
@@ -37,7 +44,7 @@ export function callEtcd<Path extends EtcdPath>(
   { deadline, token }: CallOptions,
   onEnd: (result: CallResult<Path>) => void,
 ): Call {
-  const { encode, decode } = codecFor(path);
+  const { encode, decode } = clientCodecFor(path);
   const metadata = createMetadata(token);
   if (METHODS[path].streams === '')
     return client.makeUnaryRequest(path, encode, decode, request, metadata, { deadline }, (error, response) =>
@@ -86,7 +93,7 @@ export function watchEtcd(
   createRequest: MessageInit<WatchCreateRequest>,
   { token, requiresLeader = false, onEvents, onEnd }: WatchOptions,
 ): () => void {
-  const { encode, decode } = codecFor(RPC.watch);
+  const { encode, decode } = clientCodecFor(RPC.watch);
   const metadata = createMetadata(token);
   if (requiresLeader) metadata.set('hasleader', 'true');
   const stream = client.makeBidiStreamRequest(RPC.watch, encode, decode, metadata);
@@ -147,6 +154,11 @@ export function codecFor<Path extends EtcdPath>(path: Path): MethodCodec<Path> {
     },
     decode: (bytes) => decodeMessage(response, bytes) as ResponseFor<Path>,
   };
+}
+
+function clientCodecFor<Path extends EtcdPath>(path: Path): MethodCodec<Path> {
+  const { encode, decode } = codecFor(path);
+  return { encode, decode: DECODERS[path] ?? decode };
 }
 
 function createMetadata(token: string | undefined): Metadata {
