@@ -10,6 +10,7 @@ import { Hold } from './hold.ts';
 import { pause } from './outage-retry.ts';
 import type { Session } from './session.ts';
 import { created, putting, reading } from './store.ts';
+import { takeTurn } from './wait-queue.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
 const RETRY_MS = 1_000;
@@ -45,7 +46,7 @@ export class EphemeralKey implements AsyncDisposable {
     options: EphemeralOptions = {},
   ): Promise<EphemeralKey> {
     const ephemeralKey = new EphemeralKey(context, { key, value: toKvBytes(value), options });
-    await ephemeralKey.#create(new Waiting(context, options));
+    await ephemeralKey.#create(options);
     return ephemeralKey;
   }
 
@@ -81,25 +82,33 @@ export class EphemeralKey implements AsyncDisposable {
     await this.release();
   }
 
-  async #create(waiting: Waiting): Promise<void> {
-    const { store } = this.#context;
-    for (;;) {
-      const session = await this.#context.session();
-      const value = this.#value;
-      const put = putting(this.key, value, session.lease);
-      const { succeeded, revision } = await session.commit([created(this.key, 0)], [put]);
-      if (succeeded) {
-        this.#session = session;
-        this.#keep(new Hold({ name: this.key, session, key: this.key, token: revision }));
-        if (value !== this.#value) await this.set(this.#value);
-        return;
-      }
-      const range = reading(this.key);
-      const { kvs, revision: after } = await store.read(range);
-      if (kvs.length === 0) continue;
-      if (!(await waiting.event({ ...range, after, without: 'put' }, session.signal)))
-        throw new TimedOutError(`the key ${this.key} already exists`);
-    }
+  async #create(options: WaitOptions): Promise<void> {
+    const context = this.#context;
+    const waiting = new Waiting(context, options);
+    if (await this.#tryCreate()) return;
+    const timeout = new TimedOutError(`the key ${this.key} already exists`);
+    // Only the first waiter watches the key, so that its deletion does not start a race between all of them.
+    const waiter = { what: this.key, name: this.key, room: context.room('ephemeral', this.key), value: context.me };
+    await using turn = await takeTurn(context, waiter, options, waiting).catch((error: unknown) => {
+      throw error instanceof TimedOutError ? timeout : error;
+    });
+    const range = reading(this.key);
+    do {
+      const { kvs, revision: after } = await context.store.read(range);
+      if (kvs.length > 0 && !(await waiting.event({ ...range, after, without: 'put' }, turn.signal))) throw timeout;
+    } while (!(await this.#tryCreate()));
+  }
+
+  async #tryCreate(): Promise<boolean> {
+    const session = await this.#context.session();
+    const value = this.#value;
+    const put = putting(this.key, value, session.lease);
+    const { succeeded, revision } = await session.commit([created(this.key, 0)], [put]);
+    if (!succeeded) return false;
+    this.#session = session;
+    this.#keep(new Hold({ name: this.key, session, key: this.key, token: revision }));
+    if (value !== this.#value) await this.set(this.#value);
+    return true;
   }
 
   #keep(hold: Hold): void {
@@ -117,7 +126,7 @@ export class EphemeralKey implements AsyncDisposable {
     const { signal } = this.#ended;
     while (!signal.aborted && !this.#context.closed.aborted) {
       try {
-        await this.#create(new Waiting(this.#context, { signal }));
+        await this.#create({ signal });
         if (signal.aborted) await this.#hold?.release();
         else callGuarded(`onRestored of ${this.key}`, () => this.#options.onRestored?.());
         return;

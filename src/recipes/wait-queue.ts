@@ -38,8 +38,12 @@ export interface Waiter {
  * Resolves when it is this waiter's turn. If the session is lost in the meantime, the waiter loses its position and
  * rejoins at the back of the queue.
  */
-export async function takeTurn(context: Context, waiter: Waiter, options?: WaitOptions): Promise<Hold> {
-  const waiting = new Waiting(context, options);
+export async function takeTurn(
+  context: Context,
+  waiter: Waiter,
+  options?: WaitOptions,
+  waiting: Waiting = new Waiting(context, options),
+): Promise<Hold> {
   for (;;) {
     const joining = joinWaitQueue(context, waiter);
     const { hold, isFirst } = await (options?.signal === undefined ? joining : unlessAborted(joining, options.signal));

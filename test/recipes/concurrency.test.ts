@@ -129,6 +129,12 @@ for (const processes of [1, 4, 50])
         assertRequests(world, 120 + 8 * processes);
       });
 
+    it('take turns at one ephemeral key', async () => {
+      await using world = new FakeWorld();
+      await Promise.all(start(world).map(async (shared) => (await shared.ephemeral('k', 'v')).release()));
+      assertRequests(world, 50 * 14);
+    });
+
     it('pass a barrier when they arrive one after the other', async () => {
       await using world = new FakeWorld();
       const waits: Promise<void>[] = [];
