@@ -54,3 +54,27 @@ export function toQueueCounts(
     failed,
   };
 }
+
+export interface JobName {
+  readonly namespace: string;
+  readonly name: string;
+}
+
+export interface QueueSummary extends JobName {
+  readonly counts: QueueCounts;
+  /** The most recent error of an item that has failed or is waiting for a retry, or an empty string. */
+  readonly lastError: string;
+}
+
+export interface ScheduleSummary extends JobName {
+  readonly isRunning: boolean;
+  /** The scheduled time of the latest run that was started, in Unix milliseconds. */
+  readonly lastRunAt: number | undefined;
+  readonly failedRuns: number;
+  readonly lastError: string;
+}
+
+export interface JobSummaries {
+  readonly queues: readonly QueueSummary[];
+  readonly schedules: readonly ScheduleSummary[];
+}

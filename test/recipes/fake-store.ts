@@ -113,7 +113,8 @@ export class FakeStore {
 
   select({ key, rangeEnd, revision = 0 }: KeyRange & { readonly revision?: number }): KeyValue[] {
     if (rangeEnd.length === 0) return [this.#keysAt(revision).get(binaryText(key)) ?? []].flat();
-    const isIn = ({ key: one }: KeyValue): boolean => compareBytes(one, key) >= 0 && compareBytes(one, rangeEnd) < 0;
+    const isIn = ({ key: one }: KeyValue): boolean =>
+      compareBytes(one, key) >= 0 && (rangeEnd[0] === 0 || compareBytes(one, rangeEnd) < 0);
     return [...this.#keysAt(revision).values()].filter(isIn).sort((a, b) => compareBytes(a.key, b.key));
   }
 

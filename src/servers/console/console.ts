@@ -230,7 +230,7 @@ export class Console {
     // Without a leader, reading the leases would block the response until the read times out. A non-member does not
     // know whether there is a leader, so it always tries.
     const canReadLeases = leader !== undefined || kind === 'non-member';
-    return readHeldResources(this.#options.storeFor(this.#callerOf(request)), canReadLeases);
+    return readHeldResources(this.#options.storeFor(this.#callerOf(request)), canReadLeases, this.#options.wall());
   }
 
   /** Lists the keys with a prefix, for example `?under=shop/&limit=100`. */

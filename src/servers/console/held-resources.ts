@@ -1,4 +1,5 @@
 /** Reads the holders of locks, elections and jobs, and the time left on their leases, for the console. */
+import { type ReadRange, summarizeJobs, SURVEYED_KEYS, surveyStore } from '../../api/recipe-survey.ts';
 import { utf8 } from '../../base/bytes.ts';
 import { prefixRange } from '../../model/prefix-range.ts';
 import {
@@ -13,7 +14,6 @@ import type { StoreAccess } from '../../api/store-access.ts';
 import { type LeaseId, NO_LEASE } from '../../model/kv.ts';
 import { ask, readKeys } from './store-reads.ts';
 
-const KEYS_MAX = 5_000;
 const RESOURCES_MAX = 100;
 /** The maximum number of holders and waiters shown per resource. */
 const WAITERS_MAX = 8;
@@ -23,14 +23,14 @@ const WAITERS_MAX = 8;
 const TEXT_MAX = 200;
 
 /** Reads the resources and their holders. Rejects with an error whose message can be shown to users. */
-export async function readHeldResources(store: StoreAccess, canReadLeases: boolean): Promise<ResourcesMessage> {
-  const { kvs, count } = await readKeys(store, {
-    ...prefixRange(utf8('')),
-    limit: KEYS_MAX,
-    keysOnly: true,
-    countOnly: false,
-  });
-  const keys = kvs.map(({ key, createRevision, lease }) => ({
+export async function readHeldResources(
+  store: StoreAccess,
+  canReadLeases: boolean,
+  now: number,
+): Promise<ResourcesMessage> {
+  const read: ReadRange = (query) => readKeys(store, query);
+  const survey = await surveyStore(read);
+  const keys = survey.keys.map(({ key, createRevision, lease }) => ({
     key: decodeText(key),
     createRevision,
     lease: lease ?? NO_LEASE,
@@ -43,7 +43,8 @@ export async function readHeldResources(store: StoreAccess, canReadLeases: boole
     await Promise.all([...shown].map(async (id) => [id, await readLeaseTime(store, id)] as const)),
   );
   const described = await Promise.all(rooms.map((room) => describeResource(store, room, leases)));
-  return { rooms: described, firstKeys: count > KEYS_MAX ? KEYS_MAX : 0 };
+  const jobs = await summarizeJobs(read, survey, now, true);
+  return { rooms: described, ...jobs, firstKeys: survey.isComplete ? 0 : SURVEYED_KEYS };
 }
 
 interface LeaseTime {

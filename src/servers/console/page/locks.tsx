@@ -7,6 +7,7 @@ import { ActionCell, useHasPermission } from './action-button.tsx';
 import { usePolled } from './use-polled.ts';
 import { fetchFromNode } from './calls.ts';
 import { usePageState, useElapsedSince } from './hooks.ts';
+import { JobTables } from './job-tables.tsx';
 import { GroupedTable } from './plain-table.tsx';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
 
@@ -37,33 +38,36 @@ export function LocksView(): JSX.Element {
   const age = useElapsedSince(answer?.at ?? 0);
   const mayRelease = useHasPermission('operate');
   return (
-    <section class="panel" aria-labelledby="locks">
-      <div class="head">
-        <h1 id="locks">Locks, elections and jobs</h1>
-        {answer !== undefined && answer.firstKeys > 0 && (
-          <p class="quiet">Only the first {countText(answer.firstKeys)} keys in the store were searched.</p>
+    <>
+      <section class="panel" aria-labelledby="locks">
+        <div class="head">
+          <h1 id="locks">Locks, elections and jobs</h1>
+          {answer !== undefined && answer.firstKeys > 0 && (
+            <p class="quiet">The store is too large to search completely, so some entries may be missing.</p>
+          )}
+        </div>
+        <CurrentOnlyNotice what="Locks" />
+        {problem !== undefined && <p role="alert">{problem}</p>}
+        {answer === undefined && problem === undefined && <p class="quiet">Loading…</p>}
+        {answer?.rooms.length === 0 && <p class="quiet">There are no active locks, elections or jobs.</p>}
+        {answer !== undefined && answer.rooms.length > 0 && (
+          <GroupedTable
+            heads={['Name', 'Holder', 'Fencing token', 'Lease remaining', 'Waiters', ...(mayRelease ? ['Action'] : [])]}
+          >
+            {answer.rooms.map((room) => (
+              <ResourceRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
+            ))}
+          </GroupedTable>
         )}
-      </div>
-      <CurrentOnlyNotice what="Locks" />
-      {problem !== undefined && <p role="alert">{problem}</p>}
-      {answer === undefined && problem === undefined && <p class="quiet">Loading…</p>}
-      {answer?.rooms.length === 0 && <p class="quiet">There are no active locks, elections or jobs.</p>}
-      {answer !== undefined && answer.rooms.length > 0 && (
-        <GroupedTable
-          heads={['Name', 'Holder', 'Fencing token', 'Lease remaining', 'Waiters', ...(mayRelease ? ['Action'] : [])]}
-        >
-          {answer.rooms.map((room) => (
-            <ResourceRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
-          ))}
-        </GroupedTable>
-      )}
-      {answer !== undefined && answer.rooms.length > 0 && (
-        <p class="quiet why">
-          A holder loses its lock when its lease expires. A running process renews its lease after a third of the lease
-          time.
-        </p>
-      )}
-    </section>
+        {answer !== undefined && answer.rooms.length > 0 && (
+          <p class="quiet why">
+            A holder loses its lock when its lease expires. A running process renews its lease after a third of the
+            lease time.
+          </p>
+        )}
+      </section>
+      {answer !== undefined && <JobTables queues={answer.queues} schedules={answer.schedules} />}
+    </>
   );
 }
 

@@ -2,6 +2,7 @@
  * Derives the holders and waiters of locks, elections and jobs from the keys that the recipes (`src/recipes`) and etcd
  * clients keep in the store.
  */
+import type { JobSummaries } from '../../../model/recipe-keys.ts';
 
 export interface LeasedKey {
   readonly key: string;
@@ -83,7 +84,7 @@ function decodedName(name: string): string {
 }
 
 /** The node's response to a request for the list of resources. */
-export interface ResourcesMessage {
+export interface ResourcesMessage extends JobSummaries {
   readonly rooms: readonly ReportedResource[];
   /** The number of keys that were scanned if the scan was truncated, or 0 if all keys were scanned. */
   readonly firstKeys: number;
