@@ -14,6 +14,7 @@ import {
   optional,
   text,
   booleanValue,
+  signal,
 } from '../base/arguments.ts';
 import type { Backup } from '../model/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
@@ -26,7 +27,7 @@ import type { ShardSettings } from '../model/shard-settings.ts';
 import type { TimingChange } from '../model/timing.ts';
 import { kvRequest } from './kv/kv-arguments.ts';
 import type { KvDone } from './kv/kv-errors.ts';
-import { count, endpoint, number, signalOptions, timingChange } from './shared-checks.ts';
+import { count, endpoint, number, timingChange } from './shared-checks.ts';
 
 export interface PermitRequest {
   /** The name of the holder, from 1 to 64 bytes long. The same name is needed to release the permit. */
@@ -86,6 +87,9 @@ export const queryParameters: ArgumentChecks = {
   relayFactor: optional(count),
   timeoutMs: optional(milliseconds),
 };
+
+/** Other fields are allowed, because the methods that call `ask` pass on their own options. */
+const callOptions: Check = optional(fields({ signal: optional(signal) }));
 
 const gossipRequest: Check = kinds({
   forceLeave: fields({ node: text, prune: booleanValue }),
@@ -155,7 +159,7 @@ export function checkedInput<Name extends RequestName>(
   input: RequestInput<Name>,
   options: unknown,
 ): RequestInput<Name> {
-  checkCall({ name: requestName, [name]: fields({}), options: signalOptions }, name, input, options);
+  checkCall({ name: requestName, [name]: fields({}), options: callOptions }, name, input, options);
   const checks = INPUTS[name];
   const checked = Object.fromEntries(
     Object.keys(checks).map((field): [string, unknown] => [field, Reflect.get(input, field)]),

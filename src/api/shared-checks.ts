@@ -12,13 +12,14 @@ import {
   text,
   wholeNumber,
 } from '../base/arguments.ts';
+import { optionFields } from '../io/option-fields.ts';
 
 export const count: Check = wholeNumber();
 export const number: Check = kind('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
 export const endpoint: Check = fields({ host: text, port: wholeNumber(0, 65_535) });
 export const address: Check = either('text (host:port) or { host, port }', [isText, text], [isObject, endpoint]);
 /** Checks the options of a call that can be aborted. */
-export const signalOptions: Check = optional(fields({ signal: optional(signal) }));
+export const signalOptions: Check = optional(optionFields({ signal: optional(signal) }));
 
 export const endpointName: Check = (value, name) => {
   text(value, name);
@@ -36,7 +37,7 @@ export function checkShard(shard: number, of?: { readonly shardCount?: number })
 /** Only ensures that a duration fits into its protobuf field. The leader checks the ranges. */
 const timingMs: Check = optional(wholeNumber(1, 2 ** 32 - 1));
 
-export const timingChange: Check = fields({
+export const timingChange: Check = optionFields({
   leaseMs: timingMs,
   heartbeatMs: timingMs,
   electionMs: timingMs,

@@ -1,5 +1,5 @@
 /** Exposes a cluster's state as values, streams and observers, either to an external client or within a node. */
-import { type ArgumentChecks, callback, checkCall, fields, optional, signal, text } from '../base/arguments.ts';
+import { type ArgumentChecks, callback, checkCall, optional, signal, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { checkShard, endpointName, signalOptions } from '../api/shared-checks.ts';
 import { FunkError } from '../base/errors.ts';
@@ -13,6 +13,7 @@ import {
   clusterStates,
   distinctValues,
 } from '../api/watch-iterator.ts';
+import { optionFields } from '../io/option-fields.ts';
 import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
 import type { ClusterCredentials } from './client-options.ts';
@@ -97,8 +98,10 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
         leaders: following,
         memberLists: following,
         shardMaps: following,
-        endpointChanges: { options: optional(fields({ signal: optional(signal), name: optional(endpointName) })) },
-        observeEndpoints: { listener: callback, options: optional(fields({ name: optional(endpointName) })) },
+        endpointChanges: {
+          options: optional(optionFields({ signal: optional(signal), name: optional(endpointName) })),
+        },
+        observeEndpoints: { listener: callback, options: optional(optionFields({ name: optional(endpointName) })) },
       },
     });
   }
@@ -316,7 +319,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
  * @throws {InvalidEndpointError} if an address cannot be parsed.
  */
 export function openClusterReader(addresses: string | readonly string[], options: ReaderOptions = {}): ClusterReader {
-  const checks = fields({ clusterName: optional(text), credentials: optional(CREDENTIALS) });
+  const checks = optionFields({ clusterName: optional(text), credentials: optional(CREDENTIALS) });
   checkCall({ addresses: ADDRESSES, options: optional(checks) }, addresses, options);
   const given = typeof addresses === 'string' ? [addresses] : addresses;
   const contacts = given.map((address) => {

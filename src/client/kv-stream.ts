@@ -4,11 +4,12 @@
  * Pending requests then fail, although their writes may have taken effect.
  */
 import { type Client, type ClientDuplexStream, type ServiceError, status as Status } from '@grpc/grpc-js';
-import { checkCall, fields, optional } from '../base/arguments.ts';
+import { checkCall, optional } from '../base/arguments.ts';
 import type { KvAsk as AskMessage } from '../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest } from '../gen/funk/v1/KvExchangeRequest.ts';
 import type { KvExchangeResponse__Output } from '../gen/funk/v1/KvExchangeResponse.ts';
 import type { KvTold__Output } from '../gen/funk/v1/KvTold.ts';
+import { optionFields } from '../io/option-fields.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
 import type { KvRequest } from '../model/kv.ts';
 import { abortable } from '../api/abortable.ts';
@@ -219,7 +220,11 @@ export function connectKv(
   endpoints: string | Endpoint | readonly (string | Endpoint)[],
   options: ConnectKvOptions = {},
 ): KvClient {
-  checkCall({ endpoints: ADDRESSES, options: fields({ credentials: optional(CREDENTIALS) }) }, endpoints, options);
+  checkCall(
+    { endpoints: ADDRESSES, options: optionFields({ credentials: optional(CREDENTIALS) }) },
+    endpoints,
+    options,
+  );
   const wanted = Array.isArray(endpoints) ? (endpoints as readonly (string | Endpoint)[]) : [endpoints as string];
   const parsed = wanted.map((endpoint) => {
     const one = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;

@@ -2,8 +2,9 @@
 import type { ClusterTiming__Output } from '../gen/funk/v1/ClusterTiming.ts';
 import type { ReadEventsResponse__Output } from '../gen/funk/v1/ReadEventsResponse.ts';
 import type { ReloadResponse__Output } from '../gen/funk/v1/ReloadResponse.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { TimingChange } from '../model/timing.ts';
-import { fields, listOf, optional, text } from '../base/arguments.ts';
+import { listOf, optional, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { count, timingChange } from '../api/shared-checks.ts';
 import type { Protos } from '../api/management/protos.ts';
@@ -42,11 +43,11 @@ export class OperationsClient {
       rejecting: {
         events: {
           question: optional(
-            fields({ sinceMs: optional(count), kinds: optional(listOf(text)), limit: optional(count) }),
+            optionFields({ sinceMs: optional(count), kinds: optional(listOf(text)), limit: optional(count) }),
           ),
           options: CALL_OPTIONS,
         },
-        pause: { pause: fields({ holder: text, reason: text, forMs: count }), options: CALL_OPTIONS },
+        pause: { pause: optionFields({ holder: text, reason: text, forMs: count }), options: CALL_OPTIONS },
         resume: { holder: text, options: CALL_OPTIONS },
         setTiming: { change: timingChange, options: CALL_OPTIONS },
         reload: { node: optional(text), options: CALL_OPTIONS },

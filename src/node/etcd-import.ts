@@ -1,10 +1,11 @@
 /** Supplies the cluster settings that an etcd snapshot lacks. They are the defaults of a new cluster. */
 import { randomBytes } from 'node:crypto';
-import { checkCall, fields, optional, text } from '../base/arguments.ts';
+import { checkCall, optional, text } from '../base/arguments.ts';
 import { toClusterConfig } from '../config/cluster-config.ts';
 import { resolveNodeConfig } from '../config/node-config.ts';
 import { ownTiming } from '../core/cluster/config.ts';
 import { convertEtcdSnapshot, type EtcdSnapshot } from '../io/offline/etcd-snapshot.ts';
+import { optionFields } from '../io/option-fields.ts';
 import { randomHex } from '../io/storage/node-storage.ts';
 import type { DataId, NodeId } from '../model/ids.ts';
 
@@ -21,7 +22,7 @@ export interface EtcdSnapshotOptions {
  * `BadBackupError` if the file is damaged or its data does not fit, and `StorageError` if it cannot be read.
  */
 export function readEtcdSnapshot(path: string, options: EtcdSnapshotOptions = {}): EtcdSnapshot {
-  checkCall({ path: text, options: fields({ clusterName: optional(text) }) }, path, options);
+  checkCall({ path: text, options: optionFields({ clusterName: optional(text) }) }, path, options);
   const config = resolveNodeConfig({ clusterName: options.clusterName, interface: LOOPBACK, inMemory: true });
   const identity = { nodeId: randomHex(randomBytes) as NodeId, dataId: randomHex(randomBytes) as DataId };
   const timing = ownTiming(toClusterConfig(config, identity, { host: LOOPBACK, port: 0 }, NO_START));

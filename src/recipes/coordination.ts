@@ -4,7 +4,6 @@ import {
   checkCall,
   type Check,
   either,
-  fields,
   InvalidArgumentError,
   isObject,
   isText,
@@ -20,6 +19,7 @@ import { CREDENTIALS } from '../client/client-arguments.ts';
 import type { ClusterCredentials } from '../client/client-options.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import type { KvBytes } from '../api/kv/kv-arguments.ts';
+import { optionFields } from '../io/option-fields.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { barrier } from './barrier.ts';
 import { Context, OPEN_CONTEXT, type OpenContext } from './context.ts';
@@ -65,7 +65,7 @@ const TTL_MS = 10_000;
 const TTL_MS_MIN = 1_000;
 const TTL_MS_MAX = 86_400_000;
 
-const onError: Check = optional(fields({ onError: optional(callback) }));
+const onError: Check = optional(optionFields({ onError: optional(callback) }));
 const times: Check = either(
   'a cron expression or an object with nextRun()',
   [isText, text],
@@ -73,7 +73,7 @@ const times: Check = either(
 );
 
 const EPHEMERAL_OPTIONS: Check = optional(
-  fields({ ...WAIT_CHECKS, onLost: optional(callback), onRestored: optional(callback) }),
+  optionFields({ ...WAIT_CHECKS, onLost: optional(callback), onRestored: optional(callback) }),
 );
 const aHold: Check = kind('a lock, permit or leadership', (value) => value instanceof Hold);
 
@@ -90,14 +90,14 @@ export class Coordination implements AsyncDisposable {
         semaphore: { name: text, permits: wholeNumber(1, 10_000), options: WAIT_OPTIONS },
         readLock: { name: text, options: WAIT_OPTIONS },
         writeLock: { name: text, options: WAIT_OPTIONS },
-        lead: { name: text, options: optional(fields({ ...WAIT_CHECKS, value: optional(textOrBytes) })) },
+        lead: { name: text, options: optional(optionFields({ ...WAIT_CHECKS, value: optional(textOrBytes) })) },
         once: { name: text, job: callback, options: WAIT_OPTIONS },
         ephemeral: { key: text, value: textOrBytes, options: EPHEMERAL_OPTIONS },
         announce: { service: text, value: textOrBytes, options: EPHEMERAL_OPTIONS },
         sync: { prefix: text, options: FOLLOW_OPTIONS },
         transaction: {
           run: callback,
-          options: optional(fields({ signal: optional(signal), holding: optional(aHold) })),
+          options: optional(optionFields({ signal: optional(signal), holding: optional(aHold) })),
         },
         barrier: { name: text, count: wholeNumber(1, 10_000), options: WAIT_OPTIONS },
       },
@@ -108,15 +108,17 @@ export class Coordination implements AsyncDisposable {
           name: text,
           times,
           job: callback,
-          options: optional(fields({ ...RETRY_CHECKS, catchUp: optional(booleanValue), timezone: optional(text) })),
+          options: optional(
+            optionFields({ ...RETRY_CHECKS, catchUp: optional(booleanValue), timezone: optional(text) }),
+          ),
         },
         track: { service: text, options: FOLLOW_OPTIONS },
         health: {
-          options: optional(fields({ signal: optional(signal), everyMs: optional(wholeNumber(10, TTL_MS_MAX)) })),
+          options: optional(optionFields({ signal: optional(signal), everyMs: optional(wholeNumber(10, TTL_MS_MAX)) })),
         },
         observe: { prefix: text, options: FOLLOW_OPTIONS },
         counter: { name: text },
-        queue: { name: text, options: optional(fields(RETRY_CHECKS)) },
+        queue: { name: text, options: optional(optionFields(RETRY_CHECKS)) },
       },
     });
   }
@@ -263,7 +265,7 @@ export class Coordination implements AsyncDisposable {
 export function coordination(source: StoreSource, options: CoordinationOptions): Coordination {
   const ttl = optional(wholeNumber(TTL_MS_MIN, TTL_MS_MAX));
   checkCall(
-    { source: SOURCE, options: fields({ namespace: text, ttlMs: ttl, credentials: optional(CREDENTIALS) }) },
+    { source: SOURCE, options: optionFields({ namespace: text, ttlMs: ttl, credentials: optional(CREDENTIALS) }) },
     source,
     options,
   );

@@ -2,9 +2,10 @@
  * Follows the changes to a set of keys in order. It reports the current keys first, and then every change after that
  * revision.
  */
-import { type Check, fields, optional, signal } from '../base/arguments.ts';
+import { type Check, optional, signal } from '../base/arguments.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
 import { toKvEntry, type KvText } from '../api/kv/kv-entries.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { KeyValue, Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
@@ -37,7 +38,7 @@ export interface FollowOptions {
   readonly signal?: AbortSignal;
 }
 
-export const FOLLOW_OPTIONS: Check = optional(fields({ signal: optional(signal) }));
+export const FOLLOW_OPTIONS: Check = optional(optionFields({ signal: optional(signal) }));
 
 /**
  * The maximum number of changes that are buffered for a slow consumer. Beyond this, the watch is closed until the

@@ -4,7 +4,6 @@
  */
 import {
   type Check,
-  fields,
   InvalidArgumentError,
   kind,
   callback,
@@ -17,6 +16,7 @@ import { EMPTY_BYTES } from '../base/bytes.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { StoreOperation } from '../model/kv.ts';
 import { queueCountQueries, type QueueCounts, toQueueCounts } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
@@ -95,13 +95,19 @@ export class Queue implements AsyncIterable<QueueItem> {
   static {
     checkArguments(Queue, {
       rejecting: {
-        put: { value: textOrBytes, options: optional(fields({ id: optional(itemId), delayMs: optional(itemDelay) })) },
+        put: {
+          value: textOrBytes,
+          options: optional(optionFields({ id: optional(itemId), delayMs: optional(itemDelay) })),
+        },
         take: { options: WAIT_OPTIONS },
-        failed: { options: optional(fields({ limit: optional(wholeNumber(1)) })) },
+        failed: { options: optional(optionFields({ limit: optional(wholeNumber(1)) })) },
       },
       throwing: {
         items: { options: FOLLOW_OPTIONS },
-        work: { job: callback, options: optional(fields({ concurrency: optional(wholeNumber(1, CONCURRENCY_MAX)) })) },
+        work: {
+          job: callback,
+          options: optional(optionFields({ concurrency: optional(wholeNumber(1, CONCURRENCY_MAX)) })),
+        },
       },
     });
   }

@@ -2,7 +2,6 @@
 import {
   type Check,
   either,
-  fields,
   InvalidArgumentError,
   isObject,
   isText,
@@ -13,6 +12,7 @@ import {
 import { FunkError } from '../base/errors.ts';
 import { CREDENTIALS } from '../client/client-arguments.ts';
 import type { ClusterCredentials } from '../client/client-options.ts';
+import { optionFields } from '../io/option-fields.ts';
 import { type LocalProcesses, localProcesses } from '../io/platform/local-processes.ts';
 import type { ClusterTls } from '../io/tls/secure-options.ts';
 import type { EtcdCertificateFiles } from '../io/etcd-client/etcd-certificates.ts';
@@ -60,7 +60,7 @@ export class NoClientEndpointError extends FunkError {
 
 const CLIENT_PORT = 2379;
 
-const address: Check = fields({
+const address: Check = optionFields({
   endpoints: listOf(text),
   caFile: optional(text),
   certFile: optional(text),

@@ -1,7 +1,8 @@
 /** Limits how long a caller waits for its turn. */
-import { type ArgumentChecks, type Check, fields, milliseconds, optional, signal } from '../base/arguments.ts';
+import { type ArgumentChecks, type Check, milliseconds, optional, signal } from '../base/arguments.ts';
 import { abortable } from '../api/abortable.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { KeyRange, KvEvent, Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
@@ -16,7 +17,7 @@ export interface WaitOptions {
 }
 
 export const WAIT_CHECKS: ArgumentChecks = { signal: optional(signal), timeoutMs: optional(milliseconds) };
-export const WAIT_OPTIONS: Check = optional(fields(WAIT_CHECKS));
+export const WAIT_OPTIONS: Check = optional(optionFields(WAIT_CHECKS));
 
 export class Waiting {
   readonly #context: Context;

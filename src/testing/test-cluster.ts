@@ -1,7 +1,8 @@
 /** A cluster that runs inside the test process, and the faults that the test can inject into it. */
-import { checkCall, fields, InvalidArgumentError, kind, optional, text, wholeNumber } from '../base/arguments.ts';
+import { checkCall, InvalidArgumentError, kind, optional, text, wholeNumber } from '../base/arguments.ts';
 import { SeededRandom } from '../base/random.ts';
 import type { NodeConfig } from '../config/node-config.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { NodeId } from '../model/ids.ts';
 import { FunkNode } from '../node/library/funk-node.ts';
 import { NotReadyError } from '../node/library/node-ready.ts';
@@ -198,7 +199,7 @@ export class TestCluster implements AsyncDisposable {
    * has finished, or rejects with the job's error.
    */
   async trigger(name: string, options: TriggerOptions = {}): Promise<TriggeredRun> {
-    checkCall({ name: text, options: fields({ namespace: optional(text) }) }, name, options);
+    checkCall({ name: text, options: optionFields({ namespace: optional(text) }) }, name, options);
     this.#checkRunning();
     return await this.#schedules.find(name, options).trigger(this.#stopped.signal);
   }

@@ -20,6 +20,7 @@ import {
   textOrBytes,
   booleanValue,
 } from '../../base/arguments.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import { count } from '../shared-checks.ts';
 import { EMPTY_BYTES, toOwnBytes } from '../../base/bytes.ts';
 import type { KeyRange, KvCompare, KvMutation, KvOperation, KvRelation, Revision } from '../../model/kv.ts';
@@ -117,7 +118,7 @@ export const kvRequest: Check = kinds({
 
 const callOptions: ArgumentChecks = { timeoutMs: optional(milliseconds), signal: optional(signal) };
 const readOptions: ArgumentChecks = { ...callOptions, consistency: optional(oneOf('linearizable', 'stale')) };
-const options: Check = optional(fields(callOptions));
+const options: Check = optional(optionFields(callOptions));
 const keys: Check = either(
   'text, bytes, { prefix } or { key, end }',
   [isText, textOrBytes],
@@ -138,10 +139,10 @@ export const KV_ARGUMENTS: Readonly<
   Record<'put' | 'get' | 'range' | 'delete' | 'compareAndSet' | 'txn' | 'mutate', ArgumentChecks>
 > = {
   put: { key: textOrBytes, value: textOrBytes, options },
-  get: { key: textOrBytes, options: optional(fields(readOptions)) },
+  get: { key: textOrBytes, options: optional(optionFields(readOptions)) },
   range: {
     keys,
-    options: optional(fields({ ...readOptions, limit: optional(count), keysOnly: optional(booleanValue) })),
+    options: optional(optionFields({ ...readOptions, limit: optional(count), keysOnly: optional(booleanValue) })),
   },
   delete: { keys, options },
   compareAndSet: { key: textOrBytes, expected, value: textOrBytes, options },

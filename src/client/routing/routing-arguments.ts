@@ -11,6 +11,7 @@ import {
   booleanValue,
 } from '../../base/arguments.ts';
 import { count } from '../../api/shared-checks.ts';
+import { optionFields } from '../../io/option-fields.ts';
 
 const source: Check = fields({ picture: callback, subscribe: callback });
 const clientOptions: ArgumentChecks = {
@@ -23,10 +24,16 @@ const clientOptions: ArgumentChecks = {
   patienceMs: optional(finiteMilliseconds),
 };
 export const SHARD_CALLS: ArgumentChecks = {
-  options: fields({ ...clientOptions, credentials: fields({}), shardOf: optional(recordOf(callback)) }),
+  options: optionFields({ ...clientOptions, credentials: fields({}), shardOf: optional(recordOf(callback)) }, [
+    'channelOptions',
+    'idempotent',
+    'random',
+  ]),
 };
-export const SHARD_FETCH: ArgumentChecks = { options: fields({ ...clientOptions, fetch: optional(callback) }) };
+export const SHARD_FETCH: ArgumentChecks = {
+  options: optionFields({ ...clientOptions, fetch: optional(callback) }, ['protocol', 'random']),
+};
 export const CLUSTER_SCHEME: ArgumentChecks = {
   source,
-  options: optional(fields({ authority: optional(text), zone: optional(text) })),
+  options: optional(optionFields({ authority: optional(text), zone: optional(text) })),
 };

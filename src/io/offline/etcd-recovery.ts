@@ -3,7 +3,7 @@
  * recovery.md, R-9.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { checkCall, fields, listOf, optional, text, wholeNumber } from '../../base/arguments.ts';
+import { checkCall, listOf, optional, text, wholeNumber } from '../../base/arguments.ts';
 import { concatBytes, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { DecodeError, FunkError } from '../../base/errors.ts';
@@ -27,6 +27,7 @@ import type {
 import { type ClusterId, type LogIndex, NO_INDEX } from '../../model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../model/log.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { optionFields } from '../option-fields.ts';
 import { SystemRandom } from '../system-random.ts';
 import type { EtcdLink, EtcdLinkOptions } from '../transport/etcd-link.ts';
 import { checkFloor, chooseFloor, VALID_DATE } from './floor-time.ts';
@@ -84,7 +85,7 @@ export async function forceNewClusterInEtcd(options: EtcdRecoveryOptions): Promi
     ttlSeconds: wholeNumber(1),
     tokenFloor: optional(VALID_DATE),
   };
-  checkCall({ options: fields(checks) }, options);
+  checkCall({ options: optionFields(checks, ['caFile', 'certFile', 'keyFile']) }, options);
   if (options.endpoints.length === 0) throw new EtcdRecoveryError('force-new-cluster: no etcd endpoint was given');
   const layout = new KeyLayout(options.prefix);
   using etcd = await EtcdCalls.open(options);

@@ -10,6 +10,7 @@ import { copyOfLog, type RecoveredState, recoveredState } from '../../core/clust
 import type { Backup } from '../../model/backup.ts';
 import type { ClusterId, LogIndex, NodeId, DataId, Term } from '../../model/ids.ts';
 import type { BackupFile } from '../../wire/raft/backup-file.ts';
+import { optionFields } from '../option-fields.ts';
 import { finishMovingAside, isMoveInProgress } from '../storage/quarantine.ts';
 import {
   lockFolder,
@@ -168,7 +169,7 @@ export async function forceNewCluster(
     {
       folder: text,
       shared: optional(fields({ peers: listOf(text), backup: fields({}) })),
-      options: fields({ tokenFloor: optional(VALID_DATE) }),
+      options: optionFields({ tokenFloor: optional(VALID_DATE) }),
     },
     folder,
     shared,
@@ -218,7 +219,7 @@ export async function restoreBackup(
     {
       folder: text,
       backup: fields({ takenBy: text, meta: fields({}) }),
-      options: fields({
+      options: optionFields({
         nodeId: optional(text),
         peers: optional(listOf(text)),
         tokenFloor: optional(VALID_DATE),

@@ -14,6 +14,7 @@ import {
 } from '../../base/arguments.ts';
 import type { MethodChecks } from '../../api/checked-methods.ts';
 import { endpointName } from '../../api/shared-checks.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { FunkNode } from './funk-node.ts';
 
@@ -29,7 +30,7 @@ const published: Check = kind('{ port } or { host, port } with a port from 1 to 
 
 const logger: Check = fields({ log: callback, child: callback });
 
-export const HOOKS: Check = fields({
+export const HOOKS: Check = optionFields({
   logger: optional(logger),
   onReload: optional(callback),
   onRelease: optional(callback),
@@ -41,7 +42,7 @@ export const HOOKS: Check = fields({
 /** The argument checks for each `FunkNode` method. */
 export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
   rejecting: {
-    ready: { options: optional(fields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) })) },
+    ready: { options: optional(optionFields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) })) },
     setEndpoint: { name: endpointName, endpoint: optional(published) },
     setTags: { tags: recordOf(optional(text)) },
   },

@@ -1,7 +1,8 @@
 /** Gives applications access to Serf's user events and queries (serf-wire.md 15, 16). */
-import { callback, fields, optional, signal, text, textOrBytes, booleanValue } from '../../base/arguments.ts';
+import { callback, optional, signal, text, textOrBytes, booleanValue } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { toOwnBytes } from '../../base/bytes.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import type { GossipEvent, NetworkCoordinate, QueryParameters } from '../../model/gossip-request.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import { eventFeed } from '../../servers/events/event-feed.ts';
@@ -18,7 +19,7 @@ export type UserEvent = Omit<Extract<GossipEvent, { kind: 'userEvent' }>, 'kind'
 
 export type QueryOptions = Omit<QueryParameters, 'name' | 'payload'> & CallOptions;
 
-const queryOptionsCheck = optional(fields({ signal: optional(signal), ...queryParameters }));
+const queryOptionsCheck = optional(optionFields({ signal: optional(signal), ...queryParameters }));
 
 export class NodeGossip {
   static {
@@ -27,11 +28,11 @@ export class NodeGossip {
         userEvent: {
           name: text,
           payload: optional(textOrBytes),
-          options: optional(fields({ coalesce: optional(booleanValue) })),
+          options: optional(optionFields({ coalesce: optional(booleanValue) })),
         },
         roundTripMs: { from: text, to: optional(text) },
         coordinate: { node: text },
-        forceLeave: { node: text, options: optional(fields({ prune: optional(booleanValue) })) },
+        forceLeave: { node: text, options: optional(optionFields({ prune: optional(booleanValue) })) },
       },
       throwing: {
         query: { name: text, payload: optional(textOrBytes), options: queryOptionsCheck },

@@ -12,6 +12,7 @@ import {
 } from '@grpc/grpc-js';
 import { callback, checkCall, fields, InvalidArgumentError } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { Ownership } from '../../model/shard-map.ts';
 import { OwnerSessions } from './owner-sessions.ts';
@@ -93,6 +94,7 @@ export class GrpcRouting implements Disposable {
   readonly #messageBytesMax: number;
 
   constructor(router: ShardRouter, options: GrpcRoutingOptions = {}) {
+    checkCall({ options: optionFields({}, ['messageBytesMax']) }, options);
     this.#router = router;
     this.#sessions = new OwnerSessions(router);
     this.#messageBytesMax = options.messageBytesMax ?? MESSAGE_BYTES_MAX;

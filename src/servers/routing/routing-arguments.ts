@@ -15,6 +15,7 @@ import {
 } from '../../base/arguments.ts';
 import type { MethodChecks } from '../../api/checked-methods.ts';
 import { count, number, signalOptions } from '../../api/shared-checks.ts';
+import { optionFields } from '../../io/option-fields.ts';
 import type { GrpcRouting } from './grpc-routing.ts';
 import type { HttpRouting } from './http-routing.ts';
 import type { ShardRouter } from './shard-router.ts';
@@ -31,14 +32,17 @@ const handlers: ArgumentChecks = { shardOf: callback, handle: callback };
 /** Argument checks for the `ShardRouter` constructor. */
 export const ROUTER: ArgumentChecks = {
   node: fields({ handle: object }),
-  options: fields({
-    service: text,
-    waitMsMax: optional(finiteMilliseconds),
-    waitingMax: optional(count),
-    waitingBytesMax: optional(count),
-    hopsMax: optional(count),
-    onError: optional(callback),
-  }),
+  options: optionFields(
+    {
+      service: text,
+      waitMsMax: optional(finiteMilliseconds),
+      waitingMax: optional(count),
+      waitingBytesMax: optional(count),
+      hopsMax: optional(count),
+      onError: optional(callback),
+    },
+    ['tls'],
+  ),
 };
 
 export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
@@ -51,7 +55,9 @@ export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
   throwing: { onAway: { ask: fields({ method: text }), away }, onEndpointGone: { listener: callback } },
 };
 
-export const HTTP_OPTIONS: ArgumentChecks = { options: fields({ forwardedMax: optional(count) }) };
+export const HTTP_OPTIONS: ArgumentChecks = {
+  options: optionFields({ forwardedMax: optional(count) }, ['answerTimeoutMs', 'methodOf']),
+};
 
 export const HTTP_ARGUMENTS: MethodChecks<HttpRouting> = {
   rejecting: {
