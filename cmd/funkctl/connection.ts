@@ -131,13 +131,13 @@ function isNotInCluster(reason: unknown): reason is Error {
 
 /**
  * Returns the loopback address and the local addresses that a node might use. With `--interface`, only that interface's
- * address is added, and it comes first, because a node on another interface may also listen on loopback.
+ * address is added.
  */
 export function ownAddresses(option: string | undefined): readonly string[] {
   const host = thisHost();
   const chosen = option === undefined ? candidates(host) : [chooseInterface(option, host)];
   const addresses = chosen.flatMap((one) => (typeof one === 'string' ? [] : [one.address]));
-  return [...new Set(option === undefined ? ['127.0.0.1', ...addresses] : [...addresses, '127.0.0.1'])];
+  return [...new Set(['127.0.0.1', ...addresses])];
 }
 
 /**

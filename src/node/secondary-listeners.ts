@@ -33,10 +33,12 @@ export class SecondaryListeners {
   /** Opens the listeners, except for endpoints whose host was set explicitly. */
   async open({ endpoints, interface: on }: NodeConfig): Promise<void> {
     if (isLoopback(on.address)) return;
-    const hosts = ['127.0.0.1', on.defaultAddress ?? on.address].filter((host) => host !== on.address);
-    for (const server of this.#servers)
-      if (endpoints[server.name].follows?.bind === true)
-        for (const host of hosts) await this.#listen(server, { host, port: server.local().port });
+    for (const server of this.#servers) {
+      if (endpoints[server.name].follows?.bind !== true) continue;
+      // funkctl tries all local addresses, and relies on loopback to prefer a node that runs only there.
+      for (const host of [server.name === 'management' ? undefined : '127.0.0.1', on.defaultAddress])
+        if (host !== undefined && host !== on.address) await this.#listen(server, { host, port: server.local().port });
+    }
   }
 
   /** Stops listening. Open connections belong to their servers, and stay open. */
