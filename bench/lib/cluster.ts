@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Funknode, whenAll } from './funknode.ts';
+import { print } from './report.ts';
 
 export interface RoleCounts {
   readonly voters: number;
@@ -77,4 +78,12 @@ export function formatLastStates(nodes: readonly Funknode[]): string {
       return `  ${node.id}: ${node.hasEnded ? 'has ended, ' : ''}${told} ${node.errors.slice(-3).join(' | ')}`;
     })
     .join('\n');
+}
+
+/** Prints the logs of all nodes in chronological order. */
+export function printLogs(nodes: readonly Funknode[]): void {
+  const lines = nodes.flatMap(({ id, lines }) => lines.map((line) => ({ id, ...line })));
+  for (const { id, at, event, fields } of lines.sort((a, b) => a.at - b.at))
+    print(`${(at / 1_000).toFixed(2)} ${id} ${event}: ${String(fields['msg'])}`);
+  print(formatLastStates(nodes));
 }

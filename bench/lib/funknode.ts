@@ -26,6 +26,8 @@ export interface FunknodeOptions {
   readonly main?: string | undefined;
   /** Options for Node.js itself. */
   readonly nodeArgs?: readonly string[];
+  /** A command prefix, such as one that enters a network namespace. */
+  readonly launcher?: readonly string[];
 }
 
 /** The state of a node according to its log lines. */
@@ -63,10 +65,11 @@ export class Funknode extends Program {
    * The data is stored in the scratch directory under the node ID, so a process that is restarted with the same ID is
    * the same node.
    */
-  constructor({ id, cluster, args, credentials, main = MAIN, nodeArgs = [] }: FunknodeOptions) {
+  constructor({ id, cluster, args, credentials, main = MAIN, nodeArgs = [], launcher = [] }: FunknodeOptions) {
     const watch: Watch = { lines: [], standing: INITIAL_STATE, errors: [], onLine: new Set() };
     const identity = ['--node-id', id, '--cluster-name', cluster, '--data-dir', dataDirectoryFor(cluster, id)];
     const words = [
+      ...launcher,
       process.execPath,
       ...nodeArgs,
       main,
@@ -107,6 +110,11 @@ export class Funknode extends Program {
   endpoint(name: string): string {
     const started = this.lines.find((line) => line.event === 'started');
     return (started?.fields['endpoints'] as Record<string, string> | undefined)?.[name] ?? '';
+  }
+
+  async status(): Promise<NodeStatus> {
+    using client = await connectManagement(this.endpoint('ep.clusterfunk.management'), this.#connect);
+    return (await client.status()).status;
   }
 
   /** Requests the node's status and each owner's shard count. Rejects if the node does not respond. */

@@ -3,6 +3,7 @@
  * single `Exchange` stream.
  */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
+import type { ConnectionOptions } from 'node:tls';
 import { ProtobufReader, ProtobufWriter } from './protobuf.ts';
 
 const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' } as const;
@@ -12,8 +13,12 @@ const PREFIX_BYTES = 5;
 export class UnaryClient {
   readonly #session: ClientHttp2Session;
 
-  constructor(address: string) {
-    this.#session = connect(`http://${address}`, { settings: { initialWindowSize: 16 * 1024 * 1024 } });
+  constructor(address: string, tls?: ConnectionOptions) {
+    this.#session = connect(`${tls ? 'https' : 'http'}://${address}`, {
+      ...tls,
+      maxSessionMemory: 64,
+      settings: { initialWindowSize: 16 * 1024 * 1024 },
+    });
     this.#session.on('error', () => undefined);
   }
 
