@@ -108,9 +108,9 @@ export interface MemberView extends Member {
 export interface Waiting {
   /**
    * What the node is waiting for. `conflict` means that another cluster has the same name, and both keep running
-   * separately until an operator intervenes.
+   * separately until an operator intervenes. `data` means that the node is receiving a snapshot or the log.
    */
-  readonly reason: 'quorum' | 'members' | 'leader' | 'conflict' | 'shards';
+  readonly reason: 'quorum' | 'members' | 'leader' | 'conflict' | 'shards' | 'data';
   /** The nodes that this node is waiting for, as far as they are known. */
   readonly nodes: readonly NodeId[];
   /** The time at which the wait started, in monotonic milliseconds. */

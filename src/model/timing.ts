@@ -32,8 +32,8 @@ export const TIMING_PROFILES: Readonly<Record<'fast' | 'steady', Durations>> = {
 };
 
 /**
- * Why the timing was changed: an `operator` requested it, leases or leaders were lost repeatedly (`instability`), the
- * cluster grew (`size`), or it has been stable for a while (`recovery`).
+ * Why the timing was changed: an `operator` requested it, leases or leaders were lost repeatedly or round trips are
+ * long (`instability`), the cluster grew (`size`), or it has been stable for a while (`recovery`).
  */
 export type TimingCause = 'operator' | 'instability' | 'size' | 'recovery';
 

@@ -117,7 +117,7 @@ export class EffectRunner implements Performer {
         );
         return;
       case 'sendPeer':
-        links.gather(effect.to, effect.endpoint, effect.bytes, effect.when);
+        links.gather(effect.to, effect.endpoint, effect.bytes, effect.when, effect.isUrgent);
         return;
       case 'persist':
         // Send to the peers first, because replicating to their disks takes longer than the local write.

@@ -87,6 +87,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
     {
       frame: (bytes, sender) => post({ kind: 'peerFrame', bytes, sender }),
       unreachable: (peer) => post({ kind: 'peerUnreachable', peer }),
+      backlog: (peer, change) => post({ kind: 'peerBacklog', peer, change }),
       reportFailure: host.failures.reporter('peer'),
       echoTimeoutMs: host.linkTimeoutMs,
       gossipAddress: () => {

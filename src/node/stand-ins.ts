@@ -259,7 +259,9 @@ class StandIns {
  */
 function lacksVoters({ clusterId, waiting, isRemoved, minVoters = 0 }: NodeView): boolean {
   if (isRemoved === true || minVoters > 1) return false;
-  return clusterId === undefined || (waiting !== undefined && waiting.reason !== 'conflict');
+  return (
+    clusterId === undefined || (waiting !== undefined && waiting.reason !== 'conflict' && waiting.reason !== 'data')
+  );
 }
 
 /**

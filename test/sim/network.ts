@@ -1,9 +1,10 @@
 /**
- * The simulated network, which models reachability by port, latency and loss. Datagrams can be lost, duplicated and
- * reordered. Data on ordered streams waits for earlier data, and loss delays it instead of dropping it.
+ * The simulated network, which models reachability by port, latency, bandwidth and loss. Datagrams can be lost,
+ * duplicated and reordered. Data on ordered streams waits for earlier data, and loss delays it instead of dropping it.
  */
 import type { Channel, ClusterEffect } from '../../src/core/cluster/messages.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
+import type { Bandwidth } from './bandwidth.ts';
 import type { Chance } from './chance.ts';
 import type { NetworkOptions } from './options.ts';
 import type { SimulatedProcess } from './process.ts';
@@ -19,6 +20,8 @@ const RETRANSMIT_MS = 200;
 const ASK_MS = 300;
 /** The number of old datagrams that are kept for replay. */
 const REPLAYED_MAX = 300;
+/** The machine number of an address on which no process is listening. */
+export const NOWHERE = -1;
 
 export interface NetworkHost {
   readonly now: number;
@@ -39,6 +42,8 @@ export class Network {
   /** The machines whose peer links lose every frame that is larger than one packet. */
   readonly narrowed: Set<number> = new Set();
   options: NetworkOptions;
+  /** The bandwidth limit, if there is one. It must not be removed again. */
+  bandwidth: Bandwidth | undefined;
   datagrams = 0;
   datagramsLost = 0;
 
@@ -138,7 +143,11 @@ export class Network {
 
   #carry(from: SimulatedProcess, channel: Channel, to: Endpoint, bytes: Uint8Array): void {
     const source = from.endpoints.get(channel) as Endpoint;
-    this.#host.at(this.#host.now + this.delay(), () => {
+    const { now } = this.#host;
+    const receiver = this.bandwidth === undefined ? NOWHERE : (this.listenerAt(channel, to)?.machine ?? NOWHERE);
+    if (this.bandwidth?.dropsDatagrams(from.machine, receiver, now) === true) return;
+    const queuedMs = this.bandwidth?.transmit(from.machine, receiver, bytes.length, now) ?? 0;
+    this.#host.at(now + queuedMs + this.delay(), () => {
       const target = this.listenerAt(channel, to);
       if (target === undefined || this.isCut(from.machine, target.machine, 'gossip')) return;
       target.receive({ kind: 'datagram', channel, from: source, bytes: bytes.slice() });

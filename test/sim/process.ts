@@ -401,7 +401,7 @@ export class SimulatedProcess {
         this.#host.network.askPort(this, effect);
         return;
       case 'sendPeer':
-        this.#links.send(effect.to, effect.endpoint, effect.bytes, effect.when === 'routine');
+        this.#links.send(effect.to, effect.endpoint, effect.bytes, effect.when === 'routine', effect.isUrgent);
         return;
       case 'persist':
       case 'identify':

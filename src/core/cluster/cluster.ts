@@ -309,6 +309,9 @@ export class Cluster {
       case 'peerFrame':
         this.#context.router.onFrame(input, now, effects);
         return;
+      case 'peerBacklog':
+        ownMember.onPeerBacklog(input.peer, input.change, now, effects);
+        return;
       case 'peerUnreachable':
         replica.onPeerUnreachable(input.peer, now, effects);
         kv.onPeerUnreachable(input.peer, now);
@@ -542,6 +545,7 @@ export class Cluster {
 function isRoutine({ kind }: ClusterInput): boolean {
   return (
     kind === 'peerFrame' ||
+    kind === 'peerBacklog' ||
     kind === 'persisted' ||
     kind === 'storeRequests' ||
     kind === 'kvRequests' ||

@@ -12,6 +12,7 @@ import type { JoinName } from '../../model/join-name.ts';
 import type { GossipOutcome, GossipRequest } from '../../model/gossip-request.ts';
 import type { NodeProof } from '../../model/identity.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, RequestId, ShardId, DataId, StreamId } from '../../model/ids.ts';
+import type { BacklogChange } from '../../model/link-backlog.ts';
 import type { Reader } from '../../model/item-list.ts';
 import type { KvAnswer, KvRequest } from '../../model/kv.ts';
 import type { PersistBatch, SnapshotMeta } from '../../model/log.ts';
@@ -52,6 +53,7 @@ export type ClusterInput =
   /** A frame from a peer. `sender` is the identity in the peer's certificate, or undefined without TLS. */
   | { readonly kind: 'peerFrame'; readonly bytes: Uint8Array; readonly sender?: NodeProof | undefined }
   | { readonly kind: 'peerUnreachable'; readonly peer: MemberId }
+  | { readonly kind: 'peerBacklog'; readonly peer: MemberId; readonly change: BacklogChange }
   | StorageInput
   /**
    * The wall clock has jumped ahead of the monotonic clock, because a virtual machine was suspended or the clock was
@@ -202,7 +204,7 @@ export type ClusterEffect =
   /** Sends the datagram, and opens a TCP connection if the datagram is refused. The result arrives as `portAsked`. */
   | { readonly kind: 'askPort'; readonly ask: number; readonly to: Endpoint; readonly bytes: Uint8Array }
   /**
-   * Sends a frame over the long-lived link to a peer. Frames may be lost, but are never reordered within a link. With
+   * Sends a frame over the long-lived link to a peer. Frames may be lost, but only urgent ones overtake others. With
    * `soon`, the frame may be delayed by a few milliseconds so that it can be sent together with the next one. With
    * `routine`, the link does not have to confirm delivery, because the core detects the loss of such a frame itself.
    */
@@ -212,6 +214,7 @@ export type ClusterEffect =
       readonly endpoint: Endpoint;
       readonly bytes: Uint8Array;
       readonly when?: 'soon' | 'routine' | undefined;
+      readonly isUrgent?: boolean;
     }
   | { readonly kind: 'persist'; readonly batch: PersistBatch }
   | {

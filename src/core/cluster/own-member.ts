@@ -6,6 +6,7 @@
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { ClusterClaim } from '../../model/cluster-claim.ts';
 import { type Boot, type ClusterId, dataIdOf, type LogIndex, type MemberId, type RequestId } from '../../model/ids.ts';
+import type { BacklogChange } from '../../model/link-backlog.ts';
 import type { Entry } from '../../model/log.ts';
 import {
   TAG_CLUSTER_ID,
@@ -141,6 +142,11 @@ export class OwnMember {
       replaces: state.replaces,
       yieldsTo,
     };
+  }
+
+  onPeerBacklog(peer: MemberId, change: BacklogChange, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.replica.onPeerBacklog(peer, change, now, effects);
+    if (change === 'advanced') this.kv.onBacklogAdvanced(now, effects);
   }
 
   // Callbacks from the replica.

@@ -43,6 +43,12 @@ export class CommitStall {
       this.onProgress();
   }
 
+  /** Records progress if such a voter is receiving entries, which can take long on a slow link. */
+  onReceiving(peer: Progress): void {
+    const isNeeded = peer.match < this.#nextCommit() && isVoter(this.#state.configuration, peer.id);
+    if (isNeeded && peer.state.kind === 'replicate') this.onProgress();
+  }
+
   onProgress(): void {
     this.#progressAt = this.#state.clock.healthyMs;
   }

@@ -259,6 +259,11 @@ export class Leadership {
     if (peer !== undefined) peer.diskWaitAt = this.#state.clock.healthyMs;
   }
 
+  onReceiving(member: MemberId): void {
+    const peer = this.#byId.get(member);
+    if (peer !== undefined) this.#stall.onReceiving(peer);
+  }
+
   onUnreachable(member: MemberId): void {
     const peer = this.#byId.get(member);
     if (peer?.state.kind === 'replicate') peer.becomeProbe();

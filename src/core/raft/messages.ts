@@ -55,6 +55,8 @@ export type RaftInput =
   | { readonly kind: 'installRefused' }
   /** The transport cannot reach a peer. This is only a hint, and correctness does not depend on it. */
   | { readonly kind: 'peerUnreachable'; readonly peer: MemberId }
+  /** The transport has delivered more of a large amount of data to a peer. This is also only a hint. */
+  | { readonly kind: 'peerReceiving'; readonly peer: MemberId }
   | { readonly kind: 'snapshotStatus'; readonly peer: MemberId; readonly ok: boolean }
   /**
    * Reports the p99 event loop delay over the last 10 s, which this node uses to extend its election timeout (raft.md

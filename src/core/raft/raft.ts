@@ -287,6 +287,9 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
         if (role.kind === 'leader') role.onUnreachable(input.peer);
         else if (role.kind !== 'follower') onVoterUnreachable(state, role, input.peer);
         return;
+      case 'peerReceiving':
+        if (role.kind === 'leader') role.onReceiving(input.peer);
+        return;
       case 'snapshotStatus':
         if (role.kind === 'leader') role.onSnapshotStatus(input.peer, input.ok);
         return;

@@ -14,6 +14,8 @@ import type { RaftState } from './state.ts';
  * commit is delayed by this much.
  */
 export const BATCH_INTERVAL_MS = 10;
+/** A probe is repeated with every heartbeat, so it is sent without its entries if they are larger than this. */
+const PROBE_BYTES_MAX = 16 * 1024;
 
 /**
  * Returns the time until which entries for this peer are batched. If that time has already passed, they are sent
@@ -118,16 +120,20 @@ export function onContact(state: RaftState, leadership: Leadership, peer: Progre
 function sendNext(state: RaftState, leadership: Leadership, peer: Progress): boolean {
   const { appendBytesMax, appendEntriesMax } = state.config;
   const entries = peer.next > state.log.lastIndex ? [] : entriesFrom(state, peer, appendBytesMax, appendEntriesMax);
-  if (entries === undefined || !sendAppend(state, leadership, peer, entries)) return false;
+  if (entries === undefined) return false;
+  const bytes = entries.reduce((sum, entry) => sum + entrySize(entry), 0);
+  if (peer.state.kind === 'probe' && bytes > PROBE_BYTES_MAX) {
+    peer.state.sent = true;
+    // A peer with a full disk would accept the empty probe, and then drop a whole window of entries.
+    return state.clock.healthyMs - peer.diskWaitAt > state.config.electionMs && sendAppend(state, leadership, peer, []);
+  }
+  if (!sendAppend(state, leadership, peer, entries)) return false;
   const last = entries.at(-1);
   if (peer.state.kind === 'probe') {
     peer.state.sent = true;
   } else if (last !== undefined) {
     peer.sentAt = state.clock.now;
-    peer.sent(
-      last.index,
-      entries.reduce((bytes, entry) => bytes + entrySize(entry), 0),
-    );
+    peer.sent(last.index, bytes);
   }
   return true;
 }

@@ -98,7 +98,7 @@ export class Coordinator {
   #planning: Planning | undefined;
   /** The time at which a deferred plan is due. */
   #deferredUntil = NEVER;
-  /** Whether a plan is deferred until the whole log has been applied. */
+  /** Whether a plan is deferred until the log has settled (O-22). */
   #awaitsSettled = false;
   /** The time before which the token bucket is empty. */
   #tokenAt: number = Number.NEGATIVE_INFINITY;
@@ -222,14 +222,13 @@ export class Coordinator {
 
   /** Called when a shard command from this leader or an earlier one has been applied. */
   onApplied(command: ShardCommand, now: number): void {
-    const appendedAt = this.#inFlight?.kind === command.kind ? this.#inFlight.at : undefined;
     this.#inFlight = undefined;
     this.#isStable = false;
     if (this.#planning !== undefined) this.#grants.noteChange();
     this.#planning = undefined;
     if (command.kind === 'shardPropose') {
       this.#isInherited = command.term !== this.#leadership.term;
-      this.#acksFrom = this.#isInherited ? this.#readyAt : (appendedAt ?? now);
+      this.#acksFrom = this.#isInherited ? this.#readyAt : now;
       this.#mustReplace = false;
     } else if (command.kind === 'shardConfigure') this.#grants.noteChange();
     this.#findLosers();

@@ -63,7 +63,8 @@ export type ShardingInput =
   /** Overrides the renewal interval for a node outside the Raft group. Undefined restores the default (O-16). */
   | { readonly kind: 'renewInterval'; readonly intervalMs: number | undefined }
   /**
-   * Reports whether the whole log has been applied (O-22). It is sent on every change while this node is the leader.
+   * Reports whether the whole log has been applied, apart from key-value writes (O-22). It is sent on every change
+   * while this node is the leader.
    */
   | { readonly kind: 'logSettled'; readonly settled: boolean }
   /** A shard command at `index` was applied. */

@@ -223,7 +223,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   /** On the leader, returns the evidence for adapting the timing. The gaps cover the time since the last call. */
-  takeObservations(now: MonotonicMs): Readonly<Record<'holders' | 'incidents' | 'renewalMs' | 'roundMs', number>> {
+  takeObservations(
+    now: MonotonicMs,
+  ): Readonly<Record<'holders' | 'incidents' | 'renewalMs' | 'roundMs' | 'leaseLeftMs', number>> {
     const holders = (this.#leading?.grants.holderCount ?? 0) + 1;
     return { holders, incidents: this.#strain.incidents(now), ...this.#strain.takeLongestGaps() };
   }

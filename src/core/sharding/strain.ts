@@ -32,6 +32,7 @@ export class Strain {
   #longestSilenceMs = 0;
   #extendedAt = NEVER;
   #longestRoundMs = 0;
+  #mostLeaseLeftMs = NEVER;
 
   constructor(config: ShardingConfig, self: NodeId) {
     this.#config = config;
@@ -51,10 +52,15 @@ export class Strain {
 
   /**
    * Returns the longest interval between two renewals of a holder, and between two extensions of the leader lease,
-   * since the last call.
+   * since the last call. `leaseLeftMs` is the most that was left of the leader lease after an extension.
    */
-  takeLongestGaps(): { readonly renewalMs: number; readonly roundMs: number } {
-    const gaps = { renewalMs: this.#longestSilenceMs, roundMs: this.#longestRoundMs };
+  takeLongestGaps(): Readonly<Record<'renewalMs' | 'roundMs' | 'leaseLeftMs', number>> {
+    const gaps = {
+      renewalMs: this.#longestSilenceMs,
+      roundMs: this.#longestRoundMs,
+      leaseLeftMs: this.#mostLeaseLeftMs,
+    };
+    this.#mostLeaseLeftMs = NEVER;
     this.#longestSilenceMs = 0;
     this.#longestRoundMs = 0;
     return gaps;
@@ -96,6 +102,7 @@ export class Strain {
   onLeaderLease(until: number, now: number): void {
     if (this.#leaderUntil !== NEVER && until > this.#leaderUntil) {
       this.#longestRoundMs = Math.max(this.#longestRoundMs, now - this.#extendedAt);
+      this.#mostLeaseLeftMs = Math.max(this.#mostLeaseLeftMs, until - now);
       if (now > this.#leaderUntil) this.#onIncident(now);
     }
     if (until > this.#leaderUntil) this.#extendedAt = now;

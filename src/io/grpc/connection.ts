@@ -108,9 +108,7 @@ export class Connection implements CallHost, FrameSink {
     this.#onFault = onFault;
     this.sender = new Sender(onOutput, limits.unreadBytes);
     this.sender.now = now;
-    this.windows = new ReceiveWindows(limits.largeRequestBytes, (id, bytes) =>
-      this.#writeNumbers(FRAME.windowUpdate, id, bytes),
-    );
+    this.windows = new ReceiveWindows(limits, (id, bytes) => this.#writeNumbers(FRAME.windowUpdate, id, bytes));
     this.#frames = new FrameReader(this);
     this.#heads = new RequestHeads(limits.headerBytes);
     this.#resets = new RateLimit(limits.resets);

@@ -1,4 +1,5 @@
 /** The limits that apply to clients. Every queue is bounded and every wait has a timeout. */
+import { DEFAULT_WINDOW } from './http2/protocol.ts';
 
 export interface Rate {
   /** The maximum burst size after an idle period. */
@@ -15,6 +16,8 @@ export interface GrpcLimits {
   readonly longLivedCalls: number;
   /** The maximum size of a client message. */
   readonly requestBytes: number;
+  /** The flow-control window of a call once its first data has arrived. Messages that exceed it count as large. */
+  readonly callWindowBytes: number;
   /** The maximum total size of the large messages in transit on one connection. Further large messages have to wait. */
   readonly largeRequestBytes: number;
   /** The maximum size of a call's header list, as measured by RFC 9113 6.5.2. A call with larger headers fails. */
@@ -57,6 +60,7 @@ export const DEFAULT_LIMITS: GrpcLimits = {
   calls: 1_000,
   longLivedCalls: 100_000,
   requestBytes: 1.5 * MIB,
+  callWindowBytes: DEFAULT_WINDOW,
   largeRequestBytes: 16 * MIB,
   headerBytes: 16 * KIB,
   headerBlockBytes: MIB,

@@ -3,6 +3,7 @@
  * budget for large messages.
  */
 import { DEFAULT_WINDOW, ERROR, Http2Fault } from './http2/protocol.ts';
+import type { GrpcLimits } from './limits.ts';
 
 /** The receiving side of a call. */
 export interface Incoming {
@@ -18,6 +19,7 @@ const CONNECTION_WINDOW = 16 * 1_024 * 1_024;
 
 export class ReceiveWindows {
   readonly #open: (id: number, bytes: number) => void;
+  readonly #callWindow: number;
   #window = DEFAULT_WINDOW;
   /** The remaining budget for large messages. */
   #largeBytesLeft: number;
@@ -25,8 +27,9 @@ export class ReceiveWindows {
   readonly #waiting: Map<Incoming, number> = new Map();
 
   /** `open` notifies the client that it may send more on a call, or on the connection if the ID is 0. */
-  constructor(largeBytesMax: number, open: (id: number, bytes: number) => void) {
-    this.#largeBytesLeft = largeBytesMax;
+  constructor(limits: GrpcLimits, open: (id: number, bytes: number) => void) {
+    this.#largeBytesLeft = limits.largeRequestBytes;
+    this.#callWindow = limits.callWindowBytes;
     this.#open = open;
   }
 
@@ -48,9 +51,9 @@ export class ReceiveWindows {
    */
   refill(call: Incoming, missing: number): void {
     if (missing === 0) this.release(call);
-    if (missing <= DEFAULT_WINDOW) {
-      if (call.receiveWindow < Math.max(missing, DEFAULT_WINDOW / 2))
-        this.#grant(call, DEFAULT_WINDOW - call.receiveWindow);
+    if (missing <= this.#callWindow) {
+      if (call.receiveWindow < Math.max(missing, this.#callWindow / 2))
+        this.#grant(call, this.#callWindow - call.receiveWindow);
     } else if (missing > call.receiveWindow && !this.#waiting.has(call)) {
       this.#waiting.set(call, missing - call.receiveWindow);
       this.#grantLarge();

@@ -1,5 +1,5 @@
 /**
- * Manages the connections between nodes. There is one long-lived gRPC stream in each direction, because opening a call
+ * Manages the connections between nodes. They are long-lived, one-way gRPC streams, because opening a call
  * costs more than sending a thousand messages on it. The streams carry frames, whose format is defined in wire/peer.
  * Frames may be lost, because a link drops them when it is broken or its queue is full.
  */
@@ -9,13 +9,8 @@ import { formatEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { NodeProof } from '../../model/identity.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { PeerStats } from '../../model/node-stats.ts';
-import {
-  BATCH_FRAMES_MAX,
-  encodePeerBatch,
-  encodeUnconfirmedBatch,
-  isUnconfirmedBatch,
-  splitPeerBatch,
-} from '../../wire/peer/peer-batch.ts';
+import type { BacklogChange } from '../../model/link-backlog.ts';
+import { isUnconfirmedBatch, splitPeerBatch } from '../../wire/peer/peer-batch.ts';
 import { PEER_FRAME_BYTES_MAX } from '../../wire/peer/peer-message.ts';
 import type { GrpcCall, GrpcMethod } from '../grpc/grpc-call.ts';
 import { GrpcServer } from '../grpc/grpc-server.ts';
@@ -25,7 +20,9 @@ import { nodeProof, peerOf } from '../tls/secure-names.ts';
 import type { TlsIdentity } from '../tls/tls-identity.ts';
 import { GOSSIP_ADDRESS_PATH } from './gossip-address.ts';
 import { TcpListener } from './tcp-listener.ts';
-import { PeerStream } from './peer-stream.ts';
+import { type Dialer, ECHO_VALUE, EXCHANGE_PATH } from './peer-connection.ts';
+import { PeerLink, REDIAL_MS, UNUSED_MS } from './peer-link.ts';
+import type { Uplink } from './send-queue.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
@@ -34,32 +31,18 @@ import type { AdmitConnection } from '../../model/connection-budget.ts';
  * frame, unless the cluster's timing allows more. The value is two default election timeouts (2 E in raft.md).
  */
 const ECHO_TIMEOUT_MS = 500;
-/** The minimum interval between reconnection attempts. */
-const REDIAL_MS = 1_000;
-/** Unused links are closed after this time. */
-const UNUSED_MS = 30_000;
 const SWEEP_MS = 250;
 /** The sweep interval while no echo is awaited or owed. */
 const IDLE_SWEEP_MS = 10_000;
-/** A link that carries only routine frames requests an echo at this interval. */
-const CONFIRM_MS = 15_000;
 /** The minimum interval between echoes from the receiver. It is well below `ECHO_TIMEOUT_MS`. */
 const ECHO_MS = 250;
-/** The maximum number of bytes queued per link. Further frames are dropped. It exceeds the largest frame. */
-const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
 const LINKS_MAX = 4_096;
-/**
- * A peer cannot send an echo until a frame has arrived completely. For frames above this size, the timeout therefore
- * starts only after the time that the transfer takes at the minimum rate.
- */
-const LARGE_FRAME_BYTES = 2 * 1024 * 1024;
-const BYTES_PER_MS_MIN = 4 * 1024;
+/** The flow-control window of a stream. It fits a long link, and costs no memory because streams are never paused. */
+const WINDOW_BYTES: number = 16 * 1024 * 1024;
 /** The maximum number of nodes whose send failures are counted. The node that failed least recently is dropped. */
 const FAILING_NODES_MAX = 128;
 /** The maximum time that a deferred frame waits for another frame to the same peer before it is sent. */
 const DEFER_MS = 2;
-/** The maximum size of a batched frame. Larger frames are sent separately, because batching would copy them. */
-const GATHERED_FRAME_BYTES_MAX = 4_096;
 /**
  * The maximum number of streams per connection. A peer opens one, and opens another if it reconnects before the first
  * has closed.
@@ -67,34 +50,10 @@ const GATHERED_FRAME_BYTES_MAX = 4_096;
 const STREAMS_MAX = 16;
 /** The interval at which a connection's timeouts are checked. Every check wakes up an idle node. */
 const TICK_MS = 5_000;
-/** The echo of a receiver that can read unconfirmed batches. Versions before 0.3.0 send 1, and ignore the value. */
-const ECHO_VALUE = 2;
 const ECHO: Buffer = Buffer.from([ECHO_VALUE]);
 const NO_FRAME: Uint8Array = new Uint8Array(0);
-const PATH = '/funk.v1.Peer/Exchange';
 
 type SendMode = 'now' | 'soon' | 'routine';
-
-interface Link {
-  readonly endpoint: Endpoint;
-  readonly stream: PeerStream;
-  isBroken: boolean;
-  /**
-   * The time at which the oldest unacknowledged frame was sent, or undefined if an echo has acknowledged all frames.
-   */
-  unansweredSince: number | undefined;
-  /** Until this time, routine frames are sent without requesting an echo. */
-  confirmedUntil: number;
-  /** Whether any of the gathered frames requires an echo. */
-  needsEcho: boolean;
-  /** The time by which the last large frame should have arrived. */
-  largeFrameDueAt: number;
-  usedAt: number;
-  /** The frames that are sent together at the end of this turn, including deferred frames from earlier turns. */
-  gathered: Uint8Array[];
-  /** Whether the batched frames will be sent at the end of this turn. */
-  isFlushDue: boolean;
-}
 
 interface Incoming {
   readonly call: GrpcCall;
@@ -109,6 +68,7 @@ export interface PeerLinkEvents {
    */
   frame(bytes: Uint8Array, sender?: NodeProof): void;
   unreachable(peer: MemberId): void;
+  backlog?(peer: MemberId, change: BacklogChange): void;
   /** Called when an unexpected error has terminated an incoming stream or connection. */
   readonly reportFailure?: ReportFailure;
   /** Returns the echo timeout that suits the cluster's current timing. */
@@ -127,12 +87,12 @@ export class PeerLinks implements AsyncDisposable {
   #listener: TcpListener | undefined;
   #acceptErrors = 0;
   #malformed = 0;
-  readonly #links: Map<MemberId, Link> = new Map();
+  readonly #links: Map<MemberId, PeerLink> = new Map();
   readonly #dialled: Map<MemberId, { readonly address: string; readonly at: number }> = new Map();
   readonly #sendFailures: Map<NodeId, number> = new Map();
   readonly #incoming: Set<Incoming> = new Set();
-  readonly #pool: BytePool = new BytePool();
-  #due: Link[] = [];
+  readonly #dialer: Dialer & Uplink;
+  #due: PeerLink[] = [];
   #sweeper: { readonly timer: NodeJS.Timeout; readonly delayMs: number; readonly dueAt: number } | undefined;
   #wasSweepLate = false;
   /** The timer that runs while deferred frames are waiting. */
@@ -157,6 +117,12 @@ export class PeerLinks implements AsyncDisposable {
     this.#now = now;
     this.#identity = identity;
     this.#connect = new SecureConnect(identity);
+    this.#dialer = {
+      pool: new BytePool(),
+      now,
+      connect: (endpoint) => this.#connect.socket(endpoint, 'h2'),
+      bulkAt: Number.NEGATIVE_INFINITY,
+    };
     let wasSecured = this.#connect.isSecured;
     let authority = identity && authorityOf(identity);
     this.#unsubscribe = identity?.onChange(() => {
@@ -168,11 +134,12 @@ export class PeerLinks implements AsyncDisposable {
     });
     this.#server = new GrpcServer({
       methods: new Map<string, GrpcMethod>([
-        [PATH, { kind: 'stream', open: (call) => this.#onExchange(call) }],
+        [EXCHANGE_PATH, { kind: 'stream', open: (call) => this.#onExchange(call) }],
         [GOSSIP_ADDRESS_PATH, { kind: 'unary', handle: (call) => this.#replyWithGossipAddress(call) }],
       ]),
       limits: {
         connections: LINKS_MAX,
+        callWindowBytes: WINDOW_BYTES,
         calls: STREAMS_MAX,
         requestBytes: PEER_FRAME_BYTES_MAX,
         tickMs: TICK_MS,
@@ -237,31 +204,19 @@ export class PeerLinks implements AsyncDisposable {
   /**
    * Queues a frame until the next {@link flush}. With `soon`, the frame is sent with the next frame to that peer, or
    * after a short delay. With `routine`, the peer usually does not send an echo, which saves two packets. Frames to the
-   * same peer stay in order.
+   * same peer stay in order, except that small urgent frames overtake a backlog.
    */
-  gather(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: SendMode = 'now'): void {
+  gather(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: SendMode = 'now', isUrgent = false): void {
     const link = this.#linkTo(to, endpoint);
-    if (link === undefined || link.stream.waitingBytes > QUEUED_BYTES_MAX) {
+    if (link === undefined || !link.gather(bytes, when === 'routine', isUrgent)) {
       this.#stats.messagesDropped += 1;
       this.#countSendFailure(nodeIdOf(to));
       return;
     }
-    const now = this.#now();
-    link.usedAt = now;
-    if (bytes.length > LARGE_FRAME_BYTES)
-      link.largeFrameDueAt = now + (link.stream.waitingBytes + bytes.length) / BYTES_PER_MS_MIN;
     this.#stats.messagesSent += 1;
     this.#stats.bytesSent += bytes.length;
-    const isSmall = bytes.length <= GATHERED_FRAME_BYTES_MAX;
-    if (!isSmall || link.gathered.length >= BATCH_FRAMES_MAX) this.#flushLink(link);
-    link.gathered.push(bytes);
-    if (when !== 'routine' || !isSmall || now >= link.confirmedUntil) {
-      link.needsEcho = true;
-      link.unansweredSince ??= now;
-      this.#sweepIn(SWEEP_MS);
-    }
-    if (!isSmall) this.#flushLink(link);
-    else if (when === 'soon') this.#deferTimer ??= setTimeout(this.#sendWaiting, DEFER_MS);
+    if (link.isWaiting) this.#sweepIn(SWEEP_MS);
+    if (when === 'soon') this.#deferTimer ??= setTimeout(this.#sendWaiting, DEFER_MS);
     else if (!link.isFlushDue) {
       link.isFlushDue = true;
       this.#due.push(link);
@@ -279,7 +234,7 @@ export class PeerLinks implements AsyncDisposable {
     if (this.#due.length === 0) return;
     const due = this.#due;
     this.#due = [];
-    for (const link of due) this.#flushLink(link);
+    for (const link of due) link.flush();
   }
 
   #countSendFailure(node: NodeId): void {
@@ -288,16 +243,6 @@ export class PeerLinks implements AsyncDisposable {
     failures.delete(node);
     failures.set(node, count + 1);
     if (failures.size > FAILING_NODES_MAX) failures.delete(failures.keys().next().value as NodeId);
-  }
-
-  #flushLink(link: Link): void {
-    const { gathered, needsEcho } = link;
-    link.isFlushDue = false;
-    if (gathered.length === 0) return;
-    link.gathered = [];
-    link.needsEcho = false;
-    const encode = needsEcho ? encodePeerBatch : encodeUnconfirmedBatch;
-    if (!link.isBroken) link.stream.send(encode(gathered, this.#pool));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -320,13 +265,13 @@ export class PeerLinks implements AsyncDisposable {
 
   readonly #sendWaiting = (): void => {
     this.#deferTimer = undefined;
-    for (const link of this.#links.values()) this.#flushLink(link);
+    for (const link of this.#links.values()) link.flush();
   };
 
-  #linkTo(to: MemberId, endpoint: Endpoint): Link | undefined {
+  #linkTo(to: MemberId, endpoint: Endpoint): PeerLink | undefined {
     const held = this.#links.get(to);
     const isSame = held?.endpoint.host === endpoint.host && held.endpoint.port === endpoint.port;
-    if (held !== undefined && isSame && !held.isBroken) return held;
+    if (held !== undefined && isSame && !held.isClosed) return held;
     const address = formatEndpoint(endpoint);
     if (held !== undefined) this.#drop(to, held);
     const now = this.#now();
@@ -347,43 +292,29 @@ export class PeerLinks implements AsyncDisposable {
   #renewAll(): void {
     for (const [peer, link] of this.#links) {
       const next = this.#dial(peer, link.endpoint, () => {
-        if (this.#links.get(peer) !== link || link.isBroken) {
-          next.stream.close();
+        if (this.#links.get(peer) !== link || link.isClosed) {
+          next.close();
           return;
         }
-        this.#flushLink(link);
+        link.flush();
+        this.#events.backlog?.(peer, 'ended');
         this.#links.set(peer, next);
-        setTimeout(() => link.stream.close(), ECHO_TIMEOUT_MS).unref();
+        setTimeout(() => link.close(), ECHO_TIMEOUT_MS).unref();
       });
     }
   }
 
-  #dial(to: MemberId, endpoint: Endpoint, onSecured?: () => void): Link {
-    const socket = this.#connect.socket(endpoint, 'h2');
-    if (onSecured !== undefined) socket.once('secureConnect', onSecured);
-    const options = { path: PATH, authority: formatEndpoint(endpoint) };
-    const stream = new PeerStream(socket, options, {
-      answered: (value) => {
-        link.unansweredSince = undefined;
-        if (value === ECHO_VALUE) link.confirmedUntil = this.#now() + CONFIRM_MS;
+  #dial(to: MemberId, endpoint: Endpoint, opened: () => void = () => undefined): PeerLink {
+    const link: PeerLink = new PeerLink(endpoint, this.#dialer, {
+      opened,
+      backlog: (change) => {
+        if (this.#links.get(to) === link) this.#events.backlog?.(to, change);
+        this.#sweepIn(SWEEP_MS);
       },
-      ended: () => {
-        link.isBroken = true;
+      broken: () => {
         if (this.#links.get(to) === link) this.#events.unreachable(to);
       },
     });
-    const link: Link = {
-      endpoint,
-      stream,
-      isBroken: false,
-      unansweredSince: undefined,
-      confirmedUntil: Number.NEGATIVE_INFINITY,
-      needsEcho: false,
-      largeFrameDueAt: Number.NEGATIVE_INFINITY,
-      usedAt: this.#now(),
-      gathered: [],
-      isFlushDue: false,
-    };
     return link;
   }
 
@@ -392,10 +323,9 @@ export class PeerLinks implements AsyncDisposable {
     this.#dialled.clear();
   }
 
-  #drop(peer: MemberId, link: Link): void {
-    link.isBroken = true;
+  #drop(peer: MemberId, link: PeerLink): void {
+    link.close();
     this.#links.delete(peer);
-    link.stream.close();
   }
 
   /** Schedules a sweep on demand, because an idle node should not wake up for it. */
@@ -415,13 +345,9 @@ export class PeerLinks implements AsyncDisposable {
     this.#wasSweepLate = isLate;
     this.#sweeper = undefined;
     for (const [peer, link] of this.#links) {
-      const isSilent =
-        link.unansweredSince !== undefined && now - Math.max(link.unansweredSince, link.largeFrameDueAt) > timeoutMs;
-      if (isSilent && !link.isBroken) {
-        this.#events.unreachable(peer);
-        this.#drop(peer, link);
-      } else if (link.isBroken || now - link.usedAt > UNUSED_MS) this.#drop(peer, link);
-      else if (link.unansweredSince !== undefined) this.#sweepIn(SWEEP_MS);
+      link.sweep(timeoutMs, now);
+      if (link.isClosed) this.#links.delete(peer);
+      else if (link.isWaiting) this.#sweepIn(SWEEP_MS);
     }
     for (const [peer, { at }] of this.#dialled)
       if (now - at > UNUSED_MS && !this.#links.has(peer)) this.#dialled.delete(peer);

@@ -4,6 +4,7 @@
  * messages.
  */
 import type { Duplex } from 'node:stream';
+import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { FrameReader, type FrameSink } from '../grpc/http2/frame-reader.ts';
 import {
   DEFAULT_WINDOW,
@@ -18,7 +19,7 @@ import {
 } from '../grpc/http2/protocol.ts';
 import { type Outgoing, Sender } from '../grpc/sender.ts';
 import { readDirectly, writeDirectly } from '../grpc/socket-shortcuts.ts';
-import type { Unsent } from '../grpc/unsent.ts';
+import { type Unsent, writePrefix } from '../grpc/unsent.ts';
 
 const STREAM = 1;
 const SETTING_BYTES = 6;
@@ -26,10 +27,13 @@ const SETTING_BYTES = 6;
 const MESSAGE_PREFIX_BYTES = 5;
 /** `:method POST` and `:scheme http` from the HPACK static table (RFC 7541 appendix A). */
 const POST_HTTP: Buffer = Buffer.from([0x83, 0x86]);
+const PING_PAYLOAD: Uint8Array = new Uint8Array(8);
 
 export interface PeerStreamEvents {
   /** Called when the peer has sent a response. `lastByte` is undefined if the frame does not hold a whole message. */
   answered(lastByte: number | undefined): void;
+  /** Called once for each mark, in order, when the peer has received the data before it. */
+  markReturned?(): void;
   /**
    * Called once when nothing more can be sent, because the peer rejected or ended the stream, or the connection was
    * lost.
@@ -53,6 +57,9 @@ export class PeerStream implements FrameSink, Outgoing {
   readonly #events: PeerStreamEvents;
   readonly #sender: Sender = new Sender(() => undefined);
   readonly #frames: FrameReader = new FrameReader(this);
+  /** The total number of bytes passed to the sender, and that number at each mark that has not been written yet. */
+  #position = 0;
+  readonly #marks: number[] = [];
   #isOver = false;
 
   /** Starts writing immediately. `socket` may still be connecting. */
@@ -71,9 +78,22 @@ export class PeerStream implements FrameSink, Outgoing {
     return this.#sender.unsentBytes + this.#socket.writableLength;
   }
 
-  send(message: Uint8Array): void {
+  /** Sends a message, or its next part. */
+  send(message: Uint8Array, from = 0, to: number = message.length): void {
     if (this.#isOver) return;
-    this.#sender.send(this, message);
+    this.#position += from === 0 ? MESSAGE_PREFIX_BYTES + to : to - from;
+    if (to - from === message.length) this.#sender.send(this, message);
+    else {
+      if (from === 0) this.#sender.sendChunk(this, encodePrefix(message));
+      this.#sender.sendChunk(this, message.subarray(from, to));
+    }
+    this.#flush();
+  }
+
+  /** Sends a mark after the data so far. It is an HTTP/2 PING, which every version acknowledges. */
+  mark(): void {
+    if (this.#isOver) return;
+    this.#marks.push(this.#position);
     this.#flush();
   }
 
@@ -101,6 +121,7 @@ export class PeerStream implements FrameSink, Outgoing {
         return;
       case FRAME.ping:
         if ((flags & FLAG.ack) === 0) this.#write(FRAME.ping, FLAG.ack, bytes.subarray(from, to));
+        else this.#events.markReturned?.();
         return;
       case FRAME.windowUpdate:
         if (to - from === 4) this.#onWindowUpdate(id, bytes.readUInt32BE(from) & WINDOW_MAX);
@@ -153,6 +174,10 @@ export class PeerStream implements FrameSink, Outgoing {
   }
 
   #flush(): void {
+    while (this.#marks.length > 0 && (this.#marks[0] as number) <= this.#position - this.#sender.unsentBytes) {
+      this.#marks.shift();
+      this.#write(FRAME.ping, 0, PING_PAYLOAD);
+    }
     let pieces: readonly Uint8Array[] = this.#sender.output.take();
     if (pieces.length === 0 || !this.#socket.writable) return;
     if (this.unsent === undefined) pieces = writeDirectly(this.#socket, pieces);
@@ -200,6 +225,12 @@ function encodeCallStart({ path, authority }: PeerStreamOptions): Buffer {
     frame(FRAME.windowUpdate, 0, 0, more),
     frame(FRAME.headers, FLAG.endHeaders, STREAM, block),
   ]);
+}
+
+function encodePrefix(message: Uint8Array): Buffer {
+  const prefix = Buffer.allocUnsafe(MESSAGE_PREFIX_BYTES);
+  writePrefix(prefix, 0, message.length, EMPTY_BYTES);
+  return prefix;
 }
 
 /** Encodes a header field as a literal, so that neither side needs a dynamic table. */

@@ -90,6 +90,10 @@ const KIND_NUMBERS = {
   diskWait: 13,
 } as const satisfies Readonly<Record<RaftMessage['kind'], number>>;
 
+export function isEncodedAppend(bytes: Uint8Array): boolean {
+  return bytes[1] === KIND_NUMBERS.appendReq;
+}
+
 export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8Array {
   const size = estimateMessageSize(message);
   const writer = new ByteWriter(pool?.take(size) ?? size)

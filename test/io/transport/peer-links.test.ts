@@ -114,13 +114,12 @@ describe('links between secured nodes', () => {
   });
 });
 
-it('waits longer for the echo of a large frame, and counts the messages that it cannot send', async (t) => {
+it('gives up on a silent peer, and counts the messages that it cannot send', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
   await once(silent, 'listening');
   t.after(() => silent.close());
   const at = { host: '127.0.0.1', port: (silent.address() as AddressInfo).port };
-  const N2 = 'n2@0000000000000002' as MemberId;
   const unreachable: MemberId[] = [];
   let now = 0;
   const advance = (ms: number): void => {
@@ -134,13 +133,8 @@ it('waits longer for the echo of a large frame, and counts the messages that it 
     () => now,
   );
   links.send(N1, at, FRAME);
-  links.send(N2, at, new Uint8Array(8 * 1024 * 1024));
   advance(750);
   assert.deepEqual(unreachable, [N1]);
   links.send(N1, at, FRAME);
   assert.deepEqual(links.stats.sendFailures, { n1: 1 });
-  advance(1_500);
-  assert.deepEqual(unreachable, [N1]);
-  advance(500);
-  assert.deepEqual(unreachable, [N1, N2]);
 });

@@ -8,6 +8,7 @@ import type { NodeKind, NodeRole, NodeState } from '../../../model/node-state.ts
 import { TAG_APPLICATION } from '../../../model/tags.ts';
 import type { ClusterContext } from '../context.ts';
 import type { Conflict } from '../identity/cluster-identity.ts';
+import type { CatchUpProgress } from '../replica/catch-up.ts';
 import type { ShardHold } from '../shards/shard-holds.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import type { LeavePhase } from '../voters/leave-steps.ts';
@@ -68,6 +69,8 @@ export interface NodeStateInput {
    * need a newer one.
    */
   readonly requiredVersion: string | undefined;
+  /** Set while the node is behind and is receiving what it lacks. */
+  readonly catchUp?: CatchUpProgress | undefined;
   readonly etcd: EtcdStatus | undefined;
   readonly conflict: Conflict | undefined;
   /** The data directory, for use in messages, or undefined if the node keeps its data in memory. */
@@ -136,6 +139,7 @@ export function buildNodeStateInput(
       failure: sharedLog?.failure ?? '',
       refusal: sharedLog?.refusal,
     },
+    catchUp: replica.isShortOfDiskSpace ? undefined : replica.catchUp.progress(now),
     conflict: clusterIdentity.conflict,
     dataDir: config.dataDir,
     leaderLostAt: nodeState.leaderChangedAt,

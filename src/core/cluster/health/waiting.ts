@@ -6,6 +6,7 @@ import type { Waiting } from '../../../model/node-view.ts';
 import { removedText } from '../../../model/removal.ts';
 import { conflictAdvice } from '../identity/conflict-advice.ts';
 import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';
+import { waitingForData } from './waiting-for-data.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** How long to wait before reporting a missing quorum. The first election may take this long. */
@@ -34,6 +35,11 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
     return { reason: 'members', nodes: [], since: input.stateSince, advice };
   }
   if (input.conflict?.goesOn === 'theirs') return waitingOnConflict(input);
+  if (input.catchUp !== undefined) {
+    const waiting = waitingForData(input.catchUp, input.holdsLease, input.now);
+    // A new learner does not report its leader until it has received the entry that adds it.
+    if (waiting !== undefined || input.leader === undefined) return waitingOnConflict(input) ?? waiting;
+  }
   if (input.leader !== undefined)
     return waitingOnConflict(input) ?? waitingWhileIsolated(input) ?? waitingForShards(input);
   // An election with a split vote can take two election timeouts.

@@ -11,7 +11,7 @@ import { estimateSize } from '../../../wire/kv/request.ts';
 import type { ForwardedAnswer, ForwardedRequest, PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
-import { FIRST_PULLING_ID, FIRST_REPLICA_ID, PulledAnswers } from './large-answers.ts';
+import { announcePreparing, FIRST_PULLING_ID, FIRST_REPLICA_ID, PulledAnswers } from './large-answers.ts';
 import type { KvReads } from './kv-reads.ts';
 import type { MonotonicReads } from './monotonic-reads.ts';
 import { Pace } from './pace.ts';
@@ -35,7 +35,7 @@ interface Sent {
   /** The number of the batch that contains the request. */
   readonly batch: number;
   deadline: MonotonicMs;
-  /** The time up to which the deadline is extended while the store applies a large write. */
+  /** The time up to which the deadline is extended while the store applies a large write, or the link is slow. */
   extendsUntil: MonotonicMs;
 }
 
@@ -82,7 +82,8 @@ export class KvForwarding {
     const deadline = Math.min(now + RESPONSE_TIMEOUT_MS, Math.max(request.deadline, now + FORMER_LEADER_GRACE_MS));
     this.#sent.set(id, { request, to, batch: this.#batch, deadline, extendsUntil: now + LARGE_WRITE_TIMEOUT_MS });
     this.#dueAt = Math.min(this.#dueAt, deadline);
-    const key = `${request.hops} ${to}`;
+    // Lease renewals get their own frame, which may overtake bulk data.
+    const key = `${request.hops} ${to} ${request.request.kind === 'renewLease'}`;
     const frame = this.#gathered.get(key) ?? { to, hops: request.hops, asks: [], bytes: 0 };
     frame.asks.push({ id, request: request.request });
     frame.bytes += estimateSize(request.request);
@@ -127,6 +128,7 @@ export class KvForwarding {
     if (sent?.to !== from) return this.#pulled.onPart(from, part, now, effects);
     if (state === 'preparing') {
       sent.deadline = Math.max(sent.deadline, now + RESPONSE_TIMEOUT_MS);
+      if (sent.request.asker.kind === 'peer') announcePreparing(this.#context, sent.request.asker, effects);
       return;
     }
     this.#forget(id, sent);
@@ -154,8 +156,9 @@ export class KvForwarding {
     this.#pulled.tick(now, effects);
     if (now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
-    const isSlow = this.#context.ownMember.replica.backlog.wasSlow(now);
+    const { backlog, links } = this.#context.ownMember.replica;
     for (const [id, sent] of this.#sent.entries()) {
+      const isSlow = backlog.wasSlow(now) || now - links.lastAt(sent.to, now) < RESPONSE_TIMEOUT_MS;
       if (isSlow && sent.deadline <= now) sent.deadline = Math.min(sent.extendsUntil, now + FORMER_LEADER_GRACE_MS);
       const { request, deadline } = sent;
       if (deadline > now) {

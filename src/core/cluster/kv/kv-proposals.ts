@@ -59,6 +59,8 @@ export class KvProposals {
   readonly #indexOf: Map<RequestId, LogIndex> = new Map();
   /** Set while a proposal is being passed to Raft, which may reject it during that call. */
   #proposing: { readonly requestId: RequestId; readonly requests: readonly OpenRequest[] } | undefined;
+  /** The latest run of consecutive entries from this component. `after` is the index before its first entry. */
+  readonly #run = { term: 0, after: 0, last: 0 };
   batches = 0;
   items = 0;
 
@@ -93,6 +95,19 @@ export class KvProposals {
       if (batch.revoked.has(id)) return true;
     }
     return false;
+  }
+
+  /** Whether the leader's log has unapplied entries that are not key-value writes. */
+  get hasOtherUnapplied(): boolean {
+    const { raft, state } = this.#context.ownMember.replica;
+    const { term, after, last } = this.#run;
+    if (raft?.lastIndex === state.appliedIndex) return false;
+    return raft?.term !== term || raft.lastIndex !== last || state.appliedIndex < after;
+  }
+
+  /** Returns the requests that have been proposed, but not applied on this node yet. */
+  unapplied(): OpenRequest[] {
+    return [...this.#proposed.values()].flatMap(({ requests }) => requests);
   }
 
   add(request: OpenRequest): void {
@@ -279,6 +294,9 @@ export class KvProposals {
       for (const request of requests) this.#pending.retry(request, now);
       return;
     }
+    if (this.#run.term !== raft.term || this.#run.last !== raft.lastIndex - 1) this.#run.after = raft.lastIndex - 1;
+    this.#run.term = raft.term;
+    this.#run.last = raft.lastIndex;
     this.batches += 1;
     this.items += requests.length;
     this.#proposed.set(raft.lastIndex, { term: raft.term, requests, share });

@@ -35,7 +35,7 @@ import { HISTORY } from './history.ts';
 import { KvForwarding } from './kv-forwarding.ts';
 import { KvProposals } from './kv-proposals.ts';
 import { KvReads } from './kv-reads.ts';
-import { FIRST_PULLING_ID } from './large-answers.ts';
+import { announcePreparing, FIRST_PULLING_ID } from './large-answers.ts';
 import { LeaseClock } from './lease-clock.ts';
 import { MonotonicReads } from './monotonic-reads.ts';
 import {
@@ -60,6 +60,8 @@ const HOPS_MAX = 2;
 /** A session expires after this long without a request. */
 const SESSION_IDLE_MS = 3_600_000;
 const SESSION_SWEEP_MS = 30_000;
+/** The interval at which other nodes are notified that their requests are waiting for a slow link. */
+const SLOW_NOTICE_MS = 1_000;
 
 const PULLING_READER: Reader = { isOver: false, delivery: 'transferred' };
 
@@ -73,6 +75,7 @@ export class KvService {
   readonly #monotonic: MonotonicReads;
   readonly #forwarding: KvForwarding;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  #slowNoticeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The leader as of the last turn. */
   #leader: MemberId | undefined;
 
@@ -113,6 +116,11 @@ export class KvService {
   /** Whether there are no pending requests and no responses to send. */
   get isIdle(): boolean {
     return this.#pending.open === 0 && !this.#pending.hasAnswers;
+  }
+
+  /** Whether the leader has applied its whole log, apart from key-value writes (ownership.md O-22). */
+  get isLogSettled(): boolean {
+    return !this.#proposals.hasOtherUnapplied;
   }
 
   get quotaBytes(): number {
@@ -226,6 +234,15 @@ export class KvService {
         now,
         effects,
       );
+  }
+
+  /** Keeps other nodes' writes and large responses from timing out while a slow link is making progress. */
+  onBacklogAdvanced(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (now < this.#slowNoticeAt) return;
+    this.#slowNoticeAt = now + SLOW_NOTICE_MS;
+    for (const { asker } of this.#proposals.unapplied())
+      if (asker.kind === 'peer') announcePreparing(this.#context, asker, effects);
+    this.#pending.kept.announceInTransit(effects);
   }
 
   onPeerUnreachable(peer: MemberId, now: MonotonicMs): void {

@@ -68,7 +68,7 @@ interface KeptForPeer {
   activeAt: MonotonicMs;
 }
 
-/** Notifies the node that forwarded a read that it is still running, so that the node does not time out. */
+/** Notifies the node that forwarded a request that it is still running, so that the node does not time out. */
 export function announcePreparing(
   { router }: ClusterContext,
   { from, id }: { readonly from: MemberId; readonly id: number },
@@ -129,8 +129,17 @@ export class KeptAnswers {
     if (index === (answer.part?.index ?? -1) + 1) {
       answer.part = answer.part?.state === 'last' ? undefined : nextPart(answer, index);
       if (answer.part === undefined) return this.#drop(kept, id);
-    }
+    } else if (now - this.#context.ownMember.replica.links.lastAt(from, now) < PULL_AGAIN_MS) return;
     if (answer.part?.index === index) this.#context.router.send(from, answer.part, effects);
+  }
+
+  /** Notifies the receivers of the parts that may be waiting in a link's backlog. */
+  announceInTransit(effects: ClusterEffect[]): void {
+    for (const [from, { answers }] of this.#peers) {
+      if (!this.#context.ownMember.replica.links.has(from)) continue;
+      for (const { id, part } of answers.values())
+        if (part !== undefined) announcePreparing(this.#context, { from, id }, effects);
+    }
   }
 
   /** Must be called in each turn, before {@link offer}. */
@@ -220,6 +229,7 @@ export class PulledAnswers {
     const transfer = transfers?.active.get(id);
     if (state === 'ready' && transfer === undefined && transfers?.waiting.some((one) => one.id === id) !== true)
       return this.#cancel(from, id, effects);
+    if (state === 'preparing' && transfer !== undefined) transfer.progressAt = now;
     if (transfers === undefined || transfer?.parts !== index || bytes.length === 0) return;
     transfer.parts += 1;
     transfer.bytes += bytes.length;

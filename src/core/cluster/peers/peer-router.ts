@@ -9,6 +9,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import { FrameCodec } from '../../../wire/peer/frame-codec.ts';
 import { isKvMessage, type PeerFrame, type PeerMessage, type PeerResponse } from '../../../wire/peer/peer-message.ts';
+import { isEncodedAppend } from '../../../wire/raft/rpc.ts';
 import type { RespondToStop } from '../voters/stop-requests.ts';
 import type { ClusterContext } from '../context.ts';
 import { drop } from '../effects.ts';
@@ -42,7 +43,7 @@ export class PeerRouter {
       to,
       message,
     });
-    effects.push({ kind: 'sendPeer', to, endpoint, bytes, when });
+    effects.push({ kind: 'sendPeer', to, endpoint, bytes, when, isUrgent: isUrgent(message) });
   }
 
   /** Records that a peer has responded to a heartbeat or to a lease renewal. */
@@ -191,4 +192,22 @@ function isRoutine(message: PeerMessage): boolean {
 /** Returns true for messages that only a member of the Raft group can process. */
 function isForRaft(message: PeerMessage): boolean {
   return message.kind === 'raft' || (message.kind === 'snapshotChunk' && message.forRaft);
+}
+
+/** Returns true for messages that may overtake bulk data, because they do not depend on the messages before them. */
+function isUrgent(message: PeerMessage): boolean {
+  switch (message.kind) {
+    case 'raft':
+      return !isEncodedAppend(message.bytes);
+    case 'followEntries':
+      return message.entries.length === 0;
+    case 'kvRequests':
+      return message.asks.every(({ request }) => request.kind === 'renewLease');
+    case 'snapshotChunk':
+    case 'snapshotAck':
+    case 'digest':
+      return false;
+    default:
+      return true;
+  }
 }

@@ -10,6 +10,8 @@ import type { Entry } from '../../../model/log.ts';
 
 /** A follower switches voters if a response is overdue by this fraction of the retry interval (ownership.md O-16). */
 const OVERDUE_RETRIES = 0.8;
+/** The same while entries are on their way, because they delay responses, and the next voter would send them again. */
+const RECEIVING_OVERDUE_RETRIES = 2.8;
 /** The number of retry intervals allowed for the leader's first response to arrive through a newly chosen voter. */
 const FIRST_ANSWER_RETRIES = 5;
 /**
@@ -30,7 +32,7 @@ const RECENT_ENTRIES_MAX = 2_000;
 const RECENT_BYTES_MAX = 8 * 1024 * 1024;
 const EVICTION_BATCH = 100;
 /** The higher limits that apply to entries that a follower still needs. */
-const NEEDED_ENTRIES_MAX = 16_000;
+const NEEDED_ENTRIES_MAX = 128_000;
 const NEEDED_BYTES_MAX = 64 * 1024 * 1024;
 /** Above this size, those limits grow in proportion to the state, because its snapshot takes longer to send. */
 const LARGE_STATE_BYTES = 128 * 1024 * 1024;
@@ -42,13 +44,23 @@ const UNPACED_FOLLOWERS_MAX = 16;
 const PUSH_PAUSE_MS_PER_FOLLOWER = 0.5;
 const PUSH_ENTRIES_MAX = 512;
 const PUSH_BYTES_MAX = 512 * 1024;
+/** The limit until a follower has applied something. A joining node asks several voters, and accepts only one. */
+const TRIAL_BYTES = 64 * 1024;
+/** The extra time that a follower has to apply and report bulk data, once its link has delivered it. */
+const BULK_REPORT_MS = 500;
+/** The maximum extra time that a newly chosen voter gets because earlier ones responded too late, as on a long link. */
+const EXTRA_MS_MAX = 2_000;
 
 interface Follower {
   appliedIndex: LogIndex;
   sentIndex: LogIndex;
+  /** The remainder of `TRIAL_BYTES`, or Infinity after the trial. */
+  trialBytes: number;
   /** The last time that the follower was up to date, applied an entry, or had entries resent to it. */
   progressAt: MonotonicMs;
   heardAt: MonotonicMs;
+  /** The last entry that was sent before a backlog on the link ended. It has either arrived or been lost. */
+  drainedIndex: LogIndex;
 }
 
 /** The voter's side, which tracks its followers and the most recently applied entries. */
@@ -122,43 +134,72 @@ export class FollowServer {
     this.#recentBytes = 0;
   }
 
-  /** Returns false if there are too many followers. */
-  onFollow(from: MemberId, appliedIndex: LogIndex, now: MonotonicMs): boolean {
+  /** Called when a backlog on the link to a member has ended. Returns true if it is a follower with unsent entries. */
+  onDrained(member: MemberId, lastApplied: LogIndex, now: MonotonicMs): boolean {
+    const follower = this.#followers.get(member);
+    if (follower === undefined) return false;
+    if (follower.appliedIndex >= follower.drainedIndex) follower.progressAt = now + BULK_REPORT_MS;
+    follower.drainedIndex = follower.sentIndex;
+    return follower.sentIndex < lastApplied;
+  }
+
+  /** Called when a follower has received a snapshot, so that a poll from before then does not cause another one. */
+  onSnapshotSent(to: MemberId, index: LogIndex, now: MonotonicMs): void {
+    const follower = this.#followers.get(to);
+    if (follower === undefined) return;
+    follower.sentIndex = index;
+    follower.progressAt = now + BULK_REPORT_MS;
+  }
+
+  /** Returns false if there are too many followers. `hasBacklog` refers to the link to the follower. */
+  onFollow(from: MemberId, appliedIndex: LogIndex, now: MonotonicMs, hasBacklog = false): boolean {
     const known = this.#followers.get(from);
     if (known !== undefined) {
       known.heardAt = now;
       if (appliedIndex > known.appliedIndex) {
         known.appliedIndex = appliedIndex;
-        known.progressAt = now;
+        known.trialBytes = Number.POSITIVE_INFINITY;
+        known.progressAt = appliedIndex < known.drainedIndex ? now + BULK_REPORT_MS : now;
       }
       // Entries are resent only to a follower that has had time to report its progress.
       const resendMs = this.pace.intervalMs + this.pace.retryMs;
-      if (appliedIndex < known.sentIndex && now - known.progressAt < resendMs) return true;
+      const isInTransit = hasBacklog && appliedIndex >= known.drainedIndex;
+      if (appliedIndex < known.sentIndex && (isInTransit || now - known.progressAt < resendMs)) return true;
       known.sentIndex = appliedIndex;
+      known.drainedIndex = appliedIndex;
       known.progressAt = now;
       return true;
     }
     if (this.#followers.size >= FOLLOWERS_MAX && this.present(now).length >= FOLLOWERS_MAX) return false;
-    this.#followers.set(from, { appliedIndex, sentIndex: appliedIndex, progressAt: now, heardAt: now });
+    this.#followers.set(from, {
+      appliedIndex,
+      sentIndex: appliedIndex,
+      drainedIndex: appliedIndex,
+      trialBytes: TRIAL_BYTES,
+      progressAt: now,
+      heardAt: now,
+    });
     return true;
   }
 
   /** Returns the next entries for `to`, or undefined if they are no longer cached and it needs a snapshot. */
-  take(to: MemberId, lastApplied: LogIndex, now: MonotonicMs): readonly Entry[] | undefined {
+  take(to: MemberId, lastApplied: LogIndex, now: MonotonicMs, hasBacklog = false): readonly Entry[] | undefined {
     const follower = this.#followers.get(to);
     if (follower === undefined || follower.sentIndex >= lastApplied) return [];
+    if ((hasBacklog || follower.trialBytes <= 0) && follower.sentIndex > follower.appliedIndex) return [];
     const first = this.#recent[0]?.index ?? lastApplied + 1;
     if (follower.sentIndex + 1 < first) return undefined;
     const entries: Entry[] = [];
     let bytes = 0;
+    const bytesMax = Math.min(PUSH_BYTES_MAX, follower.trialBytes);
     for (let i = follower.sentIndex + 1 - first; i < this.#recent.length; i++) {
       const entry = this.#recent[i] as Entry;
-      if (entries.length >= PUSH_ENTRIES_MAX || (entries.length > 0 && bytes + entry.data.length > PUSH_BYTES_MAX))
-        break;
+      if (entries.length >= PUSH_ENTRIES_MAX || (entries.length > 0 && bytes + entry.data.length > bytesMax)) break;
       entries.push(entry);
       bytes += entry.data.length;
     }
     if (follower.sentIndex <= follower.appliedIndex) follower.progressAt = now;
+    follower.trialBytes -= bytes;
     follower.sentIndex = entries.at(-1)?.index ?? follower.sentIndex;
     return entries;
   }
@@ -198,6 +239,10 @@ export class FollowClient {
   #chosenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The number of voters in a row that were chosen but never responded. */
   #misses = 0;
+  /** The extra time for the followed voter's first responses. */
+  #extraMs = 0;
+  /** Whether a voter has responded after this node had given up on it, since the last switch. */
+  #wasHasty = false;
   /** Whether the connection to the followed voter has broken since the last poll. */
   #isCutOff = false;
   #nextPollAt: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -229,6 +274,7 @@ export class FollowClient {
   /** Returns false if `from` is not the followed voter. The first voter to respond becomes the followed voter. */
   onHeard(from: MemberId, now: MonotonicMs): boolean {
     if (this.#isSeeking()) this.#followed = from;
+    this.#wasHasty ||= from !== this.#followed && this.#misses > 0;
     if (from !== this.#followed) return false;
     // The retry is no longer needed. While seeking, the next poll stays due, because it may have to change the voter.
     if (!this.#isSeeking() && this.#nextPollAt > now)
@@ -239,6 +285,12 @@ export class FollowClient {
 
   #isSeeking(): boolean {
     return this.#heardAt === Number.NEGATIVE_INFINITY;
+  }
+
+  /** Skips a poll because this node is receiving Raft messages from `leader`, which becomes the followed voter. */
+  skipPoll(leader: MemberId | undefined, now: MonotonicMs): void {
+    this.#followed = leader;
+    this.#nextPollAt = now + this.pace.retryMs;
   }
 
   /** Makes the next poll due immediately, because more entries are available. */
@@ -265,10 +317,10 @@ export class FollowClient {
    * A newly chosen voter gets extra time, because it may have to send a snapshot before the leader can respond through
    * it.
    */
-  #isSilent(answeredAt: MonotonicMs, now: MonotonicMs): boolean {
+  #isSilent(answeredAt: MonotonicMs, now: MonotonicMs, isReceiving: boolean): boolean {
     const { intervalMs, retryMs } = this.pace;
-    const silentMs = intervalMs + OVERDUE_RETRIES * retryMs;
-    const retries = (now - this.#chosenAt) / retryMs;
+    const silentMs = intervalMs + (isReceiving ? RECEIVING_OVERDUE_RETRIES : OVERDUE_RETRIES) * retryMs;
+    const retries = (now - this.#chosenAt - this.#extraMs) / retryMs;
     const isQuiet = now - this.#heardAt > silentMs;
     const isUnanswered = now - answeredAt > silentMs;
     // Responses that still arrive through the previous voter show that the cluster is slow. Switching would add load.
@@ -282,6 +334,7 @@ export class FollowClient {
     { known, possible, answeredAt }: FollowChoice,
     now: MonotonicMs,
     toleratesSilence = false,
+    isReceiving = false,
   ): MemberId | undefined {
     if (now < this.#nextPollAt) return undefined;
     const rounds = Math.floor(this.#misses / (2 * Math.max(1, possible.length)));
@@ -291,18 +344,20 @@ export class FollowClient {
     if (
       this.#followed === undefined ||
       this.#isSeeking() ||
-      this.#isCutOff ||
-      (!toleratesSilence && this.#isSilent(answeredAt, now)) ||
+      (!toleratesSilence && (this.#isCutOff || this.#isSilent(answeredAt, now, isReceiving))) ||
       !possible.includes(this.#followed)
     ) {
       this.#misses = this.#heardAt > this.#chosenAt ? 0 : this.#misses + 1;
+      if (this.#wasHasty) this.#extraMs = Math.min(EXTRA_MS_MAX, 2 * this.#extraMs + this.pace.retryMs);
+      if (now - this.#chosenAt > 2 * EXTRA_MS_MAX) this.#extraMs = 0;
+      this.#wasHasty = false;
       const wanted = this.#misses <= known.length && known.length > 0 ? known : possible;
       const others = wanted.filter((voter) => voter !== this.#followed);
       const pool = others.length > 0 ? others : wanted;
       this.#followed = pool[randomBelow(this.#random, pool.length)];
       this.#chosenAt = now;
-      this.#isCutOff = false;
     }
+    this.#isCutOff = false;
     return this.#followed;
   }
 }

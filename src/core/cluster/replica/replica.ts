@@ -13,6 +13,7 @@ import type { FollowPace } from '../../../model/follow-pace.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../model/ids.ts';
 import { NO_INDEX, NO_TERM, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/log.ts';
+import type { BacklogChange } from '../../../model/link-backlog.ts';
 import { leaderSilentMs } from '../../../model/timing.ts';
 import type { DiskSpace } from '../../../model/disk-space.ts';
 import type { RaftInput } from '../../raft/messages.ts';
@@ -22,6 +23,8 @@ import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import { decodeRaftMessage, encodeRaftMessage } from '../../../wire/raft/rpc.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import { LinkBacklogs } from '../peers/link-backlogs.ts';
+import { CatchUp } from './catch-up.ts';
 import type { Consensus, ConsensusEffect } from './consensus.ts';
 import { entriesAfterApplied, type FollowChoice, FollowClient, FollowServer } from './following.ts';
 import {
@@ -36,9 +39,6 @@ import { Snapshots } from './snapshots.ts';
 import { ChecksumExchange } from './state-checksums.ts';
 import { type Continuation, StoreBacklog } from './store-backlog.ts';
 import { applyEntry, unreadableEntry, unreadableSnapshot } from './unreadable-state.ts';
-
-/** A node without a lease gives up a snapshot transfer from its voter after this long without a chunk. */
-const TRANSFER_SILENCE_MS = 3_000;
 
 /** The peer messages that {@link Replica.onPeerMessage} accepts. */
 export type ReplicaMessage = Exclude<
@@ -56,6 +56,8 @@ export class Replica {
   readonly state: ReplicatedState = new ReplicatedState();
   readonly backlog: StoreBacklog;
   readonly snapshots: Snapshots;
+  readonly links: LinkBacklogs = new LinkBacklogs();
+  readonly catchUp: CatchUp = new CatchUp(this.state);
   readonly #context: ClusterContext;
   readonly #followers: FollowServer = new FollowServer();
   readonly #client: FollowClient;
@@ -69,8 +71,6 @@ export class Replica {
   #leaderHeardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** Whether, as of the last tick, this node is the leader or is receiving messages from one. */
   #hasLiveLeader = false;
-  /** The last time that the followed voter sent a part of a snapshot that is still incomplete. */
-  #followedChunkAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The cluster that this node belongs to. It is set by {@link OwnMember}. */
   clusterId: ClusterId | undefined;
   /** The cluster that this cluster has yielded to. While it is set, nothing new is written. */
@@ -199,7 +199,9 @@ export class Replica {
 
   knownLeader(self: MemberId, now: MonotonicMs): KnownLeader {
     const raft = this.#consensus;
-    if (raft === undefined || !this.isInGroup(self)) {
+    // A node that has followed a voter keeps serving while the leader fills its new log.
+    const isFillingLog = raft !== undefined && this.state.appliedIndex > raft.commitIndex && this.#hasLiveLeaderAt(now);
+    if (raft === undefined || !(isFillingLog || this.isInGroup(self))) {
       // A follower needs up to three intervals to notice that its voter is silent and to hear from another one.
       const silentMs = Math.max(leaderSilentMs(this.#context.timing), 4 * this.pace.intervalMs);
       const isFresh = now - this.#client.heardAt <= silentMs;
@@ -304,6 +306,18 @@ export class Replica {
     this.step({ kind: 'peerUnreachable', peer }, now, effects);
   }
 
+  onPeerBacklog(peer: MemberId, change: BacklogChange, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.links.onChange(peer, change, now);
+    if (change === 'advanced') this.step({ kind: 'peerReceiving', peer }, now, effects);
+    else if (change === 'ended' && this.#followers.onDrained(peer, this.state.appliedIndex, now))
+      this.answerPoll(peer, undefined, now, effects);
+  }
+
+  /** Called when a node that follows this one has received its snapshot. */
+  onSnapshotFollowed(follower: MemberId, index: LogIndex, now: MonotonicMs): void {
+    this.#followers.onSnapshotSent(follower, index, now);
+  }
+
   /** Returns the time at which a node outside the group should next call {@link follow}. */
   nextFollowDeadline(): MonotonicMs {
     return this.#client.nextDeadline();
@@ -313,9 +327,12 @@ export class Replica {
   follow(choice: FollowChoice, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { followed, isAnswered } = this.#client;
     const { ownMember, router } = this.#context;
-    // Switching voters would restart a snapshot transfer, which is worthwhile only to keep a lease.
-    const isReceiving = now - this.#followedChunkAt < TRANSFER_SILENCE_MS;
-    const voter = this.#client.poll(choice, now, isReceiving && now >= ownMember.shardingDriver.sharding.leaseUntil);
+    // A new learner would ignore the responses, which would only compete with the leader's transfer.
+    if (this.#hasLiveLeaderAt(now)) return this.#client.skipPoll(this.#consensus?.leader, now);
+    // Switching voters would restart a transfer, which is worthwhile only to keep a lease.
+    const isReceiving = followed !== undefined && this.catchUp.progress(now)?.from === nodeIdOf(followed);
+    const toleratesSilence = isReceiving && now >= ownMember.shardingDriver.sharding.leaseUntil;
+    const voter = this.#client.poll(choice, now, toleratesSilence, isReceiving);
     if (voter === undefined) return;
     if (voter !== followed) this.#context.hasChanged = true;
     ownMember.shardingDriver.renewThrough(voter, now, effects);
@@ -330,7 +347,8 @@ export class Replica {
   /** Sends a lease message to the followed voter, if there is one. A poll follows in the same turn. */
   sendThroughVoter(bytes: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { followed, isAnswered } = this.#client;
-    if (followed === undefined) return;
+    // With a lease, a joining node would be assigned shards long before it learns about them.
+    if (followed === undefined || this.catchUp.isReplayingLog) return;
     const when = isAnswered ? 'routine' : undefined;
     this.#context.router.send(followed, { kind: 'lease', bytes, relayFor: undefined }, effects, when);
     this.#client.onRenewal(now);
@@ -355,17 +373,14 @@ export class Replica {
         // Without a leader, this node's entries may be stale. Not responding makes the follower switch to another
         // voter.
         if (this.#consensus?.leader === undefined || !features.mayFollow(from, message.reads, effects)) return;
-        if (this.#followers.onFollow(from, message.appliedIndex, now)) this.#onPoll(from, now, effects);
+        if (this.#followers.onFollow(from, message.appliedIndex, now, this.links.has(from)))
+          this.#onPoll(from, now, effects);
         return;
       case 'followEntries':
         this.#onFollowEntries(from, message, now, effects);
         return;
       case 'snapshotChunk':
-        if (!message.forRaft) {
-          if (!this.#isFollowAnswer(from, now)) return;
-          this.#followedChunkAt = now;
-        }
-        this.snapshots.onChunk(from, message, now, effects);
+        if (message.forRaft || this.#isFollowAnswer(from, now)) this.snapshots.onChunk(from, message, now, effects);
         return;
       case 'snapshotAck':
         this.snapshots.onAck(from, message, now, effects);
@@ -433,7 +448,10 @@ export class Replica {
     if (message.kind === 'heartbeatResp') this.#context.router.onAnswer(from, now);
     this.step({ kind: 'message', from, message }, now, effects);
     // Check the sender after the step, so that the first message from a new leader also updates the time.
-    if (from === this.#consensus.leader) this.#leaderHeardAt = now;
+    if (from !== this.#consensus.leader) return;
+    this.#leaderHeardAt = now;
+    if (message.kind === 'appendReq' || message.kind === 'heartbeat')
+      this.catchUp.onCommitIndex(from, message.commit, now);
   }
 
   #perform(out: readonly ConsensusEffect[], now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -565,7 +583,9 @@ export class Replica {
   #sendEntries(to: MemberId, when: 'routine' | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { leader, term } = this.#consensus as Consensus;
     const { appliedIndex: commitIndex } = this.state;
-    const entries = this.snapshots.isSendingTo(to) ? [] : this.#followers.take(to, commitIndex, now);
+    const entries = this.snapshots.isSendingTo(to)
+      ? []
+      : this.#followers.take(to, commitIndex, now, this.links.has(to));
     if (entries === undefined) this.snapshots.send(to, false, now, effects);
     const message = {
       kind: 'followEntries',
@@ -595,6 +615,7 @@ export class Replica {
     if (message.leader !== this.#followedLeader.leader || message.term !== this.#followedLeader.term)
       this.#context.hasChanged = true;
     this.#followedLeader = { leader: message.leader, term: message.term };
+    this.catchUp.onCommitIndex(from, message.commitIndex, now);
     const entries = entriesAfterApplied(message.entries, this.state.appliedIndex);
     if (entries.length > 0) {
       for (const entry of entries) if (!this.#applyOne(entry, now, effects)) return;
@@ -612,7 +633,6 @@ export class Replica {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    this.#followedChunkAt = Number.NEGATIVE_INFINITY;
     if (this.state.isLoading || this.#hasLiveLeaderAt(now) || meta.lastLog.index <= this.state.appliedIndex) return;
     this.#replaceState(meta, image, now, effects);
     this.#client.pollNow(now);

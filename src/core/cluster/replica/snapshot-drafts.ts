@@ -8,9 +8,10 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { ImageDecoder, type ImageStream } from './image-stream.ts';
 import type { ReadImage } from './replicated-state.ts';
+import { CHUNKS_IN_FLIGHT_MAX } from './snapshot-sender.ts';
 import { type SnapshotChunk, transferKey } from './snapshot-transfer.ts';
 
-/** The number of received parts that may wait for the disk before the sender has to wait. */
+/** The number of received parts that may wait for the disk before acknowledgements are withheld. */
 const UNWRITTEN_MAX = 4;
 /**
  * The number of parts that a node writes at once while its own snapshot is behind. They delay its log writes, which
@@ -133,7 +134,7 @@ export class SnapshotDrafts {
       return undefined;
     }
     incoming.expiresAt = now + INCOMING_EXPIRY_MS;
-    if (incoming.unwritten >= UNWRITTEN_MAX) return undefined;
+    if (incoming.unwritten >= UNWRITTEN_MAX + CHUNKS_IN_FLIGHT_MAX) return undefined;
     if (offset === decoder.offset && offset + bytes.length <= size) {
       decoder.push(bytes);
       if (incoming.isOnDisk) {

@@ -18,15 +18,8 @@ import type { Replica } from './replica.ts';
 import { type OpenImage, type ReadImage, readImage } from './replicated-state.ts';
 import { SnapshotDrafts } from './snapshot-drafts.ts';
 import { DEFAULT_SNAPSHOT_POLICY, SnapshotSchedule } from './snapshot-schedule.ts';
-import {
-  close,
-  isPlausible,
-  type Outgoing,
-  type SnapshotChunk,
-  SnapshotReceiver,
-  SnapshotSender,
-  type TransferEvent,
-} from './snapshot-transfer.ts';
+import { close, type Outgoing, SnapshotSender, type TransferEvent } from './snapshot-sender.ts';
+import { isPlausible, type SnapshotChunk, SnapshotReceiver } from './snapshot-transfer.ts';
 import type { Continuation } from './store-backlog.ts';
 import { unreadableSnapshot } from './unreadable-state.ts';
 
@@ -58,7 +51,7 @@ export class Snapshots {
   readonly #context: ClusterContext;
   readonly #replica: Replica;
   readonly #schedule: SnapshotSchedule;
-  readonly #sender: SnapshotSender = new SnapshotSender();
+  readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver = new SnapshotReceiver();
   readonly #drafts: SnapshotDrafts;
   readonly #partBytes: number;
@@ -87,6 +80,7 @@ export class Snapshots {
   constructor(context: ClusterContext, replica: Replica) {
     this.#context = context;
     this.#replica = replica;
+    this.#sender = new SnapshotSender(replica.links);
     const { snapshots = DEFAULT_SNAPSHOT_POLICY, quotaBytes = KV_BYTES_MAX } = context.config;
     this.#schedule = new SnapshotSchedule(snapshots, context.random, quotaBytes);
     this.#drafts = new SnapshotDrafts(context);
@@ -374,7 +368,7 @@ export class Snapshots {
         const needed = this.#needed.get(event.to);
         if (needed !== undefined && event.ok) needed.until = now + Math.max(CATCH_UP_MS, now - needed.since);
         this.#replica.step({ kind: 'snapshotStatus', peer: event.to, ok: event.ok }, now, effects);
-      }
+      } else if (event.ok) this.#replica.onSnapshotFollowed(event.to, event.index, now);
     }
   }
 
@@ -388,6 +382,7 @@ export class Snapshots {
     if (this.#isReading) return;
     // A former leader's chunks must not interrupt the transfer from the current one. Version 0.2.0 keeps sending them.
     if (chunk.forRaft && chunk.term < (this.#replica.raft?.term ?? NO_TERM)) return;
+    this.#replica.catchUp.onChunk(from, chunk, now);
     if (this.#isLarge(chunk.size) && isPlausible(chunk)) return this.#onLargeChunk(from, chunk, now, effects);
     const { wanted, complete } = this.#receiver.onChunk(from, chunk);
     const { meta, forRaft } = chunk;

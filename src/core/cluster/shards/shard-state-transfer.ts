@@ -172,8 +172,11 @@ export class ShardStateTransfer {
 
   /** Returns the version of the release that can now be reported to the leader, if there is one. */
   tick(now: MonotonicMs, effects: ClusterEffect[]): LogIndex | undefined {
-    for (const outgoing of this.#outgoing.values())
-      if (now >= outgoing.sentAt + RESEND_MS) this.#send(outgoing, now, effects);
+    for (const outgoing of this.#outgoing.values()) {
+      if (now < outgoing.sentAt + RESEND_MS) continue;
+      if (this.#isInTransit(outgoing, now)) outgoing.sentAt = now;
+      else this.#send(outgoing, now, effects);
+    }
     if (this.#until === Number.POSITIVE_INFINITY || (this.#outgoing.size > 0 && now < this.#until)) return undefined;
     for (const { batches } of this.#outgoing.values())
       for (const { pieces } of batches) this.stats.statesDropped += pieces.length;
@@ -283,6 +286,11 @@ export class ShardStateTransfer {
     const { version } = releasing;
     const message = { kind: 'handOver', version, seq, fromBoot: this.#boot, toBoot: boot, pieces } as const;
     this.#context.router.sendToNode(node, message, effects);
+  }
+
+  #isInTransit({ to }: Outgoing, now: MonotonicMs): boolean {
+    const member = this.#context.peers.peer(to.node)?.member;
+    return member !== undefined && now - this.#context.ownMember.replica.links.lastAt(member, now) < 2 * RESEND_MS;
   }
 
   #cancel(): void {

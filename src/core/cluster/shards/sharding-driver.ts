@@ -265,7 +265,7 @@ export class ShardingDriver {
       this.#last.lease = lease;
       this.step({ kind: 'leaderLease', until: lease }, now, effects);
     }
-    const isSettled = replica.raft !== undefined && replica.raft.lastIndex === replica.state.appliedIndex;
+    const isSettled = this.#context.ownMember.kv.isLogSettled;
     if (isSettled !== this.#last.isSettled) {
       this.#last.isSettled = isSettled;
       this.step({ kind: 'logSettled', settled: isSettled }, now, effects);

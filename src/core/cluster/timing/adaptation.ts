@@ -19,6 +19,10 @@ const STABLE_MS_MAX = 16 * STABLE_MS;
 const SHRUNK_FRACTION = 0.75;
 /** The cluster is stable only while its delays stay below this fraction of what the faster step tolerates. */
 const HEADROOM = 0.8;
+/** An election timeout must cover this many round trips, because bulk data can briefly triple a round trip. */
+const ROUND_TRIPS_PER_ELECTION = 5;
+/** The cluster slows down once every round trip has been too long for this time. */
+const DISTANT_MS = 2_000;
 
 export interface Observation {
   readonly timing: Timing;
@@ -31,6 +35,8 @@ export interface Observation {
   readonly renewalMs: number;
   /** The longest interval between two extensions of the leader lease since the last observation. */
   readonly roundMs: number;
+  /** The shortest time that a majority took to acknowledge a heartbeat since the last observation, if it did. */
+  readonly roundTripMs?: number | undefined;
 }
 
 export interface Decision {
@@ -40,6 +46,7 @@ export interface Decision {
 
 export class Adaptation {
   #stableSince: MonotonicMs;
+  #distantSince: MonotonicMs | undefined;
   #stableMs: number = STABLE_MS;
   #spedUpAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
@@ -50,6 +57,7 @@ export class Adaptation {
   /** Called when a change of the timing has been applied. */
   onChanged(cause: TimingCause, now: MonotonicMs): void {
     this.#stableSince = now;
+    this.#distantSince = undefined;
     if (cause === 'instability' && now - this.#spedUpAt < STABLE_MS_MAX)
       this.#stableMs = Math.min(STABLE_MS_MAX, 2 * this.#stableMs);
     this.#spedUpAt = cause === 'recovery' ? now : Number.NEGATIVE_INFINITY;
@@ -57,12 +65,15 @@ export class Adaptation {
 
   /** Returns the change to make, if one is due. */
   decide(observed: Observation, now: MonotonicMs): Decision | undefined {
-    const { timing, cause, nodes, incidents } = observed;
+    const { timing, cause, nodes, incidents, roundTripMs = 0 } = observed;
+    this.#distantSince =
+      ROUND_TRIPS_PER_ELECTION * roundTripMs > timing.electionMs ? (this.#distantSince ?? now) : undefined;
     const forSize = stepForSize(nodes);
     if (forSize !== TIMING_STEPS[0] && forSize.leaseMs > timing.leaseMs) return { step: forSize, cause: 'size' };
     const slower = slowerStep(timing);
-    if (slower !== undefined && incidents >= (cause === 'instability' ? INCIDENTS_TO_SLOW_AGAIN : INCIDENTS_TO_SLOW))
-      return { step: slower, cause: 'instability' };
+    const isUnstable = incidents >= (cause === 'instability' ? INCIDENTS_TO_SLOW_AGAIN : INCIDENTS_TO_SLOW);
+    const isDistant = now - (this.#distantSince ?? now) >= DISTANT_MS;
+    if (slower !== undefined && (isUnstable || isDistant)) return { step: slower, cause: 'instability' };
     const faster = fasterStep(timing);
     if (faster === undefined) return undefined;
     if (!wouldTolerate(faster, observed)) this.#stableSince = now;
@@ -71,11 +82,13 @@ export class Adaptation {
 }
 
 /** Returns true if the cluster would have been stable with the faster step since the last observation. */
-function wouldTolerate(step: TimingStep, { timing, nodes, incidents, renewalMs, roundMs }: Observation): boolean {
+function wouldTolerate(step: TimingStep, observed: Observation): boolean {
+  const { timing, nodes, incidents, renewalMs, roundMs, roundTripMs = 0 } = observed;
   // Holders renew less often under a longer lease. Only the part of a gap beyond the usual interval is a delay.
   const renewalDelayMs = renewalMs - followPace(timing).intervalMs;
   return (
     incidents === 0 &&
+    ROUND_TRIPS_PER_ELECTION * roundTripMs < HEADROOM * step.electionMs &&
     stepForSize(nodes / SHRUNK_FRACTION).leaseMs <= step.leaseMs &&
     renewalDelayMs < HEADROOM * (step.leaseMs - followPace({ ...timing, ...step }).intervalMs) &&
     roundMs - timing.heartbeatMs < HEADROOM * (step.electionMs - step.heartbeatMs)

@@ -16,6 +16,7 @@ import {
   timingProblem,
 } from '../../../model/timing.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
+import { leaderLeaseMs } from '../../raft/config.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import type { ClusterContext } from '../context.ts';
 import { refusal, toFailedOutcome, warn } from '../effects.ts';
@@ -135,10 +136,12 @@ export class TimingChanges {
     const leading = this.#leading;
     if (record !== undefined && record.changedMs !== leading.changedMs) leading.adaptation.onChanged(record.cause, now);
     leading.changedMs = record?.changedMs;
-    const { holders, incidents, renewalMs, roundMs } = shardingDriver.sharding.takeObservations(now);
+    const { holders, incidents, renewalMs, roundMs, leaseLeftMs } = shardingDriver.sharding.takeObservations(now);
     const nodes = Math.max(holders, this.#context.peers.shardCandidates(replica.clusterId).length);
     // With a standalone etcd, the leader lease is renewed at etcd's pace, and only the shard lease adapts.
-    const observed = { nodes, incidents, renewalMs, roundMs: replica.hasVoters ? roundMs : 0 };
+    const roundTripMs =
+      replica.hasVoters && Number.isFinite(leaseLeftMs) ? leaderLeaseMs(current) - leaseLeftMs : undefined;
+    const observed = { nodes, incidents, renewalMs, roundTripMs, roundMs: replica.hasVoters ? roundMs : 0 };
     // The unused election timeout never changes there, so it must not influence the choice of a step.
     const compared = replica.hasVoters ? current : { ...current, electionMs: TIMING_PROFILES.fast.electionMs };
     const decision = leading.adaptation.decide({ ...observed, timing: compared, cause: record?.cause }, now);

@@ -10,6 +10,7 @@ import { PendingRequests } from '../../../../src/core/cluster/kv/pending-request
 import type { MemberId } from '../../../../src/model/ids.ts';
 import { type ForwardedResponse, readAnswer, writeAnswer } from '../../../../src/wire/kv/reply.ts';
 import { PEER_FRAME_BYTES_MAX, type PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
+import { LinkBacklogs } from '../../../../src/core/cluster/peers/link-backlogs.ts';
 import { fakeContext } from '../fake-context.ts';
 
 const PEER = 'peer' as MemberId;
@@ -18,7 +19,13 @@ const MIB = 1024 * 1024;
 function recordingContext(): { readonly context: ReturnType<typeof fakeContext>; readonly sent: PeerMessage[] } {
   const sent: PeerMessage[] = [];
   const router = { send: (_to: MemberId, message: PeerMessage): void => void sent.push(message) };
-  return { context: fakeContext({ router, ownMember: { replica: { backlog: { wasSlow: () => false } } } }), sent };
+  return {
+    context: fakeContext({
+      router,
+      ownMember: { replica: { backlog: { wasSlow: () => false }, links: new LinkBacklogs() } },
+    }),
+    sent,
+  };
 }
 
 function deleted(value: Uint8Array): ForwardedResponse {

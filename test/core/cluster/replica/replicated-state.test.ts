@@ -7,13 +7,10 @@ import { DecodeError } from '../../../../src/base/errors.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { ReplicatedState, findCreationRecord } from '../../../../src/core/cluster/replica/replicated-state.ts';
 import { entriesAfterApplied, FollowClient, FollowServer } from '../../../../src/core/cluster/replica/following.ts';
+import { LinkBacklogs } from '../../../../src/core/cluster/peers/link-backlogs.ts';
 import { logOfNewCluster } from '../../../../src/core/cluster/identity/cluster-creation.ts';
-import {
-  type SnapshotChunk,
-  SnapshotReceiver,
-  SnapshotSender,
-  type TransferEvent,
-} from '../../../../src/core/cluster/replica/snapshot-transfer.ts';
+import { type SnapshotChunk, SnapshotReceiver } from '../../../../src/core/cluster/replica/snapshot-transfer.ts';
+import { SnapshotSender, type TransferEvent } from '../../../../src/core/cluster/replica/snapshot-sender.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type Entry, type SnapshotMeta } from '../../../../src/model/log.ts';
 import { type Command, encodeCommand, encodeKvCommand } from '../../../../src/wire/command/command.ts';
@@ -202,7 +199,7 @@ describe('a snapshot transfer', () => {
       chunk = chunks(events)[0];
     }
     assert.deepEqual(whole, bytes);
-    assert.deepEqual(ended, [{ kind: 'ended', to: B, forRaft: true, ok: true }]);
+    assert.deepEqual(ended, [{ kind: 'ended', to: B, forRaft: true, index: 9, ok: true }]);
     assert.equal(sender.isSendingTo(B), false);
   });
 
@@ -242,7 +239,7 @@ describe('a snapshot transfer', () => {
     const { sender } = sending();
     const events: TransferEvent[] = [];
     for (let now = 500; now <= 10_000; now += 500) sender.tick(now, events);
-    assert.deepEqual(events.at(-1), { kind: 'ended', to: B, forRaft: true, ok: false });
+    assert.deepEqual(events.at(-1), { kind: 'ended', to: B, forRaft: true, index: 9, ok: false });
     assert.equal(sender.nextDeadline(), Number.POSITIVE_INFINITY);
   });
 
@@ -253,12 +250,46 @@ describe('a snapshot transfer', () => {
       sender.onAck(B, { index: 9 as LogIndex, offset: now % 200 === 0 ? 256 * 1024 : 0 }, now, events);
       sender.tick(now, events);
     }
-    assert.deepEqual(events.at(-1), { kind: 'ended', to: B, forRaft: true, ok: false });
+    assert.deepEqual(events.at(-1), { kind: 'ended', to: B, forRaft: true, index: 9, ok: false });
   });
 
   it('is rejected if its size exceeds the limit', () => {
     const { first } = sending();
     assert.equal(new SnapshotReceiver().onChunk(A, { ...first, size: 8 * 2 ** 30 + 1 }).wanted, 0);
+  });
+
+  it('neither resends nor times out while the link is still delivering a chunk', () => {
+    const links = new LinkBacklogs();
+    const sender = new SnapshotSender(links);
+    sender.begin({ to: B, forRaft: true, term: TERM, meta: metaOf(9), bytes }, 0, []);
+    links.onChange(B, 'started', 0);
+    const events: TransferEvent[] = [];
+    while (sender.nextDeadline() < 60_000) sender.tick(sender.nextDeadline(), events);
+    assert.equal(events.length, 0);
+    links.onChange(B, 'ended', 60_000);
+    sender.tick(60_500, events);
+    assert.equal(chunks(events).length, 1);
+    links.onChange(B, 'started', 60_500);
+    sender.tick(70_000, events);
+    assert.equal(sender.isSendingTo(B), false, 'resending is not progress');
+  });
+
+  it('slows down for an older receiver, which drops chunks while its disk is busy', () => {
+    const [sender, receiver] = [new SnapshotSender(), new SnapshotReceiver()];
+    const large = new Uint8Array(20e6);
+    const events: TransferEvent[] = [];
+    sender.begin({ to: B, forRaft: true, term: TERM, meta: metaOf(9), bytes: large }, 0, events);
+    let sentBytes = 0;
+    for (let now = 1; sender.isSendingTo(B); now++) {
+      assert.ok(now < 5_000, 'the transfer is too slow');
+      sender.tick(now, events);
+      if (now % 50 !== 0) continue;
+      const arrived = chunks(events.splice(0));
+      for (const chunk of arrived) sentBytes += chunk.bytes.length;
+      for (const chunk of arrived.slice(0, 4))
+        sender.onAck(B, { index: 9 as LogIndex, offset: receiver.onChunk(A, chunk).wanted }, now, events);
+    }
+    assert.ok(sentBytes < 1.4 * large.length, `${sentBytes} bytes`);
   });
 
   it('does not start while sixteen others are in progress', () => {

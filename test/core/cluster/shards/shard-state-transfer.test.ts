@@ -6,9 +6,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ShardStateTransfer, type StateMessage } from '../../../../src/core/cluster/shards/shard-state-transfer.ts';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
-import type { Boot, LogIndex, NodeId, ShardId } from '../../../../src/model/ids.ts';
+import type { Boot, LogIndex, MemberId, NodeId, ShardId } from '../../../../src/model/ids.ts';
 import type { OwnerPair } from '../../../../src/model/shard-map.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
+import { LinkBacklogs } from '../../../../src/core/cluster/peers/link-backlogs.ts';
 import { fakeContext } from '../fake-context.ts';
 
 const A = { node: 'a' as NodeId, boot: 1 as Boot };
@@ -21,12 +22,15 @@ const text = (bytes: Uint8Array | undefined): string | undefined =>
 
 class TransferPeer {
   readonly sent: { readonly to: NodeId; readonly message: PeerMessage }[] = [];
+  readonly links: LinkBacklogs = new LinkBacklogs();
   readonly core: ShardStateTransfer;
 
   constructor({ node, boot }: OwnerPair, takesStates = true) {
     const router = { sendToNode: (to: NodeId, message: PeerMessage) => this.sent.push({ to, message }) };
     const config = { nodeId: node, hasAcquireHook: takesStates, sharding: { ackTimeoutMs: 500 } };
-    this.core = new ShardStateTransfer(fakeContext({ config, router }), boot);
+    const peers = { peer: (member: NodeId) => ({ member }) };
+    const ownMember = { replica: { links: this.links } };
+    this.core = new ShardStateTransfer(fakeContext({ config, router, peers, ownMember }), boot);
   }
 
   /** Simulates proposal `version` taking the given shards from this node, which serves them in epoch 5. */
@@ -96,6 +100,17 @@ describe("the sender of a shard's state", () => {
     assert.equal(a.core.tick(374, NO_EFFECTS), undefined);
     assert.equal(a.core.tick(375, NO_EFFECTS), 7);
     assert.equal(a.core.stats.statesDropped, 1);
+  });
+
+  it('does not resend a message that is waiting for a slow link', () => {
+    const a = new TransferPeer(A).release(7, [1]);
+    a.begin(7, { 1: 'one' });
+    a.links.onChange('b' as MemberId, 'started', 1);
+    a.core.tick(200, NO_EFFECTS);
+    assert.equal(a.takeSent().length, 1);
+    a.links.onChange('b' as MemberId, 'ended', 200);
+    a.core.tick(300, NO_EFFECTS);
+    assert.equal(a.takeSent().length, 1);
   });
 
   it('resends an unacknowledged message', () => {

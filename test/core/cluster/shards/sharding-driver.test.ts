@@ -51,7 +51,7 @@ function rig(): {
     features: { isWithheld: () => false },
     timing: FIXED_TIMING,
     quietHeartbeats: { sendGrant: () => undefined, holdGrant: () => false },
-    kv: { wantedResults: () => 'none' },
+    kv: { wantedResults: () => 'none', isLogSettled: false },
     onRaftEvent: (...event: Parameters<OwnMember['onRaftEvent']>) => shardingDriver.onRaftEvent(...event),
     onRaftReply: () => undefined,
     onCommand: (...[entry, applied, now, effects]: Parameters<OwnMember['onCommand']>) => {

@@ -44,6 +44,13 @@ describe('adaptive timing', () => {
     }
   });
 
+  it('uses the step that fits the round trip, and ignores a brief delay', () => {
+    const cluster = new AdaptiveCluster();
+    assert.deepEqual([...cluster.observe(2, { roundTripMs: 150 }), ...cluster.observe(60, { roundTripMs: 45 })], []);
+    assert.deepEqual(cluster.observe(600, { roundTripMs: 150 }), ['3: 3000 instability', '6: 6000 instability']);
+    assert.deepEqual(cluster.observe(600, { roundTripMs: 60 }), ['120: 3000 recovery']);
+  });
+
   it('slows down after three incidents and then after two, up to the slowest step', () => {
     const cluster = new AdaptiveCluster();
     assert.deepEqual(cluster.observe(5, { incidents: 2 }), []);
