@@ -33,6 +33,8 @@ export interface StoreAccess {
   onTurn(listener: () => void): () => void;
   /** The revision that this node has applied. Reading it does not contact the leader. */
   readonly revision: Revision;
+  /** Whether `revision` may be older than it was before this node restarted, in which case it must not be shown. */
+  readonly isReplaying?: boolean;
   /** This node's view of users, roles and tokens. The same object is returned until they change. */
   readonly auth: AuthView;
   /** Calls `listener` after each change to `auth`. Returns a function that removes the listener. */

@@ -101,6 +101,10 @@ export class LocalStoreAccess implements StoreAccess {
     this.mayChangeUsers = mayChangeUsers;
   }
 
+  get isReplaying(): boolean {
+    return this.#loop.cluster.isReplaying;
+  }
+
   get revision(): Revision {
     return this.#loop.cluster.revision;
   }

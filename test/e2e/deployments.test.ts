@@ -26,6 +26,29 @@ describe('a stopping voter that the quorum depends on', () => {
 });
 
 describe('a voter that returns after kill -9', () => {
+  it('shows etcd clients no older revision while it has no leader', async () => {
+    await using scratch = new Scratch();
+    const cluster = freshClusterName();
+    const url = `http://127.0.0.1:${await freePort()}`;
+    const start = (id: string): NodeProcess =>
+      scratch.start({ id, cluster, args: ['--zeroconf', ...(id === 'n1' ? [`--listen-client-urls=${url}`] : [])] });
+    const post = (path: string, body: object): Promise<Response> =>
+      fetch(`${url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
+    const statuses = async (): Promise<number[]> => {
+      const calls = [post('kv/range', { key: 'aw==', serializable: true }), post('maintenance/status', {})];
+      return (await Promise.all(calls)).map(({ status }) => status);
+    };
+    const nodes = IDS.map(start);
+    await settled(nodes, { voters: 3 });
+    for (let count = 0; count < 20; count++) assert.ok((await post('kv/put', { key: 'aw==', value: 'dg==' })).ok);
+    await Promise.all(nodes.map((node) => kill(node)));
+    const first = start('n1');
+    await first.waitForState('Voting');
+    assert.deepEqual(await statuses(), [503, 503]);
+    await settled([first, start('n2')]);
+    assert.deepEqual(await statuses(), [200, 200]);
+  });
+
   it('O-13: waits for its old lease in a copy of its directory, but not in the directory itself', async () => {
     await using scratch = new Scratch();
     const options = { cluster: freshClusterName(), args: ['--zeroconf', `--lease=${LEASE_MS}ms`, '--flap-hold=0ms'] };

@@ -263,6 +263,11 @@ export class Cluster {
     return this.#context.ownMember.replica.state.kv.watchers.published;
   }
 
+  /** Whether the state is older than it was before this node restarted. */
+  get isReplaying(): boolean {
+    return this.#context.startCheck.isReplaying;
+  }
+
   /** This node's view of the users and roles. The same object is returned until they change. */
   get auth(): AuthView {
     return this.#context.ownMember.replica.state.kv.auth;

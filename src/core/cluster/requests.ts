@@ -10,6 +10,7 @@ import {
   TAG_EP_LIVENESS,
   TAG_EP_RAFT,
   TAG_EP_SERF,
+  TAG_MERGE,
   TAG_ROLE,
   TAG_SERVICE_NAME,
   TAG_SET,
@@ -26,12 +27,16 @@ import { PlanReports } from './shards/plan-reports.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
 const LOADING = 'this node is loading a snapshot: try again, or use another node';
+const REPLAYING =
+  'this node has had no leader since it restarted, so a backup would miss its latest changes: ' +
+  'use another node, or stop this one and run "funknode backup save"';
 const NOTHING_TO_COPY =
   'this node has no cluster state to copy: it is a gossip-only node, or has not joined a cluster yet';
 /** The tags that other nodes use to identify and reach this node. Callers cannot change them. */
 const OWN_TAGS: readonly string[] = [
   TAG_SET,
   TAG_CLUSTER_ID,
+  TAG_MERGE,
   TAG_ROLE,
   TAG_DATA_ID,
   TAG_SERVICE_NAME,
@@ -253,6 +258,10 @@ export class Requests {
     const { leader, term } = replica.knownLeader(self, now);
     const mapVersion = shardingDriver.sharding.activeMap()?.version ?? NO_INDEX;
     const refuse = (reason: string, out: ClusterEffect[]): void => reply(requestId, refusal('REFUSED', reason), out);
+    if (this.#context.startCheck.isReplaying) {
+      refuse(REPLAYING, effects);
+      return;
+    }
     if (creation === undefined) {
       refuse(NOTHING_TO_COPY, effects);
       return;

@@ -35,7 +35,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     commitIndex: replica.raft?.commitIndex ?? replica.state.appliedIndex,
     appliedIndex: replica.state.appliedIndex,
     // A cluster that has yielded to another does not own any shards, so clients must not be routed to its nodes.
-    shardMap: replica.yieldsTo === undefined ? sharding.activeMap() : undefined,
+    shardMap: replica.yieldsTo === undefined && !context.startCheck.isReplaying ? sharding.activeMap() : undefined,
     pendingVersion: sharding.pendingVersion,
     shardSettings: sharding.settings,
     holdsLease: input.holdsLease,

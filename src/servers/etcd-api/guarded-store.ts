@@ -40,6 +40,10 @@ export class GuardedStore implements StoreAccess {
     this.#grants = grants;
   }
 
+  get isReplaying(): boolean {
+    return this.#store.isReplaying === true;
+  }
+
   get revision(): Revision {
     return this.#store.revision;
   }

@@ -15,6 +15,9 @@ import { askStore, FRESH_READ } from './store-answers.ts';
 
 export function maintenanceService(context: ServiceContext): Service {
   const { handle, store, header } = context;
+  const replayed = async (call: GrpcCall): Promise<void> => {
+    if (store.isReplaying) await askStore(store, { ...FRESH_READ, consistency: 'stale' }, 'range', call);
+  };
   const hash = async (
     revision: number,
     call: GrpcCall,
@@ -24,7 +27,8 @@ export function maintenanceService(context: ServiceContext): Service {
   };
 
   return {
-    ...unary('/etcdserverpb.Maintenance/Status', () => {
+    ...unary('/etcdserverpb.Maintenance/Status', async (_, call) => {
+      await replayed(call);
       const view = handle.view();
       const { leader, term, commitIndex, appliedIndex } = view;
       const size = databaseSize(handle.stats().kv);
@@ -43,7 +47,8 @@ export function maintenanceService(context: ServiceContext): Service {
       };
     }),
 
-    ...unary('/etcdserverpb.Maintenance/Alarm', async (request) => {
+    ...unary('/etcdserverpb.Maintenance/Alarm', async (request, call) => {
+      await replayed(call);
       const alarms = await performAlarmRequest(context, request);
       return {
         header: header.at(store.revision),
@@ -52,7 +57,10 @@ export function maintenanceService(context: ServiceContext): Service {
     }),
 
     // This is a no-op, because the store never needs defragmentation.
-    ...unary('/etcdserverpb.Maintenance/Defragment', () => ({ header: header.at(store.revision) })),
+    ...unary('/etcdserverpb.Maintenance/Defragment', async (_, call) => {
+      await replayed(call);
+      return { header: header.at(store.revision) };
+    }),
 
     ...unary('/etcdserverpb.Maintenance/Hash', async (_, call) => {
       const { hash: sum, at } = await hash(0, call);

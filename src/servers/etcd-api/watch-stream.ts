@@ -167,12 +167,12 @@ export class WatchStream {
    * a client, even if this node has not applied it yet. Without a leader, it starts after this node's current revision.
    */
   #create(request: WatchCreateRequest): void {
-    if (request.startRevision !== 0) {
+    if (request.startRevision !== 0 && !this.#context.store.isReplaying) {
       this.#wait(() => this.#open(request, request.startRevision));
       return;
     }
     let now = 0;
-    const waiting = this.#wait(() => this.#open(request, now + 1), false);
+    const waiting = this.#wait(() => this.#open(request, request.startRevision || now + 1), false);
     const { store } = this.#context;
     const start = (answer: StoreAnswer): void => {
       now = answer.kind === 'done' ? answer.revision : this.#revision();
@@ -180,7 +180,7 @@ export class WatchStream {
       if (!this.#call.isOver) this.#guard(() => this.#processQueue());
     };
     store.ask(FRESH_READ, (fresh) => {
-      if (fresh.kind === 'done') return start(fresh);
+      if (fresh.kind === 'done' && !store.isReplaying) return start(fresh);
       store.ask({ ...FRESH_READ, consistency: 'stale' }, (local) => {
         // A node that has not caught up would deliver old changes as new ones. Other refusals are reported by `#open`.
         const isBehind = local.kind === 'refused' && (local.code === 'NO_LEADER' || local.code === 'BUSY');

@@ -33,6 +33,7 @@ export function fakeContext(parts: { readonly [Part in keyof ClusterContext]?: o
       return lastRequestId;
     },
     timing: TIMING,
+    startCheck: { isReplaying: false },
     boundary: { status: { mode: 'ranked', origin: '' } },
     ...parts,
   };

@@ -63,6 +63,19 @@ export class StartCheck {
     return !this.#isOver || (this.#context.serf.isNameInDoubt && !this.#hasLeader());
   }
 
+  /**
+   * Whether the node has yet to apply the log that it started with, which requires a leader. Until then, its state is
+   * that of its last snapshot, and must not be shown, because the previous process has shown a newer one.
+   */
+  get isReplaying(): boolean {
+    const { recovered, ownMember, config } = this.#context;
+    const { appliedIndex, appliedTerm } = ownMember.replica.state;
+    const last = recovered.entries.at(-1) ?? recovered.snapshot?.meta.lastLog;
+    // A later leader may have replaced the last entries.
+    if (last === undefined || appliedIndex >= last.index || appliedTerm > last.term) return false;
+    return config.etcd === undefined && dataIdOf(ownMember.self) === config.dataId;
+  }
+
   /** Starts the check. The log is opened once it is clear that no other process is running from this data. */
   begin(now: MonotonicMs): void {
     this.#isOver = false;

@@ -10,6 +10,7 @@ import { FAST_PACE } from '../../../model/follow-pace.ts';
 import type { Boot, LogIndex, MemberId, NodeId, ShardId, Term } from '../../../model/ids.ts';
 import { NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry } from '../../../model/log.ts';
+import type { ShardMap } from '../../../model/shard-map.ts';
 import type { RaftEvent } from '../../raft/messages.ts';
 import type {
   FailingApplications,
@@ -54,6 +55,8 @@ export class ShardingDriver {
   readonly stateTransfer: ShardStateTransfer;
   readonly relay: LeaseRelay;
   readonly #context: ClusterContext;
+  /** The latest map, while it may be older than one that this node reported before it restarted. */
+  #unreportedMap: ShardMap | undefined;
   readonly #routes: Map<NodeId, MemberId> = new Map();
   #last: LastInputs = { leader: undefined, term: undefined, lease: undefined, isSettled: undefined, isReady: false };
   #election: Extract<RaftEvent, { kind: 'becameLeader' }> | undefined;
@@ -200,6 +203,7 @@ export class ShardingDriver {
   }
 
   onApplied(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#reportMap(effects);
     this.step({ kind: 'appliedTo', index }, now, effects);
     const election = this.#election;
     if (election !== undefined && !this.#last.isReady && index >= election.noopIndex) {
@@ -210,6 +214,7 @@ export class ShardingDriver {
 
   /** Notifies the sharding core of the changes since the last turn. This is cheap if nothing has changed. */
   refresh(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#reportMap(effects);
     this.#checkClusterName(effects);
     this.#refreshReplica(now, effects);
     const { peers, ownMember } = this.#context;
@@ -220,6 +225,13 @@ export class ShardingDriver {
     if (awaited === this.#awaited) return;
     this.#awaited = awaited;
     this.step({ kind: 'awaitedForFirstMap', nodes }, now, effects);
+  }
+
+  #reportMap(effects: ClusterEffect[]): void {
+    const map = this.#unreportedMap;
+    if (map === undefined || this.#context.startCheck.isReplaying) return;
+    this.#unreportedMap = undefined;
+    notify({ kind: 'shardMapChanged', map }, effects);
   }
 
   #checkClusterName(effects: ClusterEffect[]): void {
@@ -420,7 +432,8 @@ export class ShardingDriver {
         notify({ kind: 'shardMapProposed', version: event.version }, effects);
         return;
       case 'mapChanged':
-        notify({ kind: 'shardMapChanged', map: event.map }, effects);
+        this.#unreportedMap = event.map;
+        this.#reportMap(effects);
         return;
       case 'leaseGained':
       case 'leaseLost':

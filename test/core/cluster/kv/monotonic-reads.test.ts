@@ -117,3 +117,27 @@ describe('a restarted node', () => {
     }
   });
 });
+
+describe('a voter that restarts without a leader', () => {
+  it('shows no shard map and refuses backups until it has applied its log', () => {
+    const simulation = cluster(24);
+    const voter = leaderOf(simulation);
+    do askStore(simulation, voter, store(putOperation('a', '1')));
+    while (voter.directory.durable.snapshot === undefined);
+    const shown = simulation.view(voter)?.shardMap?.version ?? assert.fail();
+    for (const machine of simulation.machines) simulation.crash(machine, 'killed');
+    const versions: number[] = [];
+    simulation.watchers.push(({ name }, event) => {
+      if (name === voter.nodeId && event.kind === 'shardMapChanged') versions.push(event.map.version);
+    });
+    simulation.start(voter);
+    simulation.run(3_000);
+    const outcomes: string[] = [];
+    simulation.request(voter, { kind: 'copy' }, ({ kind }) => outcomes.push(kind));
+    simulation.run(100);
+    assert.deepEqual([simulation.view(voter)?.shardMap, versions, outcomes], [undefined, [], ['refused']]);
+    for (const machine of simulation.machines) if (machine !== voter) simulation.start(machine);
+    simulation.run(5_000);
+    assert.ok(versions.length > 0 && versions.every((version) => version >= shown), versions.join());
+  });
+});
