@@ -2,6 +2,16 @@
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
+import { type Finding as HealthFinding, list } from '../../src/model/finding.ts';
+import {
+  applyReports,
+  factsFromTags,
+  isReplicating,
+  isServing,
+  type MemberFacts,
+} from '../../src/model/member-facts.ts';
+import { entityFindings, networkFindings, storeFindings } from '../../src/model/reported-findings.ts';
+import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
 import * as rules from '../../src/model/verdict.ts';
 
 /** The result of a check. The values are listed in the order of the standard monitoring plugin exit codes. */
@@ -23,12 +33,16 @@ export interface Thresholds {
 
 export interface NodeReading {
   readonly status: NodeStatus;
+  /** The node's own tags, which can be newer than those in gossip. */
+  readonly tags?: ClusterMember['tags'] | undefined;
   /** How far the node's clock is ahead of the local clock, with an uncertainty of half of `roundTripMs`. */
   readonly aheadMs: number;
   readonly roundTripMs: number;
 }
 
 export interface ClusterReading {
+  /** The node that listed the members and the owners. */
+  readonly nodeId?: string;
   readonly members: readonly ClusterMember[];
   /** The readings, keyed by node ID. Nodes that did not respond are omitted. */
   readonly nodes: ReadonlyMap<string, NodeReading>;
@@ -49,7 +63,7 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
   const members = memberFacts(reading);
   return [
     checkVoters(nodes, members, thresholds.spareVoters),
-    checkShards(reading, thresholds.unserved),
+    checkShards(reading, members, thresholds.unserved),
     checkNodes(reading, members),
     checkDisks(members),
     checkClocks(nodes, thresholds.clock),
@@ -57,6 +71,11 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
     checkCertificates(nodes, thresholds.certificate),
     checkVersions(nodes),
     checkApplications(members),
+    toCheck('replication', rules.replicationFindings(members), 'no running voter is behind the leader'),
+    toCheck('network', networkFindings(members), 'no node reports an unreachable port'),
+    toCheck('store', storeFindings(members), 'no quota or memory problem is reported'),
+    toCheck('entities', entityFindings(members), 'no node reports unreachable entities'),
+    checkWaiting(nodes),
   ];
 }
 
@@ -64,25 +83,61 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
  * Builds the input for the health rules, which are shared with `top` and the console. A node's own status is preferred
  * to its tags because it is more recent.
  */
-function memberFacts({ members, nodes }: ClusterReading): rules.MemberFacts[] {
-  return members.map(({ name, serfState, raftState, tags }) => ({
-    name,
-    status: serfState as MemberStatus | '',
-    isVoter: raftState === 'Voter',
-    ...rules.factsFromTags((tag) => tags[tag]),
-    room: nodes.get(name)?.status.room ?? '',
-    ailment: nodes.get(name)?.status.ailment ?? '',
-  }));
+export function memberFacts({ members, nodes, nodeId = '' }: Omit<ClusterReading, 'owners'>): MemberFacts[] {
+  const leader = leaderOf([...nodes.values()]);
+  const clusterId = members.find(({ name }) => name === nodeId)?.tags[TAG_CLUSTER_ID];
+  const gossiped = members.map(({ name, serfState, raftState, tags }) => {
+    const { status, tags: ownTags = tags } = nodes.get(name) ?? {};
+    const isVoter = raftState === 'Voter';
+    return {
+      name,
+      status: serfState as MemberStatus | '',
+      isVoter,
+      ...factsFromTags((tag) => ownTags[tag], clusterId),
+      ...(status && { room: status.room, ailment: status.ailment }),
+      // A leader before version 0.4.0 does not report such a voter.
+      ...(isVoter && leader !== '' && status?.leaderId === '' && { isStalled: true }),
+    };
+  });
+  return applyReports(gossiped, nodeId, leader);
+}
+
+/** Returns the leader, or an empty string. If funkctl cannot reach it, a lease that it granted proves that it works. */
+function leaderOf(nodes: readonly NodeReading[]): string {
+  const all = nodes.map(({ status }) => status);
+  const isUnasked = (name: string): boolean => name !== '' && all.every(({ nodeId }) => nodeId !== name);
+  const leader = all.find(({ role }) => role === 'Leader')?.nodeId;
+  return leader ?? all.find(({ holdsLease, leaderId }) => holdsLease && isUnasked(leaderId))?.leaderId ?? '';
+}
+
+function toCheck(name: string, found: readonly HealthFinding[], healthy: string): Finding {
+  return { name, grade: gradeFor(found), text: joinSentences(found) || healthy };
+}
+
+/** Reports nodes that cannot make progress on their own, and clusters that share a name. */
+function checkWaiting(nodes: readonly NodeReading[]): Finding {
+  const hasLeader = leaderOf(nodes) !== '';
+  const waits = nodes.flatMap(({ status: { nodeId, waiting } }) => (waiting ? [{ nodeId, ...waiting }] : []));
+  const conflict = waits.find(({ reason }) => reason === 'conflict');
+  if (conflict !== undefined)
+    return {
+      name: 'progress',
+      grade: 'critical',
+      text: `${rules.CONFLICT_TEXT} On ${conflict.nodeId}: ${conflict.advice}`,
+    };
+  if (waits.length === 0) return { name: 'progress', grade: 'ok', text: 'no node is waiting' };
+  const text = `${list(waits.map(({ nodeId, reason }) => `${nodeId} is waiting for ${reason}`))}: see funkctl status there`;
+  return { name: 'progress', grade: hasLeader ? 'warning' : 'critical', text };
 }
 
 /** Returns the grade for findings that do not have a configurable threshold. */
-function gradeFor(found: readonly rules.Finding[]): Grade {
+function gradeFor(found: readonly HealthFinding[]): Grade {
   if (found.some(({ severity }) => severity === 'fault')) return 'critical';
   return found.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
 }
 
 /** Joins the sentences and drops the final period, because the summary line separates findings with semicolons. */
-function joinSentences(sentences: readonly (string | rules.Finding)[]): string {
+function joinSentences(sentences: readonly (string | HealthFinding)[]): string {
   return sentences
     .map((sentence) => (typeof sentence === 'string' ? sentence : sentence.text))
     .join(' ')
@@ -110,19 +165,20 @@ function below(value: number, { warning, critical }: Limits): Grade {
  * Checks the voters as the leader sees them. If there is no leader, it uses the view of the node that reports the most
  * voters as down.
  */
-function checkVoters(nodes: readonly NodeReading[], members: readonly rules.MemberFacts[], limits: Limits): Finding {
+function checkVoters(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): Finding {
   const all = nodes.map(({ status }) => status).filter(({ voterCount }) => voterCount > 0);
   const [first] = all.toSorted(
     (a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown,
   );
   if (first === undefined) return { name: 'voters', grade: 'unknown', text: 'no node reported the list of voters' };
-  const { voterCount, votersDown } = first;
+  const { voterCount } = first;
+  const votersDown = Math.max(first.votersDown, members.filter((one) => one.isVoter && !isReplicating(one)).length);
   const spare = rules.toleratedFailures(voterCount, votersDown);
-  const hasLeader = all.some(({ role }) => role === 'Leader');
+  const hasLeader = leaderOf(nodes) !== '';
   const down = members.filter(({ isVoter, status }) => isVoter && status !== 'alive').map(({ name }) => name);
   // A node that has lost quorum knows which voters are missing before gossip detects their failure.
-  const missing = first.waiting?.reason === 'quorum' ? first.waiting.nodes : spare < 0 ? down : [];
-  const sentences: (string | rules.Finding)[] = [];
+  const missing = !hasLeader && first.waiting?.reason === 'quorum' ? first.waiting.nodes : spare < 0 ? down : [];
+  const sentences: (string | HealthFinding)[] = [];
   if (missing.length > 0) sentences.push(rules.noQuorumText(missing, voterCount));
   else {
     if (!hasLeader) sentences.push(rules.NO_LEADER_TEXT);
@@ -133,29 +189,34 @@ function checkVoters(nodes: readonly NodeReading[], members: readonly rules.Memb
   return { name: 'voters', grade: hasLeader ? below(spare, limits) : 'critical', text, value: spare };
 }
 
-function checkShards({ owners, nodes }: ClusterReading, limits: Limits): Finding {
-  if (owners.length === 0) return { name: 'shards', grade: 'ok', text: 'there is no shard map yet', value: 0 };
+function checkShards({ owners, nodes }: ClusterReading, members: readonly MemberFacts[], limits: Limits): Finding {
+  if (owners.length === 0) return { name: 'shards', grade: 'ok', text: 'there is no shard map', value: 0 };
+  // The leader would have moved the shards of a node that had stopped renewing its lease.
+  const hasLeader = leaderOf([...nodes.values()]) !== '';
+  const presumed = new Set(members.filter((member) => hasLeader && isServing(member)).map(({ name }) => name));
   const idle = owners.filter(({ nodeId, boot, shardCount }) => {
     const status = nodes.get(nodeId)?.status;
-    return shardCount > 0 && (status === undefined || status.boot !== boot || !status.holdsLease);
+    return (
+      shardCount > 0 && (status === undefined ? !presumed.has(nodeId) : status.boot !== boot || !status.holdsLease)
+    );
   });
   const unserved = idle.reduce((sum, { shardCount }) => sum + shardCount, 0);
   const total = owners.reduce((sum, { shardCount }) => sum + shardCount, 0);
   const text =
     unserved === 0
       ? 'all shards are served'
-      : `${rules.unservedText(unserved, total)} They are owned by ${rules.list(idle.map((owner) => owner.nodeId))}`;
+      : `${rules.unservedText(unserved, total)} They are owned by ${list(idle.map((owner) => owner.nodeId))}`;
   return { name: 'shards', grade: above(unserved, limits), text, value: unserved };
 }
 
-function checkNodes({ members, nodes }: ClusterReading, facts: readonly rules.MemberFacts[]): Finding {
+function checkNodes({ members, nodes }: ClusterReading, facts: readonly MemberFacts[]): Finding {
   const failed = rules.failedMemberFindings(facts);
   const silent = members
     .filter(
       ({ name, serfState, managementAddress }) => serfState === 'alive' && managementAddress !== '' && !nodes.has(name),
     )
     .map(({ name }) => name);
-  const unanswered = silent.length === 0 ? [] : [`${rules.list(silent)} did not respond to funkctl.`];
+  const unanswered = silent.length === 0 ? [] : [`${list(silent)} did not respond to funkctl.`];
   return {
     name: 'nodes',
     grade: silent.length > 0 ? 'warning' : gradeFor(failed),
@@ -166,7 +227,7 @@ function checkNodes({ members, nodes }: ClusterReading, facts: readonly rules.Me
   };
 }
 
-function checkDisks(members: readonly rules.MemberFacts[]): Finding {
+function checkDisks(members: readonly MemberFacts[]): Finding {
   const found = rules.diskFindings(members);
   const value = members.flatMap((member) => rules.diskFindings([member])).length;
   return { name: 'disk', grade: gradeFor(found), text: joinSentences(found) || 'all disks have free space', value };
@@ -186,7 +247,7 @@ function checkClocks(nodes: readonly NodeReading[], limits: Limits): Finding {
   return { name: 'clocks', grade: above(apart, limits), text, value: apart };
 }
 
-function checkLoopDelay(nodes: readonly NodeReading[], members: readonly rules.MemberFacts[], limits: Limits): Finding {
+function checkLoopDelay(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): Finding {
   const worst = nodes.toSorted((a, b) => b.status.loopDelayMs - a.status.loopDelayMs)[0];
   const delay = Math.round(worst?.status.loopDelayMs ?? 0);
   const where = worst === undefined ? '' : `, on ${worst.status.nodeId}`;
@@ -220,7 +281,7 @@ function checkVersions(nodes: readonly NodeReading[]): Finding {
   return { name: 'versions', grade, text: `nodes run ${versions.join(', ')}`, value: versions.length };
 }
 
-function checkApplications(members: readonly rules.MemberFacts[]): Finding {
+function checkApplications(members: readonly MemberFacts[]): Finding {
   const found = rules.applicationFindings(members);
   const text = joinSentences(found) || 'no application check is failing';
   const value = members.flatMap((member) => rules.applicationFindings([member])).length;

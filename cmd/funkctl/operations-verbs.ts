@@ -111,7 +111,7 @@ function addCheckVerb(funkctl: Command): void {
   const check = verb(
     funkctl,
     'check',
-    'check the health of the whole cluster, for monitoring. Exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). In the performance data, "voters" is the number of voter failures that can be tolerated, and "shards", "nodes", "disk" and "applications" count problems',
+    'check the health of the whole cluster, for monitoring. Exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). --endpoint can list several nodes, separated by commas; if none of them responds, the result is critical. In the performance data, "voters" is the number of voter failures that can be tolerated, and "shards", "nodes", "disk" and "applications" count problems',
   );
   // Monitoring systems interpret exit code 2 as critical, so usage errors exit with the code for "unknown".
   check.exitOverride((error) => {

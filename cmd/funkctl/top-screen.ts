@@ -3,14 +3,9 @@ import { stripVTControlCharacters } from 'node:util';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
 import { TAG_ZONE } from '../../src/model/tags.ts';
-import {
-  type ClusterFacts,
-  FAILURE_CONFIRMATION_MS,
-  factsFromTags,
-  diagnoseCluster,
-  type Severity,
-  spareVoters,
-} from '../../src/model/verdict.ts';
+import type { Severity } from '../../src/model/finding.ts';
+import { applyReports, countUnserved, factsFromTags } from '../../src/model/member-facts.ts';
+import { type ClusterFacts, FAILURE_CONFIRMATION_MS, diagnoseCluster, spareVoters } from '../../src/model/verdict.ts';
 import { colors } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
 import { memberState } from './member-state.ts';
@@ -102,8 +97,17 @@ export class TopState {
     const status = this.#status;
     if (status === undefined) return undefined;
     const since = at - this.#lastChangeAt;
-    const members = [...this.#members.values()];
-    const isLive = (name: string): boolean => ['alive', 'leaving'].includes(this.#members.get(name)?.serfState ?? '');
+    const gossiped = [...this.#members.values()].map(({ name, serfState, raftState, tags }) => ({
+      name,
+      status: serfState as MemberStatus | '',
+      isVoter: raftState === 'Voter',
+      ...factsFromTags((tag) => tags[tag], status.clusterId),
+      ...(serfState === 'alive' &&
+        at - (this.#lostShardsAt.get(name) ?? Number.NEGATIVE_INFINITY) < FAILURE_CONFIRMATION_MS && {
+          isDoubtful: true,
+        }),
+    }));
+    const members = applyReports(gossiped, status.nodeId, status.leaderId);
     const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, waiting } = status;
     return {
       node: status.nodeId,
@@ -111,18 +115,9 @@ export class TopState {
       isNonMember: status.role === 'NonMember',
       stateForMs: status.stateForMs + since,
       leader: status.leaderId,
-      members: members.map(({ name, serfState, raftState, tags }) => ({
-        name,
-        status: serfState as MemberStatus | '',
-        isVoter: raftState === 'Voter',
-        ...factsFromTags((tag) => tags[tag]),
-        ...(serfState === 'alive' &&
-          at - (this.#lostShardsAt.get(name) ?? Number.NEGATIVE_INFINITY) < FAILURE_CONFIRMATION_MS && {
-            isDoubtful: true,
-          }),
-      })),
+      members,
       shardCount: status.shardCount,
-      unserved: [...this.#shards].reduce((sum, [node, count]) => (isLive(node) ? sum : sum + count), 0),
+      unserved: countUnserved(members, this.#shards),
       isMoving: status.pendingVersion !== 0,
       waiting: waiting === null ? undefined : { ...waiting, forMs: waiting.forMs + since },
       certificate: leftMs === 0 ? undefined : { leftMs, isOverdue },

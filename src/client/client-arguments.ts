@@ -71,7 +71,7 @@ const rotationStep: Check = optional(fields({ exchange: optional(text), dropsFor
 /** The argument checks for each method of `ManagementClient`. */
 export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
   rejecting: {
-    status: { options },
+    status: { options: optional(fields({ ...call, probe: optional(booleanValue) })) },
     members: {
       filter: optional(fields({ name: optional(text), status: optional(text), tags: optional(recordOf(text)) })),
       options,

@@ -110,9 +110,12 @@ export class ManagementClient implements Disposable {
 
   /** Returns the node's status. This works regardless of the node's state. */
   async status(
-    options?: ManagementCallOptions,
+    options?: ManagementCallOptions & {
+      /** Whether the node first tests its peers' TCP ports, which takes 3 s if one is unreachable. Default: false. */
+      readonly probe?: boolean;
+    },
   ): Promise<{ readonly status: NodeStatus; readonly yourAddress: string }> {
-    const { status, yourAddress } = await this.#call(this.#node.GetStatus, {}, options);
+    const { status, yourAddress } = await this.#call(this.#node.GetStatus, { probe: options?.probe === true }, options);
     if (status === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { status: toNodeStatus(status), yourAddress };
   }

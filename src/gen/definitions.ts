@@ -1165,6 +1165,11 @@ export const DEFINITIONS: object = {
         "timing": {
          "type": "ClusterTiming",
          "id": 47
+        },
+        "problems": {
+         "rule": "repeated",
+         "type": "string",
+         "id": 50
         }
        }
       },
@@ -1583,7 +1588,12 @@ export const DEFINITIONS: object = {
        }
       },
       "GetStatusRequest": {
-       "fields": {}
+       "fields": {
+        "probe": {
+         "type": "bool",
+         "id": 1
+        }
+       }
       },
       "GetStatusResponse": {
        "fields": {

@@ -60,6 +60,8 @@ export const TAG_STORAGE = 'fn.storage';
 
 /** The {@link HealthProblem} that makes a voter unfit to lead. It is absent if the voter is healthy. */
 export const TAG_HEALTH_PROBLEM = 'fn.ailment';
+/** The problems that the node has observed (model/health-report.ts). It is absent if there are none. */
+export const TAG_HEALTH = 'fn.health';
 /** A voter's leader priority, as an integer. It is absent if the priority is 0. */
 export const TAG_PRIORITY = 'fn.priority';
 /** The minimum number of voters that is configured in a voter's options. It is absent if no minimum is configured. */

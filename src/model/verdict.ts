@@ -2,44 +2,11 @@
  * Summarizes a cluster's health in one sentence, with advice if it is unhealthy. The console and `funkctl top` display
  * the result.
  */
-import type { MemberStatus } from './member.ts';
-import { TAG_APPLICATION, TAG_DRAINED, TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
+import { type Finding, list, type Severity } from './finding.ts';
+import { isReplicating, isRunning, type MemberFacts } from './member-facts.ts';
+import { entityFindings, networkFindings, storeFindings } from './reported-findings.ts';
 import { formatDuration } from './text/durations.ts';
-import { formatList } from './text/lists.ts';
 import { shellOperand } from './text/printed-text.ts';
-
-/**
- * The severity of a finding. `fault` means that something is not being served, and `warning` means that this may happen
- * soon. A `notice` is informational and does not require action.
- */
-export type Severity = 'fault' | 'warning' | 'notice' | 'well';
-
-export interface Finding {
-  readonly severity: Severity;
-  readonly text: string;
-  /** Advice for the operator, or an empty string if there is nothing to do. */
-  readonly advice: string;
-  /** How long the condition has lasted, if that is known. */
-  readonly forMs?: number;
-}
-
-export interface MemberFacts {
-  readonly name: string;
-  /** The gossip status. It is empty for a voter that is unknown to gossip. */
-  readonly status: MemberStatus | '';
-  readonly isVoter: boolean;
-  /** The value of the `fn.storage` tag: `low`, `full` or empty. */
-  readonly room: string;
-  /** The value of the `fn.ailment` tag: `disk`, `loop` or empty. */
-  readonly ailment: string;
-  /**
-   * Whether the member has just lost all its shards. Either it has been drained, or it has died and gossip has not
-   * confirmed that yet.
-   */
-  readonly isDoubtful?: boolean;
-  readonly isDrained?: boolean;
-  readonly isApplicationDown?: boolean;
-}
 
 /** One node's view of its cluster. */
 export interface ClusterFacts {
@@ -57,7 +24,7 @@ export interface ClusterFacts {
   readonly isNonMember?: boolean;
   readonly members: readonly MemberFacts[];
   readonly shardCount: number;
-  /** The number of shards whose owner is not alive. */
+  /** The number of shards whose owner is down or has no lease. */
   readonly unserved: number;
   /** Whether a new shard map has been proposed. */
   readonly isMoving: boolean;
@@ -81,34 +48,16 @@ export interface ClusterFacts {
 export const FAILURE_CONFIRMATION_MS = 15_000;
 
 const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
-/** The maximum number of names that are listed in one sentence. */
-const NAMES_MAX = 4;
-
-const DISK_SPACE_MESSAGES: Readonly<Record<string, readonly [Severity, string]>> = {
-  low: ['warning', 'is nearly full: there is no space for the next log segment'],
-  full: ['fault', 'is full: the node accepts no writes and cannot be the leader'],
-};
-/** Extracts the disk space and health problem that a member advertises in its tags. */
-export function factsFromTags(
-  tag: (name: string) => string | undefined,
-): Pick<MemberFacts, 'room' | 'ailment' | 'isDrained' | 'isApplicationDown'> {
-  return {
-    room: tag(TAG_STORAGE) ?? '',
-    ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
-    ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
-    ...(tag(TAG_APPLICATION) === 'down' && { isApplicationDown: true }),
-  };
-}
 
 /** Returns at least one finding, with the most severe first. Pauses come last. */
 export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Finding[]] {
   const found = [
-    ...waitFindings(facts),
-    ...leaderFindings(facts),
+    ...(isCutOff(facts) ? [] : [...waitFindings(facts), ...leaderFindings(facts)]),
     ...shardFindings(facts),
     ...voterFindings(facts),
     ...memberFindings(facts),
     ...diskFindings(facts.members),
+    ...observedFindings(facts.members),
     ...overloadFindings(facts.members),
     ...applicationFindings(facts.members),
     ...certificateFindings(facts),
@@ -128,15 +77,41 @@ export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Find
  */
 export function spareVoters({ members }: Pick<ClusterFacts, 'members'>): number {
   const voters = members.filter(({ isVoter }) => isVoter);
-  return toleratedFailures(voters.length, voters.filter(isDown).length);
+  return toleratedFailures(voters.length, voters.filter((voter) => !isReplicating(voter)).length);
 }
 
 export function toleratedFailures(voters: number, down: number): number {
   return Math.floor((voters - 1) / 2) - down;
 }
 
-function isDown({ status }: MemberFacts): boolean {
-  return status !== 'alive' && status !== 'leaving';
+/** Returns the problems that the nodes have observed and gossip alone does not show. */
+export function observedFindings(members: readonly MemberFacts[]): Finding[] {
+  return [
+    ...replicationFindings(members),
+    ...storeFindings(members),
+    ...entityFindings(members),
+    ...networkFindings(members),
+  ];
+}
+
+/** Returns true if this node has no leader although the cluster has one, whose report names this node. */
+function isCutOff({ node, leader, members }: ClusterFacts): boolean {
+  return leader === '' && members.some(({ name, isStalled }) => name === node && isStalled);
+}
+
+export function replicationFindings(members: readonly MemberFacts[]): Finding[] {
+  const nodes = liveNames(members, ({ isStalled }) => isStalled === true);
+  if (nodes.length === 0) return [];
+  const who = nodes.length === 1 ? 'A voter is' : `${nodes.length} voters are`;
+  const text = `${who} not replicating the log: ${list(nodes)}. ${toleranceText(spareVoters({ members }))}.`;
+  const advice = "Unless it is still catching up, check the voter's disk and its Raft connection to the leader.";
+  return [{ severity: 'warning', text, advice }];
+}
+
+function toleranceText(spare: number): string {
+  return spare <= 0
+    ? 'The cluster cannot tolerate another voter failure'
+    : `The cluster can tolerate ${spare} more voter ${spare === 1 ? 'failure' : 'failures'}`;
 }
 
 function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
@@ -152,7 +127,7 @@ function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
       return toFindings('fault', noQuorumText(nodes, voters));
     }
     case 'conflict':
-      return toFindings('fault', 'Another cluster has the same name. This requires manual intervention.');
+      return toFindings('fault', CONFLICT_TEXT);
     case 'leader':
       return toFindings(
         'fault',
@@ -171,6 +146,7 @@ export function noQuorumText(missing: readonly string[], voters: number): string
   return `No quorum: ${share}: ${list(missing)}. No shards are served, and nothing can be written.`;
 }
 
+export const CONFLICT_TEXT = 'Another cluster has the same name. This requires manual intervention.';
 export const NO_LEADER_TEXT = 'No leader: an election is in progress, and shards are not served until it completes.';
 
 function leaderFindings({ node, leader, waiting, state, stateForMs, isNonMember }: ClusterFacts): Finding[] {
@@ -199,8 +175,10 @@ export function unservedText(unserved: number, shardCount: number): string {
 }
 
 function voterFindings(facts: ClusterFacts): Finding[] {
-  const down = facts.members.filter((member) => member.isVoter && isDown(member)).map(({ name }) => name);
-  return downVoterFindings(down, spareVoters(facts), facts);
+  const down = facts.members.filter((member) => member.isVoter && !isRunning(member)).map(({ name }) => name);
+  // While there is a leader, no other finding reports these voters.
+  const spare = facts.leader === '' ? spareVoters(facts) : Math.max(0, spareVoters(facts));
+  return downVoterFindings(down, spare, facts);
 }
 
 export function downVoterFindings(
@@ -210,10 +188,7 @@ export function downVoterFindings(
 ): Finding[] {
   // Loss of quorum is reported separately.
   if (down.length === 0 || spare < 0) return [];
-  const left =
-    spare === 0
-      ? 'The cluster cannot tolerate another voter failure'
-      : `The cluster can tolerate ${spare} more voter ${spare === 1 ? 'failure' : 'failures'}`;
+  const left = toleranceText(spare);
   const [again, they] = down.length === 1 ? ['it', 'it'] : ['them', 'one'];
   const successor = facts.leader === '' ? '' : `: ${facts.leader} is now the leader`;
   const who =
@@ -251,16 +226,20 @@ export function failedMemberFindings(members: readonly MemberFacts[]): Finding[]
 
 export function diskFindings(members: readonly MemberFacts[]): Finding[] {
   const found: Finding[] = [];
-  for (const [room, [severity, text]] of Object.entries(DISK_SPACE_MESSAGES)) {
+  // Writes continue as long as a majority of the voters can store them.
+  const severity = spareVoters({ members }) < 0 ? 'fault' : 'warning';
+  const addRoom = (room: string, level: Severity, text: string): void => {
     const nodes = liveNames(members, (member) => member.room === room);
     if (nodes.length > 0)
-      found.push({ severity, text: `The disk on ${list(nodes)} ${text}.`, advice: 'Free up disk space.' });
-  }
+      found.push({ severity: level, text: `The disk on ${list(nodes)} ${text}.`, advice: 'Free up disk space.' });
+  };
+  addRoom('full', severity, 'is full: the node accepts no writes and cannot be the leader');
+  addRoom('low', 'warning', 'is nearly full: there is no space for the next log segment');
   const stalled = liveNames(members, ({ ailment }) => ailment === 'disk');
   if (stalled.length > 0) {
     const advice = 'Check the disk. If the leader is affected, another voter takes over when one is available.';
     found.push({
-      severity: 'fault',
+      severity,
       text: `Disk writes are stalling for several seconds on ${list(stalled)}.`,
       advice,
     });
@@ -341,10 +320,6 @@ function healthyFinding(facts: ClusterFacts): Finding {
 
 export function noToleranceText(voters: number): string {
   return `The loss of ${voters === 1 ? 'the only voter' : `one of ${voters} voters`} would stop the cluster.`;
-}
-
-export function list(names: readonly string[]): string {
-  return formatList(names, NAMES_MAX);
 }
 
 function are(names: readonly string[]): string {

@@ -38,6 +38,7 @@ import type { Logger } from '../model/ports/logger.ts';
 import type { TlsMaterial } from '../io/tls/tls-identity.ts';
 import { bindAny } from '../io/transport/bind.ts';
 import { GossipSnapshot } from './gossip-snapshot.ts';
+import { HealthMonitor } from './health/health-monitor.ts';
 import { LocalNodeHandle } from './local-node-handle.ts';
 import { createUserAccess, LocalStoreAccess } from './local-store-access.ts';
 import { LoopDelay } from '../io/loop-delay.ts';
@@ -96,6 +97,7 @@ export class LocalNode implements NodeRunner {
   #handle: LocalNodeHandle | undefined;
   #store: LocalStoreAccess | undefined;
   #access: UserAccess | undefined;
+  #health: HealthMonitor | undefined;
   #history: History | undefined;
   #metrics: NodeMetrics | undefined;
   #loop: NodeLoop | undefined;
@@ -270,6 +272,7 @@ export class LocalNode implements NodeRunner {
     this.#closers.push(checkApplication({ handle, config, beats: this.#beats, logger: this.#logger('application') }));
     if (config.zeroconf) await this.#discover(random, storage.nodeId, endpoints, remembered);
     this.#followAddresses(handle, loop);
+    if (config.kind !== 'non-member') this.#monitorHealth(handle, cluster);
     this.#applyRootPassword();
     const host = { handle, dataDir: this.dataDir, logger: this.#logger('cluster'), Node: LocalNode };
     this.#closers.push(
@@ -279,6 +282,16 @@ export class LocalNode implements NodeRunner {
 
   heartbeat(): void {
     this.#beats.count += 1;
+  }
+
+  #monitorHealth(handle: LocalNodeHandle, cluster: Cluster): void {
+    this.#health = new HealthMonitor({
+      handle,
+      contactWith: (node) => cluster.contactWith(node),
+      logger: this.#logger('health'),
+      reportFailure: this.#failures.reporter('other'),
+    });
+    this.#closers.push(async () => this.#health?.[Symbol.dispose]());
   }
 
   #applyRootPassword(): void {
@@ -301,7 +314,6 @@ export class LocalNode implements NodeRunner {
       configuration: latestConfiguration(log.recovered),
       peers,
       logger: this.#logger('security'),
-      isSilent: this.#hooks.logger === undefined,
       now: () => clock.wall(),
       certificateLifeMs: this.#hooks.certificateLifeMs,
       onReloadFailed: this.#onReloadFailed,
@@ -402,6 +414,7 @@ export class LocalNode implements NodeRunner {
         store: present(this.#store, 'a running node must have a store'),
         access: present(this.#access, 'a running node must have an access controller'),
         history: this.#history,
+        probePeers: async () => await this.#health?.probe(),
         reload: this.#hooks.onReloadRequested,
         ...(this.#secured?.serverParts(loop) ?? plain),
       }),

@@ -30,7 +30,13 @@ function grades(
     const { aheadMs = 0, roundTripMs = 0, ...status } = changes[nodeId] ?? {};
     const role = nodeId === 'n1' ? 'Leader' : 'Follower';
     const well = { nodeId, boot: 7, role, voterCount: 3, votersDown: 0, holdsLease: true, room: 'enough', ailment: '' };
-    const more = { version: '1.2.3', loopDelayMs: 5, certificateEndsInMs: 0, certificateIsOverdue: false };
+    const more = {
+      leaderId: 'n1',
+      version: '1.2.3',
+      loopDelayMs: 5,
+      certificateEndsInMs: 0,
+      certificateIsOverdue: false,
+    };
     if (nodeId !== others.silent)
       nodes.set(nodeId, { status: { ...well, ...more, ...status } as unknown as NodeStatus, aheadMs, roundTripMs });
   }
@@ -39,6 +45,7 @@ function grades(
       ({
         name,
         serfState: 'alive',
+        raftState: 'Voter',
         managementAddress: 'a:1',
         tags: {},
         ...others.members?.[name],
@@ -73,11 +80,25 @@ describe('the cluster check', () => {
   it('finds shards whose owner does not serve them', () => {
     assert.deepEqual(grades({ n2: { holdsLease: false } }), { all: 'critical', shards: 'critical' });
     assert.deepEqual(grades({ n2: { boot: 8 } })['shards'], 'critical');
-    assert.deepEqual(grades({}, { silent: 'n3' }), { all: 'critical', shards: 'critical', nodes: 'warning' });
+    assert.equal(grades({}, { silent: 'n3', members: { n3: { serfState: 'failed' } } })['shards'], 'critical');
+  });
+
+  it('does not report an outage because funkctl alone cannot reach a node, even the leader', () => {
+    for (const silent of ['n1', 'n3']) assert.deepEqual(grades({}, { silent }), { all: 'warning', nodes: 'warning' });
+  });
+
+  it('finds a voter that is cut off from a leader of an older version', () => {
+    assert.deepEqual(grades({ n3: { leaderId: '' } }), { all: 'warning', voters: 'warning', replication: 'warning' });
+  });
+
+  it('is critical for a cluster that has yielded', () => {
+    const waiting = { reason: 'conflict', nodes: ['x'], forMs: 0, advice: 'move this node' };
+    assert.deepEqual(grades({ n1: { waiting } }), { all: 'critical', progress: 'critical' });
   });
 
   it('compares disks, clocks, timers, certificates, versions and applications with their thresholds', () => {
-    assert.deepEqual(grades({ n1: { room: 'low' }, n2: { ailment: 'disk' } })['disk'], 'critical');
+    assert.deepEqual(grades({ n1: { room: 'low' }, n2: { ailment: 'disk' } })['disk'], 'warning');
+    assert.deepEqual(grades({ n1: { room: 'full' }, n2: { ailment: 'disk' } })['disk'], 'critical');
     assert.deepEqual(grades({ n1: { aheadMs: -400 }, n2: { aheadMs: 300, roundTripMs: 100 } })['clocks'], 'warning');
     assert.deepEqual(grades({ n1: { aheadMs: -400 }, n2: { aheadMs: 300, roundTripMs: 600 } })['clocks'], undefined);
     assert.deepEqual(grades({ n3: { loopDelayMs: 1_200 } })['loop'], 'critical');

@@ -5,7 +5,8 @@ import { runChecks, type Thresholds, worstGrade } from '../../cmd/funkctl/checks
 import { TopState } from '../../cmd/funkctl/top-screen.ts';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
-import { type Finding, diagnoseCluster } from '../../src/model/verdict.ts';
+import type { Finding } from '../../src/model/finding.ts';
+import { diagnoseCluster } from '../../src/model/verdict.ts';
 import { toClusterFacts } from '../../src/servers/console/view/cluster-state.ts';
 import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
 import { type FakeMember, fakeShardMap, fakeView } from '../fake-node-handle.ts';
@@ -59,10 +60,20 @@ describe('check, top and the console', () => {
     ['a healthy cluster', 'well', {}],
     ['a drained node', 'notice', { tags: { 'fn.drained': 'yes' } }],
     ['a nearly full disk', 'warning', { tags: { 'fn.storage': 'low' } }],
-    ['a full disk', 'fault', { tags: { 'fn.storage': 'full' } }],
-    ['a stalled disk', 'fault', { tags: { 'fn.ailment': 'disk' } }],
+    ['a full disk', 'warning', { tags: { 'fn.storage': 'full' } }],
+    ['a stalled disk', 'warning', { tags: { 'fn.ailment': 'disk' } }],
     ['an overloaded machine', 'warning', { tags: { 'fn.ailment': 'loop' } }],
     ['a failing application', 'warning', { tags: { 'fn.app': 'down' } }],
+    ['a voter that is cut off', 'warning', { tags: { 'fn.health': 'stalled=n2 raft=n2:7947' } }],
+    ['blocked UDP', 'warning', { tags: { 'fn.health': 'ping=n1:7946 liveness=n1:7949' } }],
+    ['a nearly full store', 'warning', { tags: { 'fn.health': 'store=low' } }],
+    ['a full store', 'fault', { tags: { 'fn.health': 'store=full' } }],
+    ['an etcd alarm', 'fault', { tags: { 'fn.health': 'store=alarm' } }],
+    ['a node that is too small', 'warning', { tags: { 'fn.health': 'small=n2' } }],
+    ['unreachable entities', 'fault', { tags: { 'fn.health': 'entities=n2:7951' } }],
+    ['an owner without entities', 'fault', { tags: { 'fn.health': 'noEntities=n2' } }],
+    ['a malformed report', 'well', { tags: { 'fn.health': 'store=x raft=n2,:1,n2:x future=n2 = stalled' } }],
+    ['the stale report of a failed voter', 'warning', { status: 'failed', tags: { 'fn.health': 'store=full' } }],
     ['a failed voter', 'warning', { status: 'failed' }],
     ['a failed member without a vote', 'warning', { status: 'failed', raft: '' }],
     ['shards of a failed owner', 'fault', { status: 'failed' }, ['n1', 'n2', 'n3']],

@@ -1,7 +1,8 @@
 /** Tests the sentence that summarizes a cluster's health. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type ClusterFacts, type MemberFacts, diagnoseCluster } from '../../src/model/verdict.ts';
+import type { MemberFacts } from '../../src/model/member-facts.ts';
+import { type ClusterFacts, diagnoseCluster } from '../../src/model/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
   return { name, status: 'alive', isVoter: true, room: '', ailment: '', ...given };

@@ -1,41 +1,23 @@
 /** `funkctl check`: queries every node and reports the health of the cluster to a monitoring system. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClusterMember, connectManagement, type ManagementClient } from '../../../src/client.ts';
+import type { ManagementClient } from '../../../src/client.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import {
-  type ClusterReading,
-  type Finding,
-  runChecks,
-  type Grade,
-  GRADES,
-  type NodeReading,
-  type Thresholds,
-  worstGrade,
-} from '../checks.ts';
+import { type Finding, runChecks, type Grade, GRADES, type Thresholds, worstGrade } from '../checks.ts';
+import { ClusterSurvey, REQUEST_TIMEOUT_MS } from '../cluster-survey.ts';
 import { withNode } from '../connection.ts';
-import { ExitError } from '../exit-codes.ts';
+import { EXIT_TIMED_OUT, EXIT_UNREACHABLE, ExitError, exitCodeOf } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printJson, printLine } from '../output.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 
 export type CheckFormat = 'text' | 'json' | 'prometheus';
 
-/** The number of nodes that are queried concurrently. */
-const CONCURRENCY = 32;
-const REQUEST_TIMEOUT_MS = 3_000;
 /** Shard moves and leader elections are routine, so a problem is reported only if it persists after this delay. */
 const SETTLING_MS = 2_000;
 
 /** Runs the checks. The exit code is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). */
 export async function checkCluster(thresholds: Thresholds, format: CheckFormat, options: GlobalOptions): Promise<void> {
-  const collectFindings = async (client: ManagementClient): Promise<readonly Finding[]> =>
-    runChecks(await readCluster(client), thresholds);
-  const findings = await withNode(options, async (client) => {
-    const first = await collectFindings(client);
-    if (worstGrade(first) === 'ok') return first;
-    await sleep(SETTLING_MS);
-    return await collectFindings(client);
-  }).catch((error: unknown): readonly Finding[] => [
+  const findings = await collectFindings(thresholds, options).catch((error: unknown): readonly Finding[] => [
     { name: 'cluster', grade: 'unknown', text: abbreviated(errorMessage(error)) },
   ]);
   const grade = worstGrade(findings);
@@ -44,42 +26,31 @@ export async function checkCluster(thresholds: Thresholds, format: CheckFormat, 
   if (grade !== 'ok') throw new ExitError(GRADES.indexOf(grade), '');
 }
 
-async function readCluster(client: ManagementClient): Promise<ClusterReading> {
-  const [{ members }, { map }] = await Promise.all([client.members(), client.shardMap({ ownersOnly: true })]);
-  const present = members.filter(
-    ({ serfState, managementAddress }) => serfState === 'alive' && managementAddress !== '',
-  );
-  const nodes = new Map<string, NodeReading>();
-  for (let at = 0; at < present.length; at += CONCURRENCY)
-    await Promise.all(
-      present.slice(at, at + CONCURRENCY).map(async (member) => {
-        const reading = await readNode(member, client);
-        if (reading !== undefined) nodes.set(member.name, reading);
-      }),
-    );
-  return { members, nodes, owners: map?.owners ?? [] };
-}
-
-/** Returns undefined if the node does not respond. */
-async function readNode(
-  { managementAddress }: ClusterMember,
-  { credentials }: ManagementClient,
-): Promise<NodeReading | undefined> {
-  try {
-    const connectOptions = {
-      timeoutMs: REQUEST_TIMEOUT_MS,
-      connectTimeoutMs: REQUEST_TIMEOUT_MS,
-      ...(credentials && { credentials }),
-    };
-    using node = await connectManagement(managementAddress, connectOptions);
-    const requestedAt = Date.now();
-    const { status } = await node.status();
-    const roundTripMs = Date.now() - requestedAt;
-    const nowMs = status.nowMs === 0 ? requestedAt : status.nowMs;
-    return { status, roundTripMs, aheadMs: nowMs - requestedAt - roundTripMs / 2 };
-  } catch {
-    return undefined;
-  }
+/**
+ * Reads the cluster through the first of the listed endpoints that responds. One unreachable node says nothing about
+ * the others, so the cluster is reported as down only if several were listed.
+ */
+async function collectFindings(thresholds: Thresholds, options: GlobalOptions): Promise<readonly Finding[]> {
+  const check = async (client: ManagementClient): Promise<readonly Finding[]> => {
+    const survey = new ClusterSurvey(client);
+    const first = runChecks(await survey.read({ probe: true }), thresholds);
+    if (worstGrade(first) === 'ok') return first;
+    await sleep(SETTLING_MS);
+    return runChecks(await survey.read({ probe: false }), thresholds);
+  };
+  const endpoints = options.endpoint?.split(',').map((endpoint) => endpoint.trim()) ?? [];
+  if (endpoints.length < 2) return await withNode(options, check);
+  const timeoutMs = Math.min(options.timeoutMs, REQUEST_TIMEOUT_MS);
+  const reasons: string[] = [];
+  for (const endpoint of endpoints)
+    try {
+      return await withNode({ ...options, endpoint, timeoutMs }, check);
+    } catch (error) {
+      if (exitCodeOf(error) !== EXIT_UNREACHABLE && exitCodeOf(error) !== EXIT_TIMED_OUT) throw error;
+      reasons.push(errorMessage(error));
+    }
+  const text = abbreviated(`none of the ${endpoints.length} nodes responds: ${reasons.join('; ')}`);
+  return [{ name: 'cluster', grade: 'critical', text }];
 }
 
 /**

@@ -62,6 +62,7 @@ function statusPairs(status: NodeStatus): [string, string][] {
       ? []
       : ([['Restart permit', permitText(status.restartPermit)]] satisfies [string, string][])),
     ...(waiting === null ? [] : [waitingPair(status, waiting)]),
+    ...status.problems.map((problem): [string, string] => ['Problem', printable(problem)]),
   ];
 }
 

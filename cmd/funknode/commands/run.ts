@@ -1,6 +1,7 @@
 /** `funknode run`: starts a node, logs its events, and leaves the cluster on a stop signal. */
 import { FunkNode } from '../../../src/index.ts';
 import { configWarnings, type NodeConfig } from '../../../src/config/node-config.ts';
+import { LOGS_EVENTS } from '../../../src/model/ports/logger.ts';
 import { TAG_EP_SERF, TAG_PLAIN } from '../../../src/model/tags.ts';
 import { errorMessage, errorStack } from '../../../src/model/text/error-text.ts';
 import { bannerFields, bannerText } from '../banner.ts';
@@ -58,7 +59,8 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     log.setLevel(settings.logLevel);
     return inThread(settings);
   };
-  const node: FunkNode = new FunkNode(inThread(config), { logger, onReload });
+  const hooks = { logger, onReload, [LOGS_EVENTS]: true };
+  const node: FunkNode = new FunkNode(inThread(config), hooks);
   process.on('SIGHUP', () => {
     // SIGHUP is also sent when the program's terminal closes. `listenForStop` handles that case.
     if (!isHangUp()) node.reload().catch((error: unknown) => log.say('error', 'reload', String(error)));

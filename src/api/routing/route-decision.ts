@@ -7,6 +7,7 @@ import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import { isShardOf } from '../../model/shard-functions.ts';
 import type { Ownership, ShardMap } from '../../model/shard-map.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 import { RouteError } from './route-error.ts';
 
 /** The cluster state that a routing decision depends on. */
@@ -14,6 +15,7 @@ export interface RouteFacts {
   readonly self: NodeId;
   /** The active shard map, or undefined if there is none yet. */
   readonly map: ShardMap | undefined;
+  readonly noMapReason?: string;
   /** Returns the ownership if this node serves the shard at this instant. */
   readonly owns: (shard: ShardId) => Ownership | undefined;
   /** Returns the endpoint that a node has published for the service. */
@@ -63,7 +65,7 @@ export type RouteDecision =
 
 export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDecision {
   const { map, self, hopsMax } = facts;
-  if (map === undefined) return wait(undefined, 'no-owner', 'this node has no shard map yet');
+  if (map === undefined) return wait(undefined, 'no-owner', facts.noMapReason ?? NO_MAP_YET);
   const shard = computeShard(question, map.shardCount);
   if (shard instanceof RouteError) return { kind: 'refuse', error: shard };
   // The lease takes precedence over the shard map. A node serves the shards that its lease covers, regardless of which

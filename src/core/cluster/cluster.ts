@@ -28,6 +28,7 @@ import {
   type ShardId,
 } from '../../model/ids.ts';
 import type { AuthView } from '../../model/auth.ts';
+import type { PeerContact } from '../../model/health-report.ts';
 import type { Revision } from '../../model/kv.ts';
 import type { RecoveredLog } from '../../model/log.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
@@ -40,6 +41,7 @@ import { ImageDecoder } from './replica/image-stream.ts';
 import { ClusterContext } from './context.ts';
 import { warn } from './effects.ts';
 import { buildNodeStateInput, type NodeStateInput } from './health/node-state.ts';
+import { contactWith } from './health/peer-contact.ts';
 import { isUnwritten } from './identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterInput, StorageInput } from './messages.ts';
 import { TimerCoalescing } from './timing/timer-coalescing.ts';
@@ -251,6 +253,10 @@ export class Cluster {
     const { state } = this.#context.ownMember.replica;
     const peer = this.#context.peers.peer(node);
     return peer === undefined ? state.hasExcluded(node) : state.isExcluded(peer.member);
+  }
+
+  contactWith(node: NodeId): PeerContact {
+    return contactWith(this.#context, node);
   }
 
   /** The Raft status, or undefined if this node is not in the Raft group. */

@@ -218,6 +218,10 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return at === undefined || at === Number.NEGATIVE_INFINITY ? undefined : at;
   }
 
+  missesPings(name: string): boolean {
+    return this.#swim.missesPings(name);
+  }
+
   hasLeftUnseen(name: string): boolean {
     return this.#memberRecords.hasLeftUnseen(name);
   }

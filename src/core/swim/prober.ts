@@ -18,6 +18,7 @@ import type { SwimContext } from './context.ts';
 import type { MemberUpdates } from './member-updates.ts';
 import { toSwimMember } from './member-table.ts';
 import type { Row } from './member-table.ts';
+import { MissedPings } from './missed-pings.ts';
 import type { Outbox } from './outbox.ts';
 import type { Refusals } from './refusals.ts';
 import type { StreamClient, Streams } from './streams.ts';
@@ -69,6 +70,7 @@ export function sourceFields(config: SwimConfig): SourceFields {
 }
 
 export class Prober {
+  readonly missed: MissedPings = new MissedPings();
   readonly #context: SwimContext;
   readonly #dependencies: ProberDependencies;
   #probe: Probe | undefined;
@@ -95,6 +97,7 @@ export class Prober {
     // Indirect acks do not carry payloads (serf-wire.md 9.3), so this one comes from the member itself.
     if (ack.payload !== undefined && ack.payload.length > 0)
       this.#context.delegate.onAckPayload(probe.row.name, ack.payload, roundTripMs);
+    this.missed.onResponse(probe.row, probe.phase === 'direct' || ack.payload?.length ? 'direct' : 'indirect');
     this.#succeed();
     return true;
   }
@@ -223,6 +226,7 @@ export class Prober {
 
   #judge(probe: Probe): void {
     if (probe.answeredByTcp) {
+      this.missed.onResponse(probe.row, 'tcp');
       this.#succeed();
       this.#context.emit({ kind: 'datagramsBlocked', member: toSwimMember(probe.row) });
       return;

@@ -136,6 +136,12 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     return this.#context.table.presentCount;
   }
 
+  /** Returns true if the member has recently responded to pings only through other members or TCP. */
+  missesPings(name: string): boolean {
+    const row = this.#context.table.get(name);
+    return row !== undefined && this.#prober.missed.includes(row);
+  }
+
   get isLeaving(): boolean {
     return this.#context.isLeaving;
   }

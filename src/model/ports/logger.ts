@@ -9,3 +9,6 @@ export interface Logger {
   /** Returns a logger that labels each line with the given component name. */
   child(component: string): Logger;
 }
+
+/** Marks the hooks of the `funknode` program, which logs the node's events and settings itself. */
+export const LOGS_EVENTS: unique symbol = Symbol('logsEvents');

@@ -30,13 +30,14 @@ import {
   NotRunningError,
 } from '../node-runner.ts';
 import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
-import type { Logger } from '../../model/ports/logger.ts';
+import { LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
 import { callGuarded, callListener } from '../../api/guarded-calls.ts';
 import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
+import { OperatorWarnings, processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
 import {
   ownerOfKey,
@@ -59,7 +60,10 @@ const SESSIONS_HEAD_START_MS = 100;
 
 /** The application's callbacks. They are all called in the application's thread. */
 export interface FunkNodeHooks extends ShardHooks {
-  /** Receives the node's log lines at all levels. Default: nothing is logged. */
+  /**
+   * Receives the node's log lines at all levels. Default: conditions that need an operator are emitted as process
+   * warnings, once each.
+   */
   readonly logger?: Logger;
   /**
    * Returns the current settings for {@link FunkNode.reload} and `funkctl reload`. Default: only keys and certificates
@@ -93,6 +97,7 @@ export class FunkNode implements AsyncDisposable {
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
   #ownerships: Ownerships | undefined;
+  #warnings: OperatorWarnings | undefined;
   #streams: NodeStreams | undefined;
   /** The ID is cached because it never changes, and reading it from the node's thread takes tens of microseconds. */
   #id: NodeId | undefined;
@@ -414,6 +419,7 @@ export class FunkNode implements AsyncDisposable {
   async #tryStart(runner: NodeRunner): Promise<boolean> {
     try {
       await runner.start();
+      this.#warnings?.onStarted();
       return true;
     } catch (error) {
       const { code } = error as { readonly code?: unknown };
@@ -430,17 +436,23 @@ export class FunkNode implements AsyncDisposable {
   }
 
   async #makeRunner(): Promise<NodeRunner> {
-    const { logger } = this.#hooks;
+    // The faults in a test cluster are intended, and it has no real ports.
+    const isReal = !(CREATE_RUNNER in this.#hooks);
+    const given = this.#hooks.logger;
+    const logger = given !== undefined ? guardLogger(given) : isReal ? processWarningLogger() : undefined;
+    if (logger !== undefined && isReal && !(LOGS_EVENTS in this.#hooks))
+      this.#warnings = new OperatorWarnings(this, logger.child('cluster'));
     const ownerships = new Ownerships(this.#hooks);
     this.#ownerships = ownerships;
     const hooks: NodeRunnerHooks = {
-      ...(logger !== undefined && { logger: guardLogger(logger) }),
+      ...(logger !== undefined && { logger }),
       ...hookCalls(this.#hooks, ownerships),
       ownerships,
       onReloadRequested: () => this.reload(),
       onMoved: (to) => this.#onMoved(to),
       onEvent: (event) => {
         ownerships.onEvent(event);
+        this.#warnings?.onEvent(event);
         for (const listener of this.#listeners) callListener(listener, event);
       },
     };

@@ -22,11 +22,6 @@ export interface ForeignClustersOptions {
   readonly handle: Pick<NodeHandle, 'view'>;
   readonly identity: TlsIdentity;
   readonly logger: Logger;
-  /**
-   * Whether the application has no logger. If so, the report is also emitted as a process warning, because both
-   * clusters would run the application's schedules.
-   */
-  readonly isSilent?: boolean;
   /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
   /** The time to wait before investigating a node. Default: 10 s. */
@@ -71,7 +66,6 @@ export class ForeignClusters implements Disposable {
       if (signal.aborted || !isAnswer) return;
       const text = `${formatEndpoint(at)} belongs to another cluster named ${clusterName}, which ${what}. ${ADVICE}`;
       logger.log('warn', 'security', { text });
-      if (this.#options.isSilent === true) process.emitWarning(text, 'FunknodeWarning');
     }
   }
 }

@@ -54,8 +54,6 @@ export interface SecurityStart {
   /** The gossip addresses that the node saved in a previous run. */
   readonly peers: readonly Endpoint[];
   readonly logger: Logger;
-  /** True if the application did not provide a logger, in which case the output of `logger` is discarded. */
-  readonly isSilent?: boolean;
   /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
   /** Lets tests set the lifetime of renewed and issued certificates. Default: 90 days. */

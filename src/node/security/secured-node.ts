@@ -40,7 +40,6 @@ export class SecuredNode implements Disposable {
   readonly #security: NodeSecurity;
   readonly #rounds: SecureRounds;
   readonly #logger: Logger;
-  readonly #isSilent: boolean;
   readonly #now: () => number;
   readonly #lifeMs: number | undefined;
   readonly #peers: readonly Endpoint[];
@@ -52,8 +51,7 @@ export class SecuredNode implements Disposable {
   #endSecuring: () => void = () => undefined;
 
   private constructor(security: NodeSecurity, start: SecurityStart) {
-    const { logger, isSilent = false, now, dataDir, peers, certificateLifeMs } = start;
-    this.#isSilent = isSilent;
+    const { logger, now, dataDir, peers, certificateLifeMs } = start;
     this.#lifeMs = certificateLifeMs;
     this.#peers = peers;
     this.#security = security;
@@ -150,7 +148,7 @@ export class SecuredNode implements Disposable {
         }),
     });
     this.#endClockCheck = checkClock(parts);
-    this.#foreign = new ForeignClusters({ ...parts, identity, isSilent: this.#isSilent });
+    this.#foreign = new ForeignClusters({ ...parts, identity });
     // User-supplied certificates are renewed by another program.
     const store = new LocalStoreAccess(loop);
     if (own === undefined) {

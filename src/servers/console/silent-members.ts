@@ -1,11 +1,12 @@
 /**
  * Quickly detects whether a member that has lost leadership or all its shards is down, since gossip takes seconds to
- * confirm a failure. It connects to the member's gossip port, which every member must be able to reach. The result is
+ * confirm a failure. It connects to the member's gossip and Raft ports, which every node must reach. The result is
  * only for display, and does not affect any cluster decisions.
  */
 import { connect } from 'node:net';
-import type { Endpoint } from '../../model/endpoint.ts';
-import type { NodeView } from '../../model/node-view.ts';
+import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
+import type { MemberView, NodeView } from '../../model/node-view.ts';
+import { TAG_EP_RAFT } from '../../model/tags.ts';
 
 /** The probe timeout, which is longer than an intercontinental round trip. */
 const PROBE_TIMEOUT_MS = 400;
@@ -14,8 +15,8 @@ const PROBE_INTERVAL_MS = 1_000;
 /** The maximum number of members to probe at a time. Failures of any others are detected by gossip as usual. */
 const PROBED_MAX = 16;
 
-/** Resolves with true if the address accepts a connection. */
-export type ReachabilityProbe = (address: Endpoint) => Promise<boolean>;
+/** Resolves with true if any of the addresses accepts a connection. */
+export type ReachabilityProbe = (addresses: readonly Endpoint[]) => Promise<boolean>;
 
 interface ProbeState {
   isSilent: boolean;
@@ -28,7 +29,7 @@ export class SilentMembers {
   readonly #probes: Map<string, ProbeState> = new Map();
   #before: NodeView | undefined;
 
-  constructor(onChange: () => void, reach: ReachabilityProbe = accepts) {
+  constructor(onChange: () => void, reach: ReachabilityProbe = anyAccepts) {
     this.#onChange = onChange;
     this.#reach = reach;
   }
@@ -44,14 +45,16 @@ export class SilentMembers {
       if (member?.status !== 'alive' || name === view.leader) this.#probes.delete(name);
       else if (now >= probe.nextAt) {
         probe.nextAt = now + PROBE_INTERVAL_MS;
-        void this.#ask(name, member.address, probe);
+        void this.#ask(member, probe);
       }
     }
     return [...this.#probes].filter(([, { isSilent }]) => isSilent).map(([name]) => name);
   }
 
-  async #ask(name: string, address: Endpoint, probe: ProbeState): Promise<void> {
-    probe.isSilent = !(await this.#reach(address));
+  async #ask({ name, address, tags }: MemberView, probe: ProbeState): Promise<void> {
+    // A member that is reachable on its Raft port is running, even if a firewall blocks its gossip port.
+    const addresses = [address, parseEndpoint(tags.get(TAG_EP_RAFT) ?? '')].filter((at) => at !== undefined);
+    probe.isSilent = !(await this.#reach(addresses));
     if (!probe.isSilent) this.#probes.delete(name);
     this.#onChange();
   }
@@ -70,6 +73,10 @@ function findDemotedNodes(before: NodeView, after: NodeView): readonly string[] 
   if (before.shardMap === after.shardMap) return led;
   const owning = new Set(after.shardMap?.owners.map(({ node }) => node));
   return [...led, ...(before.shardMap?.owners ?? []).map(({ node }) => node).filter((node) => !owning.has(node))];
+}
+
+async function anyAccepts(addresses: readonly Endpoint[]): Promise<boolean> {
+  return (await Promise.all(addresses.map(accepts))).includes(true);
 }
 
 function accepts({ host, port }: Endpoint): Promise<boolean> {

@@ -4,15 +4,8 @@
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Alarm } from '../../model/alarm.ts';
-import type { KvStats } from '../../model/kv.ts';
-import { KV_REQUEST_BYTES_MAX } from '../../wire/kv/limits.ts';
+import { isShortOfSpace } from '../../model/store-problem.ts';
 import { etcdIdOf } from './reply-header.ts';
-
-/**
- * Caps the free-space threshold at this fraction of the quota. This matters for quotas that barely fit one maximum-size
- * request.
- */
-const THRESHOLD_FRACTION_MAX = 1 / 2;
 
 export function activeAlarms(handle: NodeHandle): readonly Alarm[] {
   const [{ id, room }, { kv }] = [handle.view(), handle.stats()];
@@ -24,12 +17,4 @@ export function activeAlarms(handle: NodeHandle): readonly Alarm[] {
 
 export function includesAlarm(alarms: readonly Alarm[], { type, memberId }: Alarm): boolean {
   return alarms.some((alarm) => alarm.type === type && alarm.memberId === memberId);
-}
-
-/**
- * Returns whether the store is too full to accept a maximum-size request. In that state, some requests that add keys or
- * values are rejected, but deletions are still accepted.
- */
-function isShortOfSpace({ bytes, chargedBytes = bytes, bytesMax = Number.POSITIVE_INFINITY }: KvStats): boolean {
-  return bytesMax - chargedBytes < Math.min(KV_REQUEST_BYTES_MAX, bytesMax * THRESHOLD_FRACTION_MAX);
 }

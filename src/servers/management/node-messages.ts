@@ -8,6 +8,7 @@ import type { ShardMap as ShardMapMessage } from '../../gen/funk/v1/ShardMap.ts'
 import type { Status } from '../../gen/funk/v1/Status.ts';
 import type { Waiting as WaitingMessage } from '../../gen/funk/v1/Waiting.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
+import { isReplicating, memberFactsOf } from '../../model/member-facts.ts';
 import type { NodeRole } from '../../model/node-state.ts';
 import type { MemberView, NodeView, Waiting } from '../../model/node-view.ts';
 import type { RestartPermit } from '../../model/restart-permit.ts';
@@ -76,9 +77,7 @@ export function timingMessage(timing: TimingView | undefined): ClusterTiming | n
 }
 
 function votersDown(view: NodeView): number {
-  const alive = new Set(view.members.filter(({ status }) => status === 'alive').map(({ name }) => name));
-  alive.add(view.id);
-  return [...raftStates(view.configuration)].filter(([node, state]) => state === 'Voter' && !alive.has(node)).length;
+  return memberFactsOf(view).filter((member) => member.isVoter && !isReplicating(member)).length;
 }
 
 /** Returns all gossip and Raft members, sorted by name. */

@@ -58,6 +58,8 @@ export interface HandlerContext {
   readonly identity: TlsIdentity | undefined;
   readonly issuer: CertificateIssuer | undefined;
   readonly history: History | undefined;
+  /** Tests the ports of the node's peers, and updates its health report. */
+  readonly probePeers?: (() => Promise<void>) | undefined;
   readonly reload: Reload | undefined;
   readonly securing: Securing | undefined;
 }

@@ -47,6 +47,8 @@ export interface ManagementServerOptions {
   readonly issuer?: CertificateIssuer | undefined;
   /** The cluster's event history, in which commands are recorded. */
   readonly history?: History | undefined;
+  /** Tests the ports of the node's peers, and updates its health report. */
+  readonly probePeers?: (() => Promise<void>) | undefined;
   readonly reload?: Reload | undefined;
   readonly securing?: Securing | undefined;
 }

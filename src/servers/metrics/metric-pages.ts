@@ -2,6 +2,7 @@
 import { Registry, type RegistryContentType } from 'prom-client';
 import { registerClusterfunk } from './clusterfunk.ts';
 import { Families, type Reading } from './families.ts';
+import { registerHealth } from './health.ts';
 import { registerKv } from './kv.ts';
 import { registerLiveness } from './liveness.ts';
 import { registerLoop } from './loop.ts';
@@ -62,6 +63,7 @@ export class MetricPages {
     const families = new Families(registry, this.#read);
     const groups = [
       registerNode,
+      registerHealth,
       registerSwim,
       registerSerf,
       registerRaft,

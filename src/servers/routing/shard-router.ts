@@ -147,6 +147,9 @@ export class ShardRouter implements Disposable {
       get map() {
         return table.map;
       },
+      get noMapReason() {
+        return table.noMapReason;
+      },
       owns: (shard) => handle.owns(shard),
       endpointOf: (owner) => table.endpointOf(owner),
       hopsMax: options.hopsMax ?? HOPS_MAX,

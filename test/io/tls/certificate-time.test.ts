@@ -23,18 +23,21 @@ it('a certificate is overdue when less than a quarter of its validity period is 
   assert.deepEqual(certificateTime(material, now + 100 * DAY_MS).leftMs, -DAY_MS);
 });
 
-it('the status of a secured node reports how long its certificate remains valid', () => {
+it('the status of a secured node reports how long its certificate remains valid', async () => {
   const call = {
-    request: {},
+    request: { probe: false },
     caller: { address: '', identity: undefined, token: undefined },
     hops: 0,
     deadline: 0,
     signal: new AbortController().signal,
   };
   const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-  const statusWith = (identity?: unknown): object | null | undefined =>
-    getNodeStatus({ handle, identity } as unknown as HandlerContext, call).status;
-  const { certificateEndsInMs: left, certificateIsOverdue } = statusWith(ours.node('n1')) as Record<string, number>;
+  const statusWith = async (identity?: unknown): Promise<object | null | undefined> =>
+    (await getNodeStatus({ handle, identity } as unknown as HandlerContext, call)).status;
+  const { certificateEndsInMs: left, certificateIsOverdue } = (await statusWith(ours.node('n1'))) as Record<
+    string,
+    number
+  >;
   assert.ok(Number(left) > 89 * DAY_MS && Number(left) <= 90 * DAY_MS && !certificateIsOverdue);
-  assert.ok(!('certificateEndsInMs' in (statusWith() ?? {})));
+  assert.ok(!('certificateEndsInMs' in ((await statusWith()) ?? {})));
 });

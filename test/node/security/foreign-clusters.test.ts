@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import type { TlsIdentity } from '../../../src/io/tls/tls-identity.ts';
 import { formatEndpoint } from '../../../src/model/endpoint.ts';
+import { processWarningLogger } from '../../../src/node/library/operator-warnings.ts';
 import { ForeignClusters } from '../../../src/node/security/foreign-clusters.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
@@ -59,8 +60,8 @@ describe('a second cluster with the same name', () => {
     const { server } = await nodeWith(new TestAuthority().node('n9'));
     t.after(() => server.close());
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    const options = { handle, identity: ours.node('n1'), logger: new RecordingLogger(), now: Date.now, patienceMs: 0 };
-    using clusters = new ForeignClusters({ ...options, isSilent: true });
+    const options = { handle, identity: ours.node('n1'), logger: processWarningLogger(), now: Date.now, patienceMs: 0 };
+    using clusters = new ForeignClusters(options);
     clusters.heard([server.endpoint]);
     const signal = AbortSignal.timeout(60_000);
     let warning = new Error('none yet');

@@ -48,10 +48,10 @@ tests:
       - alertname: FunknodeNextLossStopsCluster
         eval_time: 9m
         exp_alerts:
-          - exp_labels: { severity: critical, cluster: c }
+          - exp_labels: { severity: warning, cluster: c }
             exp_annotations:
               summary: Cluster c cannot tolerate the loss of another voter
-              description: Only 2 of its voters are running. Start the others, or add nodes; `funkctl members` shows which are missing.
+              description: Only 2 of its voters are working. `funkctl check` shows which are not, and why.
       - alertname: FunknodeNoLeader
         eval_time: 9m
         exp_alerts: []
@@ -74,6 +74,9 @@ tests:
   - name: troubles of one node
     interval: 15s
     input_series:
+      - { series: 'up{cluster="c", node="a", instance="a", node_kind="voter"}', values: '1x40' }
+      - { series: 'funknode_node_uptime_seconds{cluster="c", node="a", instance="a"}', values: '900+15x40' }
+      - { series: 'funknode_raft_voters{cluster="c", node="a", instance="a"}', values: '3x40' }
       - { series: 'funknode_sharding_shards_owned{cluster="c", node="a", instance="a"}', values: '10x40' }
       - { series: 'funknode_node_lease_held{cluster="c", node="a", instance="a"}', values: '0x40' }
       - { series: 'funknode_sharding_lease_losses_total{cluster="c", node="a", instance="a"}', values: '0+1x40' }
@@ -102,3 +105,91 @@ tests:
           - { labels: '{alertname="FunknodeShardsUnserved"}', value: 1 }
           - { labels: '{alertname="FunknodeStoreNearlyFull"}', value: 1 }
           - { labels: '{alertname="FunknodeWaiting"}', value: 1 }
+
+  - name: all nodes are dead
+    interval: 15s
+    input_series:
+      - { series: 'up{cluster="c", node="a", instance="a", node_kind="voter"}', values: '1x3 0x40' }
+    promql_expr_test:
+      - expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="FunknodeClusterDown", severity="critical"}', value: 1 }
+          - { labels: '{alertname="FunknodeNodeDown", severity="warning"}', value: 1 }
+
+  - name: Prometheus restarts while all nodes are dead
+    interval: 15s
+    input_series:
+      - { series: 'up{cluster="c", node="a", instance="a", node_kind="voter"}', values: '1x3 stale' }
+    promql_expr_test:
+      - expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="FunknodeClusterDown", severity="critical"}', value: 1 }
+          - { labels: '{alertname="FunknodeNoTargets", severity="critical"}', value: 1 }
+
+  - name: a voter is cut off, and its shards have moved
+    interval: 15s
+    input_series:
+      - { series: 'up{cluster="c", node="a", instance="a", node_kind="voter"}', values: '1x40' }
+      - { series: 'funknode_raft_voters{cluster="c", node="a", instance="a"}', values: '3x40' }
+      - { series: 'funknode_node_leader_known{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_health_voters_replicating{cluster="c", node="a", instance="a"}', values: '2x40' }
+      - { series: 'funknode_health_port_unreachable{cluster="c", node="a", instance="a", peer="b", purpose="Raft"}', values: '1x40' }
+      - { series: 'funknode_sharding_map_version{cluster="c", node="a", instance="a"}', values: '9x40' }
+      - { series: 'funknode_sharding_map_version{cluster="c", node="b", instance="b"}', values: '7x40' }
+      - { series: 'funknode_sharding_shards_owned{cluster="c", node="b", instance="b"}', values: '10x40' }
+      - { series: 'funknode_node_lease_held{cluster="c", node="b", instance="b"}', values: '0x40' }
+    promql_expr_test:
+      - expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="FunknodeNextLossStopsCluster", severity="warning"}', value: 1 }
+          - { labels: '{alertname="FunknodeVoterNotReplicating", severity="warning"}', value: 1 }
+          - { labels: '{alertname="FunknodePortUnreachable", severity="warning"}', value: 1 }
+
+  - name: leadership moves four times in a rolling restart
+    interval: 15s
+    input_series:
+      - { series: 'up{cluster="c", node="a", instance="a", node_kind="voter"}', values: '1x40' }
+      - { series: 'funknode_raft_voters{cluster="c", node="a", instance="a"}', values: '5x40' }
+      - { series: 'funknode_node_uptime_seconds{cluster="c", node="a", instance="a"}', values: '0+15x40' }
+      - { series: 'funknode_raft_elections_won_total{cluster="c", node="a", instance="a"}', values: '0x9 1x30' }
+      - { series: 'funknode_raft_voters{cluster="c", node="b", instance="b"}', values: '5x40' }
+      - { series: 'funknode_node_uptime_seconds{cluster="c", node="b", instance="b"}', values: '0+15x40' }
+      - { series: 'funknode_raft_elections_won_total{cluster="c", node="b", instance="b"}', values: '0x9 1x30' }
+      - { series: 'funknode_raft_voters{cluster="c", node="c", instance="c"}', values: '5x40' }
+      - { series: 'funknode_node_uptime_seconds{cluster="c", node="c", instance="c"}', values: '0+15x40' }
+      - { series: 'funknode_raft_elections_won_total{cluster="c", node="c", instance="c"}', values: '0x9 1x30' }
+      - { series: 'funknode_raft_voters{cluster="c", node="d", instance="d"}', values: '5x40' }
+      - { series: 'funknode_node_uptime_seconds{cluster="c", node="d", instance="d"}', values: '0+15x40' }
+      - { series: 'funknode_raft_elections_won_total{cluster="c", node="d", instance="d"}', values: '0x9 1x30' }
+    promql_expr_test:
+      - expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+
+  - name: requests fail although there is a leader
+    interval: 15s
+    input_series:
+      - { series: 'up{cluster="c", node="a", instance="a", node_kind="voter"}', values: '1x40' }
+      - { series: 'funknode_raft_voters{cluster="c", node="a", instance="a"}', values: '3x40' }
+      - { series: 'funknode_health_voters_replicating{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_health_store_full{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_health_shards_unserved{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_health_owner_without_entities{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_health_node_too_small{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_node_cluster_stopped{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_health_port_unreachable{cluster="c", node="a", instance="a", purpose="entities"}', values: '1x40' }
+    promql_expr_test:
+      - expr: group by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="FunknodeNoQuorum", severity="critical"}', value: 1 }
+          - { labels: '{alertname="FunknodeVoterNotReplicating", severity="warning"}', value: 1 }
+          - { labels: '{alertname="FunknodeStoreFull", severity="critical"}', value: 1 }
+          - { labels: '{alertname="FunknodeShardsNotReassigned", severity="critical"}', value: 1 }
+          - { labels: '{alertname="FunknodeOwnerWithoutEntities", severity="critical"}', value: 1 }
+          - { labels: '{alertname="FunknodeNodeTooSmall", severity="warning"}', value: 1 }
+          - { labels: '{alertname="FunknodeClusterStopped", severity="critical"}', value: 1 }
+          - { labels: '{alertname="FunknodeEntitiesUnreachable", severity="critical"}', value: 1 }

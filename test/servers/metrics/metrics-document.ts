@@ -13,6 +13,7 @@ export const DOCUMENT: string = fileURLToPath(new URL('../../../../docs/metrics.
 const SUBSYSTEMS: readonly (readonly [string, string])[] = [
   ['build', 'Build'],
   ['node', 'Node'],
+  ['health', 'Health'],
   ['swim', 'Gossip: SWIM'],
   ['serf', 'Gossip: Serf'],
   ['raft', 'Consensus'],

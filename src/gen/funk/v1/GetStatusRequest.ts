@@ -2,7 +2,9 @@
 
 
 export interface GetStatusRequest {
+  'probe'?: (boolean);
 }
 
 export interface GetStatusRequest__Output {
+  'probe': (boolean);
 }

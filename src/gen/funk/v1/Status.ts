@@ -54,6 +54,7 @@ export interface Status {
   'isDrained'?: (boolean);
   'drainedNodes'?: (string)[];
   'timing'?: (_funk_v1_ClusterTiming | null);
+  'problems'?: (string)[];
 }
 
 export interface Status__Output {
@@ -101,4 +102,5 @@ export interface Status__Output {
   'isDrained': (boolean);
   'drainedNodes': (string)[];
   'timing': (_funk_v1_ClusterTiming__Output | null);
+  'problems': (string)[];
 }

@@ -2,7 +2,8 @@
  * A snapshot of the cluster state as seen by the page. It is immutable, because the page keeps earlier snapshots as
  * history.
  */
-import { type ClusterFacts, FAILURE_CONFIRMATION_MS, factsFromTags } from '../../../model/verdict.ts';
+import { applyReports, countUnserved, factsFromTags } from '../../../model/member-facts.ts';
+import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/verdict.ts';
 import { NO_STANDBY } from '../../../model/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
 
@@ -133,8 +134,21 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
     node.silent.includes(member.name) ? { ...member, status: 'failed' as const } : member,
   );
   const voters = new Set(node.voters);
-  const known = new Map(members.map((member) => [member.name, member]));
+  const known = new Set(members.map(({ name }) => name));
   const unknownVoters = node.voters.filter((name) => !known.has(name));
+  const gossiped = [
+    ...members.map(({ name, status, tags }) => ({
+      name,
+      status,
+      isVoter: voters.has(name),
+      ...factsFromTags((tag) => tags[tag], node.clusterId),
+      ...(status === 'alive' &&
+        now - (bare.get(name) ?? Number.NEGATIVE_INFINITY) < FAILURE_CONFIRMATION_MS && { isDoubtful: true }),
+    })),
+    ...unknownVoters.map((name) => ({ name, status: '' as const, isVoter: true, room: '', ailment: '' })),
+  ];
+  const facts = applyReports(gossiped, node.id, node.leader);
+  const owned = map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0] as const) ?? [];
   const { waiting, certificate } = node;
   return {
     node: node.id,
@@ -143,19 +157,9 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
     leader: node.leader,
     formerLeader,
     isNonMember: node.role === 'NonMember',
-    members: [
-      ...members.map(({ name, status, tags }) => ({
-        name,
-        status,
-        isVoter: voters.has(name),
-        ...factsFromTags((tag) => tags[tag]),
-        ...(status === 'alive' &&
-          now - (bare.get(name) ?? Number.NEGATIVE_INFINITY) < FAILURE_CONFIRMATION_MS && { isDoubtful: true }),
-      })),
-      ...unknownVoters.map((name) => ({ name, status: '' as const, isVoter: true, room: '', ailment: '' })),
-    ],
+    members: facts,
     shardCount: map?.shardCount ?? 0,
-    unserved: unservedIn(map, known),
+    unserved: countUnserved(facts, owned),
     isMoving: node.isMoving,
     waiting: waiting === null ? undefined : { ...waiting, forMs: now - waiting.since },
     certificate:
@@ -163,12 +167,4 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
     // Omit pauses that had already expired at the displayed time.
     pauses: node.pauses.filter(({ endsAt }) => endsAt > now),
   };
-}
-
-function unservedIn(map: ShardMapState | undefined, known: ReadonlyMap<string, MemberPart>): number {
-  if (map === undefined) return 0;
-  return map.owners.reduce((sum, { node }, at) => {
-    const status = known.get(node)?.status;
-    return status === 'alive' || status === 'leaving' ? sum : sum + (map.counts[at] ?? 0);
-  }, 0);
 }

@@ -6,14 +6,22 @@ import { SystemClock } from '../../../../io/system-clock.ts';
 import { exchangeProgress } from '../../../../io/tls/authority-exchange.ts';
 import { certificateTime } from '../../../../io/tls/certificate-time.ts';
 import type { NodeId } from '../../../../model/ids.ts';
+import { memberFactsOf } from '../../../../model/member-facts.ts';
+import { observedFindings } from '../../../../model/verdict.ts';
 import { statusMessage } from '../../node-messages.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
-export function getNodeStatus(context: HandlerContext, call: UnaryCall<GetStatusRequest__Output>): GetStatusResponse {
+export async function getNodeStatus(
+  context: HandlerContext,
+  call: UnaryCall<GetStatusRequest__Output>,
+): Promise<GetStatusResponse> {
+  if (call.request.probe) await context.probePeers?.();
   const { handle, identity, securing, store, issuer } = context;
   const nowMs = new SystemClock().wall();
   const own = { version: packageVersion(), loopDelayMs: handle.stats().loop.delayP99Ms, nowMs };
-  const status = { ...statusMessage(handle.view(), handle.now()), ...own };
+  const view = handle.view();
+  const problems = observedFindings(memberFactsOf(view)).map(({ text, advice }) => `${text} ${advice}`);
+  const status = { ...statusMessage(view, handle.now()), ...own, problems };
   if (identity === undefined) return { status, yourAddress: call.caller.address };
   const { leftMs: certificateEndsInMs, isOverdue } = certificateTime(identity.material, nowMs);
   const certificate = { certificateEndsInMs, certificateIsOverdue: isOverdue };

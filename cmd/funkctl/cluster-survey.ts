@@ -1,0 +1,104 @@
+/** Queries all nodes of a cluster for `funkctl check`. */
+import { type ClusterMember, connectManagement, type ManagementClient } from '../../src/client.ts';
+import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
+import { type ClusterReading, memberFacts, type NodeReading } from './checks.ts';
+
+/** The number of nodes that are queried concurrently. */
+const CONCURRENCY = 32;
+export const REQUEST_TIMEOUT_MS = 3_000;
+/** A node takes 3 s to find that a peer's port is unreachable. */
+const PROBE_TIMEOUT_MS = 6_000;
+
+interface Overview extends Omit<ClusterReading, 'nodes'> {
+  readonly leaderId: string;
+}
+
+export class ClusterSurvey {
+  readonly #client: ManagementClient;
+  /** The addresses that have timed out. Waiting for them again could exceed a monitoring system's own timeout. */
+  readonly #timedOut: Set<string> = new Set();
+
+  constructor(client: ManagementClient) {
+    this.#client = client;
+  }
+
+  /** With `probe`, the first batch of nodes also test their peers' ports now. Voters come first. */
+  async read({ probe }: { readonly probe: boolean }): Promise<ClusterReading> {
+    const overview = await this.#leadersOverview();
+    const nodes = new Map<string, NodeReading>();
+    const facts = memberFacts({ ...overview, nodes });
+    const present = overview.members
+      .filter((_, at) => facts[at]?.status === 'alive')
+      .sort((a, b) => Number(b.raftState === 'Voter') - Number(a.raftState === 'Voter'));
+    for (let at = 0; at < present.length; at += CONCURRENCY)
+      await Promise.all(
+        present.slice(at, at + CONCURRENCY).map(async (member) => {
+          const reading = await this.#call(member, (node) => readNode(node, probe, at === 0));
+          // Another node may have taken over the address.
+          if (reading?.status.nodeId === member.name) nodes.set(member.name, reading);
+        }),
+      );
+    return { ...overview, nodes };
+  }
+
+  /** Prefers the leader's members and shard map, because the node that funkctl found may be the one that is cut off. */
+  async #leadersOverview(): Promise<Overview> {
+    const own = await readOverview(this.#client);
+    if (own.leaderId === own.nodeId) return own;
+    const candidates = own.members.filter(({ name, kind }) =>
+      own.leaderId === '' ? kind === 'voter' && name !== own.nodeId : name === own.leaderId,
+    );
+    const others = await Promise.all(candidates.slice(0, CONCURRENCY).map((one) => this.#call(one, readOverview)));
+    const clusterId = clusterIdOf(own);
+    const isLeaders = (other: Overview | undefined, at: number): boolean =>
+      other !== undefined &&
+      other.nodeId === candidates[at]?.name &&
+      other.nodeId === other.leaderId &&
+      (clusterId === undefined || clusterIdOf(other) === clusterId);
+    return others.find(isLeaders) ?? own;
+  }
+
+  /** Returns undefined if the node does not respond. */
+  async #call<T>(member: ClusterMember, read: (node: ManagementClient) => Promise<T>): Promise<T | undefined> {
+    const { managementAddress: address } = member;
+    if (address === '' || this.#timedOut.has(address)) return undefined;
+    const { credentials } = this.#client;
+    const startedAt = performance.now();
+    try {
+      using node = await connectManagement(address, {
+        timeoutMs: REQUEST_TIMEOUT_MS,
+        connectTimeoutMs: REQUEST_TIMEOUT_MS,
+        ...(credentials && { credentials }),
+      });
+      return await read(node);
+    } catch {
+      if (performance.now() - startedAt > 0.9 * REQUEST_TIMEOUT_MS) this.#timedOut.add(address);
+      return undefined;
+    }
+  }
+}
+
+function clusterIdOf({ members, nodeId }: Pick<Overview, 'members' | 'nodeId'>): string | undefined {
+  return members.find(({ name }) => name === nodeId)?.tags[TAG_CLUSTER_ID];
+}
+
+/** Omits the members of other clusters, whose leader and leases say nothing about this one. */
+async function readOverview(node: ManagementClient): Promise<Overview> {
+  const [list, { map }] = await Promise.all([node.members(), node.shardMap({ ownersOnly: true })]);
+  const clusterId = clusterIdOf(list);
+  const isOurs = ({ tags }: ClusterMember): boolean =>
+    clusterId === undefined || (tags[TAG_CLUSTER_ID] ?? clusterId) === clusterId;
+  return { ...list, members: list.members.filter(isOurs), owners: map?.owners ?? [] };
+}
+
+/** Only the nodes that test ports are asked for their tags, because gossip may not have spread the results yet. */
+async function readNode(node: ManagementClient, probe: boolean, testsPorts: boolean): Promise<NodeReading> {
+  if (probe && testsPorts) await node.status({ probe, timeoutMs: PROBE_TIMEOUT_MS });
+  const requestedAt = Date.now();
+  const { status } = await node.status();
+  const roundTripMs = Date.now() - requestedAt;
+  const nowMs = status.nowMs === 0 ? requestedAt : status.nowMs;
+  const own = testsPorts ? await node.members({ name: status.nodeId.replaceAll('.', '\\.') }) : undefined;
+  const tags = own?.members.find(({ name }) => name === status.nodeId)?.tags;
+  return { status, tags, roundTripMs, aheadMs: nowMs - requestedAt - roundTripMs / 2 };
+}

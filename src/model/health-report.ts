@@ -1,0 +1,94 @@
+/**
+ * The problems that one node has observed. A node publishes them in its `fn.health` tag, such as
+ * `stalled=n3 raft=n3:7947`, so that every node can assess the whole cluster. A healthy node has no such tag.
+ */
+import { isNodeId } from './ids.ts';
+
+/** The ports that nodes use among themselves. */
+export const SERVICES = {
+  raft: { protocol: 'TCP', label: 'Raft' },
+  gossip: { protocol: 'TCP', label: 'gossip' },
+  ping: { protocol: 'UDP', label: 'gossip' },
+  liveness: { protocol: 'UDP', label: 'liveness' },
+  management: { protocol: 'TCP', label: 'management' },
+  http: { protocol: 'TCP', label: 'HTTP' },
+  etcd: { protocol: 'TCP', label: 'etcd API' },
+  entities: { protocol: 'TCP', label: 'entities' },
+} as const;
+export type Service = keyof typeof SERVICES;
+const SERVICE_NAMES = Object.keys(SERVICES) as readonly Service[];
+
+export interface NodePort {
+  readonly node: string;
+  readonly service: Service;
+  readonly port: number;
+}
+
+/** How well a node's own protocols work with a peer. */
+export interface PeerContact {
+  /** Whether this node is the leader, and the peer responds to its heartbeats. */
+  readonly answersRaft: boolean;
+  /** Whether this node is the leader, and the peer renews its lease. */
+  readonly renewsLease: boolean;
+  readonly missesGossipPings: boolean;
+  readonly missesLivenessPings: boolean;
+}
+
+const STORE_PROBLEMS = ['low', 'full', 'alarm'] as const;
+export type StoreProblem = (typeof STORE_PROBLEMS)[number];
+
+const NODE_LISTS = ['stalled', 'responsive', 'small', 'noEntities', 'noLease'] as const;
+
+export interface HealthReport {
+  readonly unreachable: readonly NodePort[];
+  /** From the leader: the voters that do not respond to it, or that lack entries committed several seconds ago. */
+  readonly stalled: readonly string[];
+  /** From the leader: the nodes that respond to it, although gossip considers them failed. */
+  readonly responsive: readonly string[];
+  /** From the leader: the nodes that have too little memory to become voters. */
+  readonly small: readonly string[];
+  /** The shard owners that do not host the entities that this node hosts. */
+  readonly noEntities: readonly string[];
+  /** This node, if it owns shards and knows the leader, but has no lease. */
+  readonly noLease: readonly string[];
+  /** From the leader, whose quota is the one in force. */
+  readonly store: StoreProblem | undefined;
+}
+
+/** The maximum length of each list in a tag. */
+const ITEMS_MAX = 8;
+
+/** Returns the value of the tag, or undefined if there is nothing to report. */
+export function formatHealthReport(report: HealthReport): string | undefined {
+  const portsOf = (name: Service): string[] =>
+    report.unreachable.filter(({ service }) => service === name).map(({ node, port }) => `${node}:${port}`);
+  const field = (name: string, items: readonly string[]): string[] =>
+    items.length === 0 ? [] : [`${name}=${[...new Set(items)].sort().slice(0, ITEMS_MAX).join()}`];
+  const fields = [
+    ...field('store', report.store === undefined ? [] : [report.store]),
+    ...NODE_LISTS.flatMap((name) => field(name, report[name])),
+    ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
+  ];
+  return fields.length === 0 ? undefined : fields.join(' ');
+}
+
+/** Parses a tag from any member. Unknown fields and malformed items are ignored. */
+export function parseHealthReport(text: string): HealthReport {
+  const fields = new Map(text.split(' ').map((field) => field.split('=', 2) as [string, string | undefined]));
+  const items = (name: string): string[] => [...new Set(fields.get(name)?.split(',', ITEMS_MAX))];
+  const nodes = (name: (typeof NODE_LISTS)[number]): string[] => items(name).filter(isNodeId);
+  return {
+    unreachable: SERVICE_NAMES.flatMap((service) =>
+      items(service).flatMap((item) => {
+        const [, node = '', port] = /^([^:]+):(\d{1,5})$/.exec(item) ?? [];
+        return isNodeId(node) ? [{ node, service, port: Number(port) }] : [];
+      }),
+    ),
+    stalled: nodes('stalled'),
+    responsive: nodes('responsive'),
+    small: nodes('small'),
+    noEntities: nodes('noEntities'),
+    noLease: nodes('noLease'),
+    store: STORE_PROBLEMS.find((problem) => problem === fields.get('store')),
+  };
+}

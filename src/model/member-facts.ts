@@ -1,0 +1,97 @@
+/** What the health rules know about each member: its gossip state, corrected by what the nodes have observed. */
+import { type HealthReport, parseHealthReport } from './health-report.ts';
+import { nodeIdOf } from './ids.ts';
+import type { MemberStatus } from './member.ts';
+import type { NodeView } from './node-view.ts';
+import { TAG_APPLICATION, TAG_CLUSTER_ID, TAG_DRAINED, TAG_HEALTH, TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
+
+export interface MemberFacts {
+  readonly name: string;
+  /** The gossip status. It is empty for a voter that is unknown to gossip. */
+  readonly status: MemberStatus | '';
+  readonly isVoter: boolean;
+  /** The value of the `fn.storage` tag: `low`, `full` or empty. */
+  readonly room: string;
+  /** The value of the `fn.ailment` tag: `disk`, `loop` or empty. */
+  readonly ailment: string;
+  /**
+   * Whether the member has just lost all its shards. Either it has been drained, or it has died and gossip has not
+   * confirmed that yet.
+   */
+  readonly isDoubtful?: boolean;
+  readonly isDrained?: boolean;
+  readonly isApplicationDown?: boolean;
+  /** Whether the leader reports that this voter is not replicating the log. */
+  readonly isStalled?: boolean;
+  /** The problems that this member has observed. */
+  readonly report?: HealthReport | undefined;
+}
+
+/** Extracts the facts that a member publishes. A report from outside the given cluster is ignored. */
+export function factsFromTags(
+  tag: (name: string) => string | undefined,
+  clusterId?: string,
+): Pick<MemberFacts, 'room' | 'ailment' | 'isDrained' | 'isApplicationDown' | 'report'> {
+  const isOurs = !clusterId || (tag(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
+  const report = isOurs ? tag(TAG_HEALTH) : undefined;
+  return {
+    room: tag(TAG_STORAGE) ?? '',
+    ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
+    ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
+    ...(tag(TAG_APPLICATION) === 'down' && { isApplicationDown: true }),
+    ...(report !== undefined && { report: parseHealthReport(report) }),
+  };
+}
+
+/** Corrects the members, as `node` sees them in gossip, with their reports. The reports of dead members are dropped. */
+export function applyReports(members: readonly MemberFacts[], node: string, leader: string): MemberFacts[] {
+  const running = members.filter(isRunning);
+  const stalled = new Set(running.flatMap(({ report }) => report?.stalled ?? []));
+  const responsive = new Set(running.flatMap(({ report }) => report?.responsive ?? []));
+  // A node that follows a leader without being able to gossip with it knows that gossip is wrong about the leader. If
+  // it cannot gossip with anyone, gossip is no evidence about any member.
+  const own = running.find(({ name }) => name === node)?.report;
+  const isGossipWrong = own?.unreachable.some((port) => port.node === leader && port.service === 'ping') === true;
+  return members.map((member) => {
+    const { name, status, report } = member;
+    const isWorking = responsive.has(name) || (isGossipWrong && (name === leader || running.length === 1));
+    return {
+      ...member,
+      ...(status === 'failed' && isWorking && { status: 'alive' as const }),
+      ...(report !== undefined && !isRunning(member) && { report: undefined }),
+      ...(member.isVoter && name !== leader && stalled.has(name) && { isStalled: true }),
+    };
+  });
+}
+
+export function memberFactsOf({ id, leader, clusterId, members, configuration }: NodeView): MemberFacts[] {
+  const unseenVoters = new Set<string>([...configuration.voters, ...configuration.votersOutgoing].map(nodeIdOf));
+  const facts: MemberFacts[] = members.map(({ name, status, tags }) => ({
+    name,
+    status: name === id ? 'alive' : status,
+    isVoter: unseenVoters.delete(name),
+    ...factsFromTags((tag) => tags.get(tag), clusterId),
+  }));
+  for (const name of unseenVoters)
+    facts.push({ name, status: name === id ? 'alive' : '', isVoter: true, room: '', ailment: '' });
+  return applyReports(facts, id, leader ?? '');
+}
+
+export function isRunning({ status }: Pick<MemberFacts, 'status'>): boolean {
+  return status === 'alive' || status === 'leaving';
+}
+
+/** Returns true if the member could acknowledge a write. */
+export function isReplicating(member: MemberFacts): boolean {
+  return isRunning(member) && member.isStalled !== true && member.room !== 'full' && member.ailment !== 'disk';
+}
+
+/** Returns true if the member can serve the shards that it owns. */
+export function isServing(member: MemberFacts): boolean {
+  return isRunning(member) && member.report?.noLease.includes(member.name) !== true;
+}
+
+export function countUnserved(members: readonly MemberFacts[], owned: Iterable<readonly [string, number]>): number {
+  const serving = new Set(members.filter(isServing).map(({ name }) => name));
+  return [...owned].reduce((sum, [node, shards]) => (serving.has(node) ? sum : sum + shards), 0);
+}

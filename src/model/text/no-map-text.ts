@@ -1,0 +1,11 @@
+/** Explains to a caller why a node has no shard map. */
+import type { NodeView } from '../node-view.ts';
+
+export const NO_MAP_YET = 'this node has no shard map yet';
+
+export function noMapText({ waiting }: Pick<NodeView, 'waiting'>): string {
+  // Routers send this text to their clients, so it omits the advice, which contains addresses and paths.
+  return waiting?.reason === 'conflict'
+    ? 'this cluster has stopped, because it has yielded to another cluster with the same name: see funkctl status'
+    : NO_MAP_YET;
+}

@@ -1,0 +1,86 @@
+/** Observes the node's health once a second, publishes the report in a tag, and logs the problems that persist. */
+import { setMaxListeners } from 'node:events';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { probeTcp } from '../../io/transport/tcp-probe.ts';
+import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { formatHealthReport } from '../../model/health-report.ts';
+import { memberFactsOf } from '../../model/member-facts.ts';
+import type { NodeView } from '../../model/node-view.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { TAG_HEALTH } from '../../model/tags.ts';
+import { observedFindings } from '../../model/verdict.ts';
+import { HealthObserver, type HealthSample } from './health-observer.ts';
+import { PortChecks } from './port-checks.ts';
+
+const SAMPLE_MS = 1_000;
+/** A report is logged once it has been unchanged for this long, which gives gossip time to detect a dead host. */
+const LOG_AFTER_MS = 5_000;
+
+export interface HealthMonitorOptions {
+  readonly handle: Pick<NodeHandle, 'view' | 'stats' | 'now' | 'setTags'>;
+  readonly contactWith: HealthSample['contactWith'];
+  readonly logger: Logger;
+  readonly reportFailure: ReportFailure;
+}
+
+export class HealthMonitor implements Disposable {
+  readonly #options: HealthMonitorOptions;
+  readonly #stop: AbortController = new AbortController();
+  readonly #ports: PortChecks = new PortChecks((to) => probeTcp(to, this.#stop.signal));
+  readonly #observer: HealthObserver = new HealthObserver(this.#ports);
+  readonly #timer: NodeJS.Timeout;
+  #published: string | undefined;
+  #publishing: Promise<unknown> = Promise.resolve();
+  #logAt = Number.POSITIVE_INFINITY;
+  #logged: readonly string[] = [];
+
+  constructor(options: HealthMonitorOptions) {
+    this.#options = options;
+    setMaxListeners(0, this.#stop.signal);
+    const sample = contained(options.reportFailure, 'observing health', () => this.#sample(false));
+    this.#timer = setInterval(sample, SAMPLE_MS).unref();
+  }
+
+  /** Tests the ports of the watched peers now. Resolves when the node's tag includes the results. */
+  async probe(): Promise<void> {
+    this.#sample(true);
+    await this.#ports.settled();
+    this.#sample(false);
+    await this.#publishing;
+  }
+
+  [Symbol.dispose](): void {
+    clearInterval(this.#timer);
+    this.#stop.abort();
+  }
+
+  #sample(isRequested: boolean): void {
+    if (this.#stop.signal.aborted) return;
+    const { handle, contactWith, logger } = this.#options;
+    const [view, now] = [handle.view(), handle.now()];
+    const report = this.#observer.observe({ view, stats: handle.stats(), now, contactWith, isRequested });
+    const text = formatHealthReport(report);
+    if (text === this.#published) {
+      if (now >= this.#logAt) this.#log(view);
+      return;
+    }
+    this.#published = text;
+    this.#logAt = now + LOG_AFTER_MS;
+    this.#publishing = handle.setTags(new Map([[TAG_HEALTH, text]])).catch((error: unknown) => {
+      if (this.#stop.signal.aborted) return;
+      logger.log('warn', 'health', { text: `failed to publish the health report "${text}": ${String(error)}` });
+    });
+  }
+
+  #log(view: NodeView): void {
+    const { logger } = this.#options;
+    const members = memberFactsOf(view).map((one) => (one.name === view.id ? one : { ...one, report: undefined }));
+    const found = this.#published === undefined ? [] : observedFindings(members);
+    const texts = found.map(({ text, advice }) => `${text} ${advice}`);
+    for (const text of texts) if (!this.#logged.includes(text)) logger.log('warn', 'health', { text });
+    if (texts.length === 0 && this.#logged.length > 0)
+      logger.log('info', 'health', { text: 'this node no longer observes the problems that it reported' });
+    this.#logged = texts;
+    this.#logAt = Number.POSITIVE_INFINITY;
+  }
+}

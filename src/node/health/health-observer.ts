@@ -1,0 +1,170 @@
+/** Builds this node's health report from replication progress, leases, the quota and tests of its peers' ports. */
+import type { PortState } from '../../io/transport/tcp-probe.ts';
+import { endpointTag } from '../../model/cluster-source.ts';
+import { parseEndpoint } from '../../model/endpoint.ts';
+import type { HealthReport, NodePort, PeerContact, Service } from '../../model/health-report.ts';
+import { type NodeId, nodeIdOf } from '../../model/ids.ts';
+import type { NodeStats } from '../../model/node-stats.ts';
+import type { MemberView, NodeView } from '../../model/node-view.ts';
+import { storeProblem } from '../../model/store-problem.ts';
+import { TAG_CAPACITY, TAG_CLUSTER_ID, TAG_EP_LIVENESS } from '../../model/tags.ts';
+import type { PortChecks } from './port-checks.ts';
+import { ownsShards, tcpPortsOf, watchedPeers } from './watched-peers.ts';
+
+/** A condition is reported once it has lasted this long, so that elections and restarts are not. */
+const PERSISTS_MS = 2_500;
+/** A voter is stalled if it lacks an entry that was committed this long ago. */
+const LAG_MS = 5_000;
+/** The interval between tests of an open port, for each watched peer. */
+const ROUTINE_MS_PER_PEER = 15_000;
+/** The interval between tests of a port that is closed, or whose protocol is not working. */
+const SUSPECT_MS = 5_000;
+/** The minimum interval between tests that callers request. */
+const REQUESTED_MS = 1_000;
+/** In larger clusters, only voters report a lost lease, because an overloaded leader would cause a flood of reports. */
+const LEASE_REPORTERS_MAX = 64;
+
+export interface HealthSample {
+  readonly view: NodeView;
+  readonly stats: NodeStats;
+  readonly now: number;
+  readonly contactWith: (node: NodeId) => PeerContact;
+  /** Whether a caller has asked for all ports to be tested now. */
+  readonly isRequested: boolean;
+}
+
+export class HealthObserver {
+  readonly #ports: PortChecks;
+  /** When each current condition was first observed. */
+  #since: Map<string, number> = new Map();
+  #previousSince: Map<string, number> = new Map();
+  /** The commit index at recent samples, oldest first. */
+  readonly #commits: { readonly at: number; readonly index: number }[] = [];
+
+  constructor(ports: PortChecks) {
+    this.#ports = ports;
+  }
+
+  observe(sample: HealthSample): HealthReport {
+    const { view, stats, now } = sample;
+    this.#previousSince = this.#since;
+    this.#since = new Map();
+    this.#ports.prune();
+    const isLeader = view.role === 'Leader';
+    const responsive = isLeader ? view.members.filter((member) => this.#isWronglyFailed(member, sample)) : [];
+    const peers = watchedPeers(view);
+    const entityTags = ownEntityTags(sample);
+    const lacksEntities = ({ name, status, tags, tagsComplete }: MemberView): boolean =>
+      status === 'alive' &&
+      tagsComplete &&
+      entityTags.some((tag) => !tags.has(tag)) &&
+      ownsShards(view, name) &&
+      this.#persists(`entities ${name}`, now);
+    return {
+      unreachable: [
+        ...peers.flatMap((peer) => this.#unreachablePorts(peer, sample, entityTags, peers.length)),
+        ...responsive.map(({ name, address }): NodePort => ({ node: name, service: 'ping', port: address.port })),
+      ],
+      stalled: isLeader ? this.#stalledVoters(sample) : [],
+      responsive: responsive.map(({ name }) => name),
+      small: isLeader ? smallNodes(sample) : [],
+      noEntities: peers.filter(lacksEntities).map(({ name }) => name),
+      noLease: this.#lacksLease(sample) ? [view.id] : [],
+      store: isLeader ? storeProblem(stats.kv) : undefined,
+    };
+  }
+
+  /** Records that a condition holds. It is forgotten at the first sample in which this is not called. */
+  #persists(condition: string, now: number, forMs: number = PERSISTS_MS): boolean {
+    const since = this.#previousSince.get(condition) ?? now;
+    this.#since.set(condition, since);
+    return now - since >= forMs;
+  }
+
+  #isWronglyFailed({ name, status }: MemberView, { view, contactWith, now }: HealthSample): boolean {
+    if (status !== 'failed') return false;
+    const { answersRaft, renewsLease } = contactWith(name as NodeId);
+    // Gossip can detect a killed process before its lease has expired.
+    const forMs = Math.max(PERSISTS_MS, view.timing?.leaseMs ?? 0);
+    return (answersRaft || renewsLease) && this.#persists(`responsive ${name}`, now, forMs);
+  }
+
+  #lacksLease({ view, now }: HealthSample): boolean {
+    if (view.holdsLease || view.leader === undefined) return false;
+    if (view.role === 'NonVoter' && view.members.length > LEASE_REPORTERS_MAX) return false;
+    return ownsShards(view, view.id) && this.#persists('lease', now);
+  }
+
+  #stalledVoters({ view, stats: { raft }, now, contactWith }: HealthSample): string[] {
+    if (raft === undefined) return [];
+    const commits = this.#commits;
+    if (commits.at(-1)?.index !== raft.commitIndex) commits.push({ at: now, index: raft.commitIndex });
+    while (now - (commits[1]?.at ?? now) >= LAG_MS) commits.shift();
+    const dueIndex = commits.find(({ at }) => now - at >= LAG_MS)?.index ?? 0;
+    return view.configuration.voters.map(nodeIdOf).filter((node) => {
+      const lag = raft.lag?.[node];
+      const member = view.members.find(({ name }) => name === node);
+      // Every node already knows about voters that gossip considers gone.
+      if (lag === undefined || member === undefined) return false;
+      const { answersRaft } = contactWith(node);
+      if (member.status !== 'alive' && !answersRaft) return false;
+      // A node that has lost its data responds as a learner, while the voter with its node ID is gone.
+      const isWorking = answersRaft && member.raft === 'Voter' && raft.lastIndex - lag >= dueIndex;
+      return !isWorking && this.#persists(`stalled ${node}`, now);
+    });
+  }
+
+  #unreachablePorts(peer: MemberView, sample: HealthSample, entityTags: readonly string[], peers: number): NodePort[] {
+    const { view, now, isRequested } = sample;
+    const { name: node, address, tags } = peer;
+    const contact = sample.contactWith(node as NodeId);
+    const isFailed = peer.status === 'failed';
+    const suspects: Partial<Record<Service, boolean>> = {
+      raft: isFailed || !view.holdsLease || (view.role === 'Leader' && peer.raft !== '' && !contact.answersRaft),
+      gossip: isFailed || contact.missesGossipPings,
+    };
+    const ageMsMax = (service: Service, state: PortState | undefined): number => {
+      if (isRequested) return state === undefined ? 0 : REQUESTED_MS;
+      const isDoubtful = state === undefined ? service === 'entities' : state !== 'open';
+      return suspects[service] === true || isDoubtful ? SUSPECT_MS : ROUTINE_MS_PER_PEER * peers;
+    };
+    // Entity calls fail only between nodes that are both part of the working cluster.
+    const isCalled = entityTags.length > 0 && view.leader !== undefined && ownsShards(view, node);
+    const tcp = tcpPortsOf(peer, isCalled ? entityTags : []).map((to) => ({
+      ...to,
+      state: this.#ports.refresh(peer, to, now, (state) => ageMsMax(to.service, state)).state,
+    }));
+    const ports: NodePort[] = tcp
+      .filter(({ state }) => state === 'refused' || state === 'silent')
+      .map(({ service, port }) => ({ node, service, port }));
+    if (isFailed) {
+      // A process that has exited is not a network problem. The wait ensures that its ports have been tested since.
+      const hasExited = tcp.some(({ service, state }) => service === 'raft' && state === 'refused');
+      if (!this.#persists(`failed ${node}`, now, 2 * SUSPECT_MS) || hasExited) return [];
+    }
+    if (isFailed || (contact.missesGossipPings && this.#persists(`ping ${node}`, now)))
+      ports.push({ node, service: 'ping', port: address.port });
+    const liveness = contact.missesLivenessPings ? parseEndpoint(tags.get(TAG_EP_LIVENESS) ?? '') : undefined;
+    if (liveness !== undefined && this.#persists(`liveness ${node}`, now))
+      ports.push({ node, service: 'liveness', port: liveness.port });
+    return ports;
+  }
+}
+
+/** Returns the endpoint tags of the entities that this node hosts. */
+function ownEntityTags({ view, stats }: HealthSample): string[] {
+  const own = view.members.find(({ name }) => name === view.id)?.tags;
+  return (stats.routing.entities ?? []).map(({ service }) => endpointTag(service)).filter((tag) => own?.has(tag));
+}
+
+/** Returns the nodes that are too small to be promoted, and the voters whose memory limits a nearly full store. */
+function smallNodes({ view, stats: { kv } }: HealthSample): string[] {
+  const { bytes, chargedBytes = bytes, bytesMax = 0 } = kv;
+  const isShort = storeProblem({ ...kv, alarms: [] }) !== undefined;
+  const isSmall = ({ status, tags, raft }: MemberView): boolean => {
+    if (status !== 'alive' || (tags.get(TAG_CLUSTER_ID) ?? view.clusterId) !== view.clusterId) return false;
+    const capacity = Number(tags.get(TAG_CAPACITY));
+    return raft === 'Voter' ? isShort && capacity <= bytesMax : capacity < bytesMax && capacity <= chargedBytes;
+  };
+  return view.members.filter(isSmall).map(({ name }) => name);
+}

@@ -1,0 +1,90 @@
+/** Reports the conditions that need an operator to an application that embeds a node. */
+import { configWarnings, type NodeConfig } from '../../config/node-config.ts';
+import type { NodeEvent } from '../../model/node-event.ts';
+import type { NodeView } from '../../model/node-view.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { TAG_PLAIN } from '../../model/tags.ts';
+import { printable } from '../../model/text/printed-text.ts';
+import { waitingText } from '../../model/text/waiting-text.ts';
+
+/** The number of distinct process warnings for each kind of log event, so that one kind cannot crowd out the others. */
+const WARNINGS_MAX = 32;
+/** Log events that other programs cause, or that are normal while nodes start and stop. */
+const ROUTINE_EVENTS: readonly string[] = ['malformedConnection', 'httpGarbage', 'callsCut', 'join', 'leave'];
+/** Counts and durations, which vary between reports of the same condition. Names and addresses do not match. */
+const AMOUNTS = /(?<=^|[ (])\d+(?:\.\d+)?(?:ms|s|m\d*s?|h\d*m?|%)?(?=[ ,;)]|[.:](?!\S)|$)/g;
+/** How long the node must have been waiting before it is reported. Elections and restarts take less time. */
+const WAITING_MS = 15_000;
+
+/** Returns a logger that emits each distinct warning or error once, as a process warning. */
+export function processWarningLogger(): Logger {
+  const emitted = new Map<string, Set<string>>();
+  const logger: Logger = {
+    child: () => logger,
+    log: (level, event, { text, error }) => {
+      if ((level !== 'warn' && level !== 'error') || ROUTINE_EVENTS.includes(event)) return;
+      const message = printable(String(text ?? `${event}: ${String(error)}`));
+      const [seen, condition] = [emitted.get(event) ?? new Set<string>(), message.replace(AMOUNTS, '#')];
+      if (seen.has(condition) || seen.size >= WARNINGS_MAX) return;
+      emitted.set(event, seen.add(condition));
+      process.emitWarning(message, 'FunknodeWarning');
+    },
+  };
+  return logger;
+}
+
+interface ObservedNode {
+  readonly config: NodeConfig;
+  readonly dataDir: string | undefined;
+  view(): NodeView;
+  now(): number;
+}
+
+/** Logs risky settings, and the events that an operator must act on. */
+export class OperatorWarnings {
+  readonly #node: ObservedNode;
+  readonly #logger: Logger;
+  #waitTimer: NodeJS.Timeout | undefined;
+
+  constructor(node: ObservedNode, logger: Logger) {
+    this.#node = node;
+    this.#logger = logger;
+  }
+
+  onStarted(): void {
+    const { id, members } = this.#node.view();
+    const isSecured = members.some(({ name, tags }) => name === id && tags.get(TAG_PLAIN) === 'refused');
+    for (const text of configWarnings(this.#node.config, { isSecured })) this.#logger.log('warn', 'setting', { text });
+  }
+
+  onEvent(event: NodeEvent): void {
+    if (event.kind === 'waiting' || event.kind === 'stopped') clearTimeout(this.#waitTimer);
+    if (event.kind === 'waiting') this.#waitTimer = setTimeout(() => this.#reportWait(), WAITING_MS).unref();
+    const text = this.#describe(event);
+    if (text !== undefined) this.#logger.log('warn', event.kind, { text });
+  }
+
+  #reportWait(): void {
+    const { waiting } = this.#node.view();
+    if (waiting === undefined || waiting.reason === 'conflict') return;
+    this.#logger.log('warn', 'waiting', { text: waitingText(waiting, this.#node.now() - waiting.since) });
+  }
+
+  #describe(event: NodeEvent): string | undefined {
+    switch (event.kind) {
+      case 'warning':
+        return event.text;
+      case 'clusterConflict':
+        return event.advice ?? `${event.node} belongs to another cluster with the same name: ${event.theirs}`;
+      case 'storageRoomChanged':
+        if (event.room === 'enough') return undefined;
+        return `the disk containing ${this.#node.dataDir} is ${event.room === 'low' ? 'nearly ' : ''}full: free disk space`;
+      case 'ailmentChanged':
+        return event.ailment === 'disk' ? `writes to ${this.#node.dataDir} are stalling: check the disk` : undefined;
+      case 'stopped':
+        return event.exitCode === 0 ? undefined : `the node has stopped: ${event.reason}`;
+      default:
+        return undefined;
+    }
+  }
+}

@@ -1,0 +1,69 @@
+/** Metrics for what works in the cluster. They use the same observations as `funkctl check`. */
+import { type HealthReport, parseHealthReport, SERVICES } from '../../model/health-report.ts';
+import { countUnserved, isReplicating, memberFactsOf } from '../../model/member-facts.ts';
+import type { NodeView } from '../../model/node-view.ts';
+import { storeProblem } from '../../model/store-problem.ts';
+import { TAG_HEALTH } from '../../model/tags.ts';
+import type { Families } from './families.ts';
+
+export function registerHealth(families: Families): void {
+  families.gauge(
+    'funknode_health_voters_replicating',
+    'Voters that respond to the leader, keep up with the log and can write to their disks. Only on a Raft leader.',
+    ({ view }) =>
+      view.role === 'Leader' && view.configuration.voters.length > 0
+        ? memberFactsOf(view).filter((member) => member.isVoter && isReplicating(member)).length
+        : undefined,
+  );
+  families.gauge(
+    'funknode_health_shards_unserved',
+    'Shards whose owner is down or has no lease. Only on the leader.',
+    ({ view }) => (view.role === 'Leader' ? unservedShards(view) : undefined),
+  );
+  families.gauge(
+    'funknode_health_store_used_ratio',
+    'The share of the quota that is used, including the history if it counts toward the quota.',
+    ({ stats: { kv } }) => (kv.bytesMax ? (kv.chargedBytes ?? kv.bytes) / kv.bytesMax : 0),
+  );
+  families.gauge(
+    'funknode_health_store_full',
+    'Whether the store has no space for a request of the maximum size, or an etcd alarm is raised: 1 or 0. Only on the leader.',
+    ({ view, stats }) => (view.role === 'Leader' ? Number((storeProblem(stats.kv) ?? 'low') !== 'low') : undefined),
+  );
+  families.gauges(
+    'funknode_health_port_unreachable',
+    'A port on a peer that this node cannot reach; always 1.',
+    ['peer', 'protocol', 'port', 'purpose'],
+    ({ view }) =>
+      ownReport(view).unreachable.map(({ node, service, port }) => {
+        const { protocol, label } = SERVICES[service];
+        return [node, protocol, String(port), label, 1];
+      }),
+  );
+  families.gauges(
+    'funknode_health_owner_without_entities',
+    'A shard owner that does not run the entities that this node runs; always 1.',
+    ['peer'],
+    ({ view }) => ownReport(view).noEntities.map((node) => [node, 1]),
+  );
+  families.gauges(
+    'funknode_health_node_too_small',
+    'A node that has too little memory for the stored data; always 1. Only on the leader.',
+    ['peer'],
+    ({ view }) => ownReport(view).small.map((node) => [node, 1]),
+  );
+}
+
+function ownReport({ id, members }: NodeView): HealthReport {
+  return parseHealthReport(members.find(({ name }) => name === id)?.tags.get(TAG_HEALTH) ?? '');
+}
+
+function unservedShards(view: NodeView): number {
+  const { owners = [], ownerOf = [] } = view.shardMap ?? {};
+  const owned = owners.map(({ node }): [string, number] => [node, 0]);
+  for (let shard = 0; shard < ownerOf.length; shard++) {
+    const owner = owned[ownerOf[shard] as number];
+    if (owner !== undefined) owner[1] += 1;
+  }
+  return countUnserved(memberFactsOf(view), owned);
+}

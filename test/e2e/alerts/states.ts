@@ -1,0 +1,205 @@
+/** The states of a cluster, and how each must be reported. At the start of each, n1 is the leader. */
+import assert from 'node:assert/strict';
+import { until } from '../../support/until.ts';
+import { addressOf } from '../network-namespaces.ts';
+import { type MonitoredCluster, VOTERS } from './monitored-cluster.ts';
+
+export interface State {
+  readonly name: string;
+  readonly grade: 'ok' | 'warning' | 'critical';
+  /** The alerts that must fire, without their common prefix. */
+  readonly alerts: readonly string[];
+  /** What `check`, `top` and the console must say. */
+  readonly says?: RegExp;
+  /** Whether `status` must say it too. */
+  readonly isInStatus?: true;
+  /** What an alert's summary must say. */
+  readonly summary?: RegExp;
+  /** A process warning that an embedded node must emit, and that none may repeat. */
+  readonly warning?: RegExp;
+  /** The nodes to ask. Default: all voters. */
+  readonly through?: readonly number[];
+  readonly only?: 'program' | 'embedded';
+  /** Whether Prometheus cannot scrape all shard owners. */
+  readonly hidesOwner?: boolean;
+  readonly cause: (cluster: MonitoredCluster) => unknown;
+  readonly undo?: (cluster: MonitoredCluster) => unknown;
+}
+
+const PORTS = [
+  ['tcp', 7947],
+  ['tcp', 7946],
+  ['udp', 7946],
+  ['udp', 7949],
+  ['tcp', 7948],
+  ['tcp', 7950],
+  ['tcp', 2379],
+  ['tcp', 7951],
+] as const;
+const VALUE = 'x'.repeat(500_000);
+
+function blocked(protocol: string, port: number, hook: 'input' | 'output', at = 3): State {
+  const [from, to] = hook === 'input' ? ['n\\d', `n${at}`] : [`n${at}`, 'n\\d'];
+  const where = `cannot reach (the entities of )?${to} on [^.]*${protocol.toUpperCase()} port ${port}`;
+  const says = new RegExp(`${from} ${where}`);
+  const isHidden = hook === 'input' && (port === 7948 || port === 7950);
+  return {
+    name: `${protocol} ${port} blocked ${hook === 'input' ? 'to' : 'from'} ${at === 1 ? 'the leader' : 'a follower'}`,
+    grade: 'warning',
+    alerts: port === 7947 ? ['PortUnreachable', 'NextLossStopsCluster'] : ['PortUnreachable'],
+    ...(port === 7951 && { grade: 'critical', alerts: ['EntitiesUnreachable'], only: 'embedded' }),
+    says,
+    warning: says,
+    isInStatus: true,
+    summary: new RegExp(`${from} of shop ${where}`),
+    through: isHidden ? [2] : [2, at],
+    hidesOwner: isHidden,
+    cause: (cluster) => cluster.block(at, hook, `${protocol} dport ${port}`),
+  };
+}
+
+function kill(cluster: MonitoredCluster, nodes: readonly number[]): Promise<unknown> {
+  return Promise.all(nodes.map((at) => cluster.stop(at, 'SIGKILL')));
+}
+
+async function restartAll(cluster: MonitoredCluster): Promise<void> {
+  for (const at of VOTERS) {
+    await cluster.stop(at, 'SIGTERM');
+    cluster.start(at);
+    await until(`the check passes after n${at} has restarted`, async () => {
+      const { code, text } = await cluster.check([(at % 3) + 1]);
+      assert.ok(code === 0 || code === 1, text);
+      return code === 0 || text;
+    });
+  }
+}
+
+async function fillDisks(cluster: MonitoredCluster, nodes: readonly number[]): Promise<void> {
+  const isFull = (at: number): Promise<boolean> =>
+    cluster.call(at, async (client) => (await client.status()).status.room === 'full');
+  await until('the disks are full', async () => {
+    // A node frees space when it compacts its log.
+    for (const at of nodes) cluster.disks.get(at)?.fill();
+    await cluster
+      .withKv(1, async (kv) => {
+        for (let count = 0; count < 8; count++) await kv.put('filler', VALUE, { timeoutMs: 3_000 });
+      })
+      .catch(() => undefined);
+    return (await Promise.all(nodes.map(isFull))).every(Boolean);
+  });
+}
+
+function fillStore(cluster: MonitoredCluster, values: number): Promise<void> {
+  return cluster.withKv(1, async (kv) => {
+    for (let at = 0; at < values; at++) await kv.put(`big/${at}`, VALUE);
+  });
+}
+
+function emptyStore(cluster: MonitoredCluster): Promise<unknown> {
+  return cluster.withKv(1, (kv) => kv.delete({ prefix: 'big/' }));
+}
+
+/** Lets a second cluster with data meet the first. */
+async function meetOtherCluster(cluster: MonitoredCluster): Promise<void> {
+  await cluster.withKv(1, (kv) => kv.put('ours', '1'));
+  cluster.start(4, { options: { bootstrap: true, join: undefined } });
+  await until('the other cluster has data', async () => (await cluster.funkctl([4], 'kv', 'put', 'a', '1')).code === 0);
+  await cluster.funkctl([4], 'join', `${addressOf(1)}:7946`);
+}
+
+export const STATES: readonly State[] = [
+  { name: 'healthy', grade: 'ok', alerts: [], cause: () => undefined },
+  { name: 'rolling restart', grade: 'ok', alerts: [], cause: restartAll },
+  ...PORTS.flatMap(([protocol, port]) => [blocked(protocol, port, 'input'), blocked(protocol, port, 'output')]),
+  blocked('tcp', 7947, 'input', 1),
+  blocked('udp', 7949, 'input', 1),
+  {
+    name: 'all gossip blocked on a follower',
+    grade: 'warning',
+    alerts: ['PortUnreachable'],
+    says: /n\d cannot reach n\d on TCP port 7946 \(gossip\), UDP port 7946/,
+    cause: (cluster) => {
+      for (const hook of ['input', 'output'] as const) cluster.block(3, hook, 'th dport 7946');
+    },
+  },
+  {
+    name: 'one node dead',
+    grade: 'warning',
+    alerts: ['NodeDown', 'NextLossStopsCluster'],
+    says: /A voter is down: n1/,
+    through: [2],
+    cause: (cluster) => kill(cluster, [1]),
+  },
+  {
+    name: 'two nodes dead',
+    grade: 'critical',
+    alerts: ['NoLeader'],
+    says: /No quorum/,
+    warning: /one more voter is needed/,
+    through: [1],
+    cause: (cluster) => kill(cluster, [2, 3]),
+  },
+  {
+    name: 'all nodes dead',
+    grade: 'critical',
+    alerts: ['ClusterDown'],
+    through: [],
+    cause: (cluster) => kill(cluster, VOTERS),
+  },
+  {
+    name: 'one full disk',
+    grade: 'warning',
+    alerts: ['DiskFull', 'NextLossStopsCluster'],
+    says: /The disk on n3 is full/,
+    warning: /is full: free disk space/,
+    cause: (cluster) => fillDisks(cluster, [3]),
+  },
+  {
+    name: 'two full disks',
+    grade: 'critical',
+    alerts: ['DiskFull', 'NoQuorum'],
+    says: /The disk on n2, n3 is full/,
+    cause: (cluster) => fillDisks(cluster, [2, 3]),
+  },
+  {
+    name: 'full store',
+    grade: 'critical',
+    alerts: ['StoreFull'],
+    says: /The store is full/,
+    warning: /The store is full/,
+    isInStatus: true,
+    cause: (cluster) => assert.rejects(fillStore(cluster, 60), /quota/),
+    undo: emptyStore,
+  },
+  {
+    name: 'a node that is too small',
+    grade: 'warning',
+    alerts: ['NodeTooSmall'],
+    says: /n4 has too little memory/,
+    isInStatus: true,
+    only: 'program',
+    cause: async (cluster) => {
+      await fillStore(cluster, 36);
+      cluster.start(4, { memoryBytes: 256 * 1024 * 1024 });
+    },
+    undo: emptyStore,
+  },
+  {
+    name: 'an owner without entities',
+    grade: 'critical',
+    alerts: ['OwnerWithoutEntities'],
+    says: /n4 owns shards but runs no entities/,
+    isInStatus: true,
+    only: 'embedded',
+    cause: (cluster) => cluster.start(4, { hasEntities: false }),
+  },
+  {
+    name: 'a yielded cluster',
+    grade: 'critical',
+    alerts: ['ClusterStopped', 'SeveralClusters'],
+    says: /Another cluster has the same name/,
+    through: [1, 4],
+    only: 'program',
+    cause: meetOtherCluster,
+  },
+];

@@ -1,0 +1,20 @@
+/**
+ * An application that embeds a node without a logger. Its arguments are the package's directory, the node's options as
+ * JSON, and `entities` if it hosts entities.
+ */
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+
+const [root = '', options = '', hosts] = process.argv.slice(2);
+const load = createRequire(join(root, 'package.json'));
+const { FunkNode } = load('funknode') as typeof import('../../../src/index.ts');
+const { Entity, entities } = load('funknode/entities') as typeof import('../../../src/entities.ts');
+
+class Cart extends Entity {
+  state: string[] = [];
+}
+
+const node = new FunkNode(JSON.parse(options));
+if (hosts === 'entities') entities(node, { Cart }, { name: 'shop', port: 7951, onError: console.error });
+process.once('SIGTERM', () => void node.stop().then(() => process.exit()));
+await node.start();

@@ -1,0 +1,131 @@
+/** Tests what a node reports about its peers, with a simulated clock and simulated ports. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { PortState } from '../../../src/io/transport/tcp-probe.ts';
+import { formatHealthReport, type PeerContact } from '../../../src/model/health-report.ts';
+import type { NodeView } from '../../../src/model/node-view.ts';
+import { HealthObserver } from '../../../src/node/health/health-observer.ts';
+import { PortChecks } from '../../../src/node/health/port-checks.ts';
+import { tcpPortsOf, watchedPeers } from '../../../src/node/health/watched-peers.ts';
+import { type FakeMember, fakeView } from '../../fake-node-handle.ts';
+import { zeroStats } from '../../fake-node-stats.ts';
+
+const WORKING: PeerContact = {
+  answersRaft: true,
+  renewsLease: true,
+  missesGossipPings: false,
+  missesLivenessPings: false,
+};
+const SILENT: PeerContact = { ...WORKING, answersRaft: false, renewsLease: false };
+
+/** The leader n1, which commits ten entries a second. The fields describe n3. */
+class Leader {
+  view: NodeView;
+  contact: PeerContact = WORKING;
+  raftPort: PortState = 'open';
+  lag = 0;
+  probes = 0;
+  #now = 1_000_000;
+  readonly #ports = new PortChecks(async ({ port }) => {
+    this.probes += 1;
+    return port === 3 ? this.raftPort : 'open';
+  });
+  readonly #observer = new HealthObserver(this.#ports);
+
+  constructor(n3: Partial<FakeMember> = {}) {
+    const tags = { 'ep.raft': '127.0.0.1:3', 'ep.liveness': '127.0.0.1:4', ...n3.tags };
+    this.view = fakeView({
+      id: 'n1',
+      leader: 'n1',
+      members: [{ name: 'n1' }, { name: 'n2' }, { name: 'n3', ...n3, tags }],
+    });
+  }
+
+  async after(seconds: number, isRequested = false): Promise<string> {
+    let text = '';
+    for (let second = 0; second < seconds; second++) {
+      this.#now += 1_000;
+      const [zero, now] = [zeroStats(), this.#now];
+      const raft = zero.raft && {
+        ...zero.raft,
+        commitIndex: now / 100,
+        lastIndex: now / 100,
+        lag: { n2: 0, n3: this.lag },
+      };
+      const stats = { ...zero, raft, kv: { ...zero.kv, bytes: 20e6, chargedBytes: 20e6, bytesMax: 64e6 } };
+      const contactWith = (node: string): PeerContact => (node === 'n3' ? this.contact : WORKING);
+      text =
+        formatHealthReport(this.#observer.observe({ view: this.view, stats, now, contactWith, isRequested })) ?? '';
+      await this.#ports.settled();
+    }
+    return text;
+  }
+}
+
+describe('the health report', () => {
+  it('is empty in a healthy cluster, which costs less than one connection in two seconds', async () => {
+    const leader = new Leader();
+    assert.equal(await leader.after(300), '');
+    assert.ok(leader.probes > 0 && leader.probes < 150, String(leader.probes));
+  });
+
+  it('names a voter that stays cut off and its port, until it is reachable again', async () => {
+    const leader = new Leader();
+    Object.assign(leader, { contact: SILENT, raftPort: 'silent' });
+    assert.equal(await leader.after(2), '');
+    assert.equal(await leader.after(6), 'stalled=n3 raft=n3:3');
+    Object.assign(leader, { contact: WORKING, raftPort: 'open' });
+    assert.equal(await leader.after(6), '');
+  });
+
+  it('names a voter that responds but is seconds behind, and not one that is merely busy', async () => {
+    assert.equal(await Object.assign(new Leader(), { lag: 30 }).after(20), '');
+    assert.equal(await Object.assign(new Leader(), { lag: 80 }).after(20), 'stalled=n3');
+  });
+
+  it('tests the ports early on request', async () => {
+    const leader = new Leader();
+    await leader.after(8);
+    leader.raftPort = 'refused';
+    assert.equal(await leader.after(2), '');
+    assert.equal(await leader.after(2, true), 'raft=n3:3');
+  });
+
+  it('names both UDP ports', async () => {
+    const contact = { ...WORKING, missesGossipPings: true, missesLivenessPings: true };
+    assert.match(await Object.assign(new Leader(), { contact }).after(5), /^ping=n3:\d+ liveness=n3:4$/);
+  });
+
+  it('distinguishes a process that has exited from one that only gossip cannot reach', async () => {
+    const exited = Object.assign(new Leader({ status: 'failed' }), { contact: SILENT, raftPort: 'refused' });
+    for (let second = 0; second < 20; second++) assert.equal(await exited.after(1), '');
+    assert.match(await new Leader({ status: 'failed' }).after(5), /^responsive=n3 ping=n3:/);
+  });
+
+  it('names a spare only if the data does not fit in its memory', async () => {
+    assert.equal(await new Leader({ raft: '', tags: { 'fn.capacity': '16777216' } }).after(1), 'small=n3');
+    assert.equal(await new Leader({ raft: '', tags: { 'fn.capacity': '33554432' } }).after(1), '');
+  });
+
+  it('names this node if it owns shards without a lease', async () => {
+    const leader = new Leader();
+    leader.view = { ...leader.view, holdsLease: false };
+    assert.equal(await leader.after(5), 'noLease=n1');
+  });
+});
+
+describe('the watched ports', () => {
+  it('are on six successors and the voters, even among hundreds of nodes', () => {
+    const members = Array.from(
+      { length: 200 },
+      (_, at): FakeMember => ({ name: `n${100 + at}`, raft: at % 99 === 0 ? 'Voter' : 'Nonvoter' }),
+    );
+    const names = watchedPeers(fakeView({ id: 'n298', leader: 'n298', members })).map(({ name }) => name);
+    assert.deepEqual(names, ['n299', 'n100', 'n101', 'n102', 'n103', 'n104', 'n199']);
+  });
+
+  it('exclude client ports that are published on another host', () => {
+    const [, , n3] = new Leader({ tags: { 'ep.client': 'balancer.example:2379' } }).view.members;
+    assert.ok(tcpPortsOf(n3 ?? assert.fail(), []).every(({ service }) => service !== 'etcd'));
+  });
+});
