@@ -17,14 +17,15 @@ import {
 } from '../base/arguments.ts';
 import type { MethodChecks } from '../api/checked-methods.ts';
 import { address, count, number, signalOptions } from '../api/shared-checks.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { ManagementClient } from './client.ts';
 
 const texts: Check = optional(listOf(text));
 const keepalive: Check = fields({ timeMs: finiteMilliseconds, timeoutMs: finiteMilliseconds });
 const call: ArgumentChecks = { timeoutMs: optional(finiteMilliseconds), signal: optional(signal) };
-export const CALL_OPTIONS: Check = optional(fields(call));
+export const CALL_OPTIONS: Check = optional(optionFields(call));
 const options: Check = CALL_OPTIONS;
-const nodeOptions: Check = optional(fields({ ...call, node: optional(text) }));
+const nodeOptions: Check = optional(optionFields({ ...call, node: optional(text) }));
 
 export const ADDRESSES: Check = either(
   'text (host:port), { host, port }, or an array of these',
@@ -42,7 +43,7 @@ export const CREDENTIALS: Check = fields({
 });
 
 export const CONNECT_OPTIONS: Check = optional(
-  fields({
+  optionFields({
     ...call,
     connectTimeoutMs: optional(finiteMilliseconds),
     keepalive: optional(keepalive),
@@ -52,7 +53,7 @@ export const CONNECT_OPTIONS: Check = optional(
 
 const shardRange: ArgumentChecks = { from: count, to: count };
 const rules: Check = optional(listOf(fields({ ...shardRange, node: text })));
-const shardSettings: Check = fields({
+const shardSettings: Check = optionFields({
   replicas: optional(count),
   moveCap: optional(count),
   workerQuarantineMs: optional(count),
@@ -66,25 +67,25 @@ const shardSettings: Check = fields({
   include: texts,
   resize: optional(kinds({ begin: fields({ to: count }), done: fields({}), abort: fields({}) })),
 });
-const rotationStep: Check = optional(fields({ exchange: optional(text), dropsFormer: optional(booleanValue) }));
+const rotationStep: Check = optional(optionFields({ exchange: optional(text), dropsFormer: optional(booleanValue) }));
 
 /** The argument checks for each method of `ManagementClient`. */
 export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
   rejecting: {
-    status: { options: optional(fields({ ...call, probe: optional(booleanValue) })) },
+    status: { options: optional(optionFields({ ...call, probe: optional(booleanValue) })) },
     members: {
-      filter: optional(fields({ name: optional(text), status: optional(text), tags: optional(recordOf(text)) })),
+      filter: optional(optionFields({ name: optional(text), status: optional(text), tags: optional(recordOf(text)) })),
       options,
     },
     nodes: { options },
     endpoints: {
-      query: optional(fields({ filter: optional(text), includeInactive: optional(booleanValue) })),
+      query: optional(optionFields({ filter: optional(text), includeInactive: optional(booleanValue) })),
       options,
     },
-    shardMap: { query: optional(fields({ ownersOnly: optional(booleanValue) })), options },
+    shardMap: { query: optional(optionFields({ ownersOnly: optional(booleanValue) })), options },
     owns: { shard: count, options },
     planShards: {
-      question: optional(fields({ without: texts, joined: texts, change: optional(shardSettings) })),
+      question: optional(optionFields({ without: texts, joined: texts, change: optional(shardSettings) })),
       options,
     },
     configureShards: { change: shardSettings, options },
@@ -95,7 +96,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
     drain: { options: nodeOptions },
     undrain: { options: nodeOptions },
     takeRestartPermit: {
-      permit: optional(fields({ holder: optional(text), node: optional(text), leaseMs: optional(count) })),
+      permit: optional(optionFields({ holder: optional(text), node: optional(text), leaseMs: optional(count) })),
       options,
     },
     releaseRestartPermit: { holder: optional(text), options },
@@ -104,18 +105,18 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
     join: { addresses: listOf(text), options },
     keys: {
       operation: oneOf('install', 'use', 'remove', 'list'),
-      query: optional(fields({ key: optional(text), relayFactor: optional(count) })),
+      query: optional(optionFields({ key: optional(text), relayFactor: optional(count) })),
       options,
     },
     sendEvent: {
       name: text,
-      event: optional(fields({ payload: optional(textOrBytes), coalesce: optional(booleanValue) })),
+      event: optional(optionFields({ payload: optional(textOrBytes), coalesce: optional(booleanValue) })),
       options,
     },
-    forceLeave: { name: text, how: optional(fields({ prune: optional(booleanValue) })), options },
+    forceLeave: { name: text, how: optional(optionFields({ prune: optional(booleanValue) })), options },
     whoAmI: { options },
     createToken: {
-      token: fields({
+      token: optionFields({
         nodeRole: optional(text),
         user: optional(text),
         roles: texts,
@@ -134,12 +135,17 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
     users: { options },
     changeUser: {
       user: text,
-      change: fields({ change: text, roles: texts, password: optional(text) }),
+      change: optionFields({ change: text, roles: texts, password: optional(text) }),
       options,
     },
     changeRole: {
       role: text,
-      change: fields({ change: text, key: optional(text), isPrefix: optional(booleanValue), allows: optional(text) }),
+      change: optionFields({
+        change: text,
+        key: optional(text),
+        isPrefix: optional(booleanValue),
+        allows: optional(text),
+      }),
       options,
     },
     audit: { limit: optional(count), options },
@@ -147,7 +153,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
   throwing: {
     watch: {
       options: optional(
-        fields({
+        optionFields({
           signal: optional(signal),
           deltas: optional(booleanValue),
           since: optional(fields({ version: count, clusterId: text })),
@@ -155,7 +161,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
       ),
     },
     query: {
-      question: fields({
+      question: optionFields({
         name: text,
         payload: optional(textOrBytes),
         nodes: texts,
