@@ -19,6 +19,7 @@ import { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import type { ServerStats } from '../servers/metrics/server-stats.ts';
 import type { ContainedFailures } from '../model/contained-failures.ts';
 import type { ConnectionBudget } from '../model/connection-budget.ts';
+import { readStoredJobs } from '../servers/metrics/stored-jobs.ts';
 
 export interface HttpDependencies {
   readonly handle: NodeHandle;
@@ -49,7 +50,9 @@ export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
   const wall = (): number => clock.wall();
   const version = packageVersion();
   const servers = { ...parts.servers, http: () => http.stats(), listeners: () => parts.connections.usage() };
-  const metrics = config.metrics === 'none' ? undefined : new NodeMetrics({ handle, servers, version, wall, identity });
+  const readJobs = () => readStoredJobs(handle, store, wall());
+  const metrics =
+    config.metrics === 'none' ? undefined : new NodeMetrics({ handle, readJobs, servers, version, wall, identity });
   const scrapeStore = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };
   const files = new PageFiles();
   // The console is unavailable in a checkout that was compiled without the console page.

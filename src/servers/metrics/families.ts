@@ -7,6 +7,7 @@ import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { CertificateTime } from '../../io/tls/certificate-time.ts';
 import type { NodeView } from '../../model/node-view.ts';
+import type { JobSummaries } from '../../model/recipe-keys.ts';
 import type { CumulativeBuckets } from '../../base/histogram.ts';
 import type { EventTally } from './event-tally.ts';
 import type {
@@ -30,6 +31,8 @@ export interface Reading {
   readonly tally: EventTally;
   readonly servers: ServerReadings;
   readonly version: string;
+  /** The queues and schedules in the store, if this node could read them. */
+  readonly jobs: JobSummaries | undefined;
   /** The certificate's validity, if the node is secured. */
   readonly certificate: CertificateTime | undefined;
 }

@@ -12,6 +12,7 @@ import { registerPeers } from './peers.ts';
 import { registerProcess } from './process.ts';
 import { registerRaft } from './raft.ts';
 import { registerEntities } from './entities.ts';
+import { registerRecipes } from './recipes.ts';
 import { registerRouting } from './routing.ts';
 import { registerSerf } from './serf.ts';
 import { registerServices } from './services.ts';
@@ -77,6 +78,7 @@ export class MetricPages {
       registerServices,
       registerRouting,
       registerEntities,
+      registerRecipes,
     ];
     for (const register of groups) register(families);
     registerProcess(registry, families);

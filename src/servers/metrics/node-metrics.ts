@@ -6,6 +6,7 @@ import { present } from '../../base/assert.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import type { JobSummaries } from '../../model/recipe-keys.ts';
 import { EventTally } from './event-tally.ts';
 import type { Reading } from './families.ts';
 import type { FamilyDescription, MetricPages } from './metric-pages.ts';
@@ -19,6 +20,7 @@ export interface NodeMetricsOptions {
   /** Returns the Unix time in milliseconds. */
   readonly wall: () => number;
   readonly servers?: ServerStats;
+  readonly readJobs?: () => Promise<JobSummaries | undefined>;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
 }
@@ -45,7 +47,7 @@ export class NodeMetrics implements MetricsSource {
   /** Describes all metrics at `/metrics`, in the order in which they appear. */
   async describe(): Promise<FamilyDescription[]> {
     const pages = await this.#loaded();
-    this.#takeSnapshot();
+    this.#takeSnapshot(await this.#options.readJobs?.());
     return await pages.describe();
   }
 
@@ -56,7 +58,7 @@ export class NodeMetrics implements MetricsSource {
 
   async #renderPage(page: MetricsFormat | 'clusterfunk'): Promise<RenderedMetrics> {
     const pages = await this.#loaded();
-    this.#takeSnapshot();
+    this.#takeSnapshot(page === 'clusterfunk' ? undefined : await this.#options.readJobs?.());
     return await pages.write(page);
   }
 
@@ -70,7 +72,7 @@ export class NodeMetrics implements MetricsSource {
     return new MetricPages(() => present(this.#reading, "a scrape must start by reading the node's state"));
   }
 
-  #takeSnapshot(): void {
+  #takeSnapshot(jobs: JobSummaries | undefined): void {
     const { handle, version, wall, servers, identity } = this.#options;
     const wallMs = wall();
     this.#reading = {
@@ -80,6 +82,7 @@ export class NodeMetrics implements MetricsSource {
       wallMs,
       tally: this.#tally,
       version,
+      jobs,
       certificate: identity && certificateTime(identity.material, wallMs),
       servers: {
         management: servers?.management?.(),

@@ -29,6 +29,7 @@ const SUBSYSTEMS: readonly (readonly [string, string])[] = [
   ['http', 'HTTP'],
   ['routing', 'Routing'],
   ['entities', 'Entities'],
+  ['recipes', 'Queues and schedules'],
 ];
 
 const INTRODUCTION = `# Metrics
@@ -37,7 +38,7 @@ const INTRODUCTION = `# Metrics
 
 Every node serves these metrics at \`/metrics\` on its HTTP endpoint (\`--http-endpoint\`, published as \`ep.http\`), in the Prometheus
 text format or, if the scraper requests it, as OpenMetrics. Values are read at scrape time; nothing is sampled between scrapes.
-Units are seconds, bytes and plain counts. Label values come from small fixed sets. \`--metrics none\` disables metrics.
+Units are seconds, bytes and plain counts. Label values come from small fixed sets, or name at most 100 queues and schedules. \`--metrics none\` disables metrics.
 
 Prometheus needs only one address: \`/sd\` on any node lists every member that publishes \`ep.metrics\` or \`ep.http\`, with the
 labels \`cluster\`, \`node\` and \`node_kind\`. A failed member stays in the list, so that \`up == 0\` reports it, until it is marked as

@@ -96,7 +96,17 @@ export function sampleMetrics(
   handle: FakeNodeHandle = sampleNode(),
   servers: ServerStats = SAMPLE_SERVERS,
 ): NodeMetrics {
-  return new NodeMetrics({ handle, version: '1.2.3', wall: () => WALL_MS, servers, identity: ours.node('n1') });
+  const job = { namespace: 'shop', name: 'mail', lastError: '' };
+  const queues = [{ ...job, counts: { waiting: 4, active: 3, delayed: 2, failed: 1 } }];
+  const schedules = [{ ...job, isRunning: true, lastRunAt: WALL_MS, failedRuns: 1 }];
+  return new NodeMetrics({
+    readJobs: () => Promise.resolve({ queues, schedules }),
+    handle,
+    version: '1.2.3',
+    wall: () => WALL_MS,
+    servers,
+    identity: ours.node('n1'),
+  });
 }
 
 export function waitForQuorum(handle: FakeNodeHandle): void {
