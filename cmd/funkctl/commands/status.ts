@@ -98,7 +98,7 @@ function votersText({ voterCount: count, votersDown: down, waiting }: NodeStatus
   const further = down === 0 ? '' : spare === 0 ? 'further ' : ' more';
   // A two-node cluster has only one voter, because with two voters the failure of either would stop the cluster.
   const advice =
-    count === 1 && down === 0 && raftCount > 1 ? '; add a third node to get 3 voters and tolerate one failure' : '';
+    count === 1 && down === 0 && raftCount === 2 ? '; add a third node to get 3 voters and tolerate one failure' : '';
   return `${count}: ${more}${spare === 0 ? `no ${further}failure can be tolerated` : `${spare}${further} can fail`}${advice}`;
 }
 
