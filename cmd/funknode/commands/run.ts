@@ -5,7 +5,6 @@ import { LOGS_EVENTS } from '../../../src/model/ports/logger.ts';
 import { TAG_EP_SERF, TAG_PLAIN } from '../../../src/model/tags.ts';
 import { errorMessage, errorStack } from '../../../src/model/text/error-text.ts';
 import { bannerFields, bannerText } from '../banner.ts';
-import { optimizeEarlyWhenBusy } from '../early-optimization.ts';
 import { EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
 import { growHeapWhenBusy } from '../heap-growth.ts';
 import { interceptSecuredEvent, printJoinCommand } from '../join-command.ts';
@@ -91,9 +90,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
       const endRunning = onRunning?.(node, log);
       const send = systemdSender((reason) => log.say('warn', 'systemd', `failed to notify systemd: ${reason}`));
       const stopNotifying = notifySystemd(node, { environment: process.env, pid: process.pid, send });
-      const stopOptimizing = optimizeEarlyWhenBusy(() => node.view().appliedIndex);
       stopTasks = () => {
-        stopOptimizing();
         stopNotifying();
         endRunning?.();
       };
