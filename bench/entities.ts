@@ -63,13 +63,20 @@ async function compare(what: string, ours: Workload, theirs: Workload, clients: 
     const each = callers.map((name) => ask(name, 'load', workload, clients / callers.length, options.seconds * 1_000));
     return (await Promise.all(each)).reduce((sum, one) => sum + one);
   };
+  await alternate(
+    `${what}, ${clients} clients`,
+    () => rate(ours),
+    () => rate(theirs),
+  );
+}
+
+async function alternate(what: string, ours: () => Promise<number>, theirs: () => Promise<number>): Promise<void> {
   const rounds: (readonly [number, number])[] = [];
-  for (let round = 0; round < options.warm + options.rounds; round++)
-    rounds.push([await rate(ours), await rate(theirs)]);
+  for (let round = 0; round < options.warm + options.rounds; round++) rounds.push([await ours(), await theirs()]);
   const median = (pick: (round: readonly [number, number]) => number): number =>
     computeSpread(rounds.slice(options.warm).map(pick)).median;
   const [a, b] = [median(([one]) => one).toFixed(0), median(([, other]) => other).toFixed(0)];
-  print(`${what}, ${clients} clients: ${a}/s against ${b}/s, x ${median(([one, other]) => one / other).toFixed(2)}`);
+  print(`${what}: ${a}/s against ${b}/s, x ${median(([one, other]) => one / other).toFixed(2)}`);
 }
 
 async function measureMemory(): Promise<void> {
@@ -112,6 +119,8 @@ await inOwnNetwork(async () => {
       await compare('remote calls against routed HTTP requests', 'call', 'http', clients);
       await compare('remote calls that save against plain writes', 'save', 'write', clients);
     }
+    const busy = (callers: number) => () => ask('n1', 'load', 'busy', callers, options.seconds * 1_000);
+    await alternate('calls that save one entity, 64 callers against 1', busy(64), busy(1));
     if (options.idle > 0) await measureMemory();
     await measureKills(folder);
   } finally {

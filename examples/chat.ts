@@ -2,29 +2,36 @@ import { FunkNode } from 'funknode';
 import { Entity, entities } from 'funknode/entities';
 import { WebSocketServer } from 'ws';
 
-class Room extends Entity {
-  state: { id: number; text: string }[] = []; // the last 100 messages, saved after each change
-  say(text: string) {
-    this.state = [...this.state.slice(-99), { id: (this.state.at(-1)?.id ?? 0) + 1, text }];
+class Page extends Entity {
+  state: string[] = []; // 100 of a room's messages, saved after each change
+  add(texts: string[]) {
+    const before = this.state.length;
+    return this.state.push(...texts.slice(0, 100 - before)) - before; // the number that fit
   }
   after(seen: number) {
-    this.waitFor(this.state.some(({ id }) => id > seen));
-    return this.state.filter(({ id }) => id > seen);
+    this.waitFor(this.state.length > seen % 100);
+    return this.state.slice(seen % 100);
   }
 }
 
 const node = new FunkNode({ zeroconf: true });
-const app = entities(node, { Room });
+const app = entities(node, { Page }, { mailboxMax: 100_000, stateBytesMax: 2 ** 20 });
 await node.start();
 const server = new WebSocketServer({ port: Number(process.env['PORT'] ?? 8080), maxPayload: 1_000 });
 server.on('connection', async (socket, { url = '/' }) => {
-  const room = app.get(Room, url.slice(0, 100)); // the room can live in any process
-  const fail = () => socket.close(1011);
-  socket.on('error', fail).on('message', (text) => void room.say(String(text)).catch(fail));
-  for (let seen = 0; socket.readyState === socket.OPEN; ) {
-    const messages = (await room.after(seen).catch(fail)) ?? [];
-    for (const { text } of messages) socket.send(text);
-    seen = messages.at(-1)?.id ?? seen;
+  const page = (at: number, options = {}) => app.get(Page, `${url.slice(0, 100)}/${Math.floor(at / 100)}`, options);
+  const [unsent, closed, fail] = [[] as string[], new AbortController(), () => socket.close(1011)];
+  let seen = 0;
+  const send = async (at: number): Promise<void> => {
+    const sent = unsent.splice(0, await page(at).add(unsent.slice(0, 100))); // the page can live in any process
+    if (unsent.length > 0) await send(sent.length > 0 ? at : at + 100);
+  };
+  socket.on('message', (text) => void (unsent.push(String(text)) === 1 && send(seen).catch(fail)));
+  socket.on('error', fail).on('close', () => closed.abort());
+  while (socket.readyState === socket.OPEN) {
+    const texts = (await page(seen, { signal: closed.signal }).after(seen).catch(fail)) ?? [];
+    for (const text of texts) socket.send(text);
+    seen += texts.length;
   }
 });
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => process.exit()));

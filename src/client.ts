@@ -24,7 +24,15 @@ export type {
   UserChange,
   WatchOptions,
 } from './client/client-options.ts';
-export type { ClusterTiming, EventFilter, EventQuestion, OperationsClient } from './client/operations-client.ts';
+export type {
+  ClusterTiming,
+  EntityAddress,
+  EntityFilter,
+  EventFilter,
+  EventQuestion,
+  OperationsClient,
+  SavedEntity,
+} from './client/operations-client.ts';
 export type { TimingChange } from './model/timing.ts';
 export { logIn, type LoginOptions } from './client/login.ts';
 export { type Credential, CredentialFileError, readCredential } from './io/tls/credential-file.ts';

@@ -5,9 +5,15 @@
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
 export type { CallOptions } from './entities/caller.ts';
-export { type Entities, entities } from './entities/entities.ts';
+export {
+  type Entities,
+  type EntityDetails,
+  type EntityInfo,
+  type EntityListOptions,
+  entities,
+} from './entities/entities.ts';
 export { Entity, type EntityClass, type EntityRef } from './entities/entity.ts';
 export { EntityError, type EntityErrorCode } from './entities/errors.ts';
 export type { EntitiesOptions } from './entities/options.ts';
-export type { PostgresPool } from './entities/postgres-store.ts';
+export type { PostgresPool } from './entities/postgres-queries.ts';
 export type { EntityCounts } from './model/entity-counts.ts';

@@ -8,7 +8,7 @@ import { Entity, entities, type PostgresPool } from '../../src/entities.ts';
 import { FunkNode, type NodeOptions } from '../../src/index.ts';
 import { HttpRouting, ShardRouter, shardOfString } from '../../src/routing.ts';
 
-export type Workload = 'call' | 'http' | 'save' | 'write';
+export type Workload = 'call' | 'http' | 'save' | 'write' | 'busy';
 
 const [options, postgres] = JSON.parse(process.argv[2] ?? '') as [NodeOptions, string];
 const NOTE = 'x'.repeat(100);
@@ -52,11 +52,13 @@ const remoteKeys = lazily(() =>
 /** Each request uses a key that another node owns. HTTP requests go straight to the owner, without a second hop. */
 function prepare(workload: Workload): (() => Promise<unknown>)[] {
   const endpoints = node.endpoints('web');
+  const busyKey = remoteKeys()[0]?.[0] ?? '';
   return remoteKeys().map(([key, owner]) => {
     const target = { ...endpoints.get(owner), agent, path: `/${key}` };
     return {
       call: () => app.get(Counter, key).read(),
       save: () => app.get(Counter, key).add(),
+      busy: () => app.get(Counter, busyKey).add(),
       write: () => pool?.query(UPSERT, [key, NOTE]) ?? node.kv.put(key, NOTE),
       http: () =>
         new Promise((resolve, reject) => {

@@ -4,6 +4,7 @@ import type { ShardSettingsChange } from '../../src/client.ts';
 import { errorMessage } from '../../src/model/text/error-text.ts';
 import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shard-changes.ts';
 import { Argument, Command, CommanderError, Option } from 'commander';
+import { addEntityVerbs } from './entity-verbs.ts';
 import { EXIT_DONE, EXIT_UNKNOWN, EXIT_USAGE, exitCodeOf } from './exit-codes.ts';
 import { parseLogin, parseRequestTimeout, parseSwitch, parseTimeout, normalizeSwitches } from './options.ts';
 import { addOperationsVerbs } from './operations-verbs.ts';
@@ -81,6 +82,7 @@ function program(): Command {
   addKeyVerbs(funkctl);
   addKvVerbs(funkctl);
   addSecurityVerbs(funkctl);
+  addEntityVerbs(funkctl);
   addOperationsVerbs(funkctl);
   return funkctl;
 }

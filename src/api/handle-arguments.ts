@@ -5,6 +5,8 @@ import type { MethodChecks } from './checked-methods.ts';
 import type { NodeHandle } from './node-handle.ts';
 import { count, endpoint, number } from './shared-checks.ts';
 
+const histogram: Check = fields({ sum: number, count, buckets: listOf(fields({ le: number, count })) });
+
 const routingReport: Check = fields({
   service: text,
   requests: listOf(fields({ destination: text, method: text, count })),
@@ -14,6 +16,9 @@ const routingReport: Check = fields({
   connections: number,
   waits: fields({ sum: number, count, counts: listOf(count) }),
   entities: optional(fields(Object.fromEntries(Object.keys(noEntityCounts()).map((name) => [name, count])))),
+  entityClasses: optional(
+    listOf(fields({ name: text, mailboxDepth: count, callDurations: histogram, alarmLateness: histogram })),
+  ),
   troubles: optional(
     listOf(
       fields({

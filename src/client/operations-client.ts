@@ -3,6 +3,7 @@ import type { ClusterTiming__Output } from '../gen/funk/v1/ClusterTiming.ts';
 import type { ReadEventsResponse__Output } from '../gen/funk/v1/ReadEventsResponse.ts';
 import type { ReloadResponse__Output } from '../gen/funk/v1/ReloadResponse.ts';
 import { optionFields } from '../io/option-fields.ts';
+import type { SavedEntity__Output } from '../gen/funk/v1/SavedEntity.ts';
 import type { TimingChange } from '../model/timing.ts';
 import { listOf, optional, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
@@ -30,6 +31,27 @@ export interface EventQuestion extends EventFilter {}
 /** A cluster's lease, heartbeat interval and election timeout, and the cause of their last change. */
 export type ClusterTiming = ClusterTiming__Output;
 
+export type SavedEntity = SavedEntity__Output;
+
+export interface EntityAddress {
+  /** The option `name` of `entities()`. Default: `entities`. */
+  readonly service?: string;
+  /** The name under which the class was passed to `entities()`. */
+  readonly className: string;
+  /** The entity's key. */
+  readonly key: string;
+}
+
+export interface EntityFilter extends Omit<EntityAddress, 'key'> {
+  /** Lists only the keys after this one. Default: none. */
+  readonly after?: string;
+  /** The maximum number of entities, up to 1,000. Default: 1,000. */
+  readonly limit?: number;
+}
+
+const ENTITY = { entity: optionFields({ service: optional(text), className: text, key: text }), options: CALL_OPTIONS };
+const ENTITY_LIST = { service: optional(text), limit: optional(count) };
+
 type Call = <Request, Response>(
   method: CallableMethod<Request, Response>,
   request: Request,
@@ -50,6 +72,13 @@ export class OperationsClient {
         pause: { pause: optionFields({ holder: text, reason: text, forMs: count }), options: CALL_OPTIONS },
         resume: { holder: text, options: CALL_OPTIONS },
         setTiming: { change: timingChange, options: CALL_OPTIONS },
+        listEntities: {
+          filter: optionFields({ ...ENTITY_LIST, className: text, after: optional(text) }),
+          options: CALL_OPTIONS,
+        },
+        getEntity: ENTITY,
+        deleteEntity: ENTITY,
+        failingAlarms: { filter: optional(optionFields(ENTITY_LIST)), options: CALL_OPTIONS },
         reload: { node: optional(text), options: CALL_OPTIONS },
       },
       throwing: {},
@@ -106,6 +135,29 @@ export class OperationsClient {
   /** Makes the connected node, or `node`, reload its settings, keys and certificates. */
   reload(node = '', options?: ManagementCallOptions): Promise<ReloadResponse__Output> {
     return this.#call(this.#methods.Reload, { nodeId: node }, options);
+  }
+
+  /** Lists the saved entities of a class, ordered by key. */
+  async listEntities(filter: EntityFilter, options?: ManagementCallOptions): Promise<SavedEntity[]> {
+    return (await this.#call(this.#methods.ListEntities, { ...filter, key: filter.after ?? '' }, options)).entities;
+  }
+
+  /** Returns an entity with its saved state, or undefined if it has none. */
+  async getEntity(entity: EntityAddress, options?: ManagementCallOptions): Promise<SavedEntity | undefined> {
+    return (await this.#call(this.#methods.GetEntity, entity, options)).entities[0];
+  }
+
+  /** Deletes an entity through its owner, without activating it. Resolves with true if it existed. */
+  async deleteEntity(entity: EntityAddress, options?: ManagementCallOptions): Promise<boolean> {
+    return (await this.#call(this.#methods.DeleteEntity, entity, options)).entities.length > 0;
+  }
+
+  /** Lists the entities whose alarm is failing, the most overdue first. */
+  async failingAlarms(
+    filter: Pick<EntityFilter, 'service' | 'limit'> = {},
+    options?: ManagementCallOptions,
+  ): Promise<SavedEntity[]> {
+    return (await this.#call(this.#methods.ListFailingAlarms, filter, options)).entities;
   }
 
   /** Returns the cluster events that this node has observed, oldest first. */

@@ -1,25 +1,25 @@
 /** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
-import { RequestTrace } from '../api/routing/request-trace.ts';
 import { errorMessage } from '../model/text/error-text.ts';
+import { afterFailure, afterInterruption, NO_ATTEMPTS, nextAttemptAt } from './alarm-attempts.ts';
 import { digest } from './digest.ts';
-import type { EntityRuntime } from './entities.ts';
 import { type Entity, type EntityClass, invoke, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
-import { type Job, Mailbox } from './mailbox.ts';
-import { type CallId, PAYLOAD_BYTES_MAX, type Reply } from './messages.ts';
+import type { Job } from './job.ts';
+import { Mailbox } from './mailbox.ts';
+import { type CallId, classOf, MOVED, OUT_OF_ORDER, PAYLOAD_BYTES_MAX, type Reply } from './messages.ts';
 import { MethodRun } from './method-run.ts';
+import { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from './placement.ts';
-import { findResult, type Receipts, unexpired, withReceipt } from './receipts.ts';
+import { findResult, type Receipts, withReceipt } from './receipts.ts';
+import type { EntityRuntime } from './runtime.ts';
 import { encodeError } from './sent-errors.ts';
+import { checkState, decodeState, encodeState } from './state.ts';
 import { isRefusal } from './store.ts';
-import { type Alarm, type Contents, FencedError, StoredEntity } from './stored-entity.ts';
-import { decodeValue, encodeValue } from './values.ts';
+import { type Alarm, FencedError, StoredEntity } from './stored-entity.ts';
+import { encodeValue } from './values.ts';
 
 type Step = 'activate' | 'call' | 'alarm';
-type Change = Omit<Contents, 'receipts'> & { readonly stateDigest: string; receipts: Receipts };
 
-/** A method that is still running this long after its deadline is abandoned, so that other calls can run. */
-const OVERRUN_MS = 10_000;
 const NO_RESULT: Reply = { kind: 'result', payload: 'null' };
 const DESTROYED: Reply = { kind: 'retry', payload: 'onActivate has destroyed the entity' };
 
@@ -27,130 +27,134 @@ export class Activation {
   readonly entity: string;
   /** When the last call ended, on the monotonic clock. */
   idleSince = 0;
-  /** The tenure under which the entity was loaded, or undefined if it is not loaded. */
-  tenure: ShardTenure | undefined;
-  /** The mailbox exists only while there are calls, because most entities are idle. */
+  /** The mailbox and the gate exist only while there are calls, because most entities are idle. */
   mailbox: Mailbox | undefined;
+  #gate: OutputGate | undefined;
   readonly #runtime: EntityRuntime;
-  readonly #Class: EntityClass;
   #stored: StoredEntity | undefined;
   #instance: Entity | undefined;
-  /** The loaded state, until the instance has been created. */
-  #loadedState = '';
-  /** The digest of the saved state. A copy would double the entity's memory. */
-  #savedDigest = '';
+  /** The digest of the state after the last successful method. A copy would double the entity's memory. */
+  #stateDigest = '';
 
-  constructor(runtime: EntityRuntime, entity: string, Class: EntityClass) {
+  constructor(runtime: EntityRuntime, entity: string) {
     this.#runtime = runtime;
     this.entity = entity;
-    this.#Class = Class;
+  }
+
+  /** The tenure under which the entity was loaded, or undefined if it is not loaded. */
+  get tenure(): ShardTenure | undefined {
+    return this.#stored?.tenure;
   }
 
   enqueue(job: Job): void {
     const onEmpty = (): void => {
-      this.mailbox = undefined;
+      if (this.#gate?.failure !== undefined) this.unload();
+      this.mailbox = this.#gate = undefined;
       this.#runtime.host.onIdle(this);
     };
     this.mailbox ??= new Mailbox(this.entity, this.#runtime.timers, (next) => this.#handle(next), onEmpty);
     this.mailbox.add(job);
   }
 
-  /** Discards the object. The next call loads the entity again. */
+  /** The next call loads the entity again. No save may be in flight. */
   unload(): void {
+    this.#stored = this.#gate = undefined;
+    this.#discardInstance();
+  }
+
+  #discardInstance(): void {
     const instance = this.#instance;
-    this.tenure = this.#stored = this.#instance = undefined;
-    this.#loadedState = '';
+    this.#instance = undefined;
     if (instance === undefined) return;
     RUNS.run(undefined, async () => await invoke(instance, 'onDeactivate')).catch((error: unknown) =>
       this.#runtime.report(error, `onDeactivate of ${this.entity}`),
     );
   }
 
-  /** Resolves with the reply, or with undefined if the call has been postponed. It never rejects. */
-  async #handle(job: Job): Promise<Reply | undefined> {
-    const tenure = this.#runtime.placement.tenureOf(this.entity);
-    if (this.tenure !== tenure) this.unload();
-    if (tenure?.ownership.epoch !== job.request.epoch)
-      return { kind: 'retry', payload: 'the shard is moving, or its owner has no lease' };
-    const endHold = tenure.ownership.hold();
-    let isLoaded = false;
+  /** Resolves when the next job may run, which is usually before this one has been saved. It never rejects. */
+  async #handle(job: Job): Promise<void> {
+    const { request } = job;
+    const tenure = this.#runtime.placement.tenureFor(request);
+    if ('kind' in tenure) return job.reply(tenure);
+    job.endHold = tenure.ownership.hold();
     try {
-      const stored = this.#stored ?? (await this.#load(tenure));
-      isLoaded = true;
-      return await this.#execute(job, stored, tenure);
+      const earlier = this.#gate;
+      if (earlier !== undefined && (earlier.isFull || this.tenure !== tenure)) await earlier.settled();
+      if (this.tenure !== tenure || earlier?.failure !== undefined) this.unload();
+      if (job.isOutOfOrder) return job.reply(OUT_OF_ORDER);
+      this.#gate ??= this.#stored === undefined ? await this.#load(job, tenure) : this.#openGate(this.#stored);
+      await (request.kind === 'alarm' ? this.#ring(job, this.#gate) : this.#call(job, this.#gate));
     } catch (error) {
-      // Errors of the method itself do not get here. After a failed write, the row's version is unknown.
+      // Errors of the method itself do not get here, and the method has not run.
+      await this.#gate?.settled();
+      if (this.#gate?.failure === undefined) this.#countFailure(error);
       this.unload();
-      if (isLoaded) this.mailbox?.resumePostponed();
-      if (error instanceof FencedError) {
-        this.#runtime.counts.fenced += 1;
-        return { kind: 'retry', payload: error.message };
-      }
-      this.#runtime.counts.storeErrors += 1;
-      if (isRefusal(error)) return { kind: isLoaded ? 'error' : 'refused', payload: encodeError(error) };
-      return { kind: isLoaded ? 'unknown' : 'retry', payload: `the store failed: ${errorMessage(error)}` };
-    } finally {
-      endHold();
+      job.reply(isRefusal(error) ? { kind: 'refused', payload: encodeError(error) } : storeFailure(error, 'retry'));
     }
   }
 
-  async #load(tenure: ShardTenure): Promise<StoredEntity> {
+  async #load({ request }: Job, tenure: ShardTenure): Promise<OutputGate> {
     const stored = new StoredEntity(this.#runtime, this.entity, tenure);
-    this.#loadedState = await stored.load();
+    const state = await stored.load(request.kind === 'delete');
+    // A method whose save has failed does not run again until the store accepts writes.
+    if (request.lastFailure === 'save') await stored.create();
     this.#stored = stored;
-    this.tenure = tenure;
     this.#runtime.counts.activations += 1;
-    this.#reportDue(stored);
-    return stored;
+    return Object.assign(this.#openGate(stored), { state });
   }
 
-  async #execute(job: Job, stored: StoredEntity, tenure: ShardTenure): Promise<Reply | undefined> {
-    const { request } = job;
-    if (request.kind === 'alarm' && !(await this.#isAlarmDue(stored))) return NO_RESULT;
-    const receipts = unexpired(stored.receipts, this.#runtime.wall());
-    const known = request.kind === 'call' ? findReply(receipts, request) : undefined;
-    if (known !== undefined) {
-      this.#runtime.counts.duplicates += 1;
-      return known;
-    }
-    if (this.#instance !== undefined || !('onActivate' in this.#Class.prototype))
-      return await this.#step(request.kind === 'call' ? 'call' : 'alarm', job, stored, tenure, receipts);
-    // The hook's changes are saved separately, so that they do not depend on the outcome of the first call.
-    const reply = await this.#step('activate', job, stored, tenure, receipts);
-    if (reply?.kind === 'result') return this.#stored === stored ? await this.#execute(job, stored, tenure) : DESTROYED;
-    this.unload();
-    return reply;
+  #openGate(stored: StoredEntity): OutputGate {
+    return new OutputGate(this.#runtime, stored, this.mailbox as Mailbox, (error) => this.#countFailure(error));
   }
 
-  /** Runs one method or hook, and saves its changes. */
-  async #step(
-    step: Step,
-    job: Job,
-    stored: StoredEntity,
-    tenure: ShardTenure,
-    receipts: Receipts,
-  ): Promise<Reply | undefined> {
-    const { wall, counts } = this.#runtime;
-    const { request } = job;
-    const callId = step === 'activate' ? undefined : step === 'call' ? request : alarmId(this.entity, stored.alarm);
-    const run = new MethodRun(this.#runtime, job, tenure, callId);
-    if (step !== 'alarm') run.alarmAt = stored.alarm?.[0];
-    let payload = 'null';
-    let change: Change | undefined;
-    try {
-      const value = await this.#run(run, step === 'activate' ? 'onActivate' : request.method);
-      if (run.isPostponed) return this.#rollBack();
-      if (step === 'call') payload = encodeValue(value, 'the result', PAYLOAD_BYTES_MAX);
-      change = this.#changeOf(run, stored, step);
-      if (change !== undefined)
-        change.receipts = step === 'call' ? withReceipt(receipts, request, payload, wall()) : receipts;
-    } catch (error) {
-      this.#rollBack();
-      return run.isPostponed ? undefined : { kind: 'error', payload: encodeError(error) };
+  #countFailure(error: unknown): void {
+    this.#runtime.counts[error instanceof FencedError ? 'fenced' : 'storeErrors'] += 1;
+  }
+
+  #call(job: Job, gate: OutputGate): Promise<unknown> | undefined {
+    const known = findReply(gate.receipts, job.request);
+    if (known === undefined)
+      return job.request.kind === 'delete' ? this.#delete(job, gate) : this.#run('call', job, gate);
+    this.#runtime.counts.duplicates += 1;
+    this.#reply(job, gate, known);
+    return undefined;
+  }
+
+  /** Runs no application code except `onDeactivate`, so that it works for an entity that cannot activate. */
+  async #delete(job: Job, gate: OutputGate): Promise<void> {
+    if ((await gate.readState()) === '') return this.#reply(job, gate, { kind: 'result', payload: 'false' });
+    gate.receipts = withReceipt(gate.receipts, job.request, 'true', this.#runtime.wall());
+    gate.commit('', undefined);
+    this.#discardInstance();
+    this.#reply(job, gate, { kind: 'result', payload: 'true', isSaved: true });
+  }
+
+  async #ring(job: Job, gate: OutputGate): Promise<void> {
+    const runtime = this.#runtime;
+    await gate.saved();
+    if (!(await this.#isAlarmDue(gate.stored))) return job.reply(NO_RESULT);
+    const { runner } = gate.attempts ?? NO_ATTEMPTS;
+    if (runner !== undefined && runner !== runtime.caller.id) {
+      gate.attempts = afterInterruption(gate.attempts, runtime.wall());
+      gate.save();
+      await gate.saved();
+      runtime.report(new EntityError('FUNK_OUTCOME_UNKNOWN', gate.attempts.error), `the alarm of ${this.entity}`);
     }
-    if (change !== undefined) await this.#save(stored, change);
-    if (step === 'alarm') counts.alarms += 1;
-    return { kind: 'result', payload };
+    const retryAt = nextAttemptAt(runtime, gate.attempts);
+    if (retryAt !== undefined) {
+      runtime.alarms.schedule(this.entity, retryAt);
+      return job.reply(NO_RESULT);
+    }
+    if (runtime.classes.find(classOf(this.entity)) === undefined)
+      return this.#fail(job, gate, this.#cannotRing(`class ${classOf(this.entity)}`));
+    await gate.markAlarm({ ...NO_ATTEMPTS, ...gate.attempts, runner: runtime.caller.id, node: runtime.placement.self });
+    job.round = gate.attempts?.round ?? 0;
+    await this.#run('alarm', job, gate);
+  }
+
+  #cannotRing(missing: string): EntityError {
+    const message = `node ${this.#runtime.placement.self} has no ${missing}, so the alarm is kept until it can run`;
+    return new EntityError('FUNK_UNKNOWN_METHOD', message);
   }
 
   /** Also removes the row of a destroyed entity once its receipts have expired. */
@@ -158,108 +162,139 @@ export class Activation {
     const isDue = stored.dueAt !== undefined && stored.dueAt <= this.#runtime.wall();
     if (isDue && stored.alarm !== undefined) return true;
     if (isDue) await stored.remove();
-    else this.#reportDue(stored);
+    else stored.reportDue();
     // A previous owner can leave an empty row behind after this one has found none. The next load finds it.
     if (stored.version === 0 || isDue) this.unload();
     return false;
   }
 
-  /** Runs the method, and waits for the calls that it has started. */
-  async #run(run: MethodRun, method: string): Promise<unknown> {
-    const [{ request, until }, { timers }] = [run.job, this.#runtime];
+  #run(step: Step, job: Job, gate: OutputGate): Promise<unknown> {
+    const Class = this.#runtime.classes.find(classOf(this.entity))?.Class as EntityClass;
+    return this.#instance?.constructor === Class
+      ? this.#step(step, job, gate, Class)
+      : this.#start(step, job, gate, Class);
+  }
+
+  /** Runs a step on a new object. An existing one belongs to a class that a hot reload has replaced. */
+  async #start(step: Step, job: Job, gate: OutputGate, Class: EntityClass): Promise<void> {
+    this.#discardInstance();
+    await gate.readState();
+    if ('onActivate' in Class.prototype) {
+      // The hook is a separate step, so that its changes do not depend on the outcome of the first call.
+      const { alarm } = gate;
+      if (!(await this.#step('activate', job, gate, Class))) return;
+      if (step === 'alarm' && gate.alarm !== alarm) return this.#reply(job, gate, NO_RESULT);
+      if (this.#instance === undefined) return job.reply(DESTROYED);
+    }
+    await this.#step(step, job, gate, Class);
+  }
+
+  /** Runs one method or hook, and passes its changes and its reply to the gate. Resolves with true if it succeeded. */
+  async #step(step: Step, job: Job, gate: OutputGate, Class: EntityClass): Promise<boolean> {
+    const callId = step === 'activate' ? undefined : step === 'call' ? job.request : alarmId(this.entity, gate.alarm);
+    const run = new MethodRun(this.#runtime, job, gate, callId);
     const mailbox = this.mailbox as Mailbox;
+    const lateMs = step === 'alarm' ? this.#runtime.wall() - (gate.alarm?.[0] ?? 0) : 0;
+    if (step !== 'alarm') run.alarmAt = gate.alarm?.[0];
     mailbox.current = run;
-    let cancelTimer = (): void => undefined;
     try {
-      return await new Promise((resolve, reject) => {
-        const timer = timers.after(Math.max(0, until - timers.now()) + OVERRUN_MS, () => {
-          const what = `${method} of ${this.entity}`;
-          const error = new EntityError('FUNK_TIMED_OUT', `${what} was abandoned because it overran its deadline`);
-          run.isAbandoned = true;
-          this.unload();
-          this.#runtime.report(error, what);
-          reject(error);
-        });
-        cancelTimer = () => timer.cancel();
-        RequestTrace.resumed(request.trace, () => RUNS.run(run, () => this.#invoke(run, method))).then(resolve, reject);
-      });
+      const method = step === 'activate' ? 'onActivate' : job.request.method;
+      const outcome = run.execute(method, () => this.#instance ?? this.#instantiate(Class, gate.state as string));
+      const value = outcome instanceof Promise ? await outcome : outcome;
+      if (step === 'alarm' && !('onAlarm' in (run.instance as Entity))) {
+        this.#fail(job, gate, this.#cannotRing(`method ${classOf(this.entity)}.onAlarm`));
+        return false;
+      }
+      if (run.isPostponed) throw new Error('the method has caught the error of waitFor');
+      const payload = step === 'call' ? encodeValue(value, 'the result', PAYLOAD_BYTES_MAX) : 'null';
+      const isSaved = this.#commit(step, run, payload);
+      if (step === 'alarm') gate.afterSave(0, (failure) => failure ?? this.#countAlarm(lateMs));
+      if (step !== 'activate') this.#reply(job, gate, { kind: 'result', payload, isSaved });
+      return true;
+    } catch (error) {
+      if (step === 'activate' || run.isAbandoned || this.#hasChanged()) this.#discardInstance();
+      // The method may have failed because its signal was aborted, which is no reason to fail the call.
+      if (!run.isPostponed && !run.tenure.mayFinish()) job.reply(MOVED);
+      else if (run.isPostponed && gate.failure === undefined) mailbox.postpone(job);
+      else this.#fail(job, gate, error, job.round + 1);
+      return false;
     } finally {
-      cancelTimer();
       run.end();
       mailbox.current = undefined;
     }
   }
 
-  async #invoke(run: MethodRun, method: string): Promise<unknown> {
-    try {
-      run.instance = this.#instance ?? this.#instantiate();
-      const args = method === 'onActivate' ? [] : (decodeValue(run.job.request.payload) as unknown[]);
-      return await invoke(run.instance, method, args);
-    } finally {
-      while (run.nested.size > 0) await Promise.allSettled([...run.nested].map(({ settled }) => settled));
-    }
-  }
-
-  #instantiate(): Entity {
-    const instance = new this.#Class();
-    if (this.#loadedState !== '') Reflect.set(instance, 'state', decodeValue(this.#loadedState));
-    this.#savedDigest = digest(encodeState(instance));
+  #instantiate(Class: EntityClass, state: string): Entity {
+    const instance = new Class();
+    if (state !== '') Reflect.set(instance, 'state', decodeState(state));
+    this.#stateDigest = digest(encodeState(instance));
     this.#instance = instance;
-    this.#loadedState = '';
     return instance;
   }
 
-  /** Returns what must be saved after a successful run, or undefined if it has changed nothing. */
-  #changeOf(run: MethodRun, stored: StoredEntity, step: Step): Change | undefined {
-    const state = run.isDestroyed ? '' : encodeState(run.instance as Entity);
+  /** Passes the changes of a successful run to the gate. Returns false if there are none. */
+  #commit(step: Step, run: MethodRun, result: string): boolean {
+    const [{ gate, isDestroyed }, { settings, wall, counts }] = [run, this.#runtime];
+    const state = isDestroyed ? '' : encodeState(run.instance as Entity);
     const stateDigest = digest(state);
-    const alarmAt = run.isDestroyed ? undefined : run.alarmAt;
-    const isSameAlarm = step !== 'alarm' && alarmAt === stored.alarm?.[0];
-    if (stateDigest === this.#savedDigest && isSameAlarm) return undefined;
-    const { stateBytesMax } = this.#runtime.settings;
-    if (Buffer.byteLength(state) > stateBytesMax)
-      throw new EntityError('FUNK_TOO_LARGE', `the state is larger than stateBytesMax (${stateBytesMax} bytes)`);
-    const number = Math.max((stored.alarm?.[1] ?? 0) + 1, Math.floor(this.#runtime.wall()));
-    const alarm: Alarm | undefined = alarmAt === undefined ? undefined : [alarmAt, number];
-    return { state, stateDigest, alarm: isSameAlarm ? stored.alarm : alarm, receipts: [] };
+    const alarmAt = isDestroyed ? undefined : run.alarmAt;
+    const isSameAlarm = step !== 'alarm' && alarmAt === gate.alarm?.[0];
+    if (stateDigest === this.#stateDigest && isSameAlarm) return false;
+    if (!isDestroyed) checkState(run.instance as Entity, state, settings.stateBytesMax);
+    if (step === 'call') gate.receipts = withReceipt(gate.receipts, run.job.request, result, wall());
+    const number = Math.max((gate.alarm?.[1] ?? 0) + 1, Math.floor(wall()));
+    gate.commit(state, isSameAlarm ? gate.alarm : alarmAt === undefined ? undefined : [alarmAt, number]);
+    gate.afterSave(result.length, (failure) => failure ?? counts.saves++);
+    this.#stateDigest = stateDigest;
+    if (isDestroyed) this.#discardInstance();
+    return true;
   }
 
-  async #save(stored: StoredEntity, change: Change): Promise<void> {
-    await stored.save(change);
-    this.#savedDigest = change.stateDigest;
-    this.#runtime.counts.saves += 1;
-    this.#reportDue(stored);
-    if (change.state === '') this.unload();
-    this.mailbox?.resumePostponed();
-  }
-
-  /** Discards an object whose state differs from the saved one. */
-  #rollBack(): undefined {
+  #hasChanged(): boolean {
     try {
-      if (this.#instance === undefined) return;
-      if (digest(encodeState(this.#instance)) === this.#savedDigest) return;
+      return this.#instance !== undefined && digest(encodeState(this.#instance)) !== this.#stateDigest;
     } catch {
-      // State that cannot be encoded has certainly changed.
+      return true; // State that cannot be encoded has certainly changed.
     }
-    this.unload();
   }
 
-  #reportDue({ dueAt }: StoredEntity): void {
-    if (dueAt !== undefined) this.#runtime.alarms.schedule(this.entity, dueAt);
+  #countAlarm(lateMs: number): void {
+    this.#runtime.counts.alarms += 1;
+    this.#runtime.classes.find(classOf(this.entity))?.alarmLateness.observe(Math.max(0, lateMs) / 1_000);
   }
+
+  #fail(job: Job, gate: OutputGate, error: unknown, nextRound?: number): void {
+    if (job.request.kind === 'alarm') {
+      gate.attempts = afterFailure(gate.attempts, error, nextRound);
+      gate.save();
+    }
+    this.#reply(job, gate, { kind: 'error', payload: encodeError(error) });
+  }
+
+  /** Even a result that changes nothing, or an error, may depend on state that earlier calls have not saved yet. */
+  #reply(job: Job, gate: OutputGate, reply: Reply): void {
+    const hasWritten = reply.isSaved === true || job.hasJournal || job.request.kind === 'alarm';
+    gate.afterSave(0, (failure) => {
+      if (failure === undefined) return job.reply(reply);
+      const { error } = failure;
+      if (hasWritten && isRefusal(error)) return job.reply({ kind: 'refused', payload: encodeError(error) });
+      job.reply(storeFailure(error, hasWritten ? 'unknown' : 'retry'));
+    });
+  }
+}
+
+function storeFailure(error: unknown, kind: 'retry' | 'unknown'): Reply {
+  if (error instanceof FencedError) return { kind: 'retry', payload: error.message };
+  return { kind, payload: `the store failed: ${errorMessage(error)}` };
 }
 
 function findReply(receipts: Receipts, call: CallId): Reply | undefined {
   try {
     const payload = findResult(receipts, call);
-    return payload === undefined ? undefined : { kind: 'result', payload };
+    return payload === undefined ? undefined : { kind: 'result', payload, isSaved: true };
   } catch (error) {
     return { kind: 'error', payload: encodeError(error) };
   }
-}
-
-function encodeState(instance: Entity): string {
-  return encodeValue(Reflect.get(instance, 'state'), 'state', PAYLOAD_BYTES_MAX);
 }
 
 /** Identifies one alarm, so that the calls that `onAlarm` makes take effect once even if it runs again. */

@@ -5,8 +5,8 @@
  */
 import { backoffMs } from '../base/backoff.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import type { EntityRuntime } from './entities.ts';
 import { RUNS } from './entity.ts';
+import type { EntityRuntime } from './runtime.ts';
 import type { Due } from './store.ts';
 
 const SCAN_INTERVAL_MS = 10_000;

@@ -2,13 +2,14 @@
 import { randomBytes } from 'node:crypto';
 import { RequestTrace } from '../api/routing/request-trace.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
-import type { EntityRuntime } from './entities.ts';
 import { RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
+import { Lane } from './lane.ts';
 import { CHAIN_LENGTH_MAX } from './mailbox.ts';
-import type { CallId, Request } from './messages.ts';
-import type { MethodRun, NestedCall } from './method-run.ts';
+import type { CallId, Reply, Request } from './messages.ts';
+import type { MethodRun } from './method-run.ts';
 import { OutgoingCall } from './outgoing-call.ts';
+import type { EntityRuntime } from './runtime.ts';
 
 export interface CallOptions {
   /** The timeout for each call, including its retries, in milliseconds. Default: 10,000. */
@@ -18,6 +19,11 @@ export interface CallOptions {
 }
 
 type Target = Pick<Request, 'kind' | 'entity' | 'method' | 'payload'>;
+
+interface Nested {
+  readonly run: MethodRun;
+  readonly id: CallId | undefined;
+}
 
 const TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 1_000;
@@ -31,6 +37,8 @@ export class Caller {
   /** The unfinished calls by their number. */
   readonly #pending: Map<number, OutgoingCall> = new Map();
   readonly #freeSlots: string[] = [];
+  readonly #lanes: Map<string, Lane> = new Map();
+  #laneNumber = 0;
   #slots = 0;
   #nextSeq = 0;
   #floor = 0;
@@ -44,23 +52,36 @@ export class Caller {
   call(target: Target, options: CallOptions): Promise<string> {
     const run = RUNS.getStore();
     if (run?.isAbandoned === true) throw new EntityError('FUNK_TIMED_OUT', 'the calling method has been abandoned');
-    if (run === undefined || run.hasEnded) return this.#start(target, options, NO_CHAIN, undefined);
+    if (run === undefined || run.hasEnded) return this.#start(target, options, NO_CHAIN).then(({ payload }) => payload);
     const chain = [...run.job.request.chain, run.id];
     if (chain.length > CHAIN_LENGTH_MAX)
       throw new EntityError('FUNK_TOO_LARGE', `calls between entities are nested over ${CHAIN_LENGTH_MAX} levels deep`);
-    const result = this.#start(target, options, chain, run);
-    const forget = (): void => void run.nested.delete(nested);
-    const nested: NestedCall = {
-      settled: result.then(forget, forget),
-      probe: (runs, visited) => this.#probe(target.entity, runs, visited),
+    const id = run.nestedId(target.entity, target.method, target.payload);
+    const send = async (): Promise<Reply> => {
+      // The arguments may depend on changes that earlier calls have not saved yet.
+      await run.gate.saved();
+      return await this.#start(target, options, chain, { run, id });
     };
-    run.nested.add(nested);
-    return result;
+    return run.track(id, send, (runs, visited) => this.#probe(target.entity, runs, visited));
   }
 
   /** Sends waiting calls, and resends those whose entity has moved. */
   advanceAll(): void {
-    for (const call of [...this.#pending.values()]) call.advance();
+    for (const lane of [...this.#lanes.values()]) lane.advance();
+  }
+
+  nextLaneNumber(): number {
+    return ++this.#laneNumber;
+  }
+
+  /** Throws if this node cannot make calls. */
+  checkOpen(): void {
+    const error = this.#closed ?? this.#runtime.admission.refusal;
+    if (error !== undefined) throw error;
+  }
+
+  refuseAll(error: Error): void {
+    for (const call of [...this.#pending.values()]) call.refuse(error);
   }
 
   /** Fails the unfinished calls, and rejects later ones with `error`. */
@@ -72,45 +93,52 @@ export class Caller {
   async #probe(entity: string, chain: readonly string[], visited: readonly string[]): Promise<readonly string[]> {
     const target = { kind: 'probe', entity, method: '', payload: JSON.stringify(visited) } as const;
     try {
-      return JSON.parse(await this.#start(target, { timeoutMs: PROBE_TIMEOUT_MS }, chain, undefined)) as string[];
+      return JSON.parse((await this.#start(target, { timeoutMs: PROBE_TIMEOUT_MS }, chain)).payload) as string[];
     } catch {
       return []; // The mailbox probes again if its calls are still waiting.
     }
   }
 
-  #start(target: Target, options: CallOptions, chain: readonly string[], run: MethodRun | undefined): Promise<string> {
-    const { signal } = options;
+  #start(target: Target, options: CallOptions, chain: readonly string[], nested?: Nested): Promise<Reply> {
+    const [{ signal }, run, inherited] = [options, nested?.run, nested?.id];
     // The owner adds to the timeout, and the sum must still fit in a timer.
     const timeoutMs = Math.min(options.timeoutMs ?? TIMEOUT_MS, TIMER_MS_MAX / 2);
     signal?.throwIfAborted();
-    if (this.#closed !== undefined) throw this.#closed;
+    this.checkOpen();
     if (this.#pending.size >= PENDING_MAX) throw new EntityError('FUNK_BUSY', `${PENDING_MAX} calls are unfinished`);
     const { kind, entity, method, payload } = target;
     const number = this.#nextSeq++;
-    const inherited = run?.nestedId(entity, method, payload);
     const { caller, slot, seq, floor } = inherited ?? this.#takeId(number);
     const until = Math.min(this.#runtime.timers.now() + timeoutMs, run?.job.until ?? Number.POSITIVE_INFINITY);
     // A nested call's receipt must last as long as the outer call can be retried.
     const deadline = run?.job.request.deadline ?? Math.ceil(this.#runtime.wall() + timeoutMs);
+    // A method has its own lanes, because a shard that is being released accepts its calls but not those of others.
+    const laneKey = kind !== 'call' && kind !== 'delete' ? String(number) : run ? `${run.id} ${entity}` : entity;
+    const lane = this.#lanes.get(laneKey) ?? new Lane(this.#runtime, entity);
+    this.#lanes.set(laneKey, lane);
     return new Promise((resolve, reject) => {
       const onAbort = (): void => call.fail(signal?.reason);
       const call = new OutgoingCall(this.#runtime, {
         request: { kind, entity, method, payload, caller, slot, seq, floor, deadline, chain },
         until,
+        lane,
+        run,
         trace: kind === 'call' ? this.#trace(target, chain) : undefined,
         onEnd: (outcome) => {
           signal?.removeEventListener('abort', onAbort);
           this.#pending.delete(number);
+          lane.remove(call);
+          if (lane.size === 0) this.#lanes.delete(laneKey);
           while (this.#floor < this.#nextSeq && !this.#pending.has(this.#floor)) this.#floor += 1;
           if (inherited === undefined) this.#freeSlots.push(slot);
           if (kind === 'call') this.#runtime.counts['payload' in outcome ? 'calls' : 'failedCalls'] += 1;
-          if ('payload' in outcome) resolve(outcome.payload);
+          if ('payload' in outcome) resolve(outcome);
           else reject(outcome.error);
         },
       });
       this.#pending.set(number, call);
       signal?.addEventListener('abort', onAbort);
-      call.advance();
+      lane.add(call);
     });
   }
 

@@ -21,9 +21,14 @@ export class ClusterStore implements Store {
 
   async read(entity: string): Promise<(Row & RowVersion) | undefined> {
     const found = await this.#kv.get(this.#rows + entity);
-    if (found === undefined) return undefined;
-    const [token, dueAt, meta = '', state = ''] = found.text.split('\n');
-    return { version: found.modRevision, token: Number(token), dueAt: dueAt ? Number(dueAt) : undefined, meta, state };
+    return found && toRow(found);
+  }
+
+  /** Lists the rows of a class whose keys follow `after`. An empty class name lists the rows of all classes. */
+  async list(className: string, after: string, limit: number): Promise<[entity: string, Row][]> {
+    const prefix = className === '' ? this.#rows : `${this.#rows}${className}/`;
+    const { kvs } = await this.#kv.range({ key: `${prefix}${after}\0`, end: `${prefix.slice(0, -1)}0` }, { limit });
+    return kvs.map((found) => [found.keyText.slice(this.#rows.length), toRow(found)]);
   }
 
   async write(changes: readonly Change[]): Promise<readonly (number | undefined)[]> {
@@ -74,4 +79,9 @@ export class ClusterStore implements Store {
   #dueKey(dueAt: number, entity: string): string {
     return `${this.#due}${String(dueAt).padStart(TIME_DIGITS, '0')}/${entity}`;
   }
+}
+
+function toRow({ text, modRevision }: { readonly text: string; readonly modRevision: number }): Row & RowVersion {
+  const [token, dueAt, meta = '', state = ''] = text.split('\n');
+  return { version: modRevision, token: Number(token), dueAt: dueAt ? Number(dueAt) : undefined, meta, state };
 }

@@ -1,50 +1,37 @@
-/** The object that `entities()` returns. It connects the parts to a node, and creates references. */
-import { applicationErrorReporter } from '../api/application-errors.ts';
-import {
-  checkCall,
-  fields,
-  finiteMilliseconds,
-  InvalidArgumentError,
-  optional,
-  signal,
-  text,
-} from '../base/arguments.ts';
-import { SystemClock } from '../io/system-clock.ts';
-import { SYSTEM_TIMERS } from '../io/system-timers.ts';
-import type { ReportFailure } from '../model/contained-failures.ts';
-import type { ServiceEndpoint } from '../model/endpoint.ts';
-import { type EntityCounts, noEntityCounts } from '../model/entity-counts.ts';
-import type { NodeEvent } from '../model/node-event.ts';
-import type { Timers } from '../model/ports/timers.ts';
+/** The public interface of entities. */
+import { entityServicesOf } from '../api/entity-services.ts';
+import type { EntityCounts } from '../model/entity-counts.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
-import { Alarms } from './alarms.ts';
-import { Caller, type CallOptions } from './caller.ts';
-import { ClusterStore } from './cluster-store.ts';
+import type { CallOptions } from './caller.ts';
 import type { Entity, EntityClass, EntityRef } from './entity.ts';
-import { CREATE_ENVIRONMENT, type CreateEnvironment, type EntityNetwork } from './environment.ts';
-import { EntityError } from './errors.ts';
-import { Host } from './host.ts';
-import { Links } from './links.ts';
-import { PAYLOAD_BYTES_MAX } from './messages.ts';
-import { checkSetup, type EntitiesOptions, type Settings } from './options.ts';
-import { Placement } from './placement.ts';
-import { PostgresStore } from './postgres-store.ts';
-import { startReports } from './reports.ts';
-import { type Store, WriteBatcher } from './store.ts';
-import { TcpNetwork } from './tcp-network.ts';
-import { decodeValue, encodeValue } from './values.ts';
+import { checkSetup, type EntitiesOptions, toSettings } from './options.ts';
+import { EntityRuntime } from './runtime.ts';
 
-const KEY_BYTES_MAX = 512;
-const CLOCK = new SystemClock();
-/** The kinds of events after which entities may have moved, or their owners may have other endpoints. */
-const PLACEMENT_EVENTS = /^(?:shard|lease|cluster|endpointChanged|eventsForgotten)/;
-const LISTEN_RETRY_MS = 1_000;
-const REFERENCE = {
-  key: text,
-  options: fields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) }),
-};
-/** Properties that `await`, JSON and test frameworks look up on any object. They must not turn into calls. */
-const NOT_METHODS: readonly unknown[] = ['then', 'toJSON', 'constructor', 'asymmetricMatch'];
+/** An entity as it is saved. */
+export interface EntityInfo {
+  readonly className: string;
+  readonly key: string;
+  /** The ID of the node that owns the entity's shard. */
+  readonly owner: string;
+  readonly stateBytes: number;
+  /** When the alarm is due, if one is set. */
+  readonly alarm: Date | undefined;
+  /** How often that alarm has failed. */
+  readonly alarmFailures: number;
+  /** The reason for its last failure. */
+  readonly alarmError: string | undefined;
+}
+
+export interface EntityDetails extends EntityInfo {
+  readonly state: unknown;
+}
+
+export interface EntityListOptions {
+  /** Lists only the keys after this one. Pass the last key of a page to get the next page. Default: none. */
+  readonly after?: string;
+  /** The maximum number of entities, up to 1,000. Default: 1,000. */
+  readonly limit?: number;
+}
 
 export interface Entities extends AsyncDisposable {
   /**
@@ -52,6 +39,23 @@ export interface Entities extends AsyncDisposable {
    * @throws {InvalidArgumentError} if the class was not passed to `entities()`, or if the key is invalid.
    */
   get<Instance extends Entity>(Class: EntityClass<Instance>, key: string, options?: CallOptions): EntityRef<Instance>;
+  /**
+   * Resolves when every shard owner has the class, and the method if you name one. There is no timeout by default. With
+   * `timeoutMs`, it rejects with a `FUNK_TIMED_OUT` error that names the owners that lack it.
+   */
+  whenAvailable<Instance extends Entity>(
+    Class: EntityClass<Instance>,
+    method?: keyof Instance & string,
+    options?: CallOptions,
+  ): Promise<void>;
+  /** Lists the saved entities of a class, ordered by key. You can also pass the name of a removed class. */
+  list(Class: EntityClass | string, options?: EntityListOptions): Promise<EntityInfo[]>;
+  /** Reads an entity's saved state without activating it. Resolves with undefined if it has none. */
+  inspect(Class: EntityClass | string, key: string): Promise<EntityDetails | undefined>;
+  /** Deletes an entity's state and alarm through its owner, without activating it. Resolves with true if it existed. */
+  delete(Class: EntityClass | string, key: string): Promise<boolean>;
+  /** Lists up to 1,000 entities whose alarm has failed and is waiting for a retry, the most overdue first. */
+  failingAlarms(): Promise<EntityInfo[]>;
   /** Returns this process's counters, which the node also exports as `funknode_entities_*` metrics. */
   stats(): EntityCounts;
   /** Stops hosting and calling entities. This happens automatically when the node stops. It does not move shards. */
@@ -60,8 +64,9 @@ export interface Entities extends AsyncDisposable {
 
 /**
  * Hosts the entities whose keys belong to this node's shards, and returns the object through which you call entities
- * on any node. Call it on every node that owns shards, before or after `node.start()`. The names in `classes` are part
- * of the stored keys.
+ * on any node. Call it on every node that owns shards, preferably before `node.start()`. The names in `classes` are
+ * part of the stored keys. A second call with the same node and `name` returns the same object, and replaces the
+ * classes that have the same names.
  * @throws {InvalidArgumentError} if an argument is invalid.
  */
 export function entities(
@@ -69,149 +74,8 @@ export function entities(
   classes: Readonly<Record<string, EntityClass>>,
   options: EntitiesOptions = {},
 ): Entities {
-  return new EntityRuntime(node, classes, options);
-}
-
-/** The components reach each other, and what they share, through this object's fields. */
-export class EntityRuntime implements Entities {
-  readonly node: FunkNode;
-  readonly settings: Settings;
-  readonly timers: Timers;
-  /** Returns the time in Unix milliseconds. */
-  readonly wall: () => number;
-  readonly network: EntityNetwork;
-  readonly store: Store;
-  readonly batcher: WriteBatcher;
-  readonly report: ReportFailure;
-  readonly host: Host;
-  readonly counts: EntityCounts = noEntityCounts();
-  readonly placement: Placement = new Placement(this);
-  readonly links: Links = new Links(this);
-  readonly caller: Caller = new Caller(this);
-  readonly alarms: Alarms = new Alarms(this);
-  readonly #names: ReadonlyMap<EntityClass, string>;
-  readonly #unsubscribe: () => void;
-  /** Set once the node has started. */
-  #stopReports: (() => void) | undefined;
-  /** The node's address when the listener was opened. */
-  #address: string | undefined;
-  #endpoint: ServiceEndpoint | undefined;
-  #isRefreshDue = false;
-  #closing: Promise<void> | undefined;
-
-  /** Tests use `wrapStore` to inject faults. */
-  constructor(
-    node: FunkNode,
-    classes: Readonly<Record<string, EntityClass>>,
-    options: EntitiesOptions,
-    wrapStore: (store: Store) => Store = (store) => store,
-  ) {
-    this.node = node;
-    this.settings = checkSetup(node, classes, options);
-    const { name } = this.settings;
-    const { postgres, port } = options;
-    this.store = wrapStore(
-      postgres === undefined ? new ClusterStore(node.kv, name) : new PostgresStore(postgres, name),
-    );
-    const simulated = (Reflect.get(node, CREATE_ENVIRONMENT) as CreateEnvironment | undefined)?.();
-    this.timers = simulated?.timers ?? SYSTEM_TIMERS;
-    this.wall = simulated?.wall ?? (() => CLOCK.wall());
-    this.network = simulated?.network ?? new TcpNetwork(node, port);
-    this.batcher = new WriteBatcher(this.store, this.timers);
-    this.report = applicationErrorReporter(name, options.onError);
-    this.host = new Host(this, classes);
-    this.#names = new Map(Object.entries(classes).map(([className, Class]) => [Class, className]));
-    this.#unsubscribe = node.subscribe((event) => this.#onEvent(event));
-    this.#refresh();
-  }
-
-  get<Instance extends Entity>(
-    Class: EntityClass<Instance>,
-    key: string,
-    options: CallOptions = {},
-  ): EntityRef<Instance> {
-    checkCall(REFERENCE, key, options);
-    const className = this.#names.get(Class);
-    if (className === undefined)
-      throw new InvalidArgumentError(
-        `the class must be one of those passed to entities(): ${[...this.#names.values()].join(', ')}`,
-      );
-    if (key === '' || key.includes('\0') || Buffer.byteLength(key) > KEY_BYTES_MAX)
-      throw new InvalidArgumentError(`key must have 1 to ${KEY_BYTES_MAX} bytes, and must not contain NUL`);
-    const entity = `${className}/${key}`;
-    const get = (_target: object, method: string | symbol): unknown =>
-      typeof method === 'symbol' || NOT_METHODS.includes(method)
-        ? undefined
-        : (...args: unknown[]) => this.#call(entity, method, args, options);
-    return new Proxy({}, { get }) as EntityRef<Instance>;
-  }
-
-  stats(): EntityCounts {
-    return { ...this.counts, live: this.host.size };
-  }
-
-  close(): Promise<void> {
-    return this.#close(new EntityError('FUNK_STOPPED', 'entities have been closed on this node'));
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
-  }
-
-  async #call(entity: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
-    const payload = encodeValue(args, 'arguments', PAYLOAD_BYTES_MAX);
-    return decodeValue(await this.caller.call({ kind: 'call', entity, method, payload }, options));
-  }
-
-  #onEvent(event: NodeEvent): void {
-    if (event.kind === 'stopped') return void this.#close(new EntityError('FUNK_STOPPED', 'the node has stopped'));
-    if (this.#isRefreshDue || (this.#stopReports !== undefined && !PLACEMENT_EVENTS.test(event.kind))) return;
-    this.#isRefreshDue = true;
-    this.timers.soon(() => this.#refresh());
-  }
-
-  #refresh(): void {
-    this.#isRefreshDue = false;
-    if (this.#closing !== undefined || this.node.state === 'Invalid') return;
-    this.#stopReports ??= startReports(this);
-    if (this.#address !== this.node.config.interface.address) {
-      this.#address = this.node.config.interface.address;
-      this.#endpoint = undefined;
-      void this.#listen();
-    }
-    const version = this.placement.map?.version;
-    this.placement.refresh();
-    this.host.dropLost();
-    this.caller.advanceAll();
-    this.links.prune();
-    if (this.placement.map?.version !== version) this.alarms.scan();
-  }
-
-  async #listen(): Promise<void> {
-    if (this.#closing !== undefined) return;
-    try {
-      this.#endpoint ??= await this.network.listen((channel) => this.links.accept(channel));
-      if (this.#closing === undefined) await this.node.setEndpoint(this.settings.name, this.#endpoint);
-    } catch (error) {
-      if (this.#closing !== undefined || this.node.state === 'Stopping') return;
-      this.report(error, 'starting to host entities');
-      this.timers.after(LISTEN_RETRY_MS, () => void this.#listen()).keepAlive(false);
-    }
-  }
-
-  #close(reason: Error): Promise<void> {
-    if (this.#closing !== undefined) return this.#closing;
-    // Both fail only if the node or the database is already gone.
-    this.#closing = Promise.allSettled([
-      this.store.close(),
-      this.#stopReports !== undefined && this.node.setEndpoint(this.settings.name, undefined),
-    ]).then(() => undefined);
-    this.#unsubscribe();
-    this.alarms.close();
-    this.caller.close(reason);
-    this.host.close();
-    this.#stopReports?.();
-    this.network.close();
-    return this.#closing;
-  }
+  checkSetup(node, classes, options);
+  const running = entityServicesOf(node).get(toSettings(options).name) as EntityRuntime | undefined;
+  running?.update(classes, options);
+  return (running ?? new EntityRuntime(node, classes, options)).app;
 }

@@ -1,11 +1,17 @@
 /** The base class of entities, and the context in which their methods run. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { InvalidArgumentError } from '../base/arguments.ts';
+import { InvalidArgumentError, isObject } from '../base/arguments.ts';
 import type { Entities } from './entities.ts';
 import type { MethodRun } from './method-run.ts';
 
+/** These symbols are global, because a framework can bundle several copies of this module into one process. */
+const SHARED_RUNS: unique symbol = Symbol.for('funknode.entities.runs');
+const IS_BASE: unique symbol = Symbol.for('funknode.entities.base');
+
+if (!(SHARED_RUNS in globalThis)) Object.defineProperty(globalThis, SHARED_RUNS, { value: new AsyncLocalStorage() });
+
 /** The method run that the current code belongs to. It may have ended, for example in a timer's callback. */
-export const RUNS: AsyncLocalStorage<MethodRun | undefined> = new AsyncLocalStorage();
+export const RUNS: AsyncLocalStorage<MethodRun | undefined> = Reflect.get(globalThis, SHARED_RUNS);
 
 /** A longer delay is almost certainly a timestamp. */
 const DELAY_MS_MAX = 20 * 365 * 86_400_000;
@@ -19,6 +25,10 @@ const DELAY_MS_MAX = 20 * 365 * 86_400_000;
  * - `onDeactivate()` runs when the object is discarded. It cannot save anything.
  */
 export class Entity {
+  static {
+    Object.defineProperty(Entity.prototype, IS_BASE, { value: true });
+  }
+
   readonly #key: string = RUNS.getStore()?.key ?? '';
 
   /** The key that identifies this entity within its class. */
@@ -28,7 +38,7 @@ export class Entity {
 
   /** The object that `entities()` returned on this node. Use it to call other entities. */
   protected get entities(): Entities {
-    return runOf(this, 'entities').runtime;
+    return runOf(this, 'entities').runtime.app;
   }
 
   /** Works like `Date.now()`, but follows the clock of a test cluster, as alarms do. */
@@ -38,7 +48,7 @@ export class Entity {
 
   /** Increases whenever the entity moves to another process. Send it with writes to other systems. */
   protected get fencingToken(): number {
-    return runOf(this, 'fencingToken').tenure.token;
+    return runOf(this, 'fencingToken').gate.stored.fencingToken;
   }
 
   /** Aborted when the current call's deadline passes, or when this process loses the entity. */
@@ -91,6 +101,11 @@ function runOf(entity: Entity, member: string): MethodRun {
 
 export type EntityClass<Instance extends Entity = Entity> = new () => Instance;
 
+export function isEntityClass(value: unknown): boolean {
+  const prototype: unknown = typeof value === 'function' ? value.prototype : undefined;
+  return isObject(prototype) && IS_BASE in prototype && !Object.hasOwn(prototype, IS_BASE);
+}
+
 const HOOKS = ['onActivate', 'onAlarm', 'onDeactivate'] as const;
 
 /** A reference to an entity. It has the entity's public methods, each of which returns a promise. */
@@ -107,7 +122,7 @@ export type EntityRef<Instance extends Entity> = {
 /** Returns the names of the methods that other nodes may call. */
 export function methodsOf(Class: EntityClass): Set<string> {
   const names = new Set<string>();
-  for (let at = Class.prototype as object; at !== Entity.prototype; at = Object.getPrototypeOf(at) as object)
+  for (let at = Class.prototype as object; !Object.hasOwn(at, IS_BASE); at = Object.getPrototypeOf(at) as object)
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(at)))
       if (typeof value === 'function') names.add(name);
   for (const name of ['constructor', ...HOOKS]) names.delete(name);

@@ -1,10 +1,15 @@
 /** The clocks and connections that entities use. A node in a test cluster supplies simulated ones. */
+import type { ClusterState } from '../model/cluster-source.ts';
 import type { Endpoint, ServiceEndpoint } from '../model/endpoint.ts';
 import type { Timers } from '../model/ports/timers.ts';
 
 /** One end of a connection that carries lines of text in order. */
 export interface Channel {
+  /** Whether the peer has a non-member's certificate, which lets it call methods but not read or delete saved state. */
+  readonly isLimited?: boolean;
   send(line: string): void;
+  /** Writes the lines that have been sent, without waiting for the end of the tick. */
+  flush?(): void;
   close(): void;
 }
 
@@ -22,11 +27,19 @@ export interface EntityNetwork {
   close(): void;
 }
 
+/** The part of a `ClusterReader` from which a non-member gets the shard map. */
+export interface MapSource {
+  picture(): Pick<ClusterState, 'clusterId' | 'shardMap'> | undefined;
+  subscribe(listener: () => void): unknown;
+  close(): Promise<void>;
+}
+
 export interface Environment {
   readonly timers: Timers;
   /** Returns the time in Unix milliseconds. */
   readonly wall: () => number;
   readonly network: EntityNetwork;
+  readonly openMapSource: () => Promise<MapSource>;
 }
 
 /** The property of a node in a test cluster that holds a {@link CreateEnvironment}. */

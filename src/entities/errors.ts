@@ -6,6 +6,8 @@ export type EntityErrorCode =
   | 'FUNK_BUSY'
   | 'FUNK_CALL_CYCLE'
   | 'FUNK_CLOCK_SKEW'
+  | 'FUNK_ENTITIES_REFUSED'
+  | 'FUNK_FORBIDDEN'
   | 'FUNK_OUTCOME_UNKNOWN'
   | 'FUNK_REPLY_GONE'
   | 'FUNK_STOPPED'

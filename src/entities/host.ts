@@ -1,20 +1,23 @@
 /** Holds this node's live entities, admits requests to them, and evicts those that are idle or have moved away. */
+import type { EntityRequest } from '../model/entity-requests.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { Activation } from './activation.ts';
-import type { EntityRuntime } from './entities.ts';
-import { type EntityClass, methodsOf } from './entity.ts';
 import { EntityError, type EntityErrorCode } from './errors.ts';
-import type { Reply, Request } from './messages.ts';
+import type { Job } from './job.ts';
+import type { Mailbox } from './mailbox.ts';
+import { classOf, MOVED, OUT_OF_ORDER, type Reply, type Request } from './messages.ts';
+import { operate } from './operations.ts';
 import { CLOCK_SKEW_MS } from './receipts.ts';
+import type { EntityRuntime } from './runtime.ts';
 import { encodeError } from './sent-errors.ts';
+import { encodeValue } from './values.ts';
 
-/** A postponed call continues this long before its deadline, or after half of its time if that is later. */
-const WAIT_MARGIN_MS = 1_000;
-const MOVED: Reply = { kind: 'retry', payload: 'the node that received the call does not serve the shard' };
+/** This leaves room for a header in a line. */
+const RECORDS_BYTES_MAX = 2_000_000;
+const FORBIDDEN: Reply = refuse('FUNK_FORBIDDEN', "a non-member's certificate only allows it to call methods");
 
 export class Host {
   readonly #runtime: EntityRuntime;
-  readonly #classes: Map<string, { readonly Class: EntityClass; readonly methods: ReadonlySet<string> }>;
   readonly #busy: Map<string, Activation> = new Map();
   /** The least recently used entity comes first. */
   readonly #idle: Map<string, Activation> = new Map();
@@ -28,24 +31,35 @@ export class Host {
   /** The number of method runs so far, from which their IDs are derived. */
   runs = 0;
 
-  constructor(runtime: EntityRuntime, classes: Readonly<Record<string, EntityClass>>) {
+  constructor(runtime: EntityRuntime) {
     this.#runtime = runtime;
-    this.#classes = new Map(
-      Object.entries(classes).map(([name, Class]) => [name, { Class, methods: methodsOf(Class) }]),
-    );
   }
 
   get size(): number {
     return this.#busy.size + this.#idle.size;
   }
 
-  receive(request: Request, isCanceled: () => boolean, reply: (reply: Reply) => void): void {
-    if (request.kind === 'probe') return void this.#probe(request).then(reply, () => reply(MOVED));
-    const admitted = this.#admit(request);
-    if (!(admitted instanceof Activation)) return reply(admitted);
-    const until = this.#runtime.timers.now() + request.timeoutMs;
-    const waitUntil = until - Math.min(WAIT_MARGIN_MS, request.timeoutMs / 2);
-    admitted.enqueue({ request, until, waitUntil, isCanceled, reply });
+  mailboxes(): Mailbox[] {
+    return [...this.#busy.values()].flatMap(({ mailbox }) => mailbox ?? []);
+  }
+
+  /** See `Channel.isLimited`. */
+  receive(job: Job, isLimited: boolean): void {
+    const { request } = job;
+    const { kind } = request;
+    const { admission, placement, classes } = this.#runtime;
+    const reply = (answer: Reply): void => job.reply(answer);
+    job.mailbox = this.#busy.get(request.entity)?.mailbox;
+    if (isLimited && kind !== 'call' && kind !== 'describe') return reply(FORBIDDEN);
+    if (this.#isClosed) return reply(MOVED);
+    if (!admission.isAdmitted)
+      return reply({ kind: 'retry', payload: admission.problem ?? `node ${placement.self} is starting its entities` });
+    if (kind === 'describe') return reply({ kind: 'result', payload: JSON.stringify(classes.manifest()) });
+    if (kind === 'probe') return void this.#probe(request).then(reply, () => reply(MOVED));
+    if (kind === 'inspect') return void this.#inspect(request).then(reply);
+    const admitted = job.isOutOfOrder ? OUT_OF_ORDER : this.#admit(job);
+    if (admitted instanceof Activation) admitted.enqueue(job);
+    else reply(admitted);
   }
 
   /** Discards the entities that this node no longer serves. Those that are running a method finish it first. */
@@ -66,25 +80,32 @@ export class Host {
     for (const { mailbox } of [...this.#busy.values()]) mailbox?.reject(MOVED);
   }
 
-  #admit({ kind, entity, method, epoch, deadline }: Request): Activation | Reply {
-    if (this.#isClosed || this.#runtime.placement.tenureOf(entity)?.ownership.epoch !== epoch) return MOVED;
-    const name = entity.slice(0, entity.indexOf('/'));
-    const type = this.#classes.get(name);
-    if (type === undefined) return refuse('FUNK_UNKNOWN_METHOD', `the owner of ${entity} has no class ${name}`);
-    if (kind === 'call' && !type.methods.has(method))
-      return refuse('FUNK_UNKNOWN_METHOD', `the class ${name} has no method ${method} on the owner of ${entity}`);
+  #admit(job: Job): Activation | Reply {
+    const { kind, entity, method, deadline } = job.request;
+    const { placement, classes } = this.#runtime;
+    const tenure = placement.tenureFor(job.request);
+    if ('kind' in tenure) return tenure;
+    if (kind === 'call') {
+      const name = classOf(entity);
+      const type = classes.find(name);
+      if (type?.methods.has(method) !== true) {
+        const missing = type === undefined ? `class ${name}` : `method ${method} in the class ${name}`;
+        return refuse('FUNK_UNKNOWN_METHOD', `node ${placement.self}, the owner of ${entity}, has no ${missing}`);
+      }
+      job.durations = type.callDurations;
+    }
     if (this.#runtime.wall() > deadline + CLOCK_SKEW_MS)
       return refuse('FUNK_CLOCK_SKEW', `the caller's clock is over a minute behind that of the owner of ${entity}`);
     const { mailboxMax, entitiesMax } = this.#runtime.settings;
     const busy = this.#busy.get(entity);
     if (busy !== undefined)
-      return (busy.mailbox?.size ?? 0) < mailboxMax
+      return kind !== 'call' || (busy.mailbox?.size ?? 0) < mailboxMax
         ? busy
         : refuse('FUNK_BUSY', `${mailboxMax} calls are already waiting for ${entity} (mailboxMax)`);
     const idle = this.#idle.get(entity);
     if (idle === undefined && this.size >= entitiesMax && !this.#evictOldest())
       return refuse('FUNK_BUSY', `the owner of ${entity} already has ${entitiesMax} busy entities (entitiesMax)`);
-    const activation = idle ?? new Activation(this.#runtime, entity, type.Class);
+    const activation = idle ?? new Activation(this.#runtime, entity);
     this.#idle.delete(entity);
     this.#busy.set(activation.entity, activation);
     return activation;
@@ -93,6 +114,15 @@ export class Host {
   async #probe({ entity, chain, payload }: Request): Promise<Reply> {
     const found = await this.#busy.get(entity)?.mailbox?.probe(chain, JSON.parse(payload) as string[]);
     return { kind: 'result', payload: JSON.stringify(found ?? []) };
+  }
+
+  async #inspect({ payload }: Request): Promise<Reply> {
+    try {
+      const records = await operate(this.#runtime, JSON.parse(payload) as EntityRequest);
+      return { kind: 'result', payload: encodeValue({ records }, 'the result', RECORDS_BYTES_MAX) };
+    } catch (error) {
+      return { kind: 'error', payload: encodeError(error) };
+    }
   }
 
   /** Called when the activation's mailbox has become empty. */

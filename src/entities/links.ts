@@ -1,8 +1,18 @@
 /** Sends requests to other nodes over one connection each, and passes the requests that arrive to the host. */
 import { formatEndpoint } from '../model/endpoint.ts';
-import type { EntityRuntime } from './entities.ts';
 import type { Channel, ChannelListener } from './environment.ts';
-import { decodeReply, decodeRequest, encodeReply, encodeRequest, type Reply, type Request } from './messages.ts';
+import { BrokenLanes, Job } from './job.ts';
+import { LAST_REPLIES_MS } from './lane.ts';
+import {
+  controlRequest,
+  decodeReply,
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+  type Reply,
+  type Request,
+} from './messages.ts';
+import type { EntityRuntime } from './runtime.ts';
 
 interface Link {
   readonly address: string;
@@ -13,30 +23,30 @@ interface Link {
 }
 
 /**
- * A connection is replaced if a call is given up after this long without any reply. After a partition, TCP can take
+ * A connection is checked if a call is given up after this long without any reply. After a partition, TCP can take
  * much longer to retransmit than a new connection takes to open.
  */
 const SILENCE_MS = 5_000;
+const CHECK_MS = 1_000;
 
 export class Links {
   readonly #runtime: EntityRuntime;
   readonly #links: Map<string, Link> = new Map();
+  readonly #accepted: Set<Channel> = new Set();
+  readonly #ownBrokenLanes: BrokenLanes = new BrokenLanes();
   #lastId = 0;
 
   constructor(runtime: EntityRuntime) {
     this.#runtime = runtime;
   }
 
-  /** Calls `onReply` once, unless the returned function is called first. It may do so before it returns. */
+  /** Calls `onReply`, unless the returned function is called first. It may do so before it returns. */
   send(owner: string, request: Request, onReply: (reply: Reply) => void): () => void {
     const { placement, host, timers } = this.#runtime;
     if (owner === placement.self) {
-      let isCanceled = false;
-      const reply = (answer: Reply): unknown => isCanceled || onReply(answer);
-      host.receive(request, () => isCanceled, reply);
-      return () => {
-        isCanceled = true;
-      };
+      const job = new Job(request, timers, this.#ownBrokenLanes, onReply);
+      host.receive(job, false);
+      return () => job.cancel();
     }
     const link = this.#links.get(owner) ?? this.#connect(owner);
     if (link === undefined) {
@@ -50,8 +60,19 @@ export class Links {
     const sentAt = timers.now();
     return () => {
       const isSilent = timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS;
-      if (link.waiting.delete(id) && isSilent) link.channel.close();
+      if (!link.waiting.delete(id)) return;
+      link.channel.send(encodeRequest(id, controlRequest('cancel')));
+      if (isSilent) this.#checkAlive(link);
     };
+  }
+
+  /** A connection that carries only long polls is silent too, so it gets a request that is answered at once. */
+  #checkAlive(link: Link): void {
+    const { timers } = this.#runtime;
+    const askedAt = timers.now();
+    link.heardAt = askedAt;
+    link.channel.send(encodeRequest(++this.#lastId, controlRequest('describe')));
+    timers.after(CHECK_MS, () => link.heardAt === askedAt && link.channel.close()).keepAlive(false);
   }
 
   /** Closes the connections to processes that no longer own shards, because a dead machine does not close them. */
@@ -62,26 +83,40 @@ export class Links {
       const endpoint = endpoints.get(owner);
       if (owners.has(owner) && (endpoint === undefined || formatEndpoint(endpoint) === address)) continue;
       this.#links.delete(owner);
-      channel.close();
+      this.#runtime.timers.after(2 * LAST_REPLIES_MS, () => channel.close()).keepAlive(false);
     }
   }
 
   accept(channel: Channel): ChannelListener {
-    let isGreeted = false;
-    let isClosed = false;
-    const isCanceled = (): boolean => isClosed;
+    const { host, placement, timers } = this.#runtime;
+    const [jobs, broken] = [new Map<number, Job>(), new BrokenLanes()];
+    const receive = (id: number, request: Request): void => {
+      if (request.kind === 'cancel') {
+        jobs.get(id)?.cancel();
+        return void jobs.delete(id);
+      }
+      const job = new Job(request, timers, broken, (reply) => {
+        if (reply.kind !== 'postponed') jobs.delete(id);
+        channel.send(encodeReply(id, reply));
+      });
+      jobs.set(id, job);
+      host.receive(job, channel.isLimited === true);
+    };
     return {
       onLine: (line) => {
-        if (isGreeted) {
-          const [id, request] = decodeRequest(line);
-          this.#runtime.host.receive(request, isCanceled, (reply) => channel.send(encodeReply(id, reply)));
-        } else if (line === this.#greeting(this.#runtime.placement.self)) isGreeted = true;
+        if (this.#accepted.has(channel)) receive(...decodeRequest(line));
+        else if (line === this.#greeting(placement.self)) this.#accepted.add(channel);
         else channel.close();
       },
       onClose: () => {
-        isClosed = true;
+        this.#accepted.delete(channel);
+        for (const job of jobs.values()) job.cancel();
       },
     };
+  }
+
+  flushReplies(): void {
+    for (const channel of this.#accepted) channel.flush?.();
   }
 
   /** The first line names the protocol and the receiver, because another program may have taken over the port. */
@@ -100,13 +135,13 @@ export class Links {
         const [id, reply] = decodeReply(line);
         link.heardAt = this.#runtime.timers.now();
         const onReply = waiting.get(id);
-        waiting.delete(id);
+        if (reply.kind !== 'postponed') waiting.delete(id);
         onReply?.(reply);
       },
       onClose: (reason, wasOpen) => {
         if (this.#links.get(owner)?.waiting === waiting) this.#links.delete(owner);
         const payload = `cannot reach its owner ${owner} at ${address}: ${reason}`;
-        for (const onReply of waiting.values()) onReply({ kind: wasOpen ? 'unknown' : 'retry', payload });
+        for (const onReply of waiting.values()) onReply({ kind: wasOpen ? 'lost' : 'retry', payload });
       },
     });
     channel.send(this.#greeting(owner));

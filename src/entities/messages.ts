@@ -14,9 +14,10 @@ export interface CallId {
 export interface Request extends CallId {
   /**
    * `alarm` runs the entity's alarm if it is due. `probe` asks whether the entity is waiting, directly or through other
-   * entities, for one of the runs in `chain`.
+   * entities, for one of the runs in `chain`. `cancel` withdraws the request with the same ID, `describe` lists the
+   * node's classes, and `inspect` and `delete` come from operators.
    */
-  readonly kind: 'call' | 'alarm' | 'probe';
+  readonly kind: 'call' | 'alarm' | 'probe' | 'cancel' | 'describe' | 'inspect' | 'delete';
   /** The entity's class name and key, separated by a slash. */
   readonly entity: string;
   readonly method: string;
@@ -30,6 +31,15 @@ export interface Request extends CallId {
   /** The IDs of the method runs that are waiting for this call. */
   readonly chain: readonly string[];
   readonly trace: Readonly<Record<string, string>> | undefined;
+  /** See `lane.ts`. Version 0.3.0 sends neither this nor the following fields. */
+  readonly lane?: number | undefined;
+  /**
+   * How often the calling methods have started again on purpose, after `waitFor` or a failed alarm. Unlike a rerun
+   * after a failover, a new round must see fresh results (journal.ts).
+   */
+  readonly round?: number | undefined;
+  /** Set if an earlier attempt ended with a failed save, or with the loss of the connection to its owner. */
+  readonly lastFailure?: 'save' | 'owner' | undefined;
 }
 
 export interface Reply {
@@ -37,48 +47,88 @@ export interface Reply {
    * - `result` and `error` are the outcome of the call, whichever attempt produced it.
    * - `refused` is an error for this attempt only. An earlier attempt may still have taken effect.
    * - `retry` means that this attempt had no effect, and `unknown` that it may have. Their payload is the reason.
+   * - `lost` is like `unknown`, but is never sent: the connection has closed.
+   * - `postponed` is followed by another reply. It is sent only after the loss of an owner.
    */
-  readonly kind: 'result' | 'error' | 'refused' | 'retry' | 'unknown';
+  readonly kind: 'result' | 'error' | 'refused' | 'retry' | 'unknown' | 'lost' | 'postponed';
   readonly payload: string;
+  /** Whether the owner has saved a receipt, so that a retry would get the same result. */
+  readonly isSaved?: boolean;
 }
 
-const REQUEST_KINDS: readonly unknown[] = ['call', 'alarm', 'probe'];
-const REPLY_KINDS: readonly unknown[] = ['result', 'error', 'refused', 'retry', 'unknown'];
+/** Callers recognize the first two by their text, which must stay as it is in version 0.3.0. */
+export const MOVED: Reply = { kind: 'retry', payload: 'the node that received the call does not serve the shard' };
+export const EXPIRED: Reply = { kind: 'retry', payload: 'the call waited for earlier calls to the entity' };
+export const OUT_OF_ORDER: Reply = { kind: 'retry', payload: 'an earlier call to the entity must be sent again' };
+
+const REQUEST_KINDS: readonly unknown[] = ['call', 'alarm', 'probe', 'cancel', 'describe', 'inspect', 'delete'];
+const REPLY_KINDS: readonly unknown[] = ['result', 'error', 'refused', 'retry', 'unknown', 'postponed'];
+
+/** Returns a request that concerns no entity. */
+export function controlRequest(kind: 'cancel' | 'describe'): Request {
+  const numbers = { seq: 0, floor: 0, epoch: 0, timeoutMs: 0, deadline: 0 };
+  return { ...numbers, kind, entity: '', method: '', payload: '[]', caller: '', slot: '', chain: [], trace: undefined };
+}
 
 export function encodeRequest(id: number, request: Request): string {
   const { kind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace } = request;
-  const header = [id, kind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace];
+  // Version 0.3.0 closes the connection on an unknown kind, but responds to a probe with an empty list.
+  const oldKind = kind === 'call' || kind === 'alarm' ? kind : 'probe';
+  const header = [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace];
+  header.push(request.lane ?? 0, request.round ?? 0, request.lastFailure, kind);
   return `${JSON.stringify(header)}\t${request.payload}`;
 }
 
 /** Throws if the line is malformed. */
 export function decodeRequest(line: string): [id: number, Request] {
   const [header, payload] = split(line);
-  const [id, kind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace] = header;
+  const [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace] = header;
+  const { 13: lane = 0, 14: round = 0, 15: lastFailure, 16: kind = oldKind } = header;
   const isValid =
     REQUEST_KINDS.includes(kind) &&
     Array.isArray(chain) &&
     [entity, method, caller, slot].every((text) => typeof text === 'string') &&
-    [id, seq, floor, epoch, timeoutMs, deadline].every(Number.isFinite);
+    [id, seq, floor, epoch, timeoutMs, deadline, lane, round].every(Number.isFinite);
   if (!isValid) throw new SyntaxError('malformed request');
-  const request = { kind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, payload, trace };
+  const request = {
+    kind,
+    entity,
+    method,
+    caller,
+    slot,
+    seq,
+    floor,
+    epoch,
+    timeoutMs,
+    deadline,
+    chain,
+    payload,
+    trace,
+    lane,
+    round,
+    lastFailure,
+  };
   return [id as number, request as Request];
 }
 
-export function encodeReply(id: number, { kind, payload }: Reply): string {
-  return `[${id},"${kind}"]\t${payload.replaceAll('\n', ' ')}`;
+export function encodeReply(id: number, { kind, payload, isSaved }: Reply): string {
+  return `[${id},"${kind}"${isSaved === true ? ',1' : ''}]\t${payload.replaceAll('\n', ' ')}`;
 }
 
 /** Throws if the line is malformed. */
 export function decodeReply(line: string): [id: number, Reply] {
-  const [[id, kind], payload] = split(line);
+  const [[id, kind, saved], payload] = split(line);
   if (!REPLY_KINDS.includes(kind)) throw new SyntaxError('malformed reply');
-  return [id as number, { kind, payload } as Reply];
+  return [id as number, { kind, payload, isSaved: saved === 1 } as Reply];
 }
 
 function split(line: string): [header: unknown[], payload: string] {
   const tab = line.indexOf('\t');
   return [JSON.parse(line.slice(0, tab)) as unknown[], line.slice(tab + 1)];
+}
+
+export function classOf(entity: string): string {
+  return entity.slice(0, entity.indexOf('/'));
 }
 
 /** Returns the key in an entity ID. Class names do not contain slashes. */

@@ -1,12 +1,16 @@
 /** One execution of an entity's method: what the method has requested so far, and the calls that it is waiting for. */
-import { digest } from './digest.ts';
+import { RequestTrace } from '../api/routing/request-trace.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import type { EntityRuntime } from './entities.ts';
-import type { Entity } from './entity.ts';
+import { digest } from './digest.ts';
+import { type Entity, invoke, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
-import type { Job } from './mailbox.ts';
-import { type CallId, keyOf } from './messages.ts';
+import type { Job } from './job.ts';
+import { Journal } from './journal.ts';
+import { type CallId, keyOf, type Reply } from './messages.ts';
+import type { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from './placement.ts';
+import type { EntityRuntime } from './runtime.ts';
+import { decodeValue } from './values.ts';
 
 /** A call that a method has made to another entity. */
 export interface NestedCall {
@@ -15,9 +19,16 @@ export interface NestedCall {
   probe(chain: readonly string[], visited: readonly string[]): Promise<readonly string[]>;
 }
 
+/** A method that is still running this long after its deadline is abandoned, so that other calls can run. */
+const OVERRUN_MS = 10_000;
+/** How long a method holds its shard while it waits for an entity whose own move makes no progress. */
+const STALLED_MOVE_MS = 3_000;
+const POSTPONED = new Error('waitFor has postponed this call; do not catch this error');
+
 export class MethodRun {
   readonly runtime: EntityRuntime;
   readonly job: Job;
+  readonly gate: OutputGate;
   readonly tenure: ShardTenure;
   readonly id: string;
   /** The ID from which nested calls derive theirs. Without one, they are not recognized when the method runs again. */
@@ -29,21 +40,101 @@ export class MethodRun {
   isPostponed = false;
   isAbandoned = false;
   hasEnded = false;
+  #method = '';
+  #journal: Journal | undefined;
+  #overrun: Timer | undefined;
+  #afterEnd: (() => void)[] | undefined;
+  #stall: { readonly version: number | undefined; readonly since: number } | undefined;
   #ordinals: Map<string, number> | undefined;
   #controller: AbortController | undefined;
   #deadline: Timer | undefined;
   #onLost: (() => void) | undefined;
 
-  constructor(runtime: EntityRuntime, job: Job, tenure: ShardTenure, callId: CallId | undefined) {
+  constructor(runtime: EntityRuntime, job: Job, gate: OutputGate, callId: CallId | undefined) {
     this.runtime = runtime;
     this.job = job;
-    this.tenure = tenure;
+    this.gate = gate;
+    this.tenure = gate.stored.tenure;
     this.id = `${runtime.caller.id}${runtime.host.runs++}`;
     this.#callId = callId;
   }
 
   get key(): string {
     return keyOf(this.job.request.entity);
+  }
+
+  get name(): string {
+    return `${this.#method} of ${this.job.request.entity}`;
+  }
+
+  /** Runs the method. Returns its result, or a promise for it if the method or its nested calls are still running. */
+  execute(method: string, getInstance: () => Entity): unknown {
+    const { trace, payload } = this.job.request;
+    this.#method = method;
+    const start = (): unknown => {
+      this.instance = getInstance();
+      return invoke(this.instance, method, method === 'onActivate' ? [] : (decodeValue(payload) as unknown[]));
+    };
+    try {
+      const value = RequestTrace.resumed(trace, () => RUNS.run(this, start));
+      const isPending = typeof (value as Partial<Promise<unknown>> | undefined)?.then === 'function';
+      return isPending || this.nested.size > 0 ? this.#await(value) : value;
+    } catch (error) {
+      if (this.nested.size === 0) throw error;
+      return this.#await(Promise.reject(error));
+    }
+  }
+
+  #await(value: unknown): Promise<unknown> {
+    const { timers } = this.runtime;
+    const finish = async (): Promise<unknown> => {
+      try {
+        return await value;
+      } finally {
+        while (this.nested.size > 0) await Promise.all([...this.nested].map(({ settled }) => settled));
+      }
+    };
+    return new Promise((resolve, reject) => {
+      this.#overrun = timers.after(Math.max(0, this.job.until - timers.now()) + OVERRUN_MS, () => {
+        const error = new EntityError('FUNK_TIMED_OUT', `${this.name} was abandoned because it overran its deadline`);
+        this.isAbandoned = true;
+        this.runtime.report(error, this.name);
+        reject(error);
+      });
+      this.#overrun.keepAlive(false);
+      RUNS.run(this, finish).then(resolve, reject);
+    });
+  }
+
+  /** Makes a nested call, and resolves with its encoded result. */
+  track(id: CallId | undefined, send: () => Promise<Reply>, probe: NestedCall['probe']): Promise<string> {
+    this.#journal ??= this.#callId && new Journal(this, this.#callId);
+    const result = (id && this.#journal?.outcomeOf(id.slot, send)) ?? send().then(({ payload }) => payload);
+    const forget = (): void => {
+      this.nested.delete(nested);
+      this.tenure.nestedCalls -= 1;
+    };
+    const nested: NestedCall = { settled: result.then(forget, forget), probe };
+    this.nested.add(nested);
+    this.tenure.nestedCalls += 1;
+    return result;
+  }
+
+  /**
+   * Called when a nested call finds that its entity has been released but has not moved. Some shards can only move
+   * together, as at the end of a resize. This method then gives way, and runs again on the next owner.
+   */
+  onCalleeMoving(): void {
+    const [version, now] = [this.runtime.placement.map?.version, this.runtime.timers.now()];
+    if (this.#stall === undefined || this.#stall.version !== version || this.tenure.isValid())
+      this.#stall = { version, since: now };
+    else if (now - this.#stall.since > STALLED_MOVE_MS) this.job.endHold?.();
+  }
+
+  afterEnd(callback: () => void): void {
+    this.#afterEnd ??= [];
+    if (this.hasEnded) this.runtime.timers.soon(callback);
+    else this.#afterEnd.push(callback);
   }
 
   /** The signal is created on first use, because most methods do not need one. */
@@ -64,7 +155,7 @@ export class MethodRun {
   postpone(): void {
     if (this.runtime.timers.now() >= this.job.waitUntil) return;
     this.isPostponed = true;
-    throw new Error('waitFor has postponed this call; do not catch this error');
+    throw POSTPONED;
   }
 
   /**
@@ -85,7 +176,9 @@ export class MethodRun {
 
   end(): void {
     this.hasEnded = true;
+    this.#overrun?.cancel();
     this.#deadline?.cancel();
+    for (const callback of this.#afterEnd ?? []) this.afterEnd(callback);
     if (this.#onLost !== undefined) this.tenure.ownership.signal.removeEventListener('abort', this.#onLost);
   }
 }

@@ -11,9 +11,9 @@ import {
   recordOf,
   wholeNumber,
 } from '../base/arguments.ts';
-import { Entity, type EntityClass } from './entity.ts';
+import { type EntityClass, isEntityClass } from './entity.ts';
 import { PAYLOAD_BYTES_MAX } from './messages.ts';
-import type { PostgresPool } from './postgres-store.ts';
+import type { PostgresPool } from './postgres-queries.ts';
 
 export interface EntitiesOptions {
   /**
@@ -44,6 +44,7 @@ export interface EntitiesOptions {
 
 export interface Settings extends Required<Omit<EntitiesOptions, 'port' | 'postgres' | 'onError'>> {}
 
+const KEY_BYTES_MAX = 512;
 const NAME = /^[\w$.-]{1,64}$/;
 
 const OPTIONS = {
@@ -67,11 +68,11 @@ export function checkSetup(
   node: unknown,
   classes: Readonly<Record<string, EntityClass>>,
   options: EntitiesOptions,
-): Settings {
+): void {
   checkCall(
     {
       node: kind('a FunkNode', (value) => isObject(value) && typeof value['owns'] === 'function'),
-      classes: recordOf(kind('a subclass of Entity', (value) => (value as EntityClass)?.prototype instanceof Entity)),
+      classes: recordOf(kind('a subclass of Entity', isEntityClass)),
       options: fields(OPTIONS),
     },
     node,
@@ -85,6 +86,18 @@ export function checkSetup(
   const unknown = Object.keys(options).find((key) => !Object.hasOwn(OPTIONS, key));
   if (unknown !== undefined)
     throw new InvalidArgumentError(`options.${unknown} is unknown; the options are ${Object.keys(OPTIONS).join(', ')}`);
+}
+
+export function checkClassName(name: string): void {
+  if (!NAME.test(name)) throw new InvalidArgumentError('the name of a class must have 1 to 64 letters or digits');
+}
+
+export function checkKey(key: string): void {
+  if (key === '' || key.includes('\0') || Buffer.byteLength(key) > KEY_BYTES_MAX)
+    throw new InvalidArgumentError(`key must have 1 to ${KEY_BYTES_MAX} bytes, and must not contain NUL`);
+}
+
+export function toSettings(options: EntitiesOptions): Settings {
   return {
     name: options.name ?? 'entities',
     idleMs: options.idleMs ?? 300_000,

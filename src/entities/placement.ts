@@ -1,11 +1,12 @@
 /** Tracks where entities live, from the node's shard map and the endpoints that other nodes publish. */
-import { publishedEndpoints } from '../model/cluster-source.ts';
+import { type ClusterState, publishedEndpoints } from '../model/cluster-source.ts';
 import type { Endpoint } from '../model/endpoint.ts';
+import type { NodeView } from '../model/node-view.ts';
 import { shardOfString } from '../model/shard-functions.ts';
 import type { ShardMap } from '../model/shard-map.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
-import type { EntityRuntime } from './entities.ts';
-import { keyOf } from './messages.ts';
+import { keyOf, MOVED, type Reply, type Request } from './messages.ts';
+import type { EntityRuntime } from './runtime.ts';
 
 /** One process's right to serve a shard. */
 export interface ShardTenure {
@@ -13,6 +14,10 @@ export interface ShardTenure {
   /** Tokens are comparable only within a cluster, and a database can outlive its cluster. */
   readonly cluster: string;
   readonly isValid: () => boolean;
+  /** Whether the tenure is valid, or the shard is being released and no other node can have started to serve it. */
+  readonly mayFinish: () => boolean;
+  /** The number of nested calls that methods in this shard are waiting for. */
+  nestedCalls: number;
   readonly ownership: NonNullable<ReturnType<FunkNode['owns']>>;
   readonly shardCount: number;
 }
@@ -21,6 +26,8 @@ export interface Place {
   readonly owner: string;
   readonly epoch: number;
 }
+
+const FINISHING: Reply = { kind: 'retry', payload: 'its shard is waiting for a running method before it moves' };
 
 export class Placement {
   self = '';
@@ -34,9 +41,8 @@ export class Placement {
     this.#runtime = runtime;
   }
 
-  /** Rereads the node's view. The view is not read for each call, because the node may run in another thread. */
-  refresh(): void {
-    const { id, clusterId, members, shardMap } = this.#runtime.node.view();
+  /** The view is not read for each call, because the node may run in another thread. */
+  refresh({ id, members }: NodeView, { clusterId, shardMap }: Pick<ClusterState, 'clusterId' | 'shardMap'>): void {
     this.self = id;
     this.cluster = String(clusterId ?? '');
     this.map = shardMap;
@@ -51,15 +57,23 @@ export class Placement {
     return owner === undefined ? undefined : { owner, epoch: map.epochs[shard] as number };
   }
 
-  /** Returns the tenure under which this process serves the entity. It is the same object until the tenure ends. */
-  tenureOf(entity: string): ShardTenure | undefined {
+  /**
+   * Returns the tenure under which this process may execute the request, or else the reply. A tenure is the same object
+   * until it ends.
+   */
+  tenureFor({ entity, epoch, chain }: Request): ShardTenure | Reply {
     const { map } = this;
-    if (map === undefined) return undefined;
+    if (map === undefined) return MOVED;
     const { shardCount } = map;
     const shard = shardOfString(keyOf(entity), shardCount);
+    if (epoch !== map.epochs[shard]) return MOVED;
     const ownership = this.#owns(shard, shardCount);
-    if (ownership === undefined || ownership.epoch !== map.epochs[shard]) return undefined;
     const known = this.#tenures.get(shard);
+    if (ownership?.epoch !== epoch) {
+      if (known?.ownership.epoch !== epoch || known.ownership.signal.aborted) return MOVED;
+      // A method that holds up the release may be waiting for this very call.
+      return chain.length > 0 && known.nestedCalls > 0 && known.mayFinish() ? known : FINISHING;
+    }
     if (known?.ownership === ownership && known.shardCount === shardCount) return known;
     const tenure: ShardTenure = {
       ownership,
@@ -68,9 +82,18 @@ export class Placement {
       token: Math.max(ownership.epoch, map.version),
       cluster: this.cluster,
       isValid: () => this.#owns(shard, shardCount) === ownership,
+      mayFinish: () => !this.#runtime.isClosed && (tenure.isValid() || this.#isReleasing(tenure)),
+      nestedCalls: 0,
     };
     this.#tenures.set(shard, tenure);
     return tenure;
+  }
+
+  /** The signal is aborted before a release is acknowledged, but can be late for a lost lease. The view is not. */
+  #isReleasing({ ownership: { shard, epoch, signal }, shardCount }: ShardTenure): boolean {
+    if (signal.aborted) return false;
+    const { holdsLease, shardMap } = this.#runtime.node.view();
+    return holdsLease && shardMap?.shardCount === shardCount && shardMap.epochs[shard] === epoch;
   }
 
   #owns(shard: number, shardCount: number): ShardTenure['ownership'] | undefined {

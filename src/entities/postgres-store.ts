@@ -1,21 +1,8 @@
 /** Keeps entities in the PostgreSQL table `funknode_entities`, which it creates if necessary. */
-import { randomInt } from 'node:crypto';
-import { createRequire } from 'node:module';
+import { randomInt, randomUUID } from 'node:crypto';
 import { withTimeLimit } from '../api/abortable.ts';
-import { InvalidArgumentError } from '../base/arguments.ts';
-import { errorMessage } from '../model/text/error-text.ts';
-import { EntityError } from './errors.ts';
+import { type PostgresPool, PostgresQueries, type SqlValue } from './postgres-queries.ts';
 import type { Change, Due, Row, RowVersion, Store } from './store.ts';
-
-/** The part of a `pg.Pool` that entities use. */
-export interface PostgresPool {
-  query(text: string, values?: unknown[]): Promise<{ readonly rows: readonly unknown[] }>;
-}
-
-interface OwnPool extends PostgresPool {
-  on(event: 'error', listener: () => void): void;
-  end(): Promise<void>;
-}
 
 /** The lock is needed because concurrent `CREATE TABLE IF NOT EXISTS` statements can fail. */
 const CREATE = `DO $$ BEGIN
@@ -51,30 +38,70 @@ const WRITE = `WITH c AS (
 const DUE = `SELECT entity, due_at FROM funknode_entities
   WHERE name = $1 AND due_at < $2 AND (due_at, entity) > ($3, $4) ORDER BY due_at, entity LIMIT $5`;
 
-/** SQLSTATE codes for bad data, a failed login, a missing database or privilege, an exceeded limit and a full disk. */
-const PERMANENT_ERROR = /^(?:22|28|3D|3F|42|54)[0-9A-Z]{3}$|^53100$/;
+const LIST = `SELECT * FROM funknode_entities WHERE name = $1 AND entity > $2 AND entity < $3 ORDER BY entity LIMIT $4`;
 
-const QUERY_MS = 10_000;
+/**
+ * Each application has one row under a name that no application can have. Its `meta` identifies the database, its
+ * `state` is the last cluster that used it, and its `token` is the base of that cluster's fencing tokens.
+ */
+const IDENTITY = `name = '.applications' AND entity = $1`;
+const READ_IDENTITY = `SELECT meta FROM funknode_entities WHERE ${IDENTITY}`;
+const CREATE_IDENTITY = `INSERT INTO funknode_entities VALUES ('.applications', $1, 1, 0, NULL, $2, '')
+  ON CONFLICT DO NOTHING`;
+/** The step is more than the log entries of a cluster's life, and leaves room for 131,072 clusters. */
+const TAKE_OVER = `UPDATE funknode_entities
+  SET token = token + CASE WHEN state IN ('', $2) THEN 0 ELSE ${2 ** 36} END, state = $2 WHERE ${IDENTITY} RETURNING token`;
+
+/** An error makes the pool replace the connection, which may lead to a server that is no longer the primary. */
+const CHECK = `DO $$ BEGIN
+  IF current_setting('transaction_read_only')::boolean THEN RAISE 'the database is read-only'; END IF;
+END $$`;
+const CHECK_MS = 2_000;
 
 type Columns = Readonly<Record<'entity' | 'version' | 'token' | 'meta' | 'state', string> & { due_at: string | null }>;
 
 export class PostgresStore implements Store {
-  readonly #pool: PostgresPool;
-  readonly #ownPool: OwnPool | undefined;
+  readonly #queries: PostgresQueries;
   readonly #name: string;
   #created: Promise<unknown> | undefined;
+  #checking: Promise<readonly unknown[]> | undefined;
 
   constructor(database: string | PostgresPool, name: string) {
-    this.#ownPool = typeof database === 'string' ? openPool(database) : undefined;
-    this.#pool = this.#ownPool ?? (database as PostgresPool);
+    this.#queries = new PostgresQueries(database);
     this.#name = name;
+  }
+
+  /** Rejects unless the database responds and accepts writes. It does not touch the table, which may be locked. */
+  async check(): Promise<void> {
+    this.#checking ??= this.#queries.runNow(CHECK).finally(() => {
+      this.#checking = undefined;
+    });
+    await withTimeLimit(this.#checking, CHECK_MS, () => new Error('PostgreSQL: the database does not respond'));
+  }
+
+  /** Resolves with an ID that is the same for every address of the database, and for its replicas. */
+  async identify(): Promise<string> {
+    for (;;) {
+      const [row] = await this.#query(READ_IDENTITY, []);
+      if (row !== undefined) return row.meta;
+      await this.#query(CREATE_IDENTITY, [randomUUID()]);
+    }
+  }
+
+  /** Resolves with a number that exceeds the fencing tokens of the clusters that have used the database before. */
+  async tokenBase(cluster: string): Promise<number> {
+    return Number((await this.#query(TAKE_OVER, [cluster]))[0]?.token ?? 0);
   }
 
   async read(entity: string): Promise<(Row & RowVersion) | undefined> {
     const [row] = await this.#query(READ, [entity]);
-    if (row === undefined) return undefined;
-    const dueAt = row.due_at === null ? undefined : Number(row.due_at);
-    return { version: Number(row.version), token: Number(row.token), dueAt, meta: row.meta, state: row.state };
+    return row && toRow(row);
+  }
+
+  /** Lists the rows of a class whose keys follow `after`. */
+  async list(className: string, after: string, limit: number): Promise<[entity: string, Row][]> {
+    const rows = await this.#query(LIST, [`${className}/${after}`, `${className}0`, limit]);
+    return rows.map((row) => [row.entity, toRow(row)]);
   }
 
   async write(changes: readonly Change[]): Promise<readonly (number | undefined)[]> {
@@ -96,38 +123,25 @@ export class PostgresStore implements Store {
   }
 
   async close(): Promise<void> {
-    await this.#ownPool?.end();
+    await this.#queries.close();
   }
 
-  async #query(text: string, values: readonly unknown[]): Promise<readonly Columns[]> {
-    // The application's own pool may have no timeouts.
-    const query = (sql: string, parameters?: unknown[]): ReturnType<PostgresPool['query']> =>
-      withTimeLimit(this.#pool.query(sql, parameters), QUERY_MS, () => new Error('the query timed out'));
-    try {
-      this.#created ??= query(CREATE).catch((error: unknown) => {
-        this.#created = undefined;
-        throw error;
-      });
-      await this.#created;
-      return (await query(text, [this.#name, ...values])).rows as readonly Columns[];
-    } catch (error) {
-      const code = String((error as { readonly code?: unknown }).code);
-      const message = `PostgreSQL: ${errorMessage(error) || code}`;
-      if (PERMANENT_ERROR.test(code)) throw new EntityError('FUNK_STORE_REFUSED', message, { cause: error });
-      throw new Error(message, { cause: error });
-    }
+  async #query(text: string, values: readonly SqlValue[]): Promise<readonly Columns[]> {
+    this.#created ??= this.#queries.run(CREATE).catch((error: unknown) => {
+      this.#created = undefined;
+      throw error;
+    });
+    await this.#created;
+    return (await this.#queries.run(text, [this.#name, ...values])) as readonly Columns[];
   }
 }
 
-function openPool(connectionString: string): OwnPool {
-  let pg: { readonly Pool: new (options: object) => OwnPool };
-  try {
-    pg = createRequire(import.meta.url)('pg') as typeof pg;
-  } catch (cause) {
-    throw new InvalidArgumentError('options.postgres requires the package pg: run `npm install pg`', { cause });
-  }
-  const pool = new pg.Pool({ connectionString, connectionTimeoutMillis: 5_000, query_timeout: QUERY_MS });
-  // The pool discards an idle connection that has failed, and opens another for the next query.
-  pool.on('error', () => undefined);
-  return pool;
+function toRow({ version, token, due_at: dueAt, meta, state }: Columns): Row & RowVersion {
+  return {
+    version: Number(version),
+    token: Number(token),
+    dueAt: dueAt === null ? undefined : Number(dueAt),
+    meta,
+    state,
+  };
 }

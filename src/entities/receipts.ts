@@ -17,6 +17,9 @@ export const CLOCK_SKEW_MS = 60_000;
 const RECEIPTS_MAX = 2_000;
 /** Results are kept up to this total length. Beyond it, the oldest are dropped and only their IDs remain. */
 const RESULTS_LENGTH_MAX = 64 * 1024;
+/** A call's journal (journal.ts) is kept like a receipt, in a slot with this prefix, and within its own limit. */
+const JOURNAL = '?';
+export const JOURNALS_LENGTH_MAX: number = 128 * 1024;
 
 type Receipt = readonly [slot: string, seq: number, result: string | null];
 type CallerReceipts = readonly [caller: string, floor: number, expiresAt: number, calls: readonly Receipt[]];
@@ -41,13 +44,28 @@ export function withReceipt(
 ): Receipts {
   const [, oldFloor = 0, expiresAt = 0, calls = []] = receipts.find((one) => one[0] === call.caller) ?? [];
   const floor = Math.max(oldFloor, call.floor);
+  const journal = JOURNAL + call.slot;
   const own: CallerReceipts = [
     call.caller,
     floor,
     Math.max(expiresAt, call.deadline + 2 * CLOCK_SKEW_MS),
-    [[call.slot, call.seq, result], ...calls.filter(([slot, seq]) => slot !== call.slot && seq >= floor)],
+    [
+      [call.slot, call.seq, result],
+      ...calls.filter(([slot, seq]) => slot !== call.slot && slot !== journal && seq >= floor),
+    ],
   ];
   return withinLimits([own, ...unexpired(receipts, now).filter((one) => one[0] !== call.caller)]);
+}
+
+export function findJournal(receipts: Receipts, { caller, slot, seq }: CallId): string | undefined {
+  const calls = receipts.find((one) => one[0] === caller)?.[3];
+  const text = calls?.find((one) => one[0] === JOURNAL + slot && one[1] === seq)?.[2];
+  // Version 0.3.0 drops a journal's text like that of a result.
+  return text === null ? '0' : text;
+}
+
+export function withJournal(...[receipts, call, text, now]: Parameters<typeof withReceipt>): Receipts {
+  return withReceipt(receipts, { ...call, slot: JOURNAL + call.slot }, text, now);
 }
 
 export function unexpired(receipts: Receipts, now: number): Receipts {
@@ -61,11 +79,18 @@ export function lastExpiry(receipts: Receipts): number {
 
 function withinLimits(receipts: Receipts): Receipts {
   let count = 0;
-  let length = 0;
+  let [length, journalsLength] = [0, 0];
   const limit = (receipt: Receipt): Receipt => {
     if (++count > RECEIPTS_MAX)
       throw new EntityError('FUNK_BUSY', `the entity already tracks ${RECEIPTS_MAX} recent calls; try again later`);
     const size = receipt[2]?.length ?? 0;
+    if (receipt[0][0] === JOURNAL) {
+      journalsLength += size;
+      // Only the first line of a dropped journal remains.
+      return journalsLength > JOURNALS_LENGTH_MAX
+        ? [receipt[0], receipt[1], receipt[2]?.split('\n', 1)[0] ?? null]
+        : receipt;
+    }
     if (length + size > RESULTS_LENGTH_MAX) return [receipt[0], receipt[1], null];
     length += size;
     return receipt;

@@ -1,6 +1,9 @@
 /** Passes the counters to the node once a second, so that it can export them as metrics. */
+import type { CumulativeBuckets } from '../base/histogram.ts';
+import type { EntityClassStats } from '../model/entity-counts.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import type { EntityRuntime } from './entities.ts';
+import { classOf } from './messages.ts';
+import type { EntityRuntime } from './runtime.ts';
 
 const INTERVAL_MS = 1_000;
 const NO_ROUTING = {
@@ -17,9 +20,11 @@ export function startReports(runtime: EntityRuntime): () => void {
   let reported = '';
   let timer: Timer;
   const send = (): void => {
-    const entities = runtime.stats();
-    const text = JSON.stringify(entities);
-    if (text !== reported) runtime.node.handle.routed({ ...NO_ROUTING, service: runtime.settings.name, entities });
+    const entities = runtime.app.stats();
+    const entityClasses = readClasses(runtime);
+    const text = JSON.stringify([entities, entityClasses]);
+    if (text !== reported)
+      runtime.node.handle.routed({ ...NO_ROUTING, service: runtime.settings.name, entities, entityClasses });
     reported = text;
   };
   const repeat = (): void => {
@@ -32,4 +37,17 @@ export function startReports(runtime: EntityRuntime): () => void {
     timer.cancel();
     send();
   };
+}
+
+function readClasses({ host, classes, isHost }: EntityRuntime): EntityClassStats[] {
+  const depths = new Map<string, number>();
+  for (const { entity, size } of host.mailboxes())
+    depths.set(classOf(entity), Math.max(size, depths.get(classOf(entity)) ?? 0));
+  const copy = ({ buckets, sum, count }: CumulativeBuckets): CumulativeBuckets => ({ buckets, sum, count });
+  return (isHost ? classes.entries() : []).map(([name, { callDurations, alarmLateness }]) => ({
+    name,
+    mailboxDepth: depths.get(name) ?? 0,
+    callDurations: copy(callDurations),
+    alarmLateness: copy(alarmLateness),
+  }));
 }

@@ -3,14 +3,18 @@
  *
  * Every write requires the row to have the version that the writer last saw. An owner *claims* the row before it uses
  * the state, by rewriting it with its own fencing token. That changes the version, so a write that an earlier owner
- * still has in flight either precedes the claim or fails. A row with a higher token cannot be claimed.
+ * still has in flight either precedes the claim or fails. A row with a higher token is claimed only if that token
+ * comes from another cluster, or from a history that a restore has discarded.
  *
  * A missing row is claimed only when there is something to save, so reading an unknown key writes nothing.
  */
-import type { EntityRuntime } from './entities.ts';
+import type { AlarmAttempts } from './alarm-attempts.ts';
+import { EntityError } from './errors.ts';
 import type { ShardTenure } from './placement.ts';
 import { CLOCK_SKEW_MS, lastExpiry, type Receipts } from './receipts.ts';
-import type { Change } from './store.ts';
+import type { EntityRuntime } from './runtime.ts';
+import { splitState } from './state.ts';
+import type { Change, Row } from './store.ts';
 
 /** The number distinguishes an alarm from the entity's earlier ones. */
 export type Alarm = readonly [at: number, number: number];
@@ -19,7 +23,30 @@ export interface Contents {
   /** The encoded state, or an empty string if the entity has been destroyed or never saved. */
   readonly state: string;
   readonly alarm: Alarm | undefined;
+  readonly attempts?: AlarmAttempts | undefined;
   readonly receipts: Receipts;
+}
+
+/** The part of a row's `meta` that version 0.3.0 ignores, and drops when it saves the row. */
+interface Extras {
+  readonly attempts?: AlarmAttempts | undefined;
+  /** The second line of the encoded state. */
+  readonly shared?: string | undefined;
+  /** The difference between the fencing token that methods see and the row's token. */
+  readonly tokenBase?: number | undefined;
+}
+
+/** Returns undefined if the row is damaged. */
+export function readMeta(row: Row): (Contents & Extras & { readonly cluster: string }) | undefined {
+  try {
+    const [cluster, alarm, receipts, extras] = JSON.parse(row.meta) as [string, Alarm | null, Receipts, Extras?];
+    // An operator's edit can leave line breaks in the JSON.
+    const json = row.state.replaceAll('\n', ' ');
+    const state = extras?.shared === undefined ? json : `${json}\n${extras.shared}`;
+    return Array.isArray(receipts) ? { ...extras, cluster, alarm: alarm ?? undefined, receipts, state } : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Another process has claimed the row, or may do so at any moment. Nothing was saved. */
@@ -32,16 +59,23 @@ export class StoredEntity {
   version = 0;
   dueAt: number | undefined;
   alarm: Alarm | undefined;
+  attempts: AlarmAttempts | undefined;
+  readonly tenure: ShardTenure;
   readonly #runtime: EntityRuntime;
   readonly #entity: string;
-  readonly #tenure: ShardTenure;
+  #tokenBase: number;
   /** Receipts are kept as text, which takes a fraction of the memory. */
   #receipts = '';
 
   constructor(runtime: EntityRuntime, entity: string, tenure: ShardTenure) {
     this.#runtime = runtime;
     this.#entity = entity;
-    this.#tenure = tenure;
+    this.tenure = tenure;
+    this.#tokenBase = runtime.admission.tokenBase;
+  }
+
+  get fencingToken(): number {
+    return this.#tokenBase + this.tenure.token;
   }
 
   get receipts(): Receipts {
@@ -49,42 +83,79 @@ export class StoredEntity {
   }
 
   /** Reads and claims the row. Resolves with the encoded state. */
-  async load(): Promise<string> {
+  async load(mayBeDamaged: boolean): Promise<string> {
     const row = await this.#runtime.store.read(this.#entity);
     this.#checkTenure();
     if (row === undefined) return '';
-    const [cluster, alarm, receipts] = JSON.parse(row.meta) as [string, Alarm | null, Receipts];
-    const { token } = this.#tenure;
-    if (cluster === this.#tenure.cluster && row.token > token)
-      throw new FencedError(`the entity was saved with fencing token ${row.token}, but its owner has ${token}`);
+    const meta = readMeta(row);
+    if (meta === undefined && !mayBeDamaged)
+      throw new EntityError('FUNK_STORE_REFUSED', `the row of ${this.#entity} is damaged: repair or delete the entity`);
+    const { token, cluster } = this.tenure;
+    const isAhead = meta?.cluster === cluster ? row.token > token : row.token >= token;
+    if (isAhead && meta?.cluster === cluster) await this.#confirmTenure();
+    this.#tokenBase = Math.max(this.#tokenBase, (meta?.tokenBase ?? 0) + (isAhead ? row.token : 0));
     this.version = row.version;
     this.dueAt = row.dueAt;
-    await this.#write({ state: row.state, alarm: alarm ?? undefined, receipts });
-    return row.state;
+    const contents = meta ?? { ...EMPTY, state: 'null' };
+    await this.#write(contents);
+    return contents.state;
+  }
+
+  /** Reads the state again, because an idle entity does not keep its text. */
+  async readState(): Promise<string> {
+    const { version } = this;
+    if (version === 0) return '';
+    const row = await this.#runtime.store.read(this.#entity);
+    const meta = row?.version === version ? readMeta(row) : undefined;
+    if (meta === undefined) throw new FencedError('the entity has been written in the meantime');
+    return meta.state;
+  }
+
+  /** Claims a missing row. */
+  async create(): Promise<void> {
+    if (this.version !== 0) return;
+    await this.#write(EMPTY);
+    // The claim preceded the end of the tenure, so the next owner will find the row and claim it in turn.
+    this.#checkTenure();
   }
 
   async save(contents: Contents): Promise<void> {
-    if (this.version === 0) {
-      await this.#write(EMPTY);
-      // The claim preceded the end of the tenure, so the next owner will find the row and claim it in turn.
-      this.#checkTenure();
-    }
+    if (this.version === 0) await this.create();
     await this.#write(contents);
+  }
+
+  reportDue(): void {
+    if (this.dueAt !== undefined) this.#runtime.alarms.schedule(this.#entity, this.dueAt);
+  }
+
+  /** Checks the tenure without relying on clocks. A linearizable read makes the node catch up with any newer map. */
+  async #confirmTenure(): Promise<void> {
+    await this.#runtime.clusterStore.read(this.#entity);
+    this.#checkTenure();
   }
 
   async remove(): Promise<void> {
     await this.#change(undefined);
   }
 
-  async #write({ state, alarm, receipts }: Contents): Promise<void> {
-    const { token, cluster } = this.#tenure;
+  async #write({ state: encoded, alarm, attempts, receipts }: Contents): Promise<void> {
+    const [state, shared] = splitState(encoded);
+    const extras = JSON.stringify({ attempts, shared, tokenBase: this.#tokenBase || undefined } satisfies Extras);
+    const { token, cluster } = this.tenure;
     const text = JSON.stringify(receipts);
     // A row without state exists only for its receipts, and is due for removal when they expire.
     const removeAt = state === '' ? lastExpiry(receipts) || this.#runtime.wall() + CLOCK_SKEW_MS : undefined;
     const dueAt = alarm?.[0] ?? (removeAt === undefined ? undefined : Math.ceil(removeAt));
-    await this.#change({ token, dueAt, state, meta: `["${cluster}",${JSON.stringify(alarm ?? null)},${text}]` });
+    await this.#change({
+      token,
+      dueAt,
+      state,
+      meta: `["${cluster}",${JSON.stringify(alarm ?? null)},${text},${extras}]`,
+    });
     this.alarm = alarm;
+    this.attempts = attempts;
     this.#receipts = text;
+    this.reportDue();
   }
 
   async #change(to: Change['to']): Promise<void> {
@@ -96,6 +167,6 @@ export class StoredEntity {
   }
 
   #checkTenure(): void {
-    if (!this.#tenure.isValid()) throw new FencedError('the shard is moving to another node');
+    if (!this.tenure.mayFinish()) throw new FencedError('the shard is moving to another node');
   }
 }

@@ -9,7 +9,7 @@ import { bindAny } from '../io/transport/bind.ts';
 import type { Endpoint, ServiceEndpoint } from '../model/endpoint.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import type { Channel, ChannelListener, EntityNetwork } from './environment.ts';
-import { checkPeer, plainConnections, trustCheck } from './peer-trust.ts';
+import { checkPeer, isNonMember, plainConnections, trustCheck } from './peer-trust.ts';
 
 const DEFAULT_PORT = 7951;
 const LINE_LENGTH_MAX = 2 * 1024 * 1024;
@@ -43,7 +43,11 @@ export class TcpNetwork implements EntityNetwork {
         checkedAt = performance.now();
         if (!isTrusted()) socket.destroy();
       });
-      this.#read(socket, accept(writer(socket, UNREAD_LENGTH_MAX)), () => true);
+      this.#read(
+        socket,
+        accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited: isNonMember(this.#node, socket) }),
+        () => true,
+      );
       socket.resume();
     };
     const server = createServer(SOCKET_OPTIONS, (socket) => {
@@ -147,6 +151,7 @@ function writer(socket: Socket, unreadLengthMax: number): Channel {
       unsent += `${line}\n`;
       if (unsent.length > LINE_LENGTH_MAX) flush();
     },
+    flush,
     close: () => void socket.destroy(),
   };
 }

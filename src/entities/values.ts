@@ -5,6 +5,10 @@
 import { EntityError } from './errors.ts';
 
 const DEPTH_MAX = 100;
+/** Identifies references to entities, which would otherwise look like empty objects. */
+export const REFERENCE_PROTOTYPE: object = {};
+/** Stands for a missing element while a sparse array is decoded. */
+const HOLE: unique symbol = Symbol('hole');
 
 /** Encodes a value of at most `bytesMax` bytes. Error messages refer to the value as `name`. */
 export function encodeValue(value: unknown, name: string, bytesMax: number): string {
@@ -26,6 +30,7 @@ function encode(value: unknown, path: Path, bytesMax: number): string {
     case 'boolean':
       return JSON.stringify(value);
     case 'number':
+      if (Object.is(value, -0)) return '-0';
       return Number.isFinite(value) ? String(value) : `{"$":"number","v":"${value}"}`;
     case 'bigint':
       return `{"$":"bigint","v":"${value}"}`;
@@ -41,6 +46,7 @@ function encode(value: unknown, path: Path, bytesMax: number): string {
 function encodeObject(value: object, path: Path, bytesMax: number): string {
   if (path.length > DEPTH_MAX) throw unsupported(path.slice(0, 5), `circular, or nested over ${DEPTH_MAX} levels deep`);
   const prototype = Object.getPrototypeOf(value) as object | null;
+  if (prototype === REFERENCE_PROTOTYPE) throw unsupported(path, 'a reference to an entity', "the entity's key");
   // Classes are compared by name, because Jest runs tests in a context that has its own built-in classes.
   const kind = prototype === null || Object.getPrototypeOf(prototype) === null ? 'Object' : prototype.constructor.name;
   const tagged = (content: unknown): string => `{"$":"${kind}","v":${encode(content, path, bytesMax)}}`;
@@ -48,6 +54,7 @@ function encodeObject(value: object, path: Path, bytesMax: number): string {
     case 'Array':
       return `[${encodeMembers(value, (value as unknown[]).keys(), path, bytesMax)}]`;
     case 'Object':
+      if (prototype === null) return `${tagged(Object.entries(value)).slice(0, -1)},"bare":1}`;
       if (Object.hasOwn(value, '$')) return tagged(Object.entries(value));
       return `{${encodeMembers(value, Object.keys(value), path, bytesMax)}}`;
     case 'Map':
@@ -69,7 +76,8 @@ function encodeMembers(value: object, keys: Iterable<string | number>, path: Pat
     if (text !== '') text += ',';
     if (typeof key === 'string') text += `${JSON.stringify(key)}:`;
     path.push(key);
-    text += encode((value as Record<string | number, unknown>)[key], path, bytesMax);
+    const member = (value as Record<string | number, unknown>)[key];
+    text += member === undefined && !(key in value) ? '{"$":"undefined","hole":1}' : encode(member, path, bytesMax);
     path.pop();
     if (text.length > bytesMax) throw tooLarge(String(path[0]), bytesMax);
   }
@@ -91,16 +99,25 @@ const REVIVERS: ReadonlyMap<unknown, (content: never) => unknown> = new Map<stri
 function revive(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   const members = value as Record<string, unknown>;
-  for (const key of Object.keys(members)) members[key] = revive(members[key]);
+  for (const key of Object.keys(members)) {
+    members[key] = revive(members[key]);
+    if (members[key] === HOLE) delete members[key];
+  }
   const reviver = REVIVERS.get(members['$']);
-  return reviver === undefined ? members : reviver(members['v'] as never);
+  if (reviver === undefined) return members;
+  const revived = members['hole'] === 1 ? HOLE : reviver(members['v'] as never);
+  return members['bare'] === 1 ? Object.setPrototypeOf(revived, null) : revived;
 }
 
-function unsupported([name, ...keys]: Path, what: string): EntityError {
+function unsupported(
+  [name, ...keys]: Path,
+  what: string,
+  instead = 'JSON values, Map, Set, Date, bigint or bytes',
+): EntityError {
   const place = `${name}${keys.map((key) => `[${JSON.stringify(key).slice(0, 60)}]`).join('')}`;
   return new EntityError(
     'FUNK_UNSUPPORTED_VALUE',
-    `${place} is ${what}, which cannot be saved or sent: use JSON values, Map, Set, Date, bigint or bytes`,
+    `${place} is ${what}, which cannot be saved or sent: use ${instead}`,
   );
 }
 

@@ -2560,6 +2560,87 @@ export const DEFINITIONS: object = {
         "Reload": {
          "requestType": "ReloadRequest",
          "responseType": "ReloadResponse"
+        },
+        "ListEntities": {
+         "requestType": "EntitiesRequest",
+         "responseType": "EntitiesResponse"
+        },
+        "GetEntity": {
+         "requestType": "EntitiesRequest",
+         "responseType": "EntitiesResponse"
+        },
+        "DeleteEntity": {
+         "requestType": "EntitiesRequest",
+         "responseType": "EntitiesResponse"
+        },
+        "ListFailingAlarms": {
+         "requestType": "EntitiesRequest",
+         "responseType": "EntitiesResponse"
+        }
+       }
+      },
+      "EntitiesRequest": {
+       "fields": {
+        "service": {
+         "type": "string",
+         "id": 1
+        },
+        "className": {
+         "type": "string",
+         "id": 2
+        },
+        "key": {
+         "type": "string",
+         "id": 3
+        },
+        "limit": {
+         "type": "uint32",
+         "id": 4
+        }
+       }
+      },
+      "EntitiesResponse": {
+       "fields": {
+        "entities": {
+         "rule": "repeated",
+         "type": "SavedEntity",
+         "id": 1
+        }
+       }
+      },
+      "SavedEntity": {
+       "fields": {
+        "className": {
+         "type": "string",
+         "id": 1
+        },
+        "key": {
+         "type": "string",
+         "id": 2
+        },
+        "owner": {
+         "type": "string",
+         "id": 3
+        },
+        "stateBytes": {
+         "type": "uint32",
+         "id": 4
+        },
+        "stateJson": {
+         "type": "string",
+         "id": 5
+        },
+        "alarmAtMs": {
+         "type": "int64",
+         "id": 6
+        },
+        "alarmFailures": {
+         "type": "uint32",
+         "id": 7
+        },
+        "alarmError": {
+         "type": "string",
+         "id": 8
         }
        }
       },

@@ -1,3 +1,5 @@
+import type { CumulativeBuckets } from '../base/histogram.ts';
+
 /** The counters of `funknode/entities` in one process. All but `live` count from the start of the process. */
 export interface EntityCounts {
   /** The entities that are in memory. */
@@ -20,6 +22,15 @@ export interface EntityCounts {
   storeErrors: number;
   /** The alarms that ran successfully. */
   alarms: number;
+}
+
+/** The figures for one class on its owner. Times are in seconds. */
+export interface EntityClassStats {
+  readonly name: string;
+  /** The number of calls that wait for the busiest entity. */
+  readonly mailboxDepth: number;
+  readonly callDurations: CumulativeBuckets;
+  readonly alarmLateness: CumulativeBuckets;
 }
 
 export function noEntityCounts(): EntityCounts {

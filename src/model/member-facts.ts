@@ -3,7 +3,7 @@ import { type HealthReport, parseHealthReport } from './health-report.ts';
 import { nodeIdOf } from './ids.ts';
 import type { MemberStatus } from './member.ts';
 import type { NodeView } from './node-view.ts';
-import { TAG_APPLICATION, TAG_CLUSTER_ID, TAG_DRAINED, TAG_HEALTH, TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
+import { applicationState, TAG_CLUSTER_ID, TAG_DRAINED, TAG_HEALTH, TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
 
 export interface MemberFacts {
   readonly name: string;
@@ -38,7 +38,7 @@ export function factsFromTags(
     room: tag(TAG_STORAGE) ?? '',
     ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
     ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
-    ...(tag(TAG_APPLICATION) === 'down' && { isApplicationDown: true }),
+    ...(applicationState(tag) === 'down' && { isApplicationDown: true }),
     ...(report !== undefined && { report: parseHealthReport(report) }),
   };
 }

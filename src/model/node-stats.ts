@@ -2,7 +2,7 @@
  * Statistics for every component of a node, read at scrape time. Counters only increase, and all durations are in
  * milliseconds.
  */
-import type { EntityCounts } from './entity-counts.ts';
+import type { EntityClassStats, EntityCounts } from './entity-counts.ts';
 import type { DestinationTrouble } from './destination-troubles.ts';
 import type { KvStats } from './kv.ts';
 
@@ -224,7 +224,11 @@ export interface LoopStats {
 /** Statistics for the application's routers in this process, as of their latest reports. */
 export interface RoutingStats {
   /** The counters of `funknode/entities`. The list is absent if the application does not use entities. */
-  readonly entities?: readonly { readonly service: string; readonly counts: EntityCounts }[];
+  readonly entities?: readonly {
+    readonly service: string;
+    readonly counts: EntityCounts;
+    readonly classes?: readonly EntityClassStats[];
+  }[];
   readonly requests: readonly {
     readonly service: string;
     readonly destination: string;

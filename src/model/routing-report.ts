@@ -1,6 +1,6 @@
 /** The counters that an application's router has collected since its last report. The node aggregates them. */
 import type { DestinationTrouble } from './destination-troubles.ts';
-import type { EntityCounts } from './entity-counts.ts';
+import type { EntityClassStats, EntityCounts } from './entity-counts.ts';
 
 export interface RoutingReport {
   /** The service name, which is the endpoint name without the `ep.` prefix. */
@@ -23,6 +23,7 @@ export interface RoutingReport {
   readonly troubles?: readonly DestinationTrouble[];
   /** The current totals, if the service consists of entities. */
   readonly entities?: EntityCounts;
+  readonly entityClasses?: readonly EntityClassStats[];
 }
 
 /**

@@ -6,7 +6,7 @@
 import type { NodeEvent } from './node-event.ts';
 import type { NodeView } from './node-view.ts';
 import { type Owner, type ShardMap, sharedShards } from './shard-map.ts';
-import { TAG_APPLICATION, TAG_DRAINED } from './tags.ts';
+import { applicationState, TAG_DRAINED } from './tags.ts';
 import { formatList } from './text/lists.ts';
 
 /** The maximum time to wait for the cause of a move. Gossip normally confirms a failure well within this time. */
@@ -196,7 +196,8 @@ export class ShardMoves {
       } else if (losers.has(node) && !move.causes.has(node)) {
         const cause = causeOfLoss(node);
         if (cause !== undefined && VOLUNTARY.includes(cause)) move.causes.set(node, cause);
-        else if (moveCap > 0) move.shrinking.add(node);
+        // A node that is stopping stays in the map if moves are capped, or while it holds some shards (O-33).
+        else if (moveCap > 0 || losers.size === 1) move.shrinking.add(node);
       }
     }
     this.#waiting.push(move);
@@ -255,7 +256,7 @@ export class ShardMoves {
       if (member?.tags.has(TAG_DRAINED) === true) return 'drained';
       if (isSelf && (view.state === 'Draining' || view.state === 'Stopping')) return 'stopped';
       if (excluded.has(node)) return 'excluded';
-      if (member?.tags.get(TAG_APPLICATION) === 'down') return 'applicationFailed';
+      if (applicationState((name) => member?.tags.get(name)) === 'down') return 'applicationFailed';
       return isSelf && !view.holdsLease ? 'leaseExpired' : undefined;
     };
   }

@@ -21,7 +21,14 @@ export const TAG_WEIGHT = 'fn.weight';
  * started to fail, and `down` while it is considered failed. It is absent while the application is healthy.
  */
 export const TAG_APPLICATION = 'fn.app';
-export const APPLICATION_STATES = ['down', 'doubt', 'starting'] as const;
+const APPLICATION_STATES = ['down', 'doubt', 'starting'] as const;
+/**
+ * The state of the node's entities, if they are not healthy. It is `checking` or `refused` until they have been
+ * admitted to the cluster, and `doubt` or `down` while they cannot use their database.
+ */
+export const TAG_ENTITIES = 'fn.entities';
+/** The most severe state comes first. */
+export const ENTITY_STATES = ['refused', 'checking', 'down', 'doubt'] as const;
 /** The node's deployment name and the process start time in Unix milliseconds, such as `v7@1797877607486`. */
 export const TAG_DEPLOYMENT = 'fn.deployment';
 /** The node's failure zone. Nodes with the same value may fail together. */
@@ -113,6 +120,7 @@ export const META_ORDER: readonly string[] = [
   TAG_ZONE,
   TAG_WEIGHT,
   TAG_APPLICATION,
+  TAG_ENTITIES,
   TAG_DRAINED,
   TAG_DEPLOYMENT,
   'role',
@@ -125,3 +133,19 @@ export const ENDPOINT_ALIASES: Readonly<Record<string, string>> = {
   'ep.management': TAG_EP_MANAGEMENT,
   'ep.metrics': TAG_EP_HTTP,
 };
+
+/** Combines the result of the application check with the state of the entities. Undefined means healthy. */
+export function applicationState(
+  tag: (name: string) => string | undefined,
+): (typeof APPLICATION_STATES)[number] | undefined {
+  const entities = tag(TAG_ENTITIES);
+  if (entities === 'refused' || entities === 'down') return 'down';
+  const state = tag(TAG_APPLICATION) ?? entities;
+  return APPLICATION_STATES.find((known) => known === state);
+}
+
+/** Returns true if the node must not take shards, because its entities have not been admitted. */
+export function awaitsAdmission(tags: ReadonlyMap<string, string>): boolean {
+  const state = tags.get(TAG_ENTITIES);
+  return state === 'checking' || state === 'refused';
+}

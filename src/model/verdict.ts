@@ -258,7 +258,13 @@ export function applicationFindings(members: readonly MemberFacts[]): Finding[] 
   const nodes = liveNames(members, ({ isApplicationDown }) => isApplicationDown === true);
   if (nodes.length === 0) return [];
   const text = `The application check is failing on ${list(nodes)}.`;
-  return [{ severity: 'warning', text, advice: "See the node's log for the result of the check." }];
+  return [
+    {
+      severity: 'warning',
+      text,
+      advice: "See the node's log for the result of the check, or for the error of its entities.",
+    },
+  ];
 }
 
 export function certificateFindings({ certificate, node }: Pick<ClusterFacts, 'certificate' | 'node'>): Finding[] {

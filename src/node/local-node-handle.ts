@@ -123,6 +123,11 @@ export class LocalNodeHandle extends NodeHandle {
     this.#loop.post({ kind: 'released', version: version as LogIndex, states });
   }
 
+  /** Reports that the application has finished with all shards of this release except `held`. */
+  releasedExcept(version: LogIndex, held: readonly ShardId[]): void {
+    this.#loop.post({ kind: 'releasedExcept', version, held });
+  }
+
   /** Reports that the application's hook has rejected the release with this version. */
   releaseFailed(version: LogIndex): void {
     this.#loop.post({ kind: 'releaseFailed', version });

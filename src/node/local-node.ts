@@ -416,6 +416,7 @@ export class LocalNode implements NodeRunner {
         history: this.#history,
         probePeers: async () => await this.#health?.probe(),
         reload: this.#hooks.onReloadRequested,
+        manageEntities: this.#hooks.manageEntities,
         ...(this.#secured?.serverParts(loop) ?? plain),
       }),
     );

@@ -10,6 +10,7 @@ import type { TlsMaterial } from '../io/tls/tls-identity.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { ShardState } from '../model/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
+import type { ManageEntities } from '../api/entity-services.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';
 import type { Ownerships } from './ownerships.ts';
@@ -29,6 +30,7 @@ export interface NodeRunnerHooks {
   readonly onReloadRequested?: () => Promise<ReloadReport>;
   /** Called when the node has moved to another address, before the events that report its new endpoints. */
   readonly onMoved?: (to: HostInterface) => void;
+  readonly manageEntities?: ManageEntities;
   /** Receives every event, in order. It must not throw. */
   readonly onEvent: (event: NodeEvent) => void;
 }

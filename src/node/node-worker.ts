@@ -35,6 +35,7 @@ function run(main: MessagePort, data: NodeThreadData): void {
     servesBeforeAcquired,
     onReloadRequested: () => host.reload(),
     onMoved: (to) => host.moved(to),
+    manageEntities: (name, request, signal) => host.manageEntities(name, request, signal),
     onEvent: (event) => host.send(event),
     publish: (loop) => ownership.publish(loop),
     onRunning: (handle) => host.run(handle, node),

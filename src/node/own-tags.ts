@@ -6,6 +6,7 @@ import {
   TAG_APPLICATION,
   TAG_CERTIFICATE,
   TAG_DEPLOYMENT,
+  TAG_ENTITIES,
   TAG_PLAIN,
   TAG_PRIORITY,
   TAG_ROLE,
@@ -14,9 +15,14 @@ import {
 } from '../model/tags.ts';
 import { certificateTag } from '../io/tls/node-certificates.ts';
 
+export interface RunnerConfig extends NodeConfig {
+  /** Whether the node starts with entities, which must be admitted before it takes shards. */
+  readonly hasEntities?: boolean;
+}
+
 /** Returns the node's tags. `identity` is given if the node has a certificate. */
 export function ownTags(
-  config: NodeConfig,
+  config: RunnerConfig,
   endpoints: ReadonlyMap<string, Endpoint>,
   identity?: Pick<TlsIdentity, 'plain' | 'material'>,
 ): Map<string, string> {
@@ -28,6 +34,7 @@ export function ownTags(
   if (identity !== undefined && identity.material.domain === undefined)
     tags.set(TAG_CERTIFICATE, certificateTag(identity.material.certificate));
   if (config.appCheck !== undefined) tags.set(TAG_APPLICATION, 'starting');
+  if (config.hasEntities === true && config.wantsShards) tags.set(TAG_ENTITIES, 'checking');
   if (config.deployment !== undefined)
     tags.set(TAG_DEPLOYMENT, `${config.deployment}@${Math.floor(performance.timeOrigin)}`);
   if (config.shardWeight !== 1) tags.set(TAG_WEIGHT, String(config.shardWeight));

@@ -23,6 +23,8 @@ import type { Ownership, ShardMap } from '../model/shard-map.ts';
 /** Holds are abandoned when this fraction of the time for a release is left, so that the node keeps its lease. */
 const HOLD_MARGIN = 0.1;
 const HOLD_MARGIN_MS_MAX = 500;
+/** How long free shards wait for held ones. Each part of a release costs the cluster another shard map. */
+const PART_INTERVAL_MS = 100;
 
 /** The node that serves the shards. */
 export interface OwnershipHost {
@@ -152,26 +154,37 @@ export class Ownerships {
     else this.#endAll(this.#host?.isStopping() === true ? 'stopped' : 'leaseLost');
   }
 
-  /** Resolves when the holds on a release's shards have ended, or the release is canceled or almost overdue. */
-  async whenFree({ shards, deadlineMs, signal }: ReleaseCall): Promise<void> {
+  /**
+   * Waits until the holds on a release's shards have ended, or the release is canceled or almost overdue. Meanwhile, it
+   * releases the shards that are free, except those `withState` to hand over (O-33). Resolves with the remaining ones.
+   */
+  async whenFree(call: ReleaseCall, withState: ReadonlySet<ShardId>): Promise<readonly LostShard[]> {
+    const { deadlineMs, signal } = call;
     const node = this.#host?.node;
-    if (this.#isIdle()) return;
-    const held = shards.flatMap(({ shard }) => this.#listHeld(shard));
-    if (node === undefined || held.length === 0 || signal.aborted) return;
-    const leftMs = deadlineMs - node.now();
-    await new Promise<void>((resolve) => {
-      const finish = (): void => {
-        timer.cancel();
-        signal.removeEventListener('abort', finish);
-        resolve();
-      };
-      const timer = timersOf(node).after(
-        Math.max(0, leftMs - Math.min(HOLD_MARGIN * leftMs, HOLD_MARGIN_MS_MAX)),
-        finish,
-      );
-      signal.addEventListener('abort', finish);
-      void Promise.all(held.map((tenure) => tenure.whenFree())).then(finish);
-    });
+    let rest = call.shards;
+    if (node === undefined || this.#isIdle()) return rest;
+    const giveUpAt = deadlineMs - Math.min(HOLD_MARGIN * (deadlineMs - node.now()), HOLD_MARGIN_MS_MAX);
+    const listHeld = (): Tenure[] => rest.flatMap(({ shard }) => this.#listHeld(shard));
+    const mustWait = (): boolean => !signal.aborted && node.now() < giveUpAt && listHeld().length > 0;
+    const mustStay = ({ shard }: LostShard): boolean => withState.has(shard) || this.#listHeld(shard).length > 0;
+    for (let isFirst = true; mustWait(); isFirst = false) {
+      await new Promise<void>((resolve) => {
+        const finish = (): void => {
+          timer.cancel();
+          signal.removeEventListener('abort', finish);
+          resolve();
+        };
+        const timer = timersOf(node).after(Math.max(1, Math.min(PART_INTERVAL_MS, giveUpAt - node.now())), finish);
+        signal.addEventListener('abort', finish);
+        void Promise.all(listHeld().map((tenure) => tenure.whenFree())).then(finish);
+      });
+      if (!mustWait()) break;
+      const free = rest.filter((shard) => !mustStay(shard));
+      rest = rest.filter(mustStay);
+      this.onReleased(free);
+      if (isFirst || free.length > 0) call.releaseExcept?.(rest.map(({ shard }) => shard));
+    }
+    return rest;
   }
 
   #listHeld(slot: ShardId): Tenure[] {

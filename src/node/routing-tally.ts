@@ -1,6 +1,6 @@
 /** Aggregates the reports from the application's routers into a bounded number of rows. */
 import { DestinationTroubles } from '../model/destination-troubles.ts';
-import type { EntityCounts } from '../model/entity-counts.ts';
+import type { EntityClassStats, EntityCounts } from '../model/entity-counts.ts';
 import type { RoutingStats } from '../model/node-stats.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/routing-report.ts';
 
@@ -19,7 +19,7 @@ export class RoutingTally {
   readonly #refusals: Map<string, Counted<{ service: string; reason: string }>> = new Map();
   readonly #waitCounts: number[] = ROUTING_WAIT_BOUNDS.map(() => 0);
   readonly #troubles: DestinationTroubles = new DestinationTroubles();
-  readonly #entities: Map<string, EntityCounts> = new Map();
+  readonly #entities: Map<string, { counts: EntityCounts; classes: readonly EntityClassStats[] }> = new Map();
   #waitSum = 0;
   #waitCount = 0;
   #retries = 0;
@@ -42,7 +42,7 @@ export class RoutingTally {
       });
     for (const trouble of report.troubles ?? []) this.#troubles.add(trouble);
     if (report.entities !== undefined && (this.#entities.size < ROWS_MAX || this.#entities.has(service)))
-      this.#entities.set(service, report.entities);
+      this.#entities.set(service, { counts: report.entities, classes: report.entityClasses?.slice(0, ROWS_MAX) ?? [] });
     this.#retries += report.retries;
     this.#waiting += report.waiting;
     this.#connections += report.connections;
@@ -59,7 +59,7 @@ export class RoutingTally {
       return { le, count: below };
     });
     const troubles = this.#troubles.rows();
-    const entities = [...this.#entities].map(([service, counts]) => ({ service, counts }));
+    const entities = [...this.#entities].map(([service, figures]) => ({ service, ...figures }));
     return {
       requests: [...this.#requests.values()].map((row) => ({ ...row })),
       refusals: [...this.#refusals.values()].map((row) => ({ ...row })),

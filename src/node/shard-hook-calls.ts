@@ -21,6 +21,7 @@ export interface HookFunctions {
 export interface HookResults {
   readonly timers?: Timers | undefined;
   released(version: number, states: readonly ShardState[]): void;
+  releasedExcept?(version: LogIndex, held: readonly ShardId[]): void;
   releaseFailed(version: LogIndex): void;
   acquired(shards: readonly ShardId[], epoch: LogIndex): void;
   takeState(shard: ShardId, epoch: LogIndex): Uint8Array | undefined;
@@ -82,7 +83,8 @@ export class ShardHookCalls {
       epoch: event.epochs[i] as LogIndex,
       to: event.to[i],
     }));
-    const call: ReleaseCall = { version, shards, deadlineMs: deadline, signal: controller.signal };
+    const releaseExcept = (held: readonly ShardId[]): void => this.#node.releasedExcept?.(version, held);
+    const call: ReleaseCall = { version, shards, deadlineMs: deadline, signal: controller.signal, releaseExcept };
     // The async wrapper turns a synchronous throw into a rejection.
     const answer = (async () => await onRelease(call))();
     const settled = answer.then(

@@ -1,11 +1,12 @@
 /** Connects the entities in a test cluster in memory. The connections follow partitions, pauses and kills. */
-import type { Channel, ChannelListener, EntityNetwork } from '../entities/environment.ts';
+import type { Channel, ChannelListener, EntityNetwork, MapSource } from '../entities/environment.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import type { ProcessEnvironment } from './node-process.ts';
 
 const LATENCY_MS = 0.1;
 /** A connection across a partition fails after this time. */
 const TIMEOUT_MS = 1_000;
+const MAP_POLL_MS = 100;
 const FIRST_PORT = 8_000;
 
 type Accept = (channel: Channel) => ChannelListener;
@@ -16,11 +17,30 @@ export type EntityListeners = Map<string, { readonly network: SimulatedEntityNet
 export class SimulatedEntityNetwork implements EntityNetwork {
   readonly #environment: ProcessEnvironment;
   readonly #connections: Set<() => void> = new Set();
+  readonly #picture: MapSource['picture'];
   #address = '';
   #isClosed = false;
 
-  constructor(environment: ProcessEnvironment) {
+  constructor(environment: ProcessEnvironment, picture: MapSource['picture']) {
     this.#environment = environment;
+    this.#picture = picture;
+  }
+
+  /** Replaces a non-member's watch on the management API, by polling the reachable hosts for the newest map. */
+  openMapSource(): MapSource {
+    const { network, clock } = this.#environment;
+    let newest: ReturnType<MapSource['picture']>;
+    const poll = (listener: () => void): void => {
+      if (this.#isClosed) return;
+      for (const { network: other } of network.entityListeners.values()) {
+        const picture = this.#reaches(other) ? other.#picture() : undefined;
+        if ((picture?.shardMap?.version ?? 0) <= (newest?.shardMap?.version ?? 0)) continue;
+        newest = picture;
+        listener();
+      }
+      clock.after(MAP_POLL_MS, () => poll(listener)).keepAlive(false);
+    };
+    return { picture: () => newest, subscribe: poll, close: async () => undefined };
   }
 
   async listen(accept: Accept): Promise<Endpoint> {

@@ -89,7 +89,8 @@ export class TestNode {
 
   #createEntityEnvironment(): Environment {
     const { clock } = this.environment;
-    return { timers: clock, wall: () => clock.wall(), network: new SimulatedEntityNetwork(this.environment) };
+    const network = new SimulatedEntityNetwork(this.environment, () => this.node.view());
+    return { timers: clock, wall: () => clock.wall(), network, openMapSource: async () => network.openMapSource() };
   }
 
   #openContext(options: Parameters<OpenContext>[0], schedules: Schedules): TestContext {

@@ -21,7 +21,7 @@ async function run(t: TestContext, trial: Omit<Trial, 'prefix'>): Promise<Verdic
 
 function assertSound({ violations, counts, moves }: Verdict): void {
   assert.deepEqual(violations, []);
-  assert.ok((counts['append'] ?? 0) > 200 && (counts['armed'] ?? 0) > 0 && moves > 10);
+  assert.ok((counts['append'] ?? 0) > 200 && (counts['nested'] ?? 0) > 100 && (counts['armed'] ?? 0) > 0 && moves > 10);
 }
 
 describe('entities through rolling restarts, kills, pauses and partitions', { skip: skipWithoutNamespaces() }, () => {

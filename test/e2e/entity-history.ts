@@ -8,6 +8,8 @@ export type Operation = { readonly key: string; readonly start: number; readonly
   | { readonly kind: 'append'; readonly id: string; readonly length: number }
   | { readonly kind: 'read'; readonly length: number }
   | { readonly kind: 'failed'; readonly id: string; readonly code: string }
+  /** One run of the method that serves the call `id` has got this outcome from a nested call. */
+  | { readonly kind: 'nested'; readonly id: string; readonly outcome: string }
   | { readonly kind: 'armed' | 'rang' }
 );
 
@@ -20,7 +22,9 @@ export function checkHistory(
   const violations: string[] = [];
   for (const [key, entries] of ledgers) {
     const own = operations.filter((operation) => operation.key === key);
-    violations.push(...[...checkLedger(own, entries), ...checkOrder(own)].map((text) => `${key}: ${text}`));
+    violations.push(
+      ...[...checkLedger(own, entries), ...checkOrder(own), ...checkNested(own)].map((text) => `${key}: ${text}`),
+    );
   }
   for (const { kind, key } of operations)
     if (kind === 'armed' && rings.get(key) !== 1) violations.push(`${key}: the alarm rang ${rings.get(key)} times`);
@@ -41,6 +45,16 @@ function* checkLedger(operations: readonly Operation[], entries: readonly Entry[
       yield `${operation.id} was acknowledged, but is lost`;
     if (operation.kind === 'failed' && operation.code !== 'FUNK_OUTCOME_UNKNOWN' && ids.has(operation.id))
       yield `${operation.id} failed with ${operation.code}, but was applied`;
+  }
+}
+
+/** A method that runs again must get the same outcomes from its nested calls. */
+function* checkNested(operations: readonly Operation[]): Generator<string> {
+  const outcomes = new Map<string, string>();
+  for (const { id, outcome } of operations.filter((operation) => operation.kind === 'nested')) {
+    const other = outcomes.get(id) ?? outcome;
+    if (other !== outcome) yield `a nested call of ${id} returned both ${other} and ${outcome}`;
+    outcomes.set(id, outcome);
   }
 }
 

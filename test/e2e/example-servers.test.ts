@@ -13,7 +13,7 @@ const EXAMPLES = {
   express: 'forwards each request to the owner',
   fastify: 'forwards each request to the owner',
   ws: 'joins the members of a room in one process, and disconnects them when it moves',
-  chat: "keeps its messages and its clients' connections when a room's process is killed",
+  chat: 'delivers bursts in order, and keeps its clients through reconnects, a graceful move and a kill',
 };
 
 describe('the example servers', () => {
@@ -24,9 +24,9 @@ describe('the example servers', () => {
       assert.equal(await runProgram('ip', [...inside, namespaces.prefix, name], 240_000), 'passed\n');
     });
 
-  it('the README shows the whole chat example, which has at most 30 lines', () => {
+  it('the README shows the whole chat example, which has fewer than 40 lines', () => {
     const chat = readFileSync(join(ROOT, 'examples/chat.ts'), 'utf8');
     assert.ok(readFileSync(join(ROOT, 'README.md'), 'utf8').includes(chat));
-    assert.ok(chat.trimEnd().split('\n').length <= 30);
+    assert.ok(chat.trimEnd().split('\n').length < 40);
   });
 });

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Entity, entities } from '../../src/entities.ts';
 import { FunkNode } from '../../src/index.ts';
-import { gate, startEntities } from './entity-cluster.ts';
+import { startEntities } from './entity-cluster.ts';
+import { gate } from './gate.ts';
 
 class Counter extends Entity {
   state = { count: 0, note: '' as unknown };

@@ -1,7 +1,7 @@
 /** A test cluster whose nodes host entities, with a hook for faults in their writes. */
 import type { TestContext } from 'node:test';
 import type { Entities, EntitiesOptions, EntityClass } from '../../src/entities.ts';
-import { EntityRuntime } from '../../src/entities/entities.ts';
+import { EntityRuntime } from '../../src/entities/runtime.ts';
 import type { Change, Store } from '../../src/entities/store.ts';
 import type { FunkNode } from '../../src/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';
@@ -40,8 +40,8 @@ export async function startEntities(
   const onError = (error: unknown, operation: string): void => void errors.push(`${operation}: ${error}`);
   const cluster = await startCluster({
     size,
-    nodeOptions: { shards: 64 },
-    setup: (node) => void apps.set(node, new EntityRuntime(node, classes, { onError, ...entitiesOptions }, wrap)),
+    nodeOptions: { shards: 63 },
+    setup: (node) => void apps.set(node, new EntityRuntime(node, classes, { onError, ...entitiesOptions }, wrap).app),
   });
   test.after(() => cluster.stop());
   return {
@@ -51,13 +51,4 @@ export async function startEntities(
     awayFrom: (key) => cluster.nodes.find((node) => node !== cluster.ownerOf(key)) as FunkNode,
     interceptSave: (fault) => void faults.push(fault),
   };
-}
-
-/** A promise that the test resolves. */
-export function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
-  let open = (): void => undefined;
-  const opened = new Promise<void>((resolve) => {
-    open = resolve;
-  });
-  return { opened, open };
 }

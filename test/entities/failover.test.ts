@@ -4,7 +4,8 @@ import { describe, it } from 'node:test';
 import { Entity } from '../../src/entities.ts';
 import { EntityError } from '../../src/entities/errors.ts';
 import type { FunkNode } from '../../src/index.ts';
-import { gate, startEntities } from './entity-cluster.ts';
+import { startEntities } from './entity-cluster.ts';
+import { gate } from './gate.ts';
 
 class Counter extends Entity {
   state = 0;
@@ -88,6 +89,67 @@ describe('entities in a failover', () => {
     interceptSave(() => Promise.reject(new EntityError('FUNK_STORE_REFUSED', 'the disk is full')));
     await assert.rejects(counter.add(), { code: 'FUNK_STORE_REFUSED' });
     assert.equal(await counter.add(), 2);
+  });
+
+  it('release no result, error or nested call that depends on an unsaved change', async (t) => {
+    const [held, ran] = [gate(), gate()];
+    class Source extends Counter {
+      fail(): void {
+        throw new Error(`failed at ${this.state}`);
+      }
+      async copy(): Promise<void> {
+        ran.open();
+        await this.entities.get(Counter, `copy of ${this.state}`).add();
+      }
+    }
+    const { cluster, on, interceptSave } = await startEntities(t, { Counter, Source }, { size: 1 });
+    const app = on(cluster.leader);
+    const source = app.get(Source, 'a');
+    interceptSave(() => held.opened.then(() => Promise.reject(new EntityError('FUNK_STORE_REFUSED', 'full'))));
+    const calls = [source.add(), source.read(), source.fail(), source.copy()].map((call) => call.catch(String));
+    await ran.opened;
+    await cluster.advance(100);
+    held.open();
+    assert.deepEqual(await Promise.all(calls), ['EntityError: full', 0, 'Error: failed at 0', undefined]);
+    assert.deepEqual(
+      (await app.list(Counter)).map(({ key }) => key),
+      ['copy of 0'],
+    );
+  });
+
+  it('undo only the call that throws among calls that are saved together', async (t) => {
+    class Picky extends Counter {
+      addAndThrow(): number {
+        throw new Error(String(this.add()));
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Picky }, { size: 1 });
+    const picky = on(cluster.leader).get(Picky, 'a');
+    assert.deepEqual(await Promise.all([picky.add(), picky.addAndThrow().catch(String), picky.add()]), [
+      1,
+      'Error: 2',
+      2,
+    ]);
+  });
+
+  it('give way when a nested call waits for the end of a resize', async (t) => {
+    const [reached, resumed] = [gate(), gate()];
+    class Order extends Entity {
+      async place(): Promise<number> {
+        reached.open();
+        await resumed.opened;
+        return await this.entities.get(Counter, 'stock').add();
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Counter, Order }, { size: 1 });
+    const node = cluster.leader;
+    await node.handle.configureShards({ resize: { kind: 'begin', to: 50 } });
+    await cluster.advance(1_000);
+    const call = on(node).get(Order, 'a').place();
+    await reached.opened;
+    node.subscribe(({ kind }) => kind === 'shardsReleasing' && resumed.open());
+    await node.handle.configureShards({ resize: { kind: 'done' } });
+    assert.deepEqual([await call, await on(node).get(Counter, 'stock').read()], [1, 1]);
   });
 
   it('apply the nested calls of a method once when it runs again', async (t) => {

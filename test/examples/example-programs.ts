@@ -71,6 +71,8 @@ export function readPrograms(root: string): Program[] {
       text,
       prints: promisedLines(text),
       ...(text.includes("'funknode/testing'") && TEST_CLUSTER),
+      // test/install/nextjs.test.ts checks what this module does.
+      ...(text.includes('NEXT_PHASE') && { ...SERVER, port: 7950 }),
       ...(text.includes('new WebSocketServer({ port') && SERVER),
       ...(text.includes("schedule('tick'") && { ...SELF_CONTAINED, interruptAfter: 'tick at' }),
     }));

@@ -370,6 +370,7 @@ const INTERNAL_METHODS: readonly string[] = [
   'acquired',
   'takeState',
   'released',
+  'releasedExcept',
   'releaseFailed',
 ];
 /** Requests with a valid overall shape but invalid contents. */

@@ -1,11 +1,12 @@
 /** Runs Debian's PostgreSQL server for a test. It listens only on a Unix socket in a temporary directory. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, readdirSync } from 'node:fs';
+import { chmodSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
-import { skipWithout } from './peer.ts';
+import { programPath, skipWithout } from './peer.ts';
 
 const VERSIONS = '/usr/lib/postgresql';
 /** The server refuses to run as root. */
@@ -57,4 +58,25 @@ export async function startPostgres(): Promise<Postgres> {
   };
   await start();
   return { url: `postgres://test@${encodeURIComponent(folder)}/postgres`, start, stop: () => stop() };
+}
+
+/** Runs PgBouncer in transaction mode in front of a server. It also listens only on a Unix socket. */
+export async function startPgBouncer({ url }: Postgres): Promise<Postgres> {
+  const folder = tempDir('pgbouncer');
+  const file = join(folder, 'pgbouncer.ini');
+  const database = `postgres = host=${decodeURIComponent(new URL(url).host)} user=test`;
+  const settings = ['listen_port = 5432', 'auth_type = any', 'pool_mode = transaction', 'server_login_retry = 1'];
+  chmodSync(folder, 0o777);
+  writeFileSync(file, ['[databases]', database, '[pgbouncer]', `unix_socket_dir = ${folder}`, ...settings].join('\n'));
+  let bouncer: SpawnedProcess;
+  const start = async (): Promise<void> => {
+    bouncer = new SpawnedProcess(programPath('pgbouncer') ?? '', [file], { ...USER, cwd: folder });
+    await bouncer.waitUntil('PgBouncer is ready', () => /process up/.exec(bouncer.output)?.[0]);
+  };
+  await start();
+  return {
+    url: `postgres://test@${encodeURIComponent(folder)}/postgres`,
+    start,
+    stop: () => bouncer[Symbol.asyncDispose](),
+  };
 }

@@ -57,7 +57,7 @@ describe('a slow release', () => {
     assert.deepEqual([count(), calls.sort(), states.sort()], ['3,3,3,3', ids, ids]);
   });
 
-  it('extends a graceful stop while a shard is held', async (t) => {
+  it('extends a graceful stop while a shard is held, and moves the other shards meanwhile', async (t) => {
     const cluster = await start(t, {});
     const node = cluster.nodes.find((one) => one !== cluster.leader) as FunkNode;
     const ownership = node.owns(listOwned(node)[0] as number) ?? assert.fail();
@@ -66,6 +66,7 @@ describe('a slow release', () => {
     const stopped = node.stop();
     await until(() => node.now() > startedAt + 1_800);
     assert.deepEqual([ownership.signal.aborted, node.view().holdsLease], [false, true]);
+    assert.equal(cluster.nodes.flatMap(listOwned).length, SHARDS - 1);
     endHold();
     await stopped;
     assert.deepEqual([ownership.signal.reason.reason, cluster.nodes.flatMap(listOwned).length], ['released', SHARDS]);

@@ -124,6 +124,11 @@ export const METHODS: MethodTable = {
   },
   'funk.v1.Operations': {
     ReadEvents: { permission: 'read', mutates: false },
+    // The handlers also check the caller's permissions for the entities' keys.
+    ListEntities: { permission: 'known', mutates: false },
+    GetEntity: { permission: 'known', mutates: false },
+    ListFailingAlarms: { permission: 'known', mutates: false },
+    DeleteEntity: { permission: 'operate', mutates: true },
     Reload: { permission: 'operate', mutates: true },
     SetTiming: { permission: 'operate', mutates: true },
     Pause: { permission: 'operate', mutates: true, console: 'own-node' },

@@ -354,6 +354,7 @@ export class Cluster {
         clusterIdentity.hasten(now);
         return;
       case 'released':
+      case 'releasedExcept':
       case 'releaseFailed':
       case 'acquired':
         shardingDriver.onApplication(input, now, effects);

@@ -79,6 +79,8 @@ export type ClusterInput =
     }
   /** The application's hook has rejected the release with this version. */
   | { readonly kind: 'releaseFailed'; readonly version: LogIndex }
+  /** The application has finished with all shards of this release except `held` (O-33). */
+  | { readonly kind: 'releasedExcept'; readonly version: LogIndex; readonly held: readonly ShardId[] }
   /** The application is ready to serve these shards from a `shardsStarted` event. */
   | { readonly kind: 'acquired'; readonly shards: readonly ShardId[]; readonly epoch: LogIndex }
   /** An owner has acknowledged a shard map through clusterfunk's `ConfirmShardMap`. */

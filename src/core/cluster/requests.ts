@@ -15,6 +15,7 @@ import {
   TAG_SERVICE_NAME,
   TAG_SET,
   TAG_DATA_ID,
+  TAG_ENTITIES,
 } from '../../model/tags.ts';
 import { encodeCommand } from '../../wire/command/command.ts';
 import { encodeShardCommand } from '../../wire/sharding/map-entry.ts';
@@ -306,7 +307,9 @@ export class Requests {
     // Reserve space for the cluster ID, which a node without a cluster will publish later.
     const problem = serf.checkTags(new Map([[TAG_CLUSTER_ID, NO_CLUSTER_ID], ...tags]));
     if (problem !== undefined) return refusal('TAGS_TOO_LARGE', problem);
-    if (peers.setTags(tags)) gossip.step({ kind: 'setTags', tags }, now, effects);
+    // Shards follow an admission at once, so callers need the endpoint of the entities just as soon.
+    const isUrgent = changes.has(TAG_ENTITIES);
+    if (peers.setTags(tags)) gossip.step({ kind: 'setTags', tags, isUrgent }, now, effects);
     return { kind: 'done', count: 1 };
   }
 }

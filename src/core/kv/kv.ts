@@ -140,6 +140,11 @@ export class Kv {
     this.#quotaOverride = bytesMax;
   }
 
+  /** Whether the store has used half of the space that it has without history. */
+  get needsFullQuota(): boolean {
+    return !this.#retention.isOn && this.#keys.bytes > BYTES_MAX_WITHOUT_HISTORY / 2;
+  }
+
   #bytesMax(isLarge: boolean): number {
     if (this.#quotaOverride !== undefined) return this.#quotaOverride;
     if (!this.#retention.isOn) return BYTES_MAX_WITHOUT_HISTORY;

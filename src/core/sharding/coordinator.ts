@@ -13,7 +13,7 @@
  * first, and the rest is proposed again (O-31). A large plan is computed in slices, over several steps.
  */
 import { assert } from '../../base/assert.ts';
-import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
+import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
 import type { ShardingStats } from '../../model/node-stats.ts';
 import type { Owner } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../model/shard-plan.ts';
@@ -67,6 +67,7 @@ export interface LocalOwner {
   readonly pair: OwnerPair;
   releasedVersion(): LogIndex;
   isReleasing(): boolean;
+  held(): readonly ShardId[] | undefined;
 }
 
 export class Coordinator {
@@ -355,6 +356,10 @@ export class Coordinator {
     return this.#isOwn(owner) ? this.#own.isReleasing() : this.#grants.isReleasing(owner);
   }
 
+  #heldBy(owner: OwnerPair): readonly ShardId[] | undefined {
+    return this.#isOwn(owner) ? this.#own.held() : this.#grants.heldBy(owner);
+  }
+
   #isOwn({ node, boot }: OwnerPair): boolean {
     return node === this.#own.pair.node && boot === this.#own.pair.boot;
   }
@@ -470,7 +475,16 @@ export class Coordinator {
     const mustMove = candidates.statuses.some((status) => status === 'gone' || status === 'leaving');
     const mayKeep = !mustMove && !this.#mustReplace && active !== undefined;
     if (this.#isPaused && mayKeep) return this.#maps.pending ?? active;
-    const request = { ...this.#planRequest({ ...candidates, settings, now, releasing }), isPaused: this.#isPaused };
+    const held = new Map<number, ReadonlySet<number>>();
+    for (const owner of releasing ?? []) {
+      const shards = this.#heldBy(active?.owners[owner] as Owner);
+      if (shards !== undefined) held.set(owner, new Set(shards));
+    }
+    const request = {
+      ...this.#planRequest({ ...candidates, settings, now, releasing }),
+      held,
+      isPaused: this.#isPaused,
+    };
     // If all nodes are excluded, the map is unchanged.
     const plan = (yield* planInSlices(request)) ?? active;
     if (plan === undefined) return undefined;
@@ -584,7 +598,8 @@ export class Coordinator {
       edition: () => 2 * (this.#grants.releaseReports + this.#own.releasedVersion()) + Number(this.#own.isReleasing()),
     });
     // If every loser is already known to be slow, the plan has taken that into account, and need not be repeated.
-    if (!this.#isInherited && owners.every((loser) => this.#isReleasing(loser))) this.#slowCount = owners.length;
+    const isWhollySlow = (loser: Owner): boolean => this.#isReleasing(loser) && this.#heldBy(loser) === undefined;
+    if (!this.#isInherited && owners.every(isWhollySlow)) this.#slowCount = owners.length;
   }
 
   #append(command: WrittenShardCommand, now: number, effects: ShardingEffect[]): void {

@@ -4,7 +4,7 @@
  * the grant (docs/ownership.md section 4).
  */
 import { assert } from '../../base/assert.ts';
-import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
+import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
 import type { Owner } from '../../model/shard-map.ts';
 import type { ShardingStats } from '../../model/node-stats.ts';
 import type { LeaseRefusalReason, LeaseRelease, LeaseRenew } from '../../wire/sharding/lease.ts';
@@ -254,6 +254,18 @@ export class Grants {
   /** Returns true if the process has reported that its application is still releasing shards (O-30). */
   isReleasing(pair: OwnerPair): boolean {
     return this.#holders.find(pair)?.isReleasing === true;
+  }
+
+  heldBy(pair: OwnerPair): readonly ShardId[] | undefined {
+    return this.#holders.find(pair)?.held;
+  }
+
+  /** An outdated report is harmless, because it only shapes a proposal that the holder must still acknowledge. */
+  onHolds(pair: OwnerPair, shards: readonly ShardId[]): void {
+    const holder = this.#holders.find(pair);
+    if (holder?.isReleasing !== true || holder.held?.join() === shards.join()) return;
+    holder.held = shards;
+    this.noteChange();
   }
 
   /** A number that increases whenever a holder reports progress with a release, or is replaced. */
@@ -548,11 +560,13 @@ export class Grants {
 
   /**
    * Returns true if the owner stopped gracefully and may still return within `restartGraceMs`, and the restarted node
-   * has not been granted a lease yet.
+   * has not been granted a lease, or does not accept shards yet.
    */
   #isAwaited(owner: OwnerPair, now: number): boolean {
     const until = this.#awaitedUntil.get(keyOf(owner));
-    return until !== undefined && now < until && this.#holders.get(owner.node)?.grantedAt === undefined;
+    if (until === undefined || now >= until) return false;
+    const successor = this.#holders.get(owner.node);
+    return successor?.grantedAt === undefined || !successor.wantsShards;
   }
 
   /**

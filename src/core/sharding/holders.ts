@@ -3,7 +3,7 @@
  * most one other process that claims the same node ID. Processes are distinguished by their boot IDs (docs/ownership.md
  * O-10, O-13). A new leader starts with an empty list.
  */
-import type { Boot, LogIndex, NodeId } from '../../model/ids.ts';
+import type { Boot, LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { LeaseRenew } from '../../wire/sharding/lease.ts';
 import type { OwnerPair } from './rules.ts';
 
@@ -26,6 +26,8 @@ export interface Holder {
   releasedVersion: LogIndex;
   /** Whether the latest renewal reported a slow release (O-30). */
   isReleasing: boolean;
+  /** The shards that the slow release is still waiting for, if the holder has reported them (O-33). */
+  held?: readonly ShardId[] | undefined;
   exitedBoot: Boot | undefined;
   wantsShards: boolean;
   /** The time of the last grant (O-10), or undefined if there has not been one yet. */
@@ -109,6 +111,7 @@ export class Holders {
     if (version > holder.releasedVersion || isReleasing !== holder.isReleasing) this.releaseReports += 1;
     if (version > holder.releasedVersion) holder.releasedVersion = version;
     holder.isReleasing = isReleasing;
+    if (!isReleasing) holder.held = undefined;
   }
 
   /**

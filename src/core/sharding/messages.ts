@@ -94,6 +94,10 @@ export type ShardingInput =
     }
   /** The application's hook has rejected the `release` with this version. */
   | { readonly kind: 'releaseFailed'; readonly version: LogIndex }
+  /** The application has finished with all shards of this release except `held` (O-33). */
+  | { readonly kind: 'releasedExcept'; readonly version: LogIndex; readonly held: readonly ShardId[] }
+  /** Whether the application is not allowed to take shards, because its entities have not been admitted. */
+  | { readonly kind: 'withheld'; readonly active: boolean }
   /** The connection to the previous leader broke at `since`, which starts its grace period early (O-19). */
   | { readonly kind: 'predecessorUnreachable'; readonly since: number }
   /**

@@ -13,7 +13,7 @@
  * ```
  *
  * During a slow release, the leader commits other moves in between. Such a map does not resume the shards, and does not
- * interrupt the application (O-32).
+ * interrupt the application (O-32). It can take those that the application has already finished with (O-33).
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
@@ -25,6 +25,7 @@ import {
   sharedShards,
   slotCount,
 } from '../../model/shard-map.ts';
+import { HELD_SHARDS_MAX } from '../../wire/sharding/lease.ts';
 import { RELEASE_SHARE, releaseTimeMs, SLOW_AFTER_SHARE, type ShardingConfig } from './config.ts';
 import type { PendingMap } from './map-state.ts';
 import type { ShardingEffect, ShardsToRelease } from './messages.ts';
@@ -65,6 +66,8 @@ interface Release {
   readonly slowAt: number;
   /** True if the application has finished, and its state is being sent again for a newer proposal. */
   readonly isResend: boolean;
+  /** The shards that are still draining, once the application has finished with the others. */
+  held?: readonly ShardId[];
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -110,6 +113,11 @@ export class OwnShards {
   /** Whether the leader should wait for this process's acknowledgement beyond the usual timeout (O-30). */
   get isReleasingSlowly(): boolean {
     return this.#slow !== undefined && this.#releasing !== undefined && this.#releasing.slowAt !== NEVER;
+  }
+
+  /** The shards that a slow release is still waiting for, if the others may move (O-33). */
+  get held(): readonly ShardId[] | undefined {
+    return this.isReleasingSlowly ? this.#releasing?.held : undefined;
   }
 
   /** Whether the shards of a slow release have neither moved nor resumed yet. */
@@ -180,6 +188,8 @@ export class OwnShards {
     const mine = active === undefined ? -1 : this.#ownIndexIn(active.owners);
     const mineNext = pending === undefined ? -1 : this.#ownIndexIn(pending.owners);
     const wasReleasing = this.#releasing;
+    // A proposal that must wait for held shards is complete, so the released shards that it leaves here can resume.
+    const isComplete = this.held !== undefined && this.#takesDraining();
     let drainedCount = 0;
     let isLost = false;
     // The shards that the pending map takes, and those of a slow release that it does not.
@@ -200,7 +210,8 @@ export class OwnShards {
       const byPending = pending === undefined ? undefined : pending.ownerOf[slotInPending(shard)] === mineNext;
       if (this.#rules.mayServe(byActive, byPending)) {
         const epoch = (byActive ? (active?.epochs[shard] as number) : 0) as LogIndex;
-        const isReleased = (before === DRAINING || before === DRAINED) && this.#epochs[shard] === epoch;
+        const isReleased =
+          (before === DRAINING || (before === DRAINED && !isComplete)) && this.#epochs[shard] === epoch;
         if (this.#slow === undefined || !isReleased) this.#keep(shard as ShardId, epoch, formerOwner, started);
         else {
           heldCount += 1;
@@ -222,14 +233,14 @@ export class OwnShards {
       this.#slow !== undefined && toRelease.length > 0 && !isWider && !isLost && wasReleasing !== undefined;
     this.#hasPausedShards = takenCount + heldCount > 0;
     this.#hasState &&= this.#hasPausedShards;
-    this.#updateHold({ takenCount, heldCount, hasMoved: hasMoved || isLost }, now);
+    this.#updateHold({ takenCount, heldCount, hasMoved: (hasMoved && this.held === undefined) || isLost }, now);
     const isOver = isLost || toRelease.length === 0 || wasReleasing?.version !== version;
     if (wasReleasing?.isResend === false && isOver && !continues) {
       const reason = isLost ? 'lost' : toRelease.length === 0 ? 'resumed' : 'superseded';
       effects.push({ kind: 'releaseOver', version: wasReleasing.version, reason });
     }
     for (const group of started.values()) effects.push({ kind: 'start', ...group });
-    if (continues) return false;
+    if (continues) return this.#acknowledgeReleasedPart();
     if (toRelease.length > 0) {
       this.#requestRelease(toRelease, now, effects);
       return false;
@@ -292,6 +303,39 @@ export class OwnShards {
     this.#hasState ||= hasState;
     const hasNews = isStateSent ? this.#acknowledge(version) : this.#resendOrAcknowledge(now, effects);
     return hasNews || this.#slow !== undefined;
+  }
+
+  /**
+   * Called when the application has finished with all shards of a release except `held`, which makes the release slow
+   * at once. Returns true if the leader must be notified.
+   */
+  onReleasedExcept(version: LogIndex, held: readonly ShardId[], now: number): boolean {
+    const release = this.#releasing;
+    if (release?.version !== version || release.slowAt === NEVER || now >= release.deadline) return false;
+    // State from an earlier release would have to be sent again before any acknowledgement.
+    if (!this.#hasPausedShards || this.#hasState || held.length > HELD_SHARDS_MAX) return false;
+    const remaining = new Set<number>(held);
+    for (let shard = 0; shard < this.#status.length; shard++)
+      if (this.#status[shard] === DRAINING && !remaining.has(shard)) this.#status[shard] = DRAINED;
+    release.held = held;
+    this.#slow ??= { holdUntil: NEVER, latest: release.deadline };
+    this.#acknowledgeReleasedPart();
+    return true;
+  }
+
+  /** Acknowledges a proposal that takes none of the shards that are still held (O-33). */
+  #acknowledgeReleasedPart(): boolean {
+    const { pending } = this.#maps;
+    if (pending === undefined || this.held === undefined || this.#takesDraining()) return false;
+    return this.#acknowledge(pending.version);
+  }
+
+  /** Returns true if the pending map takes a shard that the application is still working on. */
+  #takesDraining(): boolean {
+    const { pending } = this.#maps;
+    if (pending === undefined) return false;
+    const [slotIn, mine] = [slotsIn(pending, this.#numbering), this.#ownIndexIn(pending.owners)];
+    return this.#status.some((status, shard) => status === DRAINING && pending.ownerOf[slotIn(shard)] !== mine);
   }
 
   /** Called when the application has failed to release the shards, so that nobody waits for it any longer. */

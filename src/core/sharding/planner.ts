@@ -48,6 +48,8 @@ export interface PlanRequest {
    * their moves are left out (O-31).
    */
   readonly releasing?: ReadonlySet<number>;
+  /** For those of them that have reported the slots that they still hold, only these are left out (O-33). */
+  readonly held?: ReadonlyMap<number, ReadonlySet<number>>;
   /** If true, only shards whose owners are gone or leaving are moved. */
   readonly isPaused?: boolean;
   /**
@@ -105,11 +107,11 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
   for (const section of sections)
     spreads.push(yield* spreadSection(section, { request, previous, settings, targets, isUpdating }));
   const ownerOf = spreads.length === 1 ? (spreads[0] as Uint16Array) : concatColumns(spreads);
-  const { isPaused = false, releasing = NO_OWNERS } = request;
+  const { isPaused = false, releasing = NO_OWNERS, held } = request;
   const hasLeavers = settings.moveCap > 0 || releasing.size > 0;
   if (isPaused || hasLeavers) {
     const before = formerTargets(previous.ownerOf, { sections, targets, previous });
-    limitMoves(ownerOf, { before, targets, cap: settings.moveCap, isPaused, releasing });
+    limitMoves(ownerOf, { before, targets, cap: settings.moveCap, isPaused, releasing, held });
     yield 3 * ownerOf.length;
   }
   const isEmptied = hasLeavers ? dropEmptied(targets, ownerOf) : undefined;
@@ -322,13 +324,14 @@ interface MoveLimit {
   readonly cap: number;
   readonly isPaused: boolean;
   readonly releasing: ReadonlySet<number>;
+  readonly held: PlanRequest['held'];
 }
 
 /**
  * Reverts the moves that exceed the cap, those that must wait for a slow release and, during a pause, all voluntary
  * moves. They are deferred to a later map. The shards of dead owners always move.
  */
-function limitMoves(ownerOf: Uint16Array, { before, targets, cap, isPaused, releasing }: MoveLimit): void {
+function limitMoves(ownerOf: Uint16Array, { before, targets, cap, isPaused, releasing, held }: MoveLimit): void {
   let moves = 0;
   for (let slot = 0; slot < ownerOf.length; slot++) {
     const target = before[slot] as number;
@@ -336,7 +339,8 @@ function limitMoves(ownerOf: Uint16Array, { before, targets, cap, isPaused, rele
     const { kind, from } = targets[target] as Target;
     const mayWait = isPaused && kind !== 'leaving';
     if (!mayWait) moves += 1;
-    if (mayWait || (cap > 0 && moves > cap) || releasing.has(from)) ownerOf[slot] = target;
+    const isHeld = releasing.has(from) && held?.get(from)?.has(slot) !== false;
+    if (mayWait || (cap > 0 && moves > cap) || isHeld) ownerOf[slot] = target;
   }
 }
 

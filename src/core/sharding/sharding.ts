@@ -111,6 +111,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #renewOnApply = false;
   #drain: { readonly sinceSeq: number; isReported: boolean } | undefined;
   #isStopped = false;
+  #isWithheld = false;
   /** The time at which the newest map was applied. */
   #proposedAt: MonotonicMs = 0;
   /** The time by which the coordinator must see the renewals that have arrived since it last ran. */
@@ -166,6 +167,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** Whether this node has been asked to give up its shards. */
   get isDraining(): boolean {
     return this.#drain !== undefined;
+  }
+
+  get isWithheld(): boolean {
+    return this.#isWithheld;
   }
 
   /** Whether the application is releasing shards. */
@@ -387,6 +392,13 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'released':
         if (this.#shards.onReleased(input, now, effects)) this.#lease.renewNow(now);
         return;
+      case 'releasedExcept':
+        if (this.#shards.onReleasedExcept(input.version, input.held, now)) this.#lease.renewNow(now);
+        return this.#leading?.grants.noteChange();
+      case 'withheld':
+        this.#isWithheld = input.active;
+        this.#lease.renewNow(now);
+        return this.#leading?.grants.setWantsShards(this.#wantsShards());
       case 'releaseFailed':
         return this.#shards.onReleaseFailed(input.version);
       case 'predecessorUnreachable':
@@ -471,6 +483,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       pair: this.#self,
       releasedVersion: () => this.#shards.releasedVersion,
       isReleasing: () => this.#shards.isReleasingSlowly,
+      held: () => this.#shards.held,
     };
     const { wallOffsetMs } = this.#self;
     const wallMs = wallOffsetMs === undefined ? undefined : (now: number) => now + wallOffsetMs + this.#jumpedMs;
@@ -549,6 +562,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#leading?.grants.onRenew(message, now, effects);
       case 'release':
         return this.#leading?.grants.onRelease(message, now);
+      case 'holds':
+        return this.#leading?.grants.onHolds(message, message.shards);
       case 'grant':
         if (message.node !== this.#self.node) return;
         this.#lease.onGrant(message, now, effects);
@@ -606,6 +621,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     };
     this.#stats.renewalsSent += 1;
     effects.push({ kind: 'sendToLeader', message: this.#lease.renew(report, now) });
+    const shards = this.#shards.held;
+    if (shards === undefined) return;
+    const { node, boot } = this.#self;
+    effects.push({ kind: 'sendToLeader', message: { kind: 'holds', node, boot, shards } });
   }
 
   #noteLease(now: number, effects: ShardingEffect[]): void {
@@ -638,7 +657,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   #wantsShards(): boolean {
-    return this.#config.wantsShards && this.#drain === undefined;
+    return this.#config.wantsShards && this.#drain === undefined && !this.#isWithheld;
   }
 
   #voided(version: LogIndex, effects: ShardingEffect[]): void {

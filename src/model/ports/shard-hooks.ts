@@ -161,6 +161,8 @@ export interface ReleaseCall {
   readonly shards: readonly ReleasedShard[];
   readonly deadlineMs: number;
   readonly signal: AbortSignal;
+  /** Reports that all shards except these may already move. */
+  readonly releaseExcept?: (held: readonly ShardId[]) => void;
 }
 
 export type AcquireCall = ShardAcquisition;

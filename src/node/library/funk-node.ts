@@ -32,6 +32,7 @@ import {
 import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
 import { LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
+import { entityServicesOf } from '../../api/entity-services.ts';
 import { callGuarded, callListener } from '../../api/guarded-calls.ts';
 import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -47,6 +48,7 @@ import {
   type ShardReadings,
   shardReadings,
 } from './shard-api.ts';
+import type { RunnerConfig } from '../own-tags.ts';
 import { Ownerships } from '../ownerships.ts';
 import { ThreadNode } from '../thread/thread-node.ts';
 
@@ -134,12 +136,14 @@ export class FunkNode implements AsyncDisposable {
    * logger.
    *
    * After `timeoutMs`, it rejects with {@link NotReadyError}, which describes what the node is waiting for. It rejects
-   * with the abort reason if the signal is aborted, and with `StoppedError` if the node stops first.
+   * with the abort reason if the signal is aborted, and with `StoppedError` if the node stops first. If the cluster
+   * refuses the node's entities, it rejects with the reason.
    */
   async ready(options: ReadyOptions = {}): Promise<void> {
     const started = this.#starting?.then(() => this.handle);
     if (started === undefined) throw new NotRunningError('the node has not been started');
-    await whenReady(started, options, (text) => this.#report('warn', 'ready', text));
+    const refusal = (): Error | undefined => [...entityServicesOf(this).values()].find((one) => one.refusal)?.refusal;
+    await whenReady(started, options, (text) => this.#report('warn', 'ready', text), refusal);
   }
 
   /**
@@ -444,12 +448,16 @@ export class FunkNode implements AsyncDisposable {
       this.#warnings = new OperatorWarnings(this, logger.child('cluster'));
     const ownerships = new Ownerships(this.#hooks);
     this.#ownerships = ownerships;
+    const services = entityServicesOf(this);
+    const config: RunnerConfig = services.size > 0 ? { ...this.#config, hasEntities: true } : this.#config;
     const hooks: NodeRunnerHooks = {
       ...(logger !== undefined && { logger }),
       ...hookCalls(this.#hooks, ownerships),
       ownerships,
       onReloadRequested: () => this.reload(),
       onMoved: (to) => this.#onMoved(to),
+      manageEntities: async (name, request) =>
+        (await services.get(name)?.manage(request)) ?? { problem: `node ${this.id} has no entities named ${name}` },
       onEvent: (event) => {
         ownerships.onEvent(event);
         this.#warnings?.onEvent(event);
@@ -457,13 +465,13 @@ export class FunkNode implements AsyncDisposable {
       },
     };
     const createRunner = (this.#hooks as { readonly [CREATE_RUNNER]?: CreateRunner })[CREATE_RUNNER];
-    if (createRunner !== undefined) return createRunner(this.#config, hooks);
+    if (createRunner !== undefined) return createRunner(config, hooks);
     if (this.#config.thread === 'caller') {
       // Load the modules only in the thread that runs the node, because they take about 20 MB.
       const { LocalNode } = await import('../local-node.ts');
-      return new LocalNode(this.#config, hooks);
+      return new LocalNode(config, hooks);
     }
-    return new ThreadNode(this.#config, hooks);
+    return new ThreadNode(config, hooks);
   }
 
   #onMoved(to: HostInterface): void {

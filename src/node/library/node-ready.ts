@@ -20,6 +20,8 @@ export interface ReadyOptions {
 
 /** The interval for polling whether the application has loaded its shards, because no event reports that. */
 const LOADING_POLL_MS = 20;
+/** A view can show a state that ends before the node's next turn, in which case no event follows. */
+const STATE_POLL_MS = 500;
 
 /** The delay before a long wait is first reported. The warning is then repeated at doubling intervals. */
 const WARN_AFTER_MS = 5_000;
@@ -27,16 +29,18 @@ const WARN_EVERY_MS_MAX = 60_000;
 
 /**
  * Resolves when the node is ready. `starting` rejects if the node fails to start. `warn` receives the reason for a long
- * wait.
+ * wait. `refusal` returns an error if the node cannot become ready with its current settings.
  */
 export async function whenReady(
   starting: Promise<NodeHandle>,
   { timeoutMs, signal }: ReadyOptions,
   warn: (text: string) => void,
+  refusal: () => Error | undefined = () => undefined,
 ): Promise<void> {
   signal?.throwIfAborted();
   let handle: NodeHandle | undefined;
   let unsubscribe: (() => void) | undefined;
+  let isOver = false;
   let pollTimer: Timer | undefined;
   let limit: NodeJS.Timeout | undefined;
   let onAbort: (() => void) | undefined;
@@ -62,20 +66,25 @@ export async function whenReady(
       if (timeoutMs !== undefined) limit = setTimeout(onLate, timeoutMs);
       const check = (node: NodeHandle): void => {
         pollTimer?.cancel();
-        if (node.view().state !== 'Operational') return;
-        if (node.stats().sharding.shardsLoading === 0) resolve();
-        else pollTimer = timersOf(node).after(LOADING_POLL_MS, () => check(node));
+        const refused = refusal();
+        if (refused !== undefined) return reject(refused);
+        const isOperational = node.view().state === 'Operational';
+        if (isOperational && node.stats().sharding.shardsLoading === 0) resolve();
+        else if (!isOver)
+          pollTimer = timersOf(node).after(isOperational ? LOADING_POLL_MS : STATE_POLL_MS, () => check(node));
       };
       starting.then((node) => {
         handle = node;
         unsubscribe = node.subscribe((event) => {
           if (event.kind === 'stopped') reject(new StoppedError(`the node has stopped: ${event.reason}`));
-          else if (event.kind === 'stateChanged' || event.kind === 'eventsForgotten') check(node);
+          else if (event.kind === 'stateChanged' || event.kind === 'eventsForgotten' || refusal() !== undefined)
+            check(node);
         });
         check(node);
       }, reject);
     });
   } finally {
+    isOver = true;
     pollTimer?.cancel();
     clearTimeout(limit);
     clearTimeout(warning);

@@ -35,9 +35,9 @@ export function hookCalls(
     isReleaseHookImplicit: onRelease === undefined,
     onRelease: async (call: ReleaseCall) => {
       const states = onRelease === undefined ? [] : await callReleaseHook(onRelease, call);
-      await ownerships.whenFree(call);
+      const rest = await ownerships.whenFree(call, new Set(states.map(({ shard }) => shard)));
       // If the release was canceled, the shards have resumed or another release covers them.
-      if (!call.signal.aborted || hookEndOf(call.signal) === 'lost') ownerships.onReleased(call.shards);
+      if (!call.signal.aborted || hookEndOf(call.signal) === 'lost') ownerships.onReleased(rest);
       return states;
     },
     ...(onAcquire !== undefined && {
@@ -49,7 +49,7 @@ export function hookCalls(
 
 async function callReleaseHook(
   onRelease: NonNullable<ShardHooks['onRelease']>,
-  call: ReleaseCall,
+  { releaseExcept: _internal, ...call }: ReleaseCall,
 ): Promise<readonly ShardState[]> {
   const states = new HandOverBuffer(call.shards);
   const handOver = (shard: ShardId, state: Uint8Array): void => states.put(shard, state);

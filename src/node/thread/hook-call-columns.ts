@@ -5,7 +5,7 @@
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { AcquireCall, AcquiredShard, ReleaseCall, ReleasedShard } from '../../model/ports/shard-hooks.ts';
 
-export interface ReleaseColumns extends Omit<ReleaseCall, 'signal' | 'shards'> {
+export interface ReleaseColumns extends Omit<ReleaseCall, 'signal' | 'shards' | 'releaseExcept'> {
   readonly shards: readonly ShardId[];
   readonly epochs: readonly LogIndex[];
   readonly to: readonly ReleasedShard['to'][];

@@ -6,6 +6,7 @@ import type { HostInterface } from '../../config/host-interface.ts';
 import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
+import type { EntityOutcome, EntityRequest } from '../../model/entity-requests.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { ShardState } from '../../model/shard-map.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
@@ -31,9 +32,10 @@ export interface ThreadPorts {
   readonly memory: ThreadMemory;
 }
 
-type HookOutcome = Pick<Extract<ToThread, { kind: 'hookEnded' }>, 'states' | 'report'>;
+type HookOutcome = Pick<Extract<ToThread, { kind: 'hookEnded' }>, 'states' | 'report' | 'entities'>;
 
 interface HookCall {
+  readonly releaseExcept: ReleaseCall['releaseExcept'];
   readonly resolve: (outcome: HookOutcome) => void;
   readonly reject: (error: Error) => void;
 }
@@ -80,25 +82,34 @@ export class ThreadHost {
 
   /** Calls the application's release hook, and settles with its outcome. */
   async release(call: ReleaseCall): Promise<readonly ShardState[]> {
-    return (await this.#callHook((id) => ({ kind: 'release', id, call: toReleaseColumns(call) }), call.signal)).states;
+    return (await this.#callHook((id) => ({ kind: 'release', id, call: toReleaseColumns(call) }), call)).states;
   }
 
   /** Calls the application's acquire hook, and settles with its outcome. */
   async acquire(call: AcquireCall): Promise<void> {
-    await this.#callHook((id) => ({ kind: 'acquire', id, call: toAcquireColumns(call) }), call.signal);
+    await this.#callHook((id) => ({ kind: 'acquire', id, call: toAcquireColumns(call) }), call);
   }
 
   /** Requests that the application reread its settings and apply them to this node. */
   async reload(): Promise<ReloadReport> {
-    const { report } = await this.#callHook((id) => ({ kind: 'reloadAsked', id }), new AbortController().signal);
+    const { report } = await this.#callHook((id) => ({ kind: 'reloadAsked', id }), new AbortController());
     return present(report, 'a reload must return a report');
+  }
+
+  /** Passes an operator's request to the application's entities. */
+  async manageEntities(name: string, request: EntityRequest, signal: AbortSignal): Promise<EntityOutcome> {
+    const { entities } = await this.#callHook((id) => ({ kind: 'entityRequest', id, name, request }), { signal });
+    return entities ?? { problem: 'the application did not respond' };
   }
 
   /**
    * Requests a hook call from the application's thread. If the call is canceled while its message is still queued, the
    * message is never sent.
    */
-  #callHook(createNotice: (id: number) => FromThread, signal: AbortSignal): Promise<HookOutcome> {
+  #callHook(
+    createNotice: (id: number) => FromThread,
+    { signal, releaseExcept }: Pick<ReleaseCall, 'signal' | 'releaseExcept'>,
+  ): Promise<HookOutcome> {
     this.#lastHookCall += 1;
     const id = this.#lastHookCall;
     return new Promise((resolve, reject) => {
@@ -110,6 +121,7 @@ export class ThreadHost {
       };
       const settled = (): void => signal.removeEventListener('abort', onOver);
       this.#hookCalls.set(id, {
+        releaseExcept,
         resolve: (outcome) => {
           settled();
           resolve(outcome);
@@ -176,6 +188,9 @@ export class ThreadHost {
       case 'hookEnded':
         if (message.failure === undefined) this.#settleHook(message.id)?.resolve(message);
         else this.#settleHook(message.id)?.reject(new Error(message.failure));
+        return;
+      case 'releaseExcept':
+        this.#hookCalls.get(message.id)?.releaseExcept?.(message.held);
         return;
       case 'heartbeat':
         this.#node?.heartbeat();

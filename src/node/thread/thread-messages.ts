@@ -3,7 +3,8 @@ import type { HostInterface } from '../../config/host-interface.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
-import type { NodeId } from '../../model/ids.ts';
+import type { EntityOutcome, EntityRequest } from '../../model/entity-requests.ts';
+import type { NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { RoutingReport } from '../../model/routing-report.ts';
@@ -53,7 +54,11 @@ export type ToThread =
       readonly states: readonly ShardState[];
       /** The report for a reload that an operator requested. */
       readonly report?: ReloadReport;
+      /** The response to an operator's request about entities. */
+      readonly entities?: EntityOutcome;
     }
+  /** See `ReleaseCall.releaseExcept`. */
+  | { readonly kind: 'releaseExcept'; readonly id: number; readonly held: readonly ShardId[] }
   | { readonly kind: 'heartbeat' }
   /** The application has caught up, so the queued messages can be sent. */
   | { readonly kind: 'more' }
@@ -80,6 +85,8 @@ export type FromThread =
   | { readonly kind: 'acquire'; readonly id: number; readonly call: AcquireColumns }
   /** An operator has requested a reload. The response is `hookEnded`. */
   | { readonly kind: 'reloadAsked'; readonly id: number }
+  /** An operator has sent a request about entities. The response is `hookEnded`. */
+  | { readonly kind: 'entityRequest'; readonly id: number; readonly name: string; readonly request: EntityRequest }
   | { readonly kind: 'hookOver'; readonly id: number; readonly reason: HookEnd }
   | {
       readonly kind: 'log';

@@ -9,6 +9,7 @@ import type { ReloadReport } from '../../model/reload-report.ts';
 import { ConfigError, type NodeConfig } from '../../config/node-config.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { type NodeRunner, type NodeRunnerHooks, NodeThreadError, NotRunningError } from '../node-runner.ts';
+import type { ShardId } from '../../model/ids.ts';
 import type { ShardState } from '../../model/shard-map.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import * as handleErrors from '../../api/handle-errors.ts';
@@ -189,7 +190,10 @@ export class ThreadNode implements NodeRunner {
         this.#handle?.deliver(notice.seq, notice.event);
         return;
       case 'release':
-        this.#callHook(notice.id, async (signal) => await this.#hooks.onRelease?.(toReleaseCall(notice.call, signal)));
+        this.#release(notice);
+        return;
+      case 'entityRequest':
+        void this.#onEntityRequest(notice);
         return;
       case 'acquire':
         this.#callHook(notice.id, async (signal) => {
@@ -260,6 +264,19 @@ export class ThreadNode implements NodeRunner {
       (states) => end(undefined, states),
       (error: unknown) => end(String(error)),
     );
+  }
+
+  #release({ id, call }: Extract<FromThread, { kind: 'release' }>): void {
+    const releaseExcept = (held: readonly ShardId[]): void => this.#post({ kind: 'releaseExcept', id, held });
+    this.#callHook(
+      id,
+      async (signal) => await this.#hooks.onRelease?.({ ...toReleaseCall(call, signal), releaseExcept }),
+    );
+  }
+
+  async #onEntityRequest({ id, name, request }: Extract<FromThread, { kind: 'entityRequest' }>): Promise<void> {
+    const entities = await this.#hooks.manageEntities?.(name, request, new AbortController().signal);
+    this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(entities && { entities }) });
   }
 
   async #onReloadRequested(id: number): Promise<void> {

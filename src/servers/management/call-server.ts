@@ -40,11 +40,11 @@ export class CallServer implements Disposable {
 
   constructor(options: ManagementServerOptions, maps: MapHistory) {
     const { handle, logger, store, access = OPEN_ACCESS, identity, issuer } = options;
-    const { history, reload, probePeers, securing, reportFailure } = options;
+    const { history, reload, manageEntities, probePeers, securing, reportFailure } = options;
     const protos = loadProtos();
     const [forwarder, counts] = [new LeaderForwarder(handle, identity), this.#counts];
     const parts = { handle, forwarder, maps, protos, counts, access, logger, store, identity, issuer };
-    const context: HandlerContext = { ...parts, history, reload, probePeers, securing, reportFailure };
+    const context: HandlerContext = { ...parts, history, reload, manageEntities, probePeers, securing, reportFailure };
     const interceptors = [
       createLargeResponseInterceptor(reportFailure),
       createAuthInterceptor(access, (call, metadata) => callerOf(call, metadata, identity), reportFailure),

@@ -20,6 +20,7 @@ export function noteCommand(
   const named = SUBJECT_FIELDS.map((field) => fields[field]).filter(
     (value) => typeof value === 'string' && value !== '',
   );
+  if (name === 'DeleteEntity') named.push(`of the class ${String(fields['className'])}`);
   if (named[0] === 'list') return;
   const node = fields['nodeId'];
   const text = [methodToWords(name), ...new Set(named)].join(' ');

@@ -15,6 +15,7 @@ import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import { callerOf as callerFrom } from '../../api/access/forwarded-caller.ts';
 import { abortable } from '../../api/abortable.ts';
+import type { ManageEntities } from '../../api/entity-services.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
@@ -61,6 +62,7 @@ export interface HandlerContext {
   /** Tests the ports of the node's peers, and updates its health report. */
   readonly probePeers?: (() => Promise<void>) | undefined;
   readonly reload: Reload | undefined;
+  readonly manageEntities?: ManageEntities | undefined;
   readonly securing: Securing | undefined;
 }
 

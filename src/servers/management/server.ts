@@ -4,6 +4,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
+import type { ManageEntities } from '../../api/entity-services.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
 import type { CallManagement, LocalAnswer, LocalCall } from '../../api/local-calls.ts';
@@ -50,6 +51,7 @@ export interface ManagementServerOptions {
   /** Tests the ports of the node's peers, and updates its health report. */
   readonly probePeers?: (() => Promise<void>) | undefined;
   readonly reload?: Reload | undefined;
+  readonly manageEntities?: ManageEntities | undefined;
   readonly securing?: Securing | undefined;
 }
 

@@ -41,6 +41,7 @@ import { putKey } from './handlers/kv/put.ts';
 import { rangeKeys } from './handlers/kv/range.ts';
 import { closeSession, openSession } from './handlers/kv/sessions.ts';
 import { transact } from './handlers/kv/txn.ts';
+import { entityHandler } from './handlers/operations/entities.ts';
 import { pause, resume } from './handlers/operations/pause.ts';
 import { readEvents } from './handlers/operations/read-events.ts';
 import { setTiming } from './handlers/operations/set-timing.ts';
@@ -154,6 +155,10 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
     'funk.v1.Operations': {
       ReadEvents: readEvents,
       Reload: reload,
+      ListEntities: entityHandler('ListEntities'),
+      GetEntity: entityHandler('GetEntity'),
+      DeleteEntity: entityHandler('DeleteEntity'),
+      ListFailingAlarms: entityHandler('ListFailingAlarms'),
       SetTiming: setTiming,
       Pause: pause,
       Resume: resume,

@@ -1,5 +1,5 @@
 /** Metrics for the application's entities. The values can be up to a second old. */
-import type { EntityCounts } from '../../model/entity-counts.ts';
+import type { EntityClassStats, EntityCounts } from '../../model/entity-counts.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { Families } from './families.ts';
 
@@ -16,6 +16,16 @@ const COUNTERS: readonly (readonly [name: string, field: keyof EntityCounts, hel
   ['alarms', 'alarms', 'Alarms that ran successfully.'],
 ];
 
+const HISTOGRAMS = [
+  [
+    'call_duration',
+    'callDurations',
+    "Time from a call's arrival at its owner until the reply, including the save. Calls that waitFor has postponed are excluded.",
+  ],
+  ['alarm_lateness', 'alarmLateness', 'Time from when an alarm was due until the start of its successful run.'],
+] as const;
+const CLASS_LABELS = ['service', 'class'];
+
 export function registerEntities(families: Families): void {
   const rows =
     (field: keyof EntityCounts) =>
@@ -24,4 +34,18 @@ export function registerEntities(families: Families): void {
   families.gauges('funknode_entities_live', 'Entities in memory.', ['service'], rows('live'));
   for (const [name, field, help] of COUNTERS)
     families.counters(`funknode_entities_${name}_total`, help, ['service'], rows(field));
+  families.gauges(
+    'funknode_entities_mailbox_depth',
+    "Calls that wait for the class's busiest entity, including those in waitFor.",
+    CLASS_LABELS,
+    ({ stats }) => listClasses(stats).map(([service, { name, mailboxDepth }]) => [service, name, mailboxDepth]),
+  );
+  for (const [name, field, help] of HISTOGRAMS)
+    families.histograms(`funknode_entities_${name}_seconds`, help, CLASS_LABELS, ({ stats }) =>
+      listClasses(stats).map(([service, figures]) => [{ service, class: figures.name }, figures[field]]),
+    );
+}
+
+function listClasses({ routing }: NodeStats): (readonly [service: string, EntityClassStats])[] {
+  return (routing.entities ?? []).flatMap(({ service, classes = [] }) => classes.map((one) => [service, one] as const));
 }

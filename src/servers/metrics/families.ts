@@ -51,6 +51,7 @@ export interface ServerReadings {
 type Value = number | undefined;
 /** The label values in the order of the label names, followed by the sample's value. */
 type Sample = readonly [...string[], number];
+type Series = readonly [labels: Readonly<Record<string, string>>, CumulativeBuckets];
 type HistogramValues = Awaited<ReturnType<Histogram['get']>>;
 
 export class Families {
@@ -158,26 +159,33 @@ export class Families {
   }
 
   histogram(name: string, help: string, value: (reading: Reading) => CumulativeBuckets | undefined): void {
-    this.#registry.registerMetric(new ReadHistogram(name, help, () => value(this.#read())));
+    this.histograms(name, help, [], (reading) => {
+      const buckets = value(reading);
+      return buckets === undefined ? [] : [[{}, buckets]];
+    });
+  }
+
+  histograms(name: string, help: string, labelNames: readonly string[], series: (reading: Reading) => Series[]): void {
+    this.#registry.registerMetric(new ReadHistogram(name, help, labelNames, () => series(this.#read())));
   }
 }
 
 /** A histogram whose values are collected elsewhere, for example in the thread that writes the log. */
 class ReadHistogram extends Histogram {
   readonly #name: string;
-  readonly #value: () => CumulativeBuckets | undefined;
+  readonly #value: () => Series[];
   /** An empty histogram that supplies every field except the samples. */
   readonly #frame: Histogram;
 
-  constructor(name: string, help: string, value: () => CumulativeBuckets | undefined) {
-    super({ name, help, registers: [] });
+  constructor(name: string, help: string, labelNames: readonly string[], value: () => Series[]) {
+    super({ name, help, labelNames, registers: [] });
     this.#name = name;
     this.#value = value;
     this.#frame = new Histogram({ name, help, registers: [] });
   }
 
   override async get(): Promise<HistogramValues> {
-    return { ...(await this.#frame.get()), values: this.#samples() };
+    return { ...(await this.#frame.get()), values: this.#value().flatMap((series) => this.#samples(series)) };
   }
 
   /** The registry calls this instead of `get` for the text format. */
@@ -185,15 +193,13 @@ class ReadHistogram extends Histogram {
     return this.get();
   }
 
-  #samples(): HistogramValues['values'] {
-    const read = this.#value();
-    if (read === undefined) return [];
+  #samples([labels, read]: Series): HistogramValues['values'] {
     const bucket = `${this.#name}_bucket`;
     return [
-      ...read.buckets.map(({ le, count }) => ({ metricName: bucket, labels: { le }, value: count })),
-      { metricName: bucket, labels: { le: '+Inf' }, value: read.count },
-      { metricName: `${this.#name}_sum`, labels: {}, value: read.sum },
-      { metricName: `${this.#name}_count`, labels: {}, value: read.count },
+      ...read.buckets.map(({ le, count }) => ({ metricName: bucket, labels: { ...labels, le }, value: count })),
+      { metricName: bucket, labels: { ...labels, le: '+Inf' }, value: read.count },
+      { metricName: `${this.#name}_sum`, labels, value: read.sum },
+      { metricName: `${this.#name}_count`, labels, value: read.count },
     ];
   }
 }

@@ -6,7 +6,7 @@ import { assert, present } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isNodeId } from '../../model/ids.ts';
-import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
+import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
 import { tryDecode, readId } from '../decoded.ts';
 
 /**
@@ -81,7 +81,20 @@ export interface LeaseRelease {
   readonly boot: Boot;
 }
 
-export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease;
+/**
+ * Lists the shards that a slow release is still waiting for (O-33). It is separate from the renewal that it follows,
+ * because releases before 0.4.0 drop it.
+ */
+export interface LeaseHolds {
+  readonly kind: 'holds';
+  readonly node: NodeId;
+  readonly boot: Boot;
+  readonly shards: readonly ShardId[];
+}
+
+export const HELD_SHARDS_MAX = 8_192;
+
+export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease | LeaseHolds;
 
 /**
  * The maximum number of messages in a relay batch. A larger batch would delay the other messages on its stream
@@ -95,6 +108,7 @@ const GRANT = 2;
 const REFUSAL = 3;
 const RELEASE = 4;
 const TIMED_GRANT = 5;
+const HOLDS = 6;
 const REASON_NUMBERS: Readonly<Record<LeaseRefusalReason, number>> = { behind: 1, leftOut: 2, idInUse: 3 };
 const REASONS: readonly (LeaseRefusalReason | undefined)[] = [undefined, 'behind', 'leftOut', 'idInUse'];
 /** Flag 1 must stay unset: leaders before 0.4.0 take it as proof that all earlier processes of the node have exited. */
@@ -166,6 +180,10 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
         .varint(message.term)
         .u8(present(REASON_NUMBERS[message.reason], 'every refusal reason must have a numeric code'));
       return;
+    case 'holds':
+      writer.u8(HOLDS).text(message.node).varint(message.boot).varint(message.shards.length);
+      for (const shard of message.shards) writer.varint(shard);
+      return;
     case 'release':
       writer.u8(RELEASE).text(message.node).varint(message.boot);
   }
@@ -193,6 +211,11 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
       const reason = REASONS[reader.u8()];
       if (reason === undefined) throw new DecodeError('a lease refusal has an unknown reason');
       return { kind: 'refusal', node, boot, seq, term, reason };
+    }
+    case HOLDS: {
+      const length = reader.varint();
+      if (length > HELD_SHARDS_MAX) throw new DecodeError(`a release holds more than ${HELD_SHARDS_MAX} shards`);
+      return { kind: 'holds', node, boot, shards: Array.from({ length }, () => reader.varint() as ShardId) };
     }
     case RELEASE:
       return { kind: 'release', node, boot };

@@ -1,6 +1,7 @@
 /** Tests both sides of a slow release (ownership.md O-30 to O-32), and plans that take several steps. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { ShardId } from '../../../src/model/ids.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
 import { AB, index, ownersOf, Rig } from './rig.ts';
 
@@ -50,6 +51,23 @@ describe('a holder whose release is slow', () => {
     assert.deepEqual([rig.pass(5_000).renewals().at(-1)?.releasedVersion, rig.served()], [1, [1, 2]]);
     const [renewal] = rig.step({ kind: 'released', version: index(3) }).renewals();
     assert.deepEqual([renewal?.releasedVersion, renewal?.isReleasing], [6, undefined]);
+  });
+
+  it('O-33: acknowledges only the proposals that leave its held shards in place', () => {
+    const rig = slowHolder().propose(AB, [1, 1, 0, 1, 1, 1]);
+    const acknowledged = (): unknown => rig.pass(200).renewals().at(-1)?.releasedVersion;
+    rig.step({ kind: 'releasedExcept', version: index(4), held: [1 as ShardId] });
+    assert.deepEqual(
+      rig.of('sendToLeader').flatMap(({ message }) => (message.kind === 'holds' ? message.shards : [])),
+      [1],
+    );
+    assert.equal(acknowledged(), 1);
+    rig.propose(AB, [1, 0, 0, 1, 1, 1]);
+    assert.equal(acknowledged(), 5);
+    assert.deepEqual(listApplicationEffects(rig.commit()), []);
+    rig.propose(AB, [1, 1, 0, 1, 1, 1]).step({ kind: 'releasedExcept', version: index(3), held: [] });
+    assert.deepEqual([acknowledged(), rig.served()], [5, [2]]);
+    assert.equal(rig.step({ kind: 'released', version: index(4) }).renewals()[0]?.releasedVersion, 7);
   });
 
   it('O-32: resumes the shards if no proposal takes them within a second', () => {

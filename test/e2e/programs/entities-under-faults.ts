@@ -41,6 +41,8 @@ const folder = tempDir('entities');
 const children: Map<number, ChildProcess> = new Map();
 const ledgers: string[] = [];
 let keys: readonly string[] = [];
+/** The node that runs the older version of the application when it next starts. */
+let oldNode: number | undefined;
 let token: string | undefined;
 
 const now = (): number => Number(process.hrtime.bigint()) / 1e6;
@@ -72,7 +74,7 @@ function start(at: number): void {
     ...(trial.isSecured === true && security),
   };
   const { postgres, isUnfenced = false } = trial;
-  const settings: ClientSettings = { node, history: historyFile(at), postgres, isUnfenced };
+  const settings: ClientSettings = { node, history: historyFile(at), postgres, isUnfenced, isOld: at === oldNode };
   const words = ['netns', 'exec', namespaceOf(trial.prefix, at), process.execPath, PROGRAM, JSON.stringify(settings)];
   const env = { ...process.env, XDG_CONFIG_HOME: folder };
   children.set(at, spawn('ip', words, { env, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] }));
@@ -142,6 +144,11 @@ async function lateWrite(): Promise<void> {
 }
 
 const FAULTS: Readonly<Record<string, (at: number) => Promise<void>>> = {
+  // The older version stays through the following faults, until the rolling restart.
+  rollBack: async (at) => {
+    oldNode = at;
+    await restart(at, 'SIGTERM');
+  },
   kill: (at) => restart(at, 'SIGKILL'),
   pause,
   partition: async (at) => {
@@ -150,6 +157,7 @@ const FAULTS: Readonly<Record<string, (at: number) => Promise<void>>> = {
     heal([at]);
   },
   rollingRestart: async () => {
+    oldNode = undefined;
     for (const at of ALL) {
       await restart(at, 'SIGTERM');
       await recovery();

@@ -6,7 +6,7 @@ import { openSync, writeSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Entity } from '../../../src/entities.ts';
-import { EntityRuntime } from '../../../src/entities/entities.ts';
+import { EntityRuntime } from '../../../src/entities/runtime.ts';
 import type { Store } from '../../../src/entities/store.ts';
 import { decodeValue } from '../../../src/entities/values.ts';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
@@ -19,6 +19,8 @@ export interface ClientSettings {
   readonly postgres: string | undefined;
   /** Whether to plant a bug: writes ignore the version that they require. */
   readonly isUnfenced: boolean;
+  /** Whether to run an older version of the application, whose bells have no alarms. */
+  readonly isOld: boolean;
 }
 
 export type Command =
@@ -59,6 +61,9 @@ class Ledger extends Entity {
   length(): number {
     return this.state.length;
   }
+  refuse(): void {
+    throw new RangeError(`refused at ${this.state.length}`);
+  }
   entries(): Entry[] {
     return this.state;
   }
@@ -68,7 +73,13 @@ class Ledger extends Entity {
 class Clerk extends Entity {
   state = 0;
   async append(key: string, id: string): Promise<number> {
-    const length = await this.entities.get(Ledger, key).append(id);
+    const ledger = this.entities.get(Ledger, key);
+    const note = (step: string, outcome: unknown): void =>
+      record({ kind: 'nested', key, id: `${id} (${step})`, outcome: String(outcome), start: now(), end: now() });
+    note('read', await ledger.length());
+    await ledger.refuse().catch((error: unknown) => error instanceof RangeError && note('error', error));
+    const length = await ledger.append(id);
+    note('write', length);
     this.state += 1;
     return length;
   }
@@ -88,6 +99,8 @@ class Bell extends Entity {
     return this.state;
   }
 }
+
+if (settings.isOld) for (const method of ['arm', 'onAlarm']) Reflect.deleteProperty(Bell.prototype, method);
 
 let mustHold = false;
 let isHolding = false;
@@ -117,7 +130,7 @@ const slowStore = (store: Store): Store => ({
 const node = new FunkNode(settings.node);
 const { postgres } = settings;
 const options = { ...(postgres !== undefined && { postgres }), onError: () => undefined };
-const app: EntityRuntime = new EntityRuntime(node, { Ledger, Clerk, Bell }, options, slowStore);
+const { app, store }: EntityRuntime = new EntityRuntime(node, { Ledger, Clerk, Bell }, options, slowStore);
 let keys: readonly string[] = [];
 let calls = 0;
 
@@ -155,7 +168,7 @@ async function readFinalState(ledgers: readonly string[], alarms: readonly strin
   const readAll = <T>(names: readonly string[], read: (key: string) => Promise<T>): Promise<[string, T][]> =>
     Promise.all(names.map(async (key): Promise<[string, T]> => [key, await read(key)]));
   const load = async (key: string): Promise<Entry[]> => {
-    const row = await app.store.read(`Ledger/${key}`);
+    const row = await store.read(`Ledger/${key}`);
     return row?.state ? (decodeValue(row.state) as Entry[]) : [];
   };
   return {

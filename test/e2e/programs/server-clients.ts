@@ -108,8 +108,34 @@ async function tryWsExchange(): Promise<boolean> {
   return true;
 }
 
+/** Reconnects 600 clients, and sends them a burst. Another burst follows while a node gives up its shards. */
+async function checkChatBursts(): Promise<void> {
+  const connectAll = (): Promise<Connection[]> =>
+    Promise.all(Array.from({ length: 600 }, (_, at) => connect((at % 3) + 1, '/busy')));
+  const sent: string[] = [];
+  const deliver = async (count: number, listeners: readonly Connection[]): Promise<void> => {
+    for (let at = 0; at < count; at++) sent.push(`message ${sent.length}`);
+    for (const text of sent.slice(-count)) listeners[0]?.socket.send(text);
+    const isDone = ({ socket, received }: Connection): boolean =>
+      socket.readyState !== WebSocket.OPEN || received.at(-1) === sent.at(-1);
+    await until('the last message arrives', () => listeners.every(isDone), 2 * WAIT_MS);
+    assert.equal(listeners.filter(({ received }) => received.join() !== sent.join()).length, 0);
+  };
+  await ownerOf('any');
+  const first = await connectAll();
+  await deliver(1, first);
+  for (const { socket } of first) socket.terminate();
+  const listeners = await connectAll();
+  await deliver(1_000, listeners);
+  for (const { socket } of listeners.splice(6)) socket.terminate();
+  const client = await connectManagement(`${addressOf(2)}:7948`);
+  await Promise.all([deliver(10_000, listeners), client.drain().then(() => client.undrain())]);
+  client.close();
+}
+
 async function checkChat(): Promise<void> {
-  const owner = await ownerOf('/lobby');
+  await checkChatBursts();
+  const owner = await ownerOf('/lobby/0');
   const [ann, bob] = await Promise.all(HOSTS.filter((at) => at !== owner).map((at) => connect(at, '/lobby')));
   assert.ok(ann !== undefined && bob !== undefined);
   ann.socket.send('before');

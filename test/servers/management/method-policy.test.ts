@@ -47,6 +47,10 @@ funk.v1.Node/StepDown                           operate  audit  history  changes
 funk.v1.Node/TakeRestartPermit                  operate  audit  history  changes         9000
 funk.v1.Node/Undrain                            operate  audit  history  changes         9000
 funk.v1.Node/Watch                              read     -      -        -               stream
+funk.v1.Operations/DeleteEntity                 operate  audit  history  -               9000
+funk.v1.Operations/GetEntity                    known    -      -        -               9000
+funk.v1.Operations/ListEntities                 known    -      -        -               9000
+funk.v1.Operations/ListFailingAlarms            known    -      -        -               9000
 funk.v1.Operations/Pause                        operate  audit  history  changes         9000
 funk.v1.Operations/ReadEvents                   read     -      -        -               9000
 funk.v1.Operations/Reload                       operate  audit  history  -               9000

@@ -11,6 +11,7 @@ import { zeroStats } from '../../fake-node-stats.ts';
 
 /** The Unix time of every reading, in milliseconds. The fake cluster was created 90 s earlier. */
 export const WALL_MS = 1_700_000_090_000;
+const ONE_SAMPLE = { buckets: [{ le: 1, count: 1 }], sum: 0.5, count: 1 };
 
 export const SAMPLE_SERVERS: ServerStats = {
   management: () => ({
@@ -60,7 +61,13 @@ export function countingStats(): NodeStats {
     routing: {
       ...stats.routing,
       requests: [{ service: 'demo', destination: 'n2', method: '/demo.DemoService/Liff', count: 11 }],
-      entities: [{ service: 'entities', counts: { ...noEntityCounts(), live: 4, saves: 9 } }],
+      entities: [
+        {
+          service: 'entities',
+          counts: { ...noEntityCounts(), live: 4, saves: 9 },
+          classes: [{ name: 'Cart', mailboxDepth: 3, callDurations: ONE_SAMPLE, alarmLateness: ONE_SAMPLE }],
+        },
+      ],
       refusals: [{ service: 'demo', reason: 'moving', count: 2 }],
       waits: { sum: 1.5, count: 3, buckets: [{ le: 1, count: 2 }] },
     },

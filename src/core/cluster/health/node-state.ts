@@ -5,7 +5,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { NodeKind, NodeRole, NodeState } from '../../../model/node-state.ts';
-import { TAG_APPLICATION } from '../../../model/tags.ts';
+import { applicationState } from '../../../model/tags.ts';
 import type { ClusterContext } from '../context.ts';
 import type { Conflict } from '../identity/cluster-identity.ts';
 import type { CatchUpProgress } from '../replica/catch-up.ts';
@@ -127,7 +127,7 @@ export function buildNodeStateInput(
       config.ownsShards &&
       !isAssignedNoShards(config.nodeId, shardingDriver) &&
       ownMember.pauses.active(now).length === 0,
-    isApplicationDown: peers.tags.has(TAG_APPLICATION),
+    isApplicationDown: applicationState((name) => peers.tags.get(name)) !== undefined,
     hold: shardHolds.own,
     aliveOthers: () => peers.alive().filter((peer) => peer.member !== self),
     answers: (node) => peers.answers(node),

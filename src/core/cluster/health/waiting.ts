@@ -92,7 +92,7 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
   const { leader, stateSince: since, now, hold } = input;
   if (leader === undefined || !isLeftOut(input)) return undefined;
   const application =
-    "this node's application is failing its health check (--app-check), so its shards are on other nodes";
+    "this node's application is failing its health check (--app-check or entities), so its shards are on other nodes";
   const advice = input.isApplicationDown
     ? application
     : hold !== undefined && hold.until > now

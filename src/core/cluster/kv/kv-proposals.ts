@@ -120,7 +120,7 @@ export class KvProposals {
     this.space.flush(now, effects);
     if (now < this.nextDeadline()) return;
     this.#pace.onSent(now);
-    if (this.#hasStoreRequests) {
+    if (this.#hasStoreRequests || this.#context.ownMember.replica.state.kv.needsFullQuota) {
       this.#openStore(now, effects);
       this.#enableEtcd35(now, effects);
     }
@@ -253,7 +253,7 @@ export class KvProposals {
 
   /**
    * Enables requests from etcd clients, which may be written to the log only if all members can read them. The first
-   * such request also turns on history retention.
+   * such request also turns on history retention, as does a store that is about to need its full quota.
    */
   #openStore(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#hasStoreRequests = false;

@@ -13,7 +13,7 @@ import { isPresent, type Member } from '../../../model/member.ts';
 import { type MergeStatus, mergeStatusOf } from '../../../model/merge-status.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
 import {
-  APPLICATION_STATES,
+  applicationState,
   TAG_HEALTH_PROBLEM,
   TAG_CLUSTER_ID,
   TAG_EP_LIVENESS,
@@ -26,7 +26,6 @@ import {
   TAG_SERVICE_NAME,
   TAG_DATA_ID,
   TAG_STORAGE,
-  TAG_APPLICATION,
   TAG_DEPLOYMENT,
   TAG_WEIGHT,
   TAG_YIELDS,
@@ -214,7 +213,7 @@ export class Peers {
         const tags = this.#serf.member(node)?.tags;
         const published = Number(tags?.get(TAG_WEIGHT) ?? 1);
         const weight = published >= NODE_WEIGHT_MIN && published <= NODE_WEIGHT_MAX ? published : 1;
-        const application = APPLICATION_STATES.find((state) => state === tags?.get(TAG_APPLICATION));
+        const application = applicationState((name) => tags?.get(name));
         const zone = tags?.get(TAG_ZONE) ?? '';
         return [node, { weight, zone, application, deployment: parseDeploymentTag(tags), tags }];
       }),

@@ -11,6 +11,7 @@ import type { Boot, LogIndex, MemberId, NodeId, ShardId, Term } from '../../../m
 import { NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry } from '../../../model/log.ts';
 import type { ShardMap } from '../../../model/shard-map.ts';
+import { awaitsAdmission } from '../../../model/tags.ts';
 import type { RaftEvent } from '../../raft/messages.ts';
 import type {
   FailingApplications,
@@ -111,7 +112,7 @@ export class ShardingDriver {
    * released shards is sent before the leader is notified.
    */
   onApplication(
-    input: Extract<ClusterInput, { kind: 'released' | 'releaseFailed' | 'acquired' }>,
+    input: Extract<ClusterInput, { kind: 'released' | 'releasedExcept' | 'releaseFailed' | 'acquired' }>,
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
@@ -216,6 +217,7 @@ export class ShardingDriver {
   refresh(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#reportMap(effects);
     this.#checkClusterName(effects);
+    this.#refreshAdmission(now, effects);
     this.#refreshReplica(now, effects);
     const { peers, ownMember } = this.#context;
     if (this.#election !== undefined) this.#refreshTraits(peers.traits(), now, effects);
@@ -232,6 +234,11 @@ export class ShardingDriver {
     if (map === undefined || this.#context.startCheck.isReplaying) return;
     this.#unreportedMap = undefined;
     notify({ kind: 'shardMapChanged', map }, effects);
+  }
+
+  #refreshAdmission(now: MonotonicMs, effects: ClusterEffect[]): void {
+    const active = awaitsAdmission(this.#context.peers.tags);
+    if (active !== this.sharding.isWithheld) this.step({ kind: 'withheld', active }, now, effects);
   }
 
   #checkClusterName(effects: ClusterEffect[]): void {
@@ -330,7 +337,7 @@ export class ShardingDriver {
     if (this.#isExcluded(lease.node)) return;
     const isDirect = message.relayFor === undefined;
     const isFollower = !isDirect || !ownMember.replica.isInGroup(from);
-    if (isDirect && isFollower) this.relay.onRequest(lease);
+    if (isDirect && isFollower && lease.kind !== 'holds') this.relay.onRequest(lease);
     if (this.#election === undefined) {
       // While a map is pending, a renewal may carry an acknowledgement that the leader is waiting for.
       const mayWait = this.sharding.pendingVersion === undefined;

@@ -1,6 +1,8 @@
 // Original file: proto/funk/v1/operations.proto
 
 import type { MethodDefinition } from '@grpc/proto-loader'
+import type { EntitiesRequest as _funk_v1_EntitiesRequest, EntitiesRequest__Output as _funk_v1_EntitiesRequest__Output } from '../../funk/v1/EntitiesRequest.ts';
+import type { EntitiesResponse as _funk_v1_EntitiesResponse, EntitiesResponse__Output as _funk_v1_EntitiesResponse__Output } from '../../funk/v1/EntitiesResponse.ts';
 import type { PauseRequest as _funk_v1_PauseRequest, PauseRequest__Output as _funk_v1_PauseRequest__Output } from '../../funk/v1/PauseRequest.ts';
 import type { PauseResponse as _funk_v1_PauseResponse, PauseResponse__Output as _funk_v1_PauseResponse__Output } from '../../funk/v1/PauseResponse.ts';
 import type { ReadEventsRequest as _funk_v1_ReadEventsRequest, ReadEventsRequest__Output as _funk_v1_ReadEventsRequest__Output } from '../../funk/v1/ReadEventsRequest.ts';
@@ -13,6 +15,10 @@ import type { SetTimingRequest as _funk_v1_SetTimingRequest, SetTimingRequest__O
 import type { SetTimingResponse as _funk_v1_SetTimingResponse, SetTimingResponse__Output as _funk_v1_SetTimingResponse__Output } from '../../funk/v1/SetTimingResponse.ts';
 
 export interface OperationsDefinition {
+  DeleteEntity: MethodDefinition<_funk_v1_EntitiesRequest, _funk_v1_EntitiesResponse, _funk_v1_EntitiesRequest__Output, _funk_v1_EntitiesResponse__Output>
+  GetEntity: MethodDefinition<_funk_v1_EntitiesRequest, _funk_v1_EntitiesResponse, _funk_v1_EntitiesRequest__Output, _funk_v1_EntitiesResponse__Output>
+  ListEntities: MethodDefinition<_funk_v1_EntitiesRequest, _funk_v1_EntitiesResponse, _funk_v1_EntitiesRequest__Output, _funk_v1_EntitiesResponse__Output>
+  ListFailingAlarms: MethodDefinition<_funk_v1_EntitiesRequest, _funk_v1_EntitiesResponse, _funk_v1_EntitiesRequest__Output, _funk_v1_EntitiesResponse__Output>
   Pause: MethodDefinition<_funk_v1_PauseRequest, _funk_v1_PauseResponse, _funk_v1_PauseRequest__Output, _funk_v1_PauseResponse__Output>
   ReadEvents: MethodDefinition<_funk_v1_ReadEventsRequest, _funk_v1_ReadEventsResponse, _funk_v1_ReadEventsRequest__Output, _funk_v1_ReadEventsResponse__Output>
   Reload: MethodDefinition<_funk_v1_ReloadRequest, _funk_v1_ReloadResponse, _funk_v1_ReloadRequest__Output, _funk_v1_ReloadResponse__Output>

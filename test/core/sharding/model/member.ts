@@ -212,6 +212,16 @@ export class Member {
     const slowestMs = Math.max(900, 1.2 * this.#world.config.releaseTimeoutMs);
     const delay = isSlow ? randomBetween(timeline.random, 200, slowestMs) : randomBetween(timeline.random, 0, 10);
     this.#finishIn(delay, version);
+    if (!isSlow || this.#world.config.releaseTimeoutMs === 0 || version % 3 === 0) return;
+    for (const part of [2, 4]) {
+      const held = shards.filter((_, at) => at % part === 0);
+      timeline.after((delay * part) / 6, () => this.run(() => this.#releaseExcept(version, held)));
+    }
+  }
+
+  #releaseExcept(version: LogIndex, held: readonly ShardId[]): void {
+    for (const [shard, its] of this.working) if (its === version && !held.includes(shard)) this.working.delete(shard);
+    this.feed({ kind: 'releasedExcept', version, held });
   }
 
   #finishIn(ms: number, version: LogIndex): void {

@@ -1,0 +1,61 @@
+/** `funkctl entities`: lists, shows and deletes entities, and lists their failing alarms. */
+import type { EntityAddress, EntityFilter, SavedEntity } from '../../../src/client.ts';
+import { ENTITY_LIST_MAX } from '../../../src/model/entity-requests.ts';
+import { shellWord } from '../../../src/model/text/printed-text.ts';
+import { withNode } from '../connection.ts';
+import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
+import type { GlobalOptions } from '../options.ts';
+import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
+
+export type EntityFlags = Omit<EntityFilter, 'className'>;
+
+export async function listEntities(filter: EntityFilter, options: GlobalOptions): Promise<void> {
+  const entities = await withNode(options, (client) => client.operations.listEntities(filter));
+  if (options.json) return printJson({ entities });
+  const rows = entities.map((one) => [one.key, one.owner, String(one.stateBytes), formatAlarm(one)]);
+  printTable([['KEY', 'OWNER', 'BYTES', 'ALARM'], ...rows]);
+  const last = entities[(filter.limit || ENTITY_LIST_MAX) - 1];
+  if (last !== undefined) printNotice(`There may be more. Continue with --after ${printable(shellWord(last.key))}`);
+}
+
+export async function showEntity(address: EntityAddress, options: GlobalOptions): Promise<void> {
+  const entity = await withNode(options, (client) => client.operations.getEntity(address));
+  if (entity === undefined) throw notSaved(address);
+  if (options.json) return printJson(entity);
+  const { className, key, owner, alarmFailures, alarmError, stateJson } = entity;
+  const failures = alarmFailures === 0 ? '' : ` (failures: ${alarmFailures}; ${alarmError})`;
+  printPairs([
+    ['Entity', `${className}/${key}`],
+    ['Owner', owner],
+    ['Alarm', formatAlarm(entity) + failures],
+  ]);
+  printLine(`State:   ${printable(stateJson)}`);
+}
+
+export async function deleteEntity(address: EntityAddress, options: GlobalOptions): Promise<void> {
+  if (!(await withNode(options, (client) => client.operations.deleteEntity(address)))) throw notSaved(address);
+  const deleted = `${address.className}/${address.key}`;
+  if (options.json) printJson({ deleted });
+  else printLine(`${printable(deleted)} deleted`);
+}
+
+export async function listFailingAlarms(flags: EntityFlags, options: GlobalOptions): Promise<void> {
+  const entities = await withNode(options, (client) => client.operations.failingAlarms(flags));
+  if (options.json) return printJson({ entities });
+  const rows = entities.map((one) => [
+    one.className,
+    one.key,
+    formatAlarm(one),
+    `${one.alarmFailures}`,
+    one.alarmError,
+  ]);
+  printTable([['CLASS', 'KEY', 'DUE', 'FAILURES', 'LAST ERROR'], ...rows]);
+}
+
+function formatAlarm({ alarmAtMs }: SavedEntity): string {
+  return alarmAtMs === 0 ? 'none' : new Date(alarmAtMs).toISOString();
+}
+
+function notSaved({ className, key }: EntityAddress): ExitError {
+  return new ExitError(EXIT_REFUSED, `${className}/${key} has no saved state`);
+}

@@ -1,0 +1,23 @@
+/** Connects a node with the entities that the application runs on it. */
+import type { EntityOutcome, EntityRequest } from '../model/entity-requests.ts';
+
+/** Executes an operator's request for the entities with this `name`. It never rejects. */
+export type ManageEntities = (name: string, request: EntityRequest, signal: AbortSignal) => Promise<EntityOutcome>;
+
+export interface EntityService {
+  /** The value for the tag `fn.entities`. */
+  readonly state: string | undefined;
+  /** The reason why the cluster refuses these entities, if it does. */
+  readonly refusal: Error | undefined;
+  /** It never rejects. */
+  manage(request: EntityRequest): Promise<EntityOutcome>;
+}
+
+/** The symbol is global, because a framework can bundle several copies of this package into one process. */
+const SERVICES: unique symbol = Symbol.for('funknode.entityServices');
+
+/** Returns a node's entity services by name. */
+export function entityServicesOf(node: object): Map<string, EntityService> {
+  if (!(SERVICES in node)) Object.defineProperty(node, SERVICES, { value: new Map() });
+  return Reflect.get(node, SERVICES) as Map<string, EntityService>;
+}

@@ -1,0 +1,98 @@
+/** Executes operators' requests. Reads go straight to the store, so they run no application code. */
+import { InvalidArgumentError } from '../base/arguments.ts';
+import { ENTITY_LIST_MAX, type EntityRecord, type EntityRequest } from '../model/entity-requests.ts';
+import { EntityError } from './errors.ts';
+import { classOf, keyOf } from './messages.ts';
+import { checkClassName, checkKey } from './options.ts';
+import type { EntityRuntime } from './runtime.ts';
+import type { Due, Row } from './store.ts';
+import { readMeta } from './stored-entity.ts';
+
+/** This many rows of the maximum size fit in one response from the cluster's store. */
+const PAGE_SIZE = 40;
+
+/** Resolves with the entities that were found or deleted. */
+export async function operate(runtime: EntityRuntime, request: EntityRequest): Promise<readonly EntityRecord[]> {
+  checkRequest(request);
+  runtime.caller.checkOpen();
+  // Only an admitted node is known to have the right store.
+  if (request.kind !== 'delete' && !runtime.admission.isAdmitted)
+    return ((await send(runtime, 'inspect', 'entities/', request)) as { records: EntityRecord[] }).records;
+  if (request.kind === 'list') return await list(runtime, request);
+  if (request.kind === 'failingAlarms') return await listFailingAlarms(runtime, request.limit);
+  const entity = `${request.className}/${request.key}`;
+  if (request.kind === 'delete')
+    return (await send(runtime, 'delete', entity, [])) === true ? [toRecord(runtime, entity, undefined)] : [];
+  const row = await runtime.store.read(entity);
+  return row?.state ? [{ ...toRecord(runtime, entity, row), stateJson: row.state }] : [];
+}
+
+function checkRequest(request: EntityRequest): void {
+  if (
+    'limit' in request &&
+    !(Number.isInteger(request.limit) && request.limit >= 1 && request.limit <= ENTITY_LIST_MAX)
+  )
+    throw new InvalidArgumentError(`limit must be a whole number from 1 to ${ENTITY_LIST_MAX}`);
+  if ('className' in request) checkClassName(request.className);
+  if ('key' in request) checkKey(request.key);
+  if ('after' in request && request.after !== '') checkKey(request.after);
+}
+
+async function send(
+  runtime: EntityRuntime,
+  kind: 'inspect' | 'delete',
+  entity: string,
+  body: object,
+): Promise<unknown> {
+  const result = await runtime.caller.call({ kind, entity, method: kind, payload: JSON.stringify(body) }, {});
+  if (result !== '[]') return JSON.parse(result);
+  const owner = runtime.placement.placeOf(entity)?.owner;
+  throw new EntityError('FUNK_UNKNOWN_METHOD', `node ${owner} needs funknode 0.4.0 or later for this request`);
+}
+
+async function list(
+  runtime: EntityRuntime,
+  { className, after, limit }: Extract<EntityRequest, { kind: 'list' }>,
+): Promise<EntityRecord[]> {
+  const store = runtime.database ?? runtime.clusterStore;
+  const records: EntityRecord[] = [];
+  for (let last = after; records.length < limit; ) {
+    const page = await store.list(className, last, PAGE_SIZE);
+    for (const [entity, row] of page) {
+      if (row.state !== '') records.push(toRecord(runtime, entity, row));
+      last = keyOf(entity);
+    }
+    if (page.length < PAGE_SIZE) break;
+  }
+  return records.slice(0, limit);
+}
+
+/** An alarm that fails stays due, so only the overdue rows need to be read. */
+async function listFailingAlarms(runtime: EntityRuntime, limit: number): Promise<EntityRecord[]> {
+  const { store } = runtime;
+  const now = Math.ceil(runtime.wall());
+  const records: EntityRecord[] = [];
+  let page: readonly Due[] = [];
+  do {
+    page = await store.due(now, page.at(-1), PAGE_SIZE);
+    const found = await Promise.all(
+      page.map(async ({ entity }) => toRecord(runtime, entity, await store.read(entity))),
+    );
+    records.push(...found.filter(({ alarmFailures }) => alarmFailures > 0));
+  } while (page.length === PAGE_SIZE && records.length < limit);
+  return records.slice(0, limit);
+}
+
+function toRecord({ placement }: EntityRuntime, entity: string, row: Row | undefined): EntityRecord {
+  const meta = row && readMeta(row);
+  return {
+    className: classOf(entity),
+    key: keyOf(entity),
+    owner: placement.placeOf(entity)?.owner ?? '',
+    stateBytes: Buffer.byteLength(row?.state ?? ''),
+    stateJson: '',
+    alarmAtMs: meta?.alarm === undefined ? 0 : Math.max(1, meta.alarm[0]),
+    alarmFailures: meta?.attempts?.failures ?? 0,
+    alarmError: meta?.attempts?.error ?? '',
+  };
+}

@@ -1,0 +1,103 @@
+/** The object that `entities()` returns. It checks arguments, and creates references. */
+import { checkCall, fields, finiteMilliseconds, optional, signal, text } from '../base/arguments.ts';
+import type { EntityCounts } from '../model/entity-counts.ts';
+import { ENTITY_LIST_MAX, type EntityRecord } from '../model/entity-requests.ts';
+import { whenAvailable } from './availability.ts';
+import type { CallOptions } from './caller.ts';
+import { watchIfNested } from './containment.ts';
+import type { Entities, EntityDetails, EntityInfo, EntityListOptions } from './entities.ts';
+import type { Entity, EntityClass, EntityRef } from './entity.ts';
+import { EntityError } from './errors.ts';
+import { PAYLOAD_BYTES_MAX } from './messages.ts';
+import { operate } from './operations.ts';
+import { checkKey } from './options.ts';
+import type { EntityRuntime } from './runtime.ts';
+import { decodeValue, encodeValue, REFERENCE_PROTOTYPE } from './values.ts';
+
+const CALL_OPTIONS = fields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) });
+const REFERENCE = { key: text, options: CALL_OPTIONS };
+/** Properties that `await`, JSON and test frameworks look up on any object. They must not turn into calls. */
+const NOT_METHODS: readonly unknown[] = ['then', 'toJSON', 'constructor', 'asymmetricMatch'];
+
+export class PublicEntities implements Entities {
+  readonly #runtime: EntityRuntime;
+
+  constructor(runtime: EntityRuntime) {
+    this.#runtime = runtime;
+  }
+
+  get<Instance extends Entity>(
+    Class: EntityClass<Instance>,
+    key: string,
+    options: CallOptions = {},
+  ): EntityRef<Instance> {
+    checkCall(REFERENCE, key, options);
+    const entity = `${this.#runtime.classes.nameOf(Class)}/${key}`;
+    checkKey(key);
+    const get = (_target: object, method: string | symbol): unknown =>
+      typeof method === 'symbol' || NOT_METHODS.includes(method)
+        ? undefined
+        : (...args: unknown[]) => watchIfNested(this.#call(entity, method, args, options));
+    return new Proxy(Object.create(REFERENCE_PROTOTYPE) as object, { get }) as EntityRef<Instance>;
+  }
+
+  async whenAvailable(Class: EntityClass, method?: string, options: CallOptions = {}): Promise<void> {
+    checkCall({ method: optional(text), options: CALL_OPTIONS }, method, options);
+    await whenAvailable(this.#runtime, this.#runtime.classes.nameOf(Class), method, options);
+  }
+
+  async list(Class: EntityClass | string, options: EntityListOptions = {}): Promise<EntityInfo[]> {
+    checkCall({ options: fields({ after: optional(text) }) }, options);
+    const { after = '', limit = ENTITY_LIST_MAX } = options;
+    return (await operate(this.#runtime, { kind: 'list', className: this.#nameOf(Class), after, limit })).map(toInfo);
+  }
+
+  async inspect(Class: EntityClass | string, key: string): Promise<EntityDetails | undefined> {
+    checkCall({ key: text }, key);
+    const [record] = await operate(this.#runtime, { kind: 'show', className: this.#nameOf(Class), key });
+    return record && { ...toInfo(record), state: decodeValue(record.stateJson) };
+  }
+
+  async delete(Class: EntityClass | string, key: string): Promise<boolean> {
+    checkCall({ key: text }, key);
+    return (await operate(this.#runtime, { kind: 'delete', className: this.#nameOf(Class), key })).length > 0;
+  }
+
+  async failingAlarms(): Promise<EntityInfo[]> {
+    return (await operate(this.#runtime, { kind: 'failingAlarms', limit: ENTITY_LIST_MAX })).map(toInfo);
+  }
+
+  stats(): EntityCounts {
+    return { ...this.#runtime.counts, live: this.#runtime.host.size };
+  }
+
+  close(): Promise<void> {
+    return this.#runtime.close(new EntityError('FUNK_STOPPED', 'entities have been closed on this node'));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  async #call(entity: string, method: string, args: readonly unknown[], options: CallOptions): Promise<unknown> {
+    const payload = encodeValue(args, 'arguments', PAYLOAD_BYTES_MAX);
+    return decodeValue(await this.#runtime.caller.call({ kind: 'call', entity, method, payload }, options));
+  }
+
+  #nameOf(Class: EntityClass | string): string {
+    return typeof Class === 'string' ? Class : this.#runtime.classes.nameOf(Class);
+  }
+}
+
+function toInfo({ className, key, owner, stateBytes, alarmAtMs, alarmFailures, alarmError }: EntityRecord): EntityInfo {
+  const alarm = alarmAtMs === 0 ? undefined : new Date(alarmAtMs);
+  return {
+    className,
+    key,
+    owner,
+    stateBytes,
+    alarm,
+    alarmFailures,
+    alarmError: alarmFailures > 0 ? alarmError : undefined,
+  };
+}
