@@ -27,6 +27,11 @@ export class SendWindow {
   readonly #settings: WindowSettings;
   #shortestMs: number = Number.POSITIVE_INFINITY;
   #deliveredAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** The bytes whose delivery was reported at `#deliveredAt`. */
+  #burstBytes = 0;
+  /** The highest rate that the path has achieved over a whole round trip. */
+  #provenBytesPerMs = 0;
+  #lastTookMs = 0;
   #bytes: number;
 
   constructor(settings: WindowSettings) {
@@ -45,23 +50,25 @@ export class SendWindow {
 
   /** Called when the sender has data again. After a pause, it may have to share the path with other senders. */
   onResumed(now: MonotonicMs): void {
-    if (now - this.#deliveredAt > this.#targetMs()) this.#bytes = this.#settings.initialBytes;
+    if (now - this.#deliveredAt > Math.max(this.#targetMs(), 2 * this.#lastTookMs))
+      this.#bytes = this.#settings.initialBytes;
   }
 
   onDelivered({ size, inFlightBytes, sentAt }: Flight, now: MonotonicMs): void {
     const tookMs = now - sentAt;
     this.#shortestMs = Math.min(this.#shortestMs, tookMs);
+    this.#burstBytes = size + (now === this.#deliveredAt ? this.#burstBytes : 0);
     this.#deliveredAt = now;
-    const targetMs = this.#targetMs();
+    this.#lastTookMs = tookMs;
+    const gain = Math.min(GAIN_MAX, this.#targetMs() / tookMs);
+    // A window that was not used has not been tested, and does not grow.
+    const wanted = Math.min(this.#bytes + size * (gain - 1), Math.max(this.#bytes, gain * inFlightBytes));
+    // A bottleneck spaces deliveries out. A burst was delayed by a busy process, and a smaller window would not help.
+    // A queue in the opposite direction also causes bursts, so the path must have shown that it is fast enough.
+    if (size > 0) this.#provenBytesPerMs = Math.max(this.#provenBytesPerMs, inFlightBytes / tookMs);
+    const floor = Math.min(2 * this.#burstBytes, this.#provenBytesPerMs * this.#targetMs());
     const { bytesMin, bytesMax } = this.#settings;
-    if (tookMs > targetMs) {
-      this.#bytes = Math.max(bytesMin, this.#bytes - size * (1 - targetMs / tookMs));
-      return;
-    }
-    const gain = Math.min(GAIN_MAX, targetMs / tookMs);
-    // A window that was not used has not been tested.
-    const limit = Math.min(bytesMax, gain * inFlightBytes);
-    this.#bytes = Math.max(this.#bytes, Math.min(limit, this.#bytes + size * (gain - 1)));
+    this.#bytes = Math.min(bytesMax, Math.max(bytesMin, floor, wanted));
   }
 
   #targetMs(): number {

@@ -28,7 +28,7 @@ interface ConnectionEvents {
   message(bytes: Uint8Array): void;
   /** Called when the TCP and TLS handshakes are complete. */
   opened(): void;
-  markReturned?(): void;
+  marksReturned?(count: number): void;
   ended(): void;
 }
 
@@ -66,9 +66,9 @@ export class PeerConnection {
         this.#isEchoAwaited = false;
         if (value === ECHO_VALUE) this.#confirmedUntil = dialer.now() + CONFIRM_MS;
       },
-      markReturned: () => {
+      marksReturned: (count) => {
         onProgress();
-        events.markReturned?.();
+        events.marksReturned?.(count);
       },
       ended: events.ended,
     });

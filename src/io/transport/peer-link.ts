@@ -46,8 +46,9 @@ export class PeerLink {
     this.#main = new PeerConnection(endpoint, dialer, {
       message: (bytes) => this.#queue.push(bytes, dialer.now()),
       opened: events.opened,
-      markReturned: () => {
-        this.#queue.onMarkReturned(dialer.now());
+      marksReturned: (count) => {
+        const now = dialer.now();
+        for (let i = 0; i < count; i++) this.#queue.onMarkReturned(now);
         this.#pump();
       },
       ended: () => this.#break(),
@@ -128,7 +129,8 @@ export class PeerLink {
     if (!this.#queue.hasBacklog) return;
     const now = this.#dialer.now();
     this.#usedAt = now;
-    if (this.#useExpress(now)?.isOpen === true || this.#hasExpressFailed) this.#queue.pump(now);
+    if (this.#useExpress(now)?.isOpen === true || this.#hasExpressFailed)
+      this.#main.stream.inOneWrite(() => this.#queue.pump(now));
   }
 
   #useExpress(now: number): PeerConnection | undefined {

@@ -32,8 +32,8 @@ const PING_PAYLOAD: Uint8Array = new Uint8Array(8);
 export interface PeerStreamEvents {
   /** Called when the peer has sent a response. `lastByte` is undefined if the frame does not hold a whole message. */
   answered(lastByte: number | undefined): void;
-  /** Called once for each mark, in order, when the peer has received the data before it. */
-  markReturned?(): void;
+  /** Called when the peer has received the data before the next `count` marks. */
+  marksReturned?(count: number): void;
   /**
    * Called once when nothing more can be sent, because the peer rejected or ended the stream, or the connection was
    * lost.
@@ -60,6 +60,9 @@ export class PeerStream implements FrameSink, Outgoing {
   /** The total number of bytes passed to the sender, and that number at each mark that has not been written yet. */
   #position = 0;
   readonly #marks: number[] = [];
+  /** The number of marks that have returned in the current read. */
+  #returned = 0;
+  #isCombining = false;
   #isOver = false;
 
   /** Starts writing immediately. `socket` may still be connecting. */
@@ -97,6 +100,14 @@ export class PeerStream implements FrameSink, Outgoing {
     this.#flush();
   }
 
+  /** Combines everything that `send` writes, which saves system calls and wakes the peer only once. */
+  inOneWrite(send: () => void): void {
+    this.#isCombining = true;
+    send();
+    this.#isCombining = false;
+    this.#flush();
+  }
+
   close(): void {
     this.#isOver = true;
     this.#socket.destroy();
@@ -121,7 +132,7 @@ export class PeerStream implements FrameSink, Outgoing {
         return;
       case FRAME.ping:
         if ((flags & FLAG.ack) === 0) this.#write(FRAME.ping, FLAG.ack, bytes.subarray(from, to));
-        else this.#events.markReturned?.();
+        else this.#returned += 1;
         return;
       case FRAME.windowUpdate:
         if (to - from === 4) this.#onWindowUpdate(id, bytes.readUInt32BE(from) & WINDOW_MAX);
@@ -140,12 +151,14 @@ export class PeerStream implements FrameSink, Outgoing {
 
   #receive(bytes: Buffer): void {
     if (this.#isOver) return;
+    this.#returned = 0;
     try {
       this.#frames.read(bytes);
     } catch (error) {
       if (!(error instanceof Http2Fault)) throw error;
       this.#end();
     }
+    if (this.#returned > 0) this.#events.marksReturned?.(this.#returned);
     this.#flush();
   }
 
@@ -178,6 +191,7 @@ export class PeerStream implements FrameSink, Outgoing {
       this.#marks.shift();
       this.#write(FRAME.ping, 0, PING_PAYLOAD);
     }
+    if (this.#isCombining) return;
     let pieces: readonly Uint8Array[] = this.#sender.output.take();
     if (pieces.length === 0 || !this.#socket.writable) return;
     if (this.unsent === undefined) pieces = writeDirectly(this.#socket, pieces);
