@@ -209,7 +209,7 @@ groups:
           description: Its machine has too little CPU time, or other code is blocking the node's thread.
 
       - alert: FunknodeGossipUnreadable
-        expr: sum by (cluster, node) (rate(funknode_swim_dropped_total{reason=~"notEncrypted|noKeyFits|labelled|unlabelled|badLabel"}[5m])) > 0
+        expr: sum by (cluster, node) (rate(funknode_swim_dropped_total{reason=~"notEncrypted|noKeyFits|labelled|unlabelled|badLabel"}[2m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
