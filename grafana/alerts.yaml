@@ -81,7 +81,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Node {{ $labels.peer }} of {{ $labels.cluster }} owns shards but runs no entities
-          description: Calls to the entities in its shards fail. Call `entities()` on it, or start it with `--no-shards`.
+          description: Calls to the entities in its shards fail. Check its database, call `entities()` on it, or start it with `--no-shards`.
 
       - alert: FunknodeNodeDown
         expr: up{node_kind!=""} == 0

@@ -29,6 +29,8 @@ export class Alarms {
   readonly #running: Set<string> = new Set();
   /** The times that were reported for running entities. They are scheduled when the run ends. */
   readonly #deferred: Map<string, number> = new Map();
+  /** Whether the last scan failed. The retries during one outage are not reported again. */
+  #isScanFailing = false;
   #scanTimer: Timer | undefined;
   #scan: 'idle' | 'running' | 'outdated' | 'closed' = 'idle';
 
@@ -74,7 +76,8 @@ export class Alarms {
     );
     const state = this.#scan as string;
     if (state === 'closed') return;
-    if (failure !== undefined) report(failure.error, 'reading the alarms');
+    if (failure !== undefined && !this.#isScanFailing) report(failure.error, 'reading the alarms');
+    this.#isScanFailing = failure !== undefined;
     this.#scan = 'idle';
     const delayMs = failure !== undefined ? RETRY_MS_MIN : state === 'outdated' ? 0 : SCAN_INTERVAL_MS;
     this.#scanTimer = timers.after(delayMs, () => this.scan());

@@ -1,6 +1,7 @@
 /** One call on the caller's side. Its lane sends it to the entity's owner until it has an outcome. */
 import type { RequestTrace } from '../api/routing/request-trace.ts';
 import type { Timer } from '../model/ports/timers.ts';
+import { NO_MAP_YET } from '../model/text/no-map-text.ts';
 import { EntityError } from './errors.ts';
 import type { Lane } from './lane.ts';
 import { EXPIRED, MOVED, type Reply, type Request } from './messages.ts';
@@ -84,7 +85,8 @@ export class OutgoingCall {
 
   giveUp(code: 'FUNK_TIMED_OUT' | 'FUNK_STOPPED', what: string): void {
     const { lane, request } = this.#spec;
-    const waiting = lane.reason ?? this.#runtime.admission.problem ?? 'this node has no shard map yet';
+    const { placement, admission } = this.#runtime;
+    const waiting = placement.stopReason ?? lane.reason ?? admission.problem ?? NO_MAP_YET;
     const earlier = this.#lastFailure === 'save' ? `, and earlier ${lane.reason}` : '';
     const reason = this.sentUnder === undefined ? waiting : `its owner has not responded${earlier}`;
     this.refuse(new EntityError(code, `the call to ${request.method} of ${request.entity} ${what}: ${reason}`));

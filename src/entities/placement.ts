@@ -4,6 +4,7 @@ import type { Endpoint } from '../model/endpoint.ts';
 import type { NodeView } from '../model/node-view.ts';
 import { shardOfString } from '../model/shard-functions.ts';
 import type { ShardMap } from '../model/shard-map.ts';
+import { yieldedText } from '../model/text/no-map-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { keyOf, MOVED, type Reply, type Request } from './messages.ts';
 import type { EntityRuntime } from './runtime.ts';
@@ -33,6 +34,7 @@ export class Placement {
   self = '';
   cluster = '';
   map: ShardMap | undefined;
+  stopReason: string | undefined;
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
   readonly #runtime: EntityRuntime;
   readonly #tenures: Map<number, ShardTenure> = new Map();
@@ -42,8 +44,10 @@ export class Placement {
   }
 
   /** The view is not read for each call, because the node may run in another thread. */
-  refresh({ id, members }: NodeView, { clusterId, shardMap }: Pick<ClusterState, 'clusterId' | 'shardMap'>): void {
+  refresh(view: NodeView, { clusterId, shardMap }: Pick<ClusterState, 'clusterId' | 'shardMap'>): void {
+    const { id, members } = view;
     this.self = id;
+    this.stopReason = yieldedText(view);
     this.cluster = String(clusterId ?? '');
     this.map = shardMap;
     this.endpoints = publishedEndpoints(members, this.#runtime.settings.name);

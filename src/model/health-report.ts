@@ -47,7 +47,7 @@ export interface HealthReport {
   readonly responsive: readonly string[];
   /** From the leader: the nodes that have too little memory to become voters. */
   readonly small: readonly string[];
-  /** The shard owners that do not host the entities that this node hosts. */
+  /** The shard owners that do not host this node's entities, including this node if they are failing. */
   readonly noEntities: readonly string[];
   /** This node, if it owns shards and knows the leader, but has no lease. */
   readonly noLease: readonly string[];

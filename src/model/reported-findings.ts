@@ -37,7 +37,8 @@ export function entityFindings(members: readonly MemberFacts[]): Finding[] {
     found.push({
       severity: 'fault',
       text: `Entity calls fail: ${list(missing)} ${missing.length === 1 ? 'owns shards but runs' : 'own shards but run'} no entities.`,
-      advice: 'Call entities() on every shard owner, and start other nodes with --no-shards.',
+      advice:
+        'Call entities() on every shard owner, and start other nodes with --no-shards. If it is already called, check the database and the errors that it reports.',
     });
   const text = unreachableText(members, ({ service }) => service === 'entities');
   if (text !== '') found.push({ severity: 'fault', text: `Entity calls fail: ${text}`, advice: NETWORK_ADVICE });

@@ -15,7 +15,7 @@ export interface RouteFacts {
   readonly self: NodeId;
   /** The active shard map, or undefined if there is none yet. */
   readonly map: ShardMap | undefined;
-  readonly noMapReason?: string;
+  readonly noMapReason?: string | undefined;
   /** Returns the ownership if this node serves the shard at this instant. */
   readonly owns: (shard: ShardId) => Ownership | undefined;
   /** Returns the endpoint that a node has published for the service. */

@@ -3,9 +3,10 @@ import type { NodeView } from '../node-view.ts';
 
 export const NO_MAP_YET = 'this node has no shard map yet';
 
-export function noMapText({ waiting }: Pick<NodeView, 'waiting'>): string {
+/** Returns undefined unless the node's cluster has yielded. */
+export function yieldedText({ waiting, shardMap }: NodeView): string | undefined {
   // Routers send this text to their clients, so it omits the advice, which contains addresses and paths.
-  return waiting?.reason === 'conflict'
+  return waiting?.reason === 'conflict' && shardMap === undefined
     ? 'this cluster has stopped, because it has yielded to another cluster with the same name: see funkctl status'
-    : NO_MAP_YET;
+    : undefined;
 }

@@ -7,12 +7,14 @@ import { type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import { storeProblem } from '../../model/store-problem.ts';
-import { TAG_CAPACITY, TAG_CLUSTER_ID, TAG_EP_LIVENESS } from '../../model/tags.ts';
+import { TAG_CAPACITY, TAG_CLUSTER_ID, TAG_ENTITIES, TAG_EP_LIVENESS } from '../../model/tags.ts';
 import type { PortChecks } from './port-checks.ts';
 import { ownsShards, tcpPortsOf, watchedPeers } from './watched-peers.ts';
 
 /** A condition is reported once it has lasted this long, so that elections and restarts are not. */
 const PERSISTS_MS = 2_500;
+/** The time that entities get to start, or to give up their shards. */
+const ENTITIES_FAILED_MS = 10_000;
 /** A voter is stalled if it lacks an entry that was committed this long ago. */
 const LAG_MS = 5_000;
 /** The interval between tests of an open port, for each watched peer. */
@@ -68,7 +70,10 @@ export class HealthObserver {
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),
       small: isLeader ? smallNodes(sample) : [],
-      noEntities: peers.filter(lacksEntities).map(({ name }) => name),
+      noEntities: [
+        ...peers.filter(lacksEntities).map(({ name }) => name),
+        ...(this.#hasFailedEntities(sample) ? [view.id] : []),
+      ],
       noLease: this.#lacksLease(sample) ? [view.id] : [],
       store: isLeader ? storeProblem(stats.kv) : undefined,
     };
@@ -87,6 +92,14 @@ export class HealthObserver {
     // Gossip can detect a killed process before its lease has expired.
     const forMs = Math.max(PERSISTS_MS, view.timing?.leaseMs ?? 0);
     return (answersRaft || renewsLease) && this.#persists(`responsive ${name}`, now, forMs);
+  }
+
+  /** A node whose entities fail keeps its shards only if no other node can take them, as when the database is down. */
+  #hasFailedEntities({ view, now }: HealthSample): boolean {
+    const hasFailed = view.members.some(({ name, tags }) => name === view.id && tags.has(TAG_ENTITIES));
+    if (!hasFailed || view.leader === undefined || view.waiting?.reason === 'conflict') return false;
+    const isNeeded = view.shardMap === undefined || ownsShards(view, view.id);
+    return isNeeded && this.#persists('own entities', now, ENTITIES_FAILED_MS);
   }
 
   #lacksLease({ view, now }: HealthSample): boolean {

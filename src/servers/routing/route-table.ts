@@ -7,7 +7,7 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
-import { noMapText } from '../../model/text/no-map-text.ts';
+import { yieldedText } from '../../model/text/no-map-text.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
 export interface RouteTableEvents {
@@ -28,7 +28,7 @@ export class RouteTable implements Disposable {
   readonly #unsubscribe: () => void;
   #endpoints: Map<string, Endpoint> = new Map();
   #map: ShardMap | undefined;
-  noMapReason = '';
+  noMapReason: string | undefined;
 
   /** `tag` has the form `ep.<service>`. */
   constructor(handle: NodeHandle, tag: string, events: RouteTableEvents) {
@@ -96,7 +96,7 @@ export class RouteTable implements Disposable {
   #read(): void {
     const view = this.#handle.view();
     this.#map = view.shardMap;
-    this.noMapReason = noMapText(view);
+    this.noMapReason = yieldedText(view);
     this.#replaceEndpoints(publishedEndpoints(view.members, this.#tag));
   }
 

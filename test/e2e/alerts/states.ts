@@ -1,5 +1,6 @@
 /** The states of a cluster, and how each must be reported. At the start of each, n1 is the leader. */
 import assert from 'node:assert/strict';
+import { budget } from '../../budget.ts';
 import { until } from '../../support/until.ts';
 import { addressOf } from '../network-namespaces.ts';
 import { type MonitoredCluster, VOTERS } from './monitored-cluster.ts';
@@ -48,6 +49,11 @@ function blocked(protocol: string, port: number, hook: 'input' | 'output', at = 
     grade: 'warning',
     alerts: port === 7947 ? ['PortUnreachable', 'NextLossStopsCluster'] : ['PortUnreachable'],
     ...(port === 7951 && { grade: 'critical', alerts: ['EntitiesUnreachable'], only: 'embedded' }),
+    // These states take the longest, and their detection does not depend on TLS.
+    ...(protocol === 'tcp' &&
+      port !== 7947 &&
+      port !== 7951 &&
+      budget({ full: true, long: false }) && { only: 'program' }),
     says,
     warning: says,
     isInStatus: true,

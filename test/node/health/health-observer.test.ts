@@ -107,6 +107,13 @@ describe('the health report', () => {
     assert.equal(await new Leader({ raft: '', tags: { 'fn.capacity': '33554432' } }).after(1), '');
   });
 
+  it('names this node if it keeps its shards although its entities have no database', async () => {
+    const leader = new Leader();
+    leader.view = fakeView({ id: 'n1', leader: 'n1', members: [{ name: 'n1', tags: { 'fn.entities': 'down' } }] });
+    assert.equal(await leader.after(5), '');
+    assert.equal(await leader.after(6), 'noEntities=n1');
+  });
+
   it('names this node if it owns shards without a lease', async () => {
     const leader = new Leader();
     leader.view = { ...leader.view, holdsLease: false };
