@@ -151,7 +151,7 @@ export class EntityRuntime implements EntityService {
     this.isClosed = true;
     entityServicesOf(this.node).delete(this.settings.name);
     // These fail only if the node or the database is not running.
-    const steps = [this.store.close(), this.#publish(), this.#mapSource?.close()];
+    const steps = [this.store.close(), this.#publish(), Promise.resolve(this.#mapSource?.close())];
     this.#closing = Promise.allSettled(steps).then(() => undefined);
     if (this.#stopReports !== undefined) this.#unsubscribe();
     this.admission.close();

@@ -178,12 +178,16 @@ const commands = {
 
 export type ShopCommands = typeof commands;
 
-process.on('message', async ([id, name, ...args]: [number, keyof ShopCommands, ...unknown[]]) => {
+type Message = [id: number, name: keyof ShopCommands, ...args: unknown[]];
+
+async function execute([id, name, ...args]: Message): Promise<void> {
   try {
     process.send?.({ id, value: await Reflect.apply(commands[name], undefined, args) });
   } catch (error) {
     process.send?.({ id, error: `${Reflect.get(error as Error, 'code')}: ${error}` });
   }
-});
+}
+
+process.on('message', (message: Message) => void execute(message));
 process.on('disconnect', () => process.exit(1));
 process.on('SIGTERM', () => void node.stop().then(() => process.exit(0)));
