@@ -15,7 +15,7 @@ describe('a voter and a non-voter join, and puts of 1 MB cause no election', { s
   for (const link of ['--mbit 10 --security tls', '--rtt 150'])
     it(`with ${link}`, () => {
       const args = `${link} --megabytes 10 --systems funknode --logs yes`.split(' ');
-      // The raised priority keeps other tests from stalling the nodes and their network, which would cause elections.
+      // The raised priority makes it less likely that other tests stall the nodes, which would cause elections.
       const { status, stdout, stderr } = spawnSync('nice', ['-n', '-10', process.execPath, BENCHMARK, ...args], {
         encoding: 'utf8',
       });
