@@ -1,4 +1,4 @@
-/** Observes the node's health once a second, publishes the report in a tag, and logs the problems that persist. */
+/** Observes the node's health periodically, publishes the report in a tag, and logs the problems that persist. */
 import { setMaxListeners } from 'node:events';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { probeTcp } from '../../io/transport/tcp-probe.ts';
@@ -13,6 +13,8 @@ import { HealthObserver, type HealthSample } from './health-observer.ts';
 import { PortChecks } from './port-checks.ts';
 
 const SAMPLE_MS = 1_000;
+/** The interval while nothing is wrong. Sampling every second would add measurably to an idle node's CPU time. */
+const HEALTHY_SAMPLE_MS = 3_000;
 /** A report is logged once it has been unchanged for this long, which gives gossip time to detect a dead host. */
 const LOG_AFTER_MS = 5_000;
 
@@ -28,7 +30,8 @@ export class HealthMonitor implements Disposable {
   readonly #stop: AbortController = new AbortController();
   readonly #ports: PortChecks = new PortChecks((to) => probeTcp(to, this.#stop.signal));
   readonly #observer: HealthObserver = new HealthObserver(this.#ports);
-  readonly #timer: NodeJS.Timeout;
+  #timer: NodeJS.Timeout | undefined;
+  #intervalMs = 0;
   #published: string | undefined;
   #publishing: Promise<unknown> = Promise.resolve();
   #logAt = Number.POSITIVE_INFINITY;
@@ -37,8 +40,7 @@ export class HealthMonitor implements Disposable {
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
     setMaxListeners(0, this.#stop.signal);
-    const sample = contained(options.reportFailure, 'observing health', () => this.#sample(false));
-    this.#timer = setInterval(sample, SAMPLE_MS).unref();
+    this.#sampleEvery(HEALTHY_SAMPLE_MS);
   }
 
   /** Tests the ports of the watched peers now. Resolves when the node's tag includes the results. */
@@ -54,12 +56,21 @@ export class HealthMonitor implements Disposable {
     this.#stop.abort();
   }
 
+  #sampleEvery(intervalMs: number): void {
+    if (intervalMs === this.#intervalMs) return;
+    this.#intervalMs = intervalMs;
+    clearInterval(this.#timer);
+    const sample = contained(this.#options.reportFailure, 'observing health', () => this.#sample(false));
+    this.#timer = setInterval(sample, intervalMs).unref();
+  }
+
   #sample(isRequested: boolean): void {
     if (this.#stop.signal.aborted) return;
     const { handle, contactWith, logger } = this.#options;
     const [view, now] = [handle.view(), handle.now()];
     const report = this.#observer.observe({ view, stats: handle.stats(), now, contactWith, isRequested });
     const text = formatHealthReport(report);
+    this.#sampleEvery(text === undefined && !this.#observer.hasConditions ? HEALTHY_SAMPLE_MS : SAMPLE_MS);
     if (text === this.#published) {
       if (now >= this.#logAt) this.#log(view);
       return;

@@ -47,6 +47,11 @@ export class HealthObserver {
     this.#ports = ports;
   }
 
+  /** Whether the last sample showed a condition that is reported if it persists. */
+  get hasConditions(): boolean {
+    return this.#since.size > 0;
+  }
+
   observe(sample: HealthSample): HealthReport {
     const { view, stats, now } = sample;
     this.#previousSince = this.#since;
