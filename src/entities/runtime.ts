@@ -9,7 +9,7 @@ import type { ServiceEndpoint } from '../model/endpoint.ts';
 import { type EntityCounts, noEntityCounts } from '../model/entity-counts.ts';
 import type { EntityOutcome, EntityRequest } from '../model/entity-requests.ts';
 import type { NodeEvent } from '../model/node-event.ts';
-import type { Timers } from '../model/ports/timers.ts';
+import type { Timer, Timers } from '../model/ports/timers.ts';
 import { ENTITY_STATES, TAG_ENTITIES } from '../model/tags.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
@@ -38,6 +38,7 @@ const CLOCK = new SystemClock();
 /** The kinds of events after which entities may have moved, or their owners may have other endpoints. */
 const PLACEMENT_EVENTS = /^(?:shard|lease|cluster|leaderChanged|endpointChanged|eventsForgotten)/;
 const RETRY_MS = 1_000;
+const LEADER_POLL_MS = 250;
 
 export class EntityRuntime implements EntityService {
   readonly node: FunkNode;
@@ -74,6 +75,7 @@ export class EntityRuntime implements EntityService {
   #address: string | undefined;
   #endpoint: ServiceEndpoint | undefined;
   #isRefreshDue = false;
+  #leaderPoll: Timer | undefined;
   #closing: Promise<void> | undefined;
 
   /** Tests use `wrapStore` to inject faults. */
@@ -191,11 +193,19 @@ export class EntityRuntime implements EntityService {
     }
     const [version, view] = [placement.map?.version, node.view()];
     placement.refresh(view, this.#mapSource?.picture() ?? view);
-    if (this.isHost && view.leader !== undefined) this.admission.join(placement.cluster);
+    if (this.isHost) this.#seekAdmission(view.leader !== undefined);
     this.host.dropLost();
     this.links.prune();
     this.caller.advanceAll();
     if (this.admission.isAdmitted && placement.map?.version !== version) this.alarms.scan();
+  }
+
+  /** On an overloaded node, a view can lack the leader for a moment without any event before or after it. */
+  #seekAdmission(hasLeader: boolean): void {
+    this.#leaderPoll?.cancel();
+    if (hasLeader) return this.admission.join(this.placement.cluster);
+    this.#leaderPoll = this.timers.after(LEADER_POLL_MS, () => this.#refresh());
+    this.#leaderPoll.keepAlive(false);
   }
 
   async #watchMap(): Promise<void> {

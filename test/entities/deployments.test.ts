@@ -1,7 +1,8 @@
-/** Entities through graceful moves, mixed versions and mistakes, using only the public API. */
+/** Entities through graceful moves, mixed versions and mistakes. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
+import { once } from '../../src/base/once.ts';
 import { type Entities, type EntitiesOptions, Entity, type EntityClass, entities } from '../../src/entities.ts';
 import { type FunkNode, shardOfString } from '../../src/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';
@@ -257,6 +258,18 @@ describe('two versions of an application', () => {
 });
 
 describe('an entity', () => {
+  it('is served even if the views that follow the events of its node lack the leader', async (t) => {
+    const setup = (node: FunkNode): void => {
+      const view = node.view.bind(node);
+      node.view = () => (node.now() < 1_000 + startedAt() ? { ...view(), leader: undefined } : view());
+      const startedAt = once(() => node.now());
+      entities(node, { Wallet });
+    };
+    const cluster = await startCluster({ size: 1, nodeOptions: { shards: SHARDS }, setup });
+    t.after(() => cluster.stop());
+    assert.equal(await entities(cluster.leader, { Wallet }).get(Wallet, 'a').charge(1), 99);
+  });
+
   it('has the same state after a reload, or refuses to save it', async (t) => {
     const item = { count: -0, tags: Object.assign(Object.create(null), { a: 1 }), slots: new Array(2) };
     class Cart extends Entity {
