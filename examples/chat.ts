@@ -1,3 +1,4 @@
+import { setTimeout } from 'node:timers/promises';
 import { FunkNode } from 'funknode';
 import { Entity, entities } from 'funknode/entities';
 import { WebSocketServer } from 'ws';
@@ -19,17 +20,17 @@ const app = entities(node, { Page }, { mailboxMax: 100_000, stateBytesMax: 2 ** 
 await node.start();
 const server = new WebSocketServer({ port: Number(process.env['PORT'] ?? 8080), maxPayload: 1_000 });
 server.on('connection', async (socket, { url = '/' }) => {
-  const page = (at: number, options = {}) => app.get(Page, `${url.slice(0, 100)}/${Math.floor(at / 100)}`, options);
-  const [unsent, closed, fail] = [[] as string[], new AbortController(), () => socket.close(1011)];
+  const page = (at: number, options: object) => app.get(Page, `${url.slice(0, 100)}/${Math.floor(at / 100)}`, options);
+  const [unsent, closed, retry] = [[] as string[], new AbortController(), () => setTimeout(100, [])];
   let seen = 0;
   const send = async (at: number): Promise<void> => {
-    const sent = unsent.splice(0, await page(at).add(unsent.slice(0, 100))); // the page can live in any process
+    const sent = unsent.splice(0, await page(at, { timeoutMs: 60_000 }).add(unsent.slice(0, 100)));
     if (unsent.length > 0) await send(sent.length > 0 ? at : at + 100);
   };
-  socket.on('message', (text) => void (unsent.push(String(text)) === 1 && send(seen).catch(fail)));
-  socket.on('error', fail).on('close', () => closed.abort());
+  socket.on('message', (text) => void (unsent.push(String(text)) === 1 && send(seen).catch(() => socket.close(1011))));
+  socket.on('error', console.error).on('close', () => closed.abort());
   while (socket.readyState === socket.OPEN) {
-    const texts = (await page(seen, { signal: closed.signal }).after(seen).catch(fail)) ?? [];
+    const texts = await page(seen, { signal: closed.signal }).after(seen).catch(retry); // a page can be in any process
     for (const text of texts) socket.send(text);
     seen += texts.length;
   }
