@@ -71,8 +71,11 @@ export function readPrograms(root: string): Program[] {
       text,
       prints: promisedLines(text),
       ...(text.includes("'funknode/testing'") && TEST_CLUSTER),
-      // test/install/nextjs.test.ts checks what this module does.
-      ...(text.includes('NEXT_PHASE') && { ...SERVER, port: 7950 }),
+      // This is a module rather than a program. test/install/nextjs.test.ts runs it in Next.js.
+      ...(text.includes('NEXT_PHASE') && {
+        text: `${text}\nconsole.log(await app.get(Counter, 'a').add(7));\nawait node.stop();\n`,
+        prints: [/^7$/mu],
+      }),
       ...(text.includes('new WebSocketServer({ port') && SERVER),
       ...(text.includes("schedule('tick'") && { ...SELF_CONTAINED, interruptAfter: 'tick at' }),
     }));
