@@ -1,5 +1,6 @@
 /** The object that `entities()` returns. It checks arguments, and creates references. */
-import { checkCall, fields, finiteMilliseconds, optional, signal, text } from '../base/arguments.ts';
+import { checkCall, finiteMilliseconds, optional, signal, text } from '../base/arguments.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { EntityCounts } from '../model/entity-counts.ts';
 import { ENTITY_LIST_MAX, type EntityRecord } from '../model/entity-requests.ts';
 import { whenAvailable } from './availability.ts';
@@ -14,7 +15,7 @@ import { checkKey } from './options.ts';
 import type { EntityRuntime } from './runtime.ts';
 import { decodeValue, encodeValue, REFERENCE_PROTOTYPE } from './values.ts';
 
-const CALL_OPTIONS = fields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) });
+const CALL_OPTIONS = optionFields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) });
 const REFERENCE = { key: text, options: CALL_OPTIONS };
 /** Properties that `await`, JSON and test frameworks look up on any object. They must not turn into calls. */
 const NOT_METHODS: readonly unknown[] = ['then', 'toJSON', 'constructor', 'asymmetricMatch'];
@@ -47,7 +48,7 @@ export class PublicEntities implements Entities {
   }
 
   async list(Class: EntityClass | string, options: EntityListOptions = {}): Promise<EntityInfo[]> {
-    checkCall({ options: fields({ after: optional(text) }) }, options);
+    checkCall({ options: optionFields({ after: optional(text) }, ['limit']) }, options);
     const { after = '', limit = ENTITY_LIST_MAX } = options;
     return (await operate(this.#runtime, { kind: 'list', className: this.#nameOf(Class), after, limit })).map(toInfo);
   }
