@@ -72,14 +72,14 @@ const ROWS: readonly Row[] = [
 const requests = countStoreRequests();
 
 /** Starts a measurement, and returns a function that ends it. CPU time and requests are per operation. */
-function startMeter({ programs }: System): (operations: number) => Figures {
+function startMeter({ name, programs }: System): (operations: number) => Figures {
   const serversMs = (): number => programs.reduce((sum, program) => sum + program.use().cpuMs, 0);
   const before = { servers: serversMs(), own: process.cpuUsage(), requests: requests(), at: performance.now() };
   return (operations) => {
     const perSecond = (operations * 1_000) / (performance.now() - before.at);
     const { user, system } = process.cpuUsage(before.own);
     const each = (total: number, digits = 0): string => (total / operations).toFixed(digits).padStart(5);
-    const sent = requests() === before.requests ? '    -' : each(requests() - before.requests, 2);
+    const sent = name === 'redis' ? '    -' : each(requests() - before.requests, 2);
     const cpu = `cpu here ${each(user + system)} us, servers ${each((serversMs() - before.servers) * 1_000)} us`;
     return { perSecond, details: `requests ${sent}  ${cpu}` };
   };
@@ -96,7 +96,6 @@ async function onClients(
 function repeat(clients: number, operate: (connection: Connection, client: number) => Promise<unknown>): Row['run'] {
   return async (system, seconds) => {
     let [operations, slowestMs, isOver] = [0, 0, false];
-    const stop = startMeter(system);
     const running = onClients(system, clients, async (connection, client) => {
       while (!isOver) {
         const at = performance.now();
@@ -105,6 +104,10 @@ function repeat(clients: number, operate: (connection: Connection, client: numbe
         operations += 1;
       }
     });
+    // Skip the first operations, which all start at once.
+    while (operations < clients) await Promise.race([running, sleep(10)]);
+    operations = 0;
+    const stop = startMeter(system);
     await Promise.race([running, sleep(seconds * 1_000)]);
     const { perSecond, details } = stop(operations);
     isOver = true;
