@@ -293,8 +293,8 @@ function dropLearners(input: AutopilotInput): MembershipChange | undefined {
 function prepareSpares(input: AutopilotInput): MembershipChange | undefined {
   const { voters, learners } = input.configuration;
   // One place stays free for a voter's replacement, or for a node that an operator adds.
-  if (input.votersMin < 2 || learners.length >= LEARNERS_MAX - 1) return undefined;
-  return prepareLearners(input, Math.floor(voters.length / 2) + 1);
+  const wanted = Math.min(Math.floor(voters.length / 2) + 1, LEARNERS_MAX - 1);
+  return input.votersMin >= 2 && learners.length < wanted ? addLearner(input) : undefined;
 }
 
 function aliveFor(input: AutopilotInput, member: MemberId): number {

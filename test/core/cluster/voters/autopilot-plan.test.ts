@@ -440,3 +440,11 @@ describe('failed learners', () => {
     assert.deepEqual(change({ ...scenario, alive: [A, F] }), { kind: 'remove', member: B });
   });
 });
+
+describe('spare nodes', () => {
+  it('become learners before any voter stops, but only in a cluster with a declared size', () => {
+    const scenario = { voters: [A, B, C], alive: [A, B, C, D, E, F], votersWanted: 3, isOverdue: () => true };
+    assert.deepEqual(settle({ ...scenario, votersMin: 3 }).steps, ['addLearner d', 'addLearner e']);
+    assert.deepEqual(settle(scenario).steps, []);
+  });
+});
