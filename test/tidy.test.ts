@@ -69,6 +69,7 @@ const PUBLIC = [
   'src/io/runtime.ts',
   'src/io/storage/durable-files.ts',
   'src/io/tls/credential-file.ts',
+  'src/io/offline/local-directories.ts',
   'src/io/user-file.ts',
 ];
 

@@ -80,7 +80,7 @@ const EASEGRESS_ALIASES: ReadonlyMap<string, string> = new Map([
 const PRINT_CONFIG: readonly string[] = ['--print-config', '-c'];
 const COMMANDS: readonly string[] = ['run', 'config', 'seed', 'version', 'help', 'help-all'];
 /** The commands that operate on the data directory of a stopped node. They have their own parser. */
-export const OFFLINE_COMMANDS: readonly string[] = ['wal', 'snap', 'recover', 'backup', 'restore'];
+export const OFFLINE_COMMANDS: readonly string[] = ['wal', 'snap', 'recover', 'backup', 'restore', 'local'];
 /** Matches funkctl commands that users are likely to pass to `funknode` by mistake. */
 const FUNKCTL_COMMANDS = /^(?:status|members|nodes?|leader|kv|shards|top|check|drain|token|login|keygen)$/;
 /** The `funknode seed` flags that are not node settings. */

@@ -40,6 +40,7 @@ const COMMANDS: readonly Item[] = [
 ];
 
 const OFFLINE_COMMANDS: readonly Item[] = [
+  ['local', "list this user's local clusters, or reset one"],
   ['backup', 'save, verify or convert a backup'],
   ['restore', 'create a new cluster from a backup or an etcd snapshot'],
   ['recover', 'recover from lost data, lost quorum or lost credentials'],
@@ -60,7 +61,7 @@ const RARE_PROGRAM_OPTIONS: readonly Item[] = [
 ];
 
 /** The options that `--help` lists, each with a one-line summary. */
-const COMMON_OPTIONS: Readonly<Record<string, readonly (readonly [OptionKey, string])[]>> = {
+export const COMMON_OPTIONS: Readonly<Record<string, readonly (readonly [OptionKey, string])[]>> = {
   'Create or join a cluster': [
     ['zeroconf', 'discover the cluster through mDNS, or create it if necessary'],
     ['join', 'join through these nodes: addresses, DNS names or SRV names'],

@@ -1,4 +1,4 @@
-/** Prints the command, including a new token, for adding other nodes to a newly created secured cluster. */
+/** Prints the command, including a new token, for adding other nodes to a secured cluster. */
 import { joinOptions } from '../../src/config/join-options.ts';
 import type { NodeConfig } from '../../src/config/node-config.ts';
 import { programCommand } from '../../src/config/program-command.ts';
@@ -32,8 +32,14 @@ export async function printJoinCommand(
   {
     config,
     gossip,
+    management,
     isTerminal,
-  }: { readonly config: NodeConfig; readonly gossip: Endpoint; readonly isTerminal: boolean },
+  }: {
+    readonly config: NodeConfig;
+    readonly gossip: Endpoint;
+    readonly management: Endpoint | undefined;
+    readonly isTerminal: boolean;
+  },
 ): Promise<void> {
   log.say('info', 'secured', `the cluster is secured; the root user's credential is in ${credential}`, {
     credential,
@@ -46,7 +52,7 @@ export async function printJoinCommand(
   try {
     const { connectManagement, readCredential } = await import('../../src/client.ts');
     const { endpoints, ...credentials } = readCredential(credential);
-    const published = parseEndpoint(endpoints[0] ?? '');
+    const published = management ?? parseEndpoint(endpoints[0] ?? '');
     using client = await connectManagement(published ? localEndpoint(config, 'management', published) : '', {
       credentials,
     });

@@ -38,6 +38,8 @@ export function readSettingsFile(
 }
 
 export function parseSettings(text: string, path: string): FileSettings {
+  const comment = findJsonComment(text);
+  if (comment !== undefined) return refused(`${path}:${comment}: JSON does not allow comments; remove this one`);
   const [document, second] = parseYaml(text, path);
   if (document === undefined) return { settings: [], problems: [], warnings: [] };
   if ('problems' in document) return refused(...document.problems);
@@ -52,6 +54,16 @@ export function parseSettings(text: string, path: string): FileSettings {
     if (error instanceof NotJsonError) return refused(error.message);
     throw error;
   }
+}
+
+/** Returns the line of the first comment in a JSON file. YAML would read it as part of a name or value. */
+function findJsonComment(text: string): number | undefined {
+  if (!/^\s*(?:\{|\/[/*])/.test(text)) return undefined;
+  const outsideStrings = (line: string): string => line.replace(/"(?:[^"\\]|\\.)*"?|'[^']*'?|#.*/g, '""');
+  const at = text
+    .split('\n')
+    .findIndex((line) => /(?:^|[\s,{"])\/[/*]/.test(outsideStrings(line).replace(/: +\/\S*/g, '')));
+  return at === -1 ? undefined : at + 1;
 }
 
 function refused(...problems: readonly string[]): FileSettings {

@@ -15,20 +15,24 @@ const URL_TEXT = /^https?:\/\/(.*?)\/?$/;
 /** Matches a host name. At least one letter is required, so that IP addresses do not match. */
 const HOST_NAME =
   /^(?=.{1,253}$)(?=.*[a-z])(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+/** Matches a number as JSON writers print it. */
+const NUMBER = /^\d+(?:\.\d+)?(?:[eE][-+]?\d+)?$/;
+/** `10.000` is not accepted as an integer, because it may mean 10,000. */
+const GROUPED = /^\d{1,3}\.000$/;
 const HOST = /^[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$|^[0-9A-Fa-f:.]+$/;
 
 export function integerInRange(low: number, high: number): Schema<number> {
-  return number(/^\d+$/, low, high, Number.isInteger);
+  return number(low, high, (parsed, given) => Number.isInteger(parsed) && !GROUPED.test(String(given)));
 }
 
 export function decimal(low: number, high: number): Schema<number> {
-  return number(/^\d+(?:\.\d+)?$/, low, high, Number.isFinite);
+  return number(low, high, Number.isFinite);
 }
 
-function number(pattern: RegExp, low: number, high: number, isValid: (value: number) => boolean): Schema<number> {
+function number(low: number, high: number, isValid: (parsed: number, given: unknown) => boolean): Schema<number> {
   return new Schema<number>((value) => {
-    const given = typeof value === 'string' && pattern.test(value) ? Number(value) : value;
-    return typeof given === 'number' && isValid(given) && given >= low && given <= high ? given : new Refusal();
+    const given = typeof value === 'string' && NUMBER.test(value) ? Number(value) : value;
+    return typeof given === 'number' && isValid(given, value) && given >= low && given <= high ? given : new Refusal();
   });
 }
 
@@ -114,7 +118,7 @@ export function countOrDuration(lowMs: number): Schema<number | { readonly ms: n
 /** Accepts a fraction such as `0.02`, or a percentage such as `2%`. */
 export function ratio(low: number, high: number): Schema<number> {
   return new Schema<number>((value) => {
-    const match = /^(\d+(?:\.\d+)?)(%?)$/.exec(plainText(value));
+    const match = /^(\d+(?:\.\d+)?(?:[eE][-+]?\d+)?)(%?)$/.exec(plainText(value));
     const part = match === null ? Number.NaN : match[2] === '%' ? Number(match[1]) / 100 : Number(match[1]);
     if (part >= low && part <= high) return part;
     return new Refusal(part >= 1 && part / 100 <= high ? `did you mean ${plainText(value)}%?` : '');

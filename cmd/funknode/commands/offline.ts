@@ -1,6 +1,6 @@
 /**
- * `funknode wal`, `snap`, `recover`, `backup` and `restore`: commands that operate on the data directory of a stopped
- * node. Only `restore` and the two commands that require `--yes` modify the directory. See raft.md 11.7 and 14.
+ * `funknode wal`, `snap`, `recover`, `backup`, `restore` and `local`: commands that operate on the data directory of a
+ * stopped node. Only `restore` and the commands that take `--yes` modify the directory. See raft.md 11.7 and 14.
  */
 import { existsSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
@@ -33,6 +33,7 @@ import {
   TOKEN_FLOOR_FLAG,
 } from './backup-restore.ts';
 import { onlyVoterDirectory, DATA_DIRECTORY_HINT } from './default-directories.ts';
+import { listLocalClusters, resetLocalCluster } from './local-clusters.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { printJson, printLine, printNotice, printProblem } from '../../terminal.ts';
 
@@ -118,6 +119,13 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
       return EXIT_DONE;
     }),
   );
+  const local = program.command('local').description('list or reset the clusters in the default data directories');
+  const list = local.command('list', { isDefault: true }).description("list this user's local clusters");
+  list.option('--json', 'print JSON');
+  list.action(act<unknown, Options>(({ json }) => listLocalClusters(thisHost().stateHome, json === true)));
+  const reset = local.command('reset <cluster-name>').description("delete a stopped cluster's data and credentials");
+  reset.option('--yes', 'do not prompt for confirmation');
+  reset.action(act<Options>((name, { yes }) => resetLocalCluster(thisHost().stateHome, name, yes === true)));
   addBackupVerbs(program, (result) => {
     code = result;
   });

@@ -2,7 +2,7 @@
 import { FunkNode } from '../../../src/index.ts';
 import { configWarnings, type NodeConfig } from '../../../src/config/node-config.ts';
 import { LOGS_EVENTS } from '../../../src/model/ports/logger.ts';
-import { TAG_EP_SERF, TAG_PLAIN } from '../../../src/model/tags.ts';
+import { TAG_EP_SERF, TAG_PLAIN, TAG_EP_MANAGEMENT } from '../../../src/model/tags.ts';
 import { errorMessage, errorStack } from '../../../src/model/text/error-text.ts';
 import { bannerFields, bannerText } from '../banner.ts';
 import { EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
@@ -47,12 +47,16 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
   exitOnUncaughtErrors(log);
   growHeapWhenBusy();
   for (const warning of warnings) log.say('warn', 'setting', warning);
+  const isTerminal = process.stdout.isTTY && process.stderr.isTTY;
+  let hasPrintedJoinCommand = false;
+  const onSecured = (credential: string | undefined): void => {
+    const [gossip, management] = [TAG_EP_SERF, TAG_EP_MANAGEMENT].map((tag) => node.view().endpoints.get(tag));
+    if (credential === undefined || gossip === undefined || hasPrintedJoinCommand) return;
+    hasPrintedJoinCommand = true;
+    void printJoinCommand(log, credential, { config: node.config, gossip, management, isTerminal });
+  };
+  const logger = interceptSecuredEvent(log, onSecured);
   // Nothing else runs in this process, so a separate thread for the node would only waste memory.
-  const logger = interceptSecuredEvent(log, (credential) => {
-    const gossip = node.view().endpoints.get(TAG_EP_SERF);
-    const isTerminal = process.stdout.isTTY && process.stderr.isTTY;
-    if (gossip !== undefined) void printJoinCommand(log, credential, { config: node.config, gossip, isTerminal });
-  });
   const inThread = (settings: NodeConfig): NodeConfig => ({ ...settings, thread: settings.thread ?? 'caller' });
   const onReload = (): NodeConfig => {
     const settings = readSettings?.((warning) => log.say('warn', 'setting', warning)) ?? config;
@@ -87,6 +91,13 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
       for (const warning of configWarnings(node.config, { isSecured })) log.say('warn', 'warning', warning);
       showBanner(log, { version, config: node.config, view: node.view(), dataDir: node.dataDir, isSecured });
       narrator.startLogging();
+      const { dataDir } = node;
+      if (isTerminal && config.secure && dataDir !== undefined)
+        node
+          .ready()
+          .then(() => import('../../../src/io/offline/local-directories.ts'))
+          .then(({ findRootCredential }) => onSecured(findRootCredential(dataDir)))
+          .catch((error: unknown) => log.say('debug', 'secured', `no join command: ${errorMessage(error)}`));
       const endRunning = onRunning?.(node, log);
       const send = systemdSender((reason) => log.say('warn', 'systemd', `failed to notify systemd: ${reason}`));
       const stopNotifying = notifySystemd(node, { environment: process.env, pid: process.pid, send });

@@ -52,6 +52,21 @@ export function storeCredential(credential: Credential, folder: string = credent
 }
 
 /**
+ * Stores the first credential of a new cluster. If an earlier cluster had the same name and address, the new one has
+ * replaced it and takes over its file name, which programs refer to. The earlier credential is kept under another name.
+ */
+export function storeFirstCredential(credential: Credential, folder: string = credentialsFolder()): string {
+  const name = encodeURIComponent(credential.clusterName);
+  const earlier = readCredentials(folder).credentials.find(({ path }) => path === join(folder, `${name}.json`));
+  const isReplaced = earlier?.endpoints.some((endpoint) => credential.endpoints.includes(endpoint)) === true;
+  if (isReplaced && earlier.domain !== undefined && earlier.domain !== credential.domain) {
+    writeCredential(earlier, join(folder, `${name}-${encodeURIComponent(earlier.domain)}.json`));
+    deleteCredential(earlier);
+  }
+  return storeCredential(credential, folder);
+}
+
+/**
  * Returns the path where a replaced credential is preserved. Files at this path are never loaded automatically. To use
  * one again, restore its original name.
  */

@@ -10,7 +10,7 @@ import { type Authority, issueCertificate, newKeyPair } from '../../io/tls/autho
 import {
   type Credential,
   CredentialFileError,
-  storeCredential,
+  storeFirstCredential,
   writeCredential,
 } from '../../io/tls/credential-file.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
@@ -139,7 +139,7 @@ function rootCredential(authority: Authority, { security, handle, now }: Secured
  */
 function saveRootCredential(credential: Credential, { security, logger }: SecuredCluster): string {
   try {
-    return storeCredential(credential);
+    return storeFirstCredential(credential);
   } catch (error) {
     if (!(error instanceof CredentialFileError) || security.folder === undefined) throw error;
     const path = join(security.folder.path, `${ROOT}.json`);

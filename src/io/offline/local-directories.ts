@@ -1,0 +1,33 @@
+/** Operations on the default data directories of a cluster that runs on this machine. */
+import { acquireChoosingLock } from '../storage/data-slots.ts';
+import { readCredentials, type StoredCredential } from '../tls/credential-file.ts';
+import { IdentityFolder, IdentityFolderError } from '../tls/identity-folder.ts';
+
+/** Returns this user's credentials for the nodes' cluster. They are matched by CA, because names are not unique. */
+export function credentialsFor(dataDirs: readonly string[]): StoredCredential[] {
+  const domains = dataDirs.map((path) => {
+    try {
+      return new IdentityFolder(path).read()?.identity.domain;
+    } catch (error) {
+      if (error instanceof IdentityFolderError) return undefined;
+      throw error;
+    }
+  });
+  return readCredentials().credentials.filter(({ domain }) => domain !== undefined && domains.includes(domain));
+}
+
+/** Returns the path of root's credential if the node has finished securing its cluster. */
+export function findRootCredential(dataDir: string): string | undefined {
+  if (new IdentityFolder(dataDir).isUnfinished) return undefined;
+  return credentialsFor([dataDir]).find(({ user }) => user === 'root')?.path;
+}
+
+/** Keeps nodes from starting in the cluster's directories until `work` has finished. */
+export async function withStartsBlocked(clusterDirectory: string, work: () => Promise<void>): Promise<void> {
+  const lock = await acquireChoosingLock(clusterDirectory);
+  try {
+    await work();
+  } finally {
+    lock.release();
+  }
+}
