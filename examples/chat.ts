@@ -15,7 +15,7 @@ class Page extends Entity {
   }
 }
 
-const node = new FunkNode({ zeroconf: true });
+const node = new FunkNode({ clusterName: 'chat', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
 const app = entities(node, { Page }, { mailboxMax: 100_000, stateBytesMax: 2 ** 20 });
 await node.start();
 const server = new WebSocketServer({ port: Number(process.env['PORT'] ?? 8080), maxPayload: 1_000 });

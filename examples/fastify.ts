@@ -8,7 +8,7 @@ import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter, shardOfString } from 'funknode/routing';
 
 const port = Number(process.env['PORT'] ?? 8080);
-const node = new FunkNode({ zeroconf: true });
+const node = new FunkNode({ clusterName: 'fastify', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
 await node.start();
 
 /** Requests without a user ID are served by the node that receives them. */

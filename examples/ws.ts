@@ -10,7 +10,7 @@ import { type WebSocket, WebSocketServer } from 'ws';
 
 const SERVICE_RESTART = 1012;
 const port = Number(process.env['PORT'] ?? 8080);
-const node = new FunkNode({ zeroconf: true });
+const node = new FunkNode({ clusterName: 'ws', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
 await node.start();
 
 const roomOf = ({ url = '' }: Pick<IncomingMessage, 'url'>): string => decodeURIComponent(url.split('?')[0] ?? '');

@@ -100,6 +100,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'servers/metrics/node-metrics',
   'config/program',
   'public-options',
+  'reference-pages',
   'tools/runner',
   'support/spawned-process',
   'compat/findings',

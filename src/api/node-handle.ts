@@ -38,7 +38,10 @@ export interface JoinOptions extends CallOptions {
 }
 
 export abstract class NodeHandle {
-  /** The timers that a node in a test cluster uses instead of the system timers. Undefined for other nodes. */
+  /**
+   * The timers that a node in a test cluster uses instead of the system timers. Undefined for other nodes.
+   * @internal
+   */
   declare readonly timers?: Timers | undefined;
 
   /** Returns the latest view. This is cheap, and returns the same object until something changes. */
@@ -60,15 +63,23 @@ export abstract class NodeHandle {
    * Reports that the application has stopped serving the shards listed in the `shardsReleasing` event with this
    * version. If the node has no release hook, it releases the shards immediately and this call is not needed. `states`
    * are sent to the next owners on a best-effort basis.
+   * @internal
    */
   abstract released(version: number, states?: readonly ShardState[]): void;
-  /** Updates this node's metrics with the counts that an application's router has collected since its last report. */
+  /**
+   * Updates this node's metrics with the counts that an application's router has collected since its last report.
+   * @internal
+   */
   abstract routed(report: RoutingReport): void;
-  /** Handles a shard map acknowledgment received through the clusterfunk RPC. */
+  /**
+   * Handles a shard map acknowledgment received through the clusterfunk RPC.
+   * @internal
+   */
   abstract confirmShardMap(node: NodeId, version: number): { readonly success: boolean; readonly currentIndex: number };
   /**
    * Reports the nodes that were discovered through mDNS or DNS. A node that is not yet in a cluster uses this list to
    * decide which node should create one.
+   * @internal
    */
   abstract discovered(found: Discovered): void;
 
@@ -76,6 +87,7 @@ export abstract class NodeHandle {
    * Sends a request to the node. All requests go through this method, and the methods below are wrappers around it.
    * Rejects with the errors documented for those methods, with InvalidArgumentError or StoppedError, or with the abort
    * reason if the signal is aborted.
+   * @internal
    */
   abstract ask<Name extends RequestName>(
     name: Name,

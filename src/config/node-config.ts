@@ -80,6 +80,7 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   /**
    * The endpoints that the node opens, which always include gossip. The property keeps this name for compatibility with
    * released versions.
+   * @internal
    */
   readonly doors: ReadonlySet<EndpointName>;
   /** The address that the node uses. If the interface has no address yet, this is 127.0.0.1 until the node starts. */

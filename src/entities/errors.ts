@@ -1,20 +1,33 @@
 /** The errors of entity calls. */
 import { FunkError } from '../base/errors.ts';
 
-/** docs/entities.md lists the meaning of each code. */
+/** The codes of {@link EntityError}. */
 export type EntityErrorCode =
+  /** Too many calls are waiting, or too many entities are busy. */
   | 'FUNK_BUSY'
+  /** The call would wait for itself. */
   | 'FUNK_CALL_CYCLE'
+  /** The caller's clock is more than a minute behind the owner's. */
   | 'FUNK_CLOCK_SKEW'
+  /** This node has another store or application than the cluster. */
   | 'FUNK_ENTITIES_REFUSED'
+  /** The caller's certificate does not allow the request. */
   | 'FUNK_FORBIDDEN'
+  /** The call was sent but got no response, so it may have taken effect. */
   | 'FUNK_OUTCOME_UNKNOWN'
+  /** The call took effect, but its result was lost in a failover. */
   | 'FUNK_REPLY_GONE'
+  /** The node has stopped, or its entities were closed. */
   | 'FUNK_STOPPED'
+  /** The database rejected the request, or the entity's row is damaged. */
   | 'FUNK_STORE_REFUSED'
+  /** The call did not complete in time, and had no effect. */
   | 'FUNK_TIMED_OUT'
+  /** The state, an argument or the result exceeds a limit. */
   | 'FUNK_TOO_LARGE'
+  /** The owner does not have the class or the method. */
   | 'FUNK_UNKNOWN_METHOD'
+  /** The state, an argument or the result contains a value that cannot be copied. */
   | 'FUNK_UNSUPPORTED_VALUE';
 
 /**

@@ -37,6 +37,7 @@ export function optionFields(checks: ArgumentChecks, unchecked: readonly string[
       const advice = likely === undefined ? `the options are ${list}` : `did you mean ${likely}?`;
       process.emitWarning(`${name}.${shown} is unknown and has no effect; ${advice}`, {
         type: 'FunknodeWarning',
+        /** A process warning: an option is unknown, and was ignored. */
         code: 'FUNK_UNKNOWN_OPTION',
       });
     }

@@ -34,7 +34,9 @@ export function assertSupportedRuntime(use: 'node' | 'client', versions: Version
   const [bun, deno, node] = RUNTIMES.map((one) => `${one.name} ${one[use]}`);
   const found = runtime === undefined ? 'none of them' : `${runtime.name} ${version}`;
   const message = `a funknode ${use} requires at least ${node}, ${bun} or ${deno}, but this runtime is ${found}`;
-  throw Object.assign(new Error(message), { code: 'FUNK_UNSUPPORTED_RUNTIME' });
+  /** The JavaScript runtime is too old or is not supported. The message names the required versions. */
+  const code = 'FUNK_UNSUPPORTED_RUNTIME';
+  throw Object.assign(new Error(message), { code });
 }
 
 function toNumber(version: string): number {

@@ -23,7 +23,10 @@ export function readBlocks(root: string): Block[] {
   const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).filter((name) =>
     name.endsWith('.md'),
   );
-  const pages = ['README.md', ...docs.sort().map((name) => `docs/${name.replaceAll('\\', '/')}`)];
+  // The generated reference quotes fragments from comments, which are not whole programs.
+  const pages = ['README.md', ...docs.sort().map((name) => `docs/${name.replaceAll('\\', '/')}`)].filter(
+    (page) => !page.startsWith('docs/reference/api/'),
+  );
   return pages.flatMap((page) => parseBlocks(page, readFileSync(join(root, page), 'utf8')));
 }
 

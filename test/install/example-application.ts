@@ -41,7 +41,7 @@ export function writeFiles(directory: string, files: Readonly<Record<string, str
 export function exampleSource(end = 'void example();'): string {
   const readme = /```ts\n(import .*)\n([^`]*(?:`[^`][^`]*)*)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'));
   const [, imports = '', body = ''] = readme ?? [];
-  const [options, stop] = ['{ zeroconf: true }', 'await node.stop();'];
+  const [options, stop] = ["{ clusterName: 'shop', zeroconf: true, interface: '127.0.0.1' }", 'await node.stop();'];
   assert.ok(body.includes(options) && body.includes(stop), `the README has another example:\n${body}`);
   const steps = body.replace(options, '{ zeroconf: true, ...OPTIONS }').replace(stop, `await check(node);\n${stop}`);
   const checks = readFileSync(join(ROOT, 'test/install/programs/checks.ts'), 'utf8');

@@ -1,7 +1,5 @@
 /** Generates docs/options.md from the option table (`npm run docs`). A test checks that the page is up to date. */
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import {
   environmentName,
   OPTION_KEYS,
@@ -124,5 +122,3 @@ function row(cells: readonly string[]): string {
 function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
-
-if (process.argv[1] === fileURLToPath(import.meta.url)) writeFileSync(OPTIONS_PAGE, optionsPage());

@@ -1,8 +1,6 @@
 /** Finds the options of the public API in the shipped declaration files, and reads their JSDoc through the compiler. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, posix } from 'node:path';
+import { posix } from 'node:path';
 import {
-  API,
   type Checker,
   ObjectFlags,
   SignatureKind,
@@ -10,8 +8,7 @@ import {
   SymbolFlags,
   type Type,
 } from 'typescript/unstable/sync';
-import { tempDir } from '../support/temp-dir.ts';
-import { ROOT } from './source-tree.ts';
+import { withPublicApi } from './public-api.ts';
 
 export interface PublicOption {
   /** The source file that declares it; undefined if a mapped type creates it without a declaration. */
@@ -39,36 +36,11 @@ const OPTIONS_PARAMETER = /^(?:options|own|permit|query|__\d+)$/;
  * that are reachable from them.
  */
 export function readPublicOptions(): PublicOption[] {
-  const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { exports: object };
-  const files = Object.keys(exports)
-    .filter((path) => !path.endsWith('.json'))
-    .map((path) => join(ROOT, 'dist/lib/src', `${path === '.' ? 'index' : path}.d.cts`));
-  const directory = tempDir('options');
-  const config = join(directory, 'tsconfig.json');
-  const compilerOptions = {
-    strict: true,
-    module: 'nodenext',
-    types: ['node'],
-    typeRoots: [join(ROOT, 'node_modules/@types')],
-  };
-  writeFileSync(config, JSON.stringify({ compilerOptions, files }));
-  const api = new API({ cwd: ROOT });
-  try {
-    const [project] = api.updateSnapshot({ openProject: config }).getProjects();
-    if (project === undefined) throw new Error('the compiler did not open the declarations');
-    const { checker, program } = project;
+  return withPublicApi((checker, entryPoints) => {
     const search = new OptionSearch(checker);
-    for (const file of files) {
-      const source = program.getSourceFile(file);
-      const module = source && checker.getSymbolAtLocation(source);
-      if (module === undefined) throw new Error(`${file} is missing: run npm run build`);
-      for (const symbol of checker.getExportsOfModule(module)) search.visitExport(symbol);
-    }
+    for (const symbol of [...entryPoints.values()].flat()) search.visitExport(symbol);
     return search.options;
-  } finally {
-    api.close();
-    rmSync(directory, { recursive: true, force: true });
-  }
+  });
 }
 
 class OptionSearch {

@@ -36,7 +36,9 @@ export function toKvResponseMessage(request: KvRequest, { revision, result }: Kv
 
 export function errorAnswer(error: unknown): KvTold {
   if (error instanceof FunkError) return { error: { code: error.code, message: error.message } };
-  return { error: { code: 'FUNK_INTERNAL', message: "internal error; see this node's log" } };
+  /** The request failed because of an unexpected error, which is described in the node's log. */
+  const code = 'FUNK_INTERNAL';
+  return { error: { code, message: "internal error; see this node's log" } };
 }
 
 function putMessage(revision: number, { prev }: Extract<KvResult, { kind: 'put' }>): KvPutResponse {

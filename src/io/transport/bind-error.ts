@@ -5,7 +5,15 @@ import { errorMessage } from '../../model/text/error-text.ts';
 import { isPortUnavailable } from '../platform/ports.ts';
 
 /** The error codes for bind failures. Some servers have their own code, which is part of the released API. */
-export type BindErrorCode = 'FUNK_ENDPOINT_UNUSABLE' | 'FUNK_BIND_FAILED' | 'FUNK_HTTP_BIND' | 'FUNK_SERF_RPC_BIND';
+export type BindErrorCode =
+  /** The node cannot listen on an address. The message names the option and the cause. */
+  | 'FUNK_ENDPOINT_UNUSABLE'
+  /** The node cannot listen on its management endpoint. */
+  | 'FUNK_BIND_FAILED'
+  /** The node cannot listen on its HTTP endpoint. */
+  | 'FUNK_HTTP_BIND'
+  /** The node cannot listen on its Serf RPC address. */
+  | 'FUNK_SERF_RPC_BIND';
 
 const EXPLANATIONS: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: 'no interface on this machine has that address',

@@ -78,7 +78,7 @@ export interface FunkNodeHooks extends ShardHooks {
  * A cluster node, which provides gossip, discovery, consensus, shard ownership and management in one process.
  *
  * ```ts
- * const node = new FunkNode({ zeroconf: true });
+ * const node = new FunkNode({ clusterName: 'shop', zeroconf: true, interface: '127.0.0.1' });
  * await node.start();
  * await node.ready();
  * if (node.owns(shard)) serve(shard);

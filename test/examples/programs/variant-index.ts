@@ -17,7 +17,9 @@ export class FunkNode extends real.FunkNode {
 
   constructor(options: real.NodeOptions = {}, hooks?: real.FunkNodeHooks) {
     const security: real.NodeOptions = token === undefined ? { secure: true } : { token };
-    super({ ...options, ...(IS_SECURED && security), ...(!IS_EMBEDDED && { role: 'non-voter' }) }, hooks);
+    // The running cluster is on another address, and has the default name.
+    const network = options.zeroconf === true && { clusterName: undefined, interface: undefined };
+    super({ ...options, ...network, ...(IS_SECURED && security), ...(!IS_EMBEDDED && { role: 'non-voter' }) }, hooks);
     this.#issuesToken = IS_SECURED && options.bootstrap === true;
   }
 

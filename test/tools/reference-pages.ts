@@ -1,0 +1,20 @@
+/** Writes the generated pages of the manual (`npm run docs`). */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { apiPages } from './api-pages.ts';
+import { errorsPage } from './errors-page.ts';
+import { OPTIONS_PAGE, optionsPage } from './options-page.ts';
+import { ROOT } from './source-tree.ts';
+
+/** Returns the text of each page, keyed by its path. */
+export function referencePages(): Map<string, string> {
+  return new Map([
+    [OPTIONS_PAGE, optionsPage()],
+    [join(ROOT, 'docs/reference/errors.md'), errorsPage()],
+    ...[...apiPages()].map(([name, text]) => [join(ROOT, `docs/reference/api/${name}.md`), text] as const),
+  ]);
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url))
+  for (const [path, text] of referencePages()) writeFileSync(path, text);
