@@ -15,7 +15,9 @@ export function validateStoreRequest(
 ): string | undefined {
   const problem = validateOperation(operation, partsMax);
   if (problem !== undefined || operation.kind !== 'txn') return problem;
-  const hasDuplicates = [operation.success, operation.failure].some((branch) => mayWriteTwice(branch) && collectWrites(branch) === undefined);
+  const hasDuplicates = [operation.success, operation.failure].some(
+    (branch) => mayWriteTwice(branch) && collectWrites(branch) === undefined,
+  );
   return hasDuplicates ? STORE_ERRORS.duplicateKey : undefined;
 }
 

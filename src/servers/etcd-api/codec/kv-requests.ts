@@ -205,8 +205,10 @@ function readCompare(bytes: Uint8Array): StoreCompare {
   const [related, compared] = [RELATIONS[relation], COMPARED[target]];
   if (related === undefined || compared === undefined) throw new DecodeError('unknown comparison');
   const matchesTarget = field === target + 4;
-  if (compared === 'value') return { key, rangeEnd, relation: related, target: compared, operand: matchesTarget ? value : EMPTY_BYTES };
-  if (compared === 'lease') return { key, rangeEnd, relation: related, target: compared, operand: matchesTarget ? lease : NO_LEASE };
+  if (compared === 'value')
+    return { key, rangeEnd, relation: related, target: compared, operand: matchesTarget ? value : EMPTY_BYTES };
+  if (compared === 'lease')
+    return { key, rangeEnd, relation: related, target: compared, operand: matchesTarget ? lease : NO_LEASE };
   return { key, rangeEnd, relation: related, target: compared, operand: matchesTarget ? number : 0 };
 }
 
