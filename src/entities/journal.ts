@@ -47,7 +47,8 @@ export class Journal {
     if (kind === 'error') throw decodeError(text);
     if (this.#isLost) throw gone();
     const { payload, isSaved } = await send().catch(async (error: unknown) => {
-      await this.#save(id, 'error', encodeError(error));
+      // A call that was aborted because this node lost the entity must not fail on the next owner as well.
+      if (error !== this.#run.tenure.ownership.signal.reason) await this.#save(id, 'error', encodeError(error));
       throw error;
     });
     if (kind === 'digest' && digest(payload) !== text) throw gone();
@@ -59,8 +60,8 @@ export class Journal {
 
   #save(id: string, kind: Kind, text: string): Promise<void> | undefined {
     const { job, gate, runtime, hasEnded } = this.#run;
-    // A call that has failed because this node is stopping must not fail on the next owner as well.
-    if (hasEnded || runtime.isClosed || (kind === 'error' && !this.#run.tenure.mayFinish())) return undefined;
+    if (hasEnded) return undefined;
+    runtime.caller.checkOpen();
     if (gate.failure === undefined && this.#text.length <= JOURNALS_LENGTH_MAX) {
       this.#text += `\n${id}\t${kind}\t${text}`;
       gate.receipts = withJournal(gate.receipts, this.#call, this.#text, runtime.wall());
