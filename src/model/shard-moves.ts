@@ -198,6 +198,9 @@ export class ShardMoves {
         if (cause !== undefined && VOLUNTARY.includes(cause)) move.causes.set(node, cause);
         // A node that is stopping stays in the map if moves are capped, or while it holds some shards (O-33).
         else if (moveCap > 0 || losers.size === 1) move.shrinking.add(node);
+      } else if (moveCap === 0 && moved > 0) {
+        // The node has stopped losing shards, so its earlier loss must not delay the report of this move.
+        for (const { shrinking } of this.#waiting) shrinking.delete(node);
       }
     }
     this.#waiting.push(move);
