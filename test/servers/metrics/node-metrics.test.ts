@@ -279,7 +279,7 @@ describe('metrics: names and formats', () => {
     const families = await metrics.describe();
     metrics.close();
     const subsystems =
-      'build|node|health|swim|serf|raft|kv|sharding|liveness|storage|peers|loop|management|discovery|http|routing|entities|timing';
+      'build|node|health|swim|serf|raft|kv|sharding|liveness|storage|peers|loop|management|discovery|http|routing|entities|recipes|timing';
     const name = new RegExp(`^funknode_(${subsystems})_[a-z0-9_]+$`);
     const ours = families.filter((family) => !/^(process|nodejs)_/.test(family.name));
     assert.ok(ours.length > 90, `${ours.length} families`);
