@@ -32,6 +32,8 @@ type Tags = ReadonlyMap<string, string>;
 const JOIN_TIMEOUT_MS = 5_000;
 const REPORT_INTERVAL_MS = 60_000;
 const INTRODUCED_MAX = 16;
+/** In every version, a restored or forced cluster starts above this log index. */
+const RESTORED_INDEX_MIN = 1_000_000;
 
 export class ClusterBoundary implements ClusterRelations {
   readonly #context: ClusterContext;
@@ -191,6 +193,9 @@ export class ClusterBoundary implements ClusterRelations {
     // A first start can split. With mDNS, all nodes on the network that share a name are meant to be one cluster.
     const mayBeSplit = config.creation.isZeroconf || replica.configuration.voters.length < Math.max(2, votersMin);
     if (!hasData && mayBeSplit) return 'open';
+    // A node with an empty disk that could not reach its peers has created this cluster. It must not serve beside them.
+    const isAlone = replica.configuration.voters.length === 1 && votersMin > 1;
+    if (isAlone && config.creation.isZeroconf && replica.state.appliedIndex < RESTORED_INDEX_MIN) return 'open';
     return votersMin > 0 ? 'closed' : 'ranked';
   }
 }

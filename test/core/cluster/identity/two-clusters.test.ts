@@ -286,7 +286,7 @@ describe('lost machines that return after a new cluster was forced', () => {
 describe('a cluster with a declared size', () => {
   for (const [what, sizes, votersMin] of [
     ['another declared cluster', [3, 3], [3, 3]],
-    ['a larger undeclared cluster', [1, 3], [3, 0]],
+    ['a larger undeclared cluster', [1, 3], [1, 0]],
   ] as const)
     it(`ignores ${what} if both have data, and both report it`, () => {
       const [simulation, ours, theirs] = twoClusters(1, sizes, true, votersMin);
@@ -305,8 +305,17 @@ describe('a cluster with a declared size', () => {
         for (const machine of group) assert.equal(simulation.view(machine)?.members.length, group.length);
     });
 
+  it('stops a node that created a cluster of its own while it was cut off', () => {
+    const [simulation, three, one] = twoClusters(4, [3, 1], true, [3, 3]);
+    simulation.run(500);
+    simulation.network.heal();
+    mustStop(simulation, one, 10_000);
+    assertSingleOwner(simulation, 5_000);
+    assert.ok(three.every(serves));
+  });
+
   it('absorbs a larger cluster that is empty', () => {
-    const [simulation, [one]] = twoClusters(2, [1, 3], false, [3, 3]) as [Simulation, [Machine], Machine[]];
+    const [simulation, [one]] = twoClusters(2, [1, 3], false, [1, 3]) as [Simulation, [Machine], Machine[]];
     put(simulation, one, 'k');
     simulation.run(500);
     simulation.network.heal();
