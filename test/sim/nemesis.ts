@@ -206,6 +206,8 @@ export class Nemesis {
         this.#churn(machine, chance);
         return;
       case 'configure': {
+        // A node that lost its data may have created a second cluster, which could not rejoin if it had settings.
+        if (new Set(simulation.processes().flatMap(({ cluster }) => cluster.clusterId ?? [])).size > 1) return;
         const nodes = simulation.machines.map(({ nodeId }) => nodeId);
         const change = drawSettings(chance, nodes, simulation.options.shards);
         simulation.request(simulation.leader() ?? machine, { kind: 'configureShards', change });
