@@ -45,6 +45,6 @@ export class PortChecks {
 
   /** Resolves when the tests that are in progress have completed. */
   async settled(): Promise<void> {
-    await Promise.all([...this.#current.values()].map(({ running }) => running));
+    await Promise.all([...this.#current.values()].flatMap(({ running }) => running ?? []));
   }
 }
