@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { IS_SOAK } from '../budget.ts';
 import type { Cell, Restriction } from './cells.ts';
 import { Machine } from './machine.ts';
 import { readBlocks } from './manual-blocks.ts';
@@ -23,6 +24,12 @@ export interface Program {
   readonly isSelfContained?: boolean;
   readonly only?: Restriction;
 }
+
+/**
+ * A busy machine causes correct warnings, for example about a stalling disk, so only the soak rejects them. A warning
+ * about an unknown option is always the example's fault.
+ */
+const OPERATOR_WARNINGS = /^\((?:node:\d+\) FunknodeWarning: (?!.* is unknown)|Use `node --trace-warnings).*\n/gmu;
 
 const SELF_CONTAINED: Partial<Program> = {
   isSelfContained: true,
@@ -123,7 +130,8 @@ export async function runProgram(project: string, cell: Cell, program: Program):
          background await example '${program.interruptAfter}'; kill -INT $!; wait $!; cat example.log`;
   const outcome = await machine.run(script);
   const missing = program.prints.filter((line) => !line.test(outcome.out));
-  if (outcome.code !== 0 || outcome.errors !== '' || missing.length > 0)
+  const errors = IS_SOAK ? outcome.errors : outcome.errors.replace(OPERATOR_WARNINGS, '');
+  if (outcome.code !== 0 || errors !== '' || missing.length > 0)
     assert.fail(`${missing.map((line) => `not printed: ${line}\n`).join('')}${await machine.report(script, outcome)}`);
 }
 

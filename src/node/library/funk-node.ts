@@ -92,7 +92,6 @@ export class FunkNode implements AsyncDisposable {
 
   #config: NodeConfig;
   readonly #hooks: FunkNodeHooks;
-  /** Aborts the wait for a network address. */
   readonly #stopRequested: AbortController = new AbortController();
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(tags));
@@ -443,7 +442,8 @@ export class FunkNode implements AsyncDisposable {
     // The faults in a test cluster are intended, and it has no real ports.
     const isReal = !(CREATE_RUNNER in this.#hooks);
     const given = this.#hooks.logger;
-    const logger = given !== undefined ? guardLogger(given) : isReal ? processWarningLogger() : undefined;
+    const fallback = isReal ? processWarningLogger(this.#stopRequested.signal) : undefined;
+    const logger = given === undefined ? fallback : guardLogger(given);
     if (logger !== undefined && isReal && !(LOGS_EVENTS in this.#hooks))
       this.#warnings = new OperatorWarnings(this, logger.child('cluster'));
     const ownerships = new Ownerships(this.#hooks);

@@ -16,13 +16,17 @@ const AMOUNTS = /(?<=^|[ (])\d+(?:\.\d+)?(?:ms|s|m\d*s?|h\d*m?|%)?(?=[ ,;)]|[.:]
 /** How long the node must have been waiting before it is reported. Elections and restarts take less time. */
 const WAITING_MS = 15_000;
 
-/** Returns a logger that emits each distinct warning or error once, as a process warning. */
-export function processWarningLogger(): Logger {
+/**
+ * Returns a logger that emits each distinct warning or error once, as a process warning. Once `stopping` is aborted,
+ * background work fails as a matter of course, so only errors and an unclean stop are reported.
+ */
+export function processWarningLogger(stopping?: AbortSignal): Logger {
   const emitted = new Map<string, Set<string>>();
   const logger: Logger = {
     child: () => logger,
     log: (level, event, { text, error }) => {
       if ((level !== 'warn' && level !== 'error') || ROUTINE_EVENTS.includes(event)) return;
+      if (stopping?.aborted === true && level === 'warn' && event !== 'stopped') return;
       const message = printable(String(text ?? `${event}: ${String(error)}`));
       const [seen, condition] = [emitted.get(event) ?? new Set<string>(), message.replace(AMOUNTS, '#')];
       if (seen.has(condition) || seen.size >= WARNINGS_MAX) return;

@@ -41,6 +41,7 @@ export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
   let isPrepared = false;
   let credential: string | undefined;
   let isStopped = false;
+  let failures = 0;
   let timer: NodeJS.Timeout | undefined;
   const check = (): void => {
     const { leader, id } = handle.view();
@@ -60,7 +61,10 @@ export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
     work().catch((error: unknown) => {
       isInProgress = false;
       if (isStopped) return;
-      logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
+      // An election or a stop interrupts one attempt, which needs no operator.
+      logger.log(++failures === 1 ? 'info' : 'warn', 'security', {
+        text: `the cluster is not secured yet: ${String(error)}`,
+      });
       timer = setTimeout(check, RETRY_MS).unref();
     });
   };

@@ -23,3 +23,15 @@ it('a flood of one kind of warning does not hide another kind', (test) => {
   logger.log('warn', 'clusterConflict', { text: 'this cluster has stopped' });
   assert.equal(emit.mock.callCount(), 33);
 });
+
+it('work that a requested stop interrupts causes no warning', (test) => {
+  const emit = test.mock.method(process, 'emitWarning', () => undefined);
+  const logger = processWarningLogger(AbortSignal.abort());
+  logger.log('warn', 'security', { text: 'the cluster is not secured yet: the node has stopped' });
+  logger.log('error', 'release', { text: 'the hook threw' });
+  logger.log('warn', 'stopped', { text: 'no spare took over' });
+  assert.deepEqual(
+    emit.mock.calls.map((call) => call.arguments[0]),
+    ['the hook threw', 'no spare took over'],
+  );
+});
