@@ -50,6 +50,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/history/witness',
   'sim/parallel',
   'testing/recipes',
+  'testing/long-advance',
   'testing/ownership-signals',
   'testing/slow-release',
   'wire/memberlist-stream',

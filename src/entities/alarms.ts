@@ -38,6 +38,10 @@ export class Alarms {
     this.#runtime = runtime;
   }
 
+  get isBusy(): boolean {
+    return this.#running.size > 0 || this.#scan === 'running';
+  }
+
   schedule(entity: string, dueAt: number): void {
     if (this.#running.has(entity)) return void this.#deferred.set(entity, dueAt);
     const at = Math.max(dueAt, this.#failures.get(entity)?.retryAt ?? 0);

@@ -17,6 +17,8 @@ interface Task {
 }
 
 export class ClusterClock {
+  /** The time that has passed for alarms, schedules and queue delays without being simulated. */
+  jumpedMs = 0;
   readonly #tasks: DeadlineHeap<Task> = new DeadlineHeap();
   readonly #alarm: Alarm = new Alarm(() => this.#step());
   #now = 0;
@@ -35,6 +37,11 @@ export class ClusterClock {
   /** The Unix time in milliseconds, which starts from the value of `Date` when the cluster was created. */
   get wall(): number {
     return this.#startedWallMs + Math.floor(this.#now);
+  }
+
+  /** Like `wall`, including the jumps. */
+  get applicationWall(): number {
+    return this.wall + this.jumpedMs;
   }
 
   /** Schedules a timer. Returns a function that cancels it. */

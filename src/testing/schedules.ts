@@ -48,6 +48,7 @@ export class ScheduleControl {
   readonly #clock: ClusterClock;
   readonly #running: Set<Run> = new Set();
   readonly #listeners: Set<(run: StartedRun) => void> = new Set();
+  #unfinishedAt = Number.POSITIVE_INFINITY;
   #lastStart: Promise<unknown> = Promise.resolve();
 
   constructor(id: { readonly name: string; readonly namespace: string }, times: Timetable, clock: ClusterClock) {
@@ -55,16 +56,33 @@ export class ScheduleControl {
     this.namespace = id.namespace;
     this.times = times;
     this.#clock = clock;
-    this.shiftMs = (times.newest(-1, clock.wall) ?? clock.wall) - clock.wall;
+    this.shiftMs = (times.newest(-1, clock.applicationWall) ?? clock.applicationWall) - clock.applicationWall;
+  }
+
+  get isBusy(): boolean {
+    return [...this.#running].some(({ signal }) => !signal.aborted);
+  }
+
+  /** Returns the times of the next run and of a run that has not succeeded, on the application's clock. */
+  dueTimes(): number[] {
+    const next = this.times.next(this.#clock.applicationWall + this.shiftMs);
+    return [next - this.shiftMs, this.#unfinishedAt - this.shiftMs];
+  }
+
+  /** Makes the schedule read its clock again. */
+  wake(): void {
+    for (const wake of [...this.sleepers]) wake();
   }
 
   /** Wraps the job, so that a trigger can detect when it starts and finishes. */
   observe(job: ScheduledJob, node: FunkNode): ScheduledJob {
     return async (run) => {
       this.#running.add(run);
+      this.#unfinishedAt = run.at.getTime();
       const result = (async () => await job(run))();
       for (const listener of this.#listeners) listener({ node, at: run.at, result });
       await result.finally(() => this.#running.delete(run));
+      this.#unfinishedAt = Number.POSITIVE_INFINITY;
     };
   }
 
@@ -83,7 +101,7 @@ export class ScheduleControl {
   }
 
   async #start(stopped: AbortSignal): Promise<StartedRun> {
-    const now = this.#clock.wall + this.shiftMs;
+    const now = this.#clock.applicationWall + this.shiftMs;
     const at = this.times.next(now);
     if (at === Number.POSITIVE_INFINITY)
       throw new InvalidArgumentError(`schedule "${this.name}" has no more scheduled runs`);
@@ -91,14 +109,14 @@ export class ScheduleControl {
     const listener = (run: StartedRun): void => void (run.at.getTime() >= at && started.push(run));
     this.#listeners.add(listener);
     this.shiftMs += at - now;
-    for (const wake of [...this.sleepers]) wake();
+    this.wake();
     try {
       for (let waitedMs = 0; waitedMs < START_TIMEOUT_MS; ) {
         if (started[0] !== undefined) return started[0];
         if (stopped.aborted)
           throw new NotRunningError(`the test cluster was stopped before schedule "${this.name}" ran`);
         // Runs do not overlap, and the previous one may need real time to finish.
-        const isBusy = [...this.#running].some(({ signal }) => !signal.aborted);
+        const { isBusy } = this;
         await (isBusy ? this.#clock.sleep(POLL_MS) : this.#clock.skip(this.#clock.sleep(POLL_MS)));
         if (!isBusy) waitedMs += POLL_MS;
       }
@@ -113,22 +131,22 @@ export class ScheduleControl {
 
 export class Schedules {
   readonly #clock: ClusterClock;
-  readonly #all: ScheduleControl[] = [];
+  readonly all: ScheduleControl[] = [];
 
   constructor(clock: ClusterClock) {
     this.#clock = clock;
   }
 
   register(id: { readonly name: string; readonly namespace: string }, times: Timetable): ScheduleControl {
-    const known = this.#all.find(({ name, namespace }) => name === id.name && namespace === id.namespace);
+    const known = this.all.find(({ name, namespace }) => name === id.name && namespace === id.namespace);
     const control = known ?? new ScheduleControl(id, times, this.#clock);
-    if (known === undefined) this.#all.push(control);
+    if (known === undefined) this.all.push(control);
     control.times = times;
     return control;
   }
 
   find(name: string, { namespace }: TriggerOptions): ScheduleControl {
-    const candidates = this.#all.filter((one) => namespace === undefined || one.namespace === namespace);
+    const candidates = this.all.filter((one) => namespace === undefined || one.namespace === namespace);
     const [found, ...others] = candidates.filter((one) => one.name === name);
     if (found === undefined) {
       const where = namespace === undefined ? '' : ` in namespace ${describeValue(namespace)}`;

@@ -25,12 +25,11 @@ import { ProcessClock } from './process-clock.ts';
 import { Schedules, type TriggeredRun, type TriggerOptions } from './schedules.ts';
 import { findMajority, type SettlingCluster, settle } from './settling.ts';
 import { TestNode } from './test-node.ts';
+import { TimeJumps } from './time-jumps.ts';
 
-/**
- * The maximum time for one `advance` call. Every millisecond is simulated, so even one hour takes many seconds of real
- * time.
- */
-const ADVANCE_MS_MAX = 3_600_000;
+/** `advance` simulates every millisecond up to this limit, which already takes many seconds of real time. */
+const SIMULATED_MS_MAX = 3_600_000;
+const ADVANCE_MS_MAX: number = 366 * 86_400_000;
 /** The exit code that a shell reports for a process that was killed by SIGKILL. */
 const EXIT_KILLED = 137;
 
@@ -205,13 +204,17 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Advances the cluster's clock by up to an hour, to trigger timeouts, retries and schedules. `Date` and your own
+   * Advances the cluster's clock by up to a year, to trigger timeouts, retries and schedules. `Date` and your own
    * timers are not affected.
+   *
+   * Up to an hour is simulated in full. A longer advance jumps from one alarm, scheduled run or delayed queue item to
+   * the next. Timeouts and idle times do not count the jumps.
    */
   async advance(ms: number): Promise<void> {
     checkCall({ ms: wholeNumber(0, ADVANCE_MS_MAX) }, ms);
     this.#checkRunning();
-    await this.#clock.skip(this.#clock.sleep(ms));
+    if (ms > SIMULATED_MS_MAX) await new TimeJumps(this.#state, this.#schedules).advance(ms);
+    else await this.#clock.skip(this.#clock.sleep(ms));
   }
 
   /**

@@ -4,6 +4,7 @@ import type { Timers } from '../model/ports/timers.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { Context, type ContextDependencies } from '../recipes/context.ts';
 import { CronExpression } from '../recipes/cron.ts';
+import type { Clocks } from '../recipes/lease-clock.ts';
 import type { ScheduleDefinition } from '../recipes/schedule.ts';
 import type { Session } from '../recipes/session.ts';
 import { Timetable } from '../recipes/timetable.ts';
@@ -12,15 +13,30 @@ import type { ScheduleControl, Schedules } from './schedules.ts';
 export class TestContext extends Context {
   /** The latest session's lease. All locks and ephemeral keys are attached to it. */
   lease: LeaseId | undefined;
+  /** The leases from `grantTimer`, and when each is due to end. */
+  readonly timerLeases: Map<LeaseId, number> = new Map();
+  readonly #clocks: Clocks;
   readonly #parts: ContextDependencies;
   readonly #node: FunkNode;
   readonly #schedules: Schedules;
 
-  constructor(parts: ContextDependencies, node: FunkNode, schedules: Schedules) {
+  /** The recipes use `clocks`, which can jump. The session uses `parts.clocks`, so that a jump does not end it. */
+  constructor(parts: ContextDependencies, node: FunkNode, schedules: Schedules, clocks: Clocks) {
     super(parts);
     this.#parts = parts;
     this.#node = node;
     this.#schedules = schedules;
+    this.#clocks = clocks;
+  }
+
+  override get clocks(): Clocks {
+    return this.#clocks;
+  }
+
+  override async grantTimer(ms: number): Promise<LeaseId> {
+    const lease = await super.grantTimer(ms);
+    this.timerLeases.set(lease, this.clocks.wall() + Math.ceil(ms));
+    return lease;
   }
 
   override async session(): Promise<Session> {

@@ -7,6 +7,7 @@ import { HOOKS } from '../node/library/node-arguments.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
 import { CREATE_RUNNER, type CreateRunner } from '../node/node-runner.ts';
 import { OPEN_CONTEXT, type OpenContext } from '../recipes/context.ts';
+import type { Clocks } from '../recipes/lease-clock.ts';
 import { type NodeSetup, refusePromise } from './cluster-options.ts';
 import { SimulatedEntityNetwork } from './entity-network.ts';
 import { NodeProcess, type ProcessEnvironment } from './node-process.ts';
@@ -87,10 +88,23 @@ export class TestNode {
     for (const context of this.contexts) void context.close(0);
   }
 
+  get #applicationClocks(): Clocks {
+    const { clock, clusterClock } = this.environment;
+    return {
+      monotonic: () => clock.monotonic() + clusterClock.jumpedMs,
+      wall: () => clock.wall() + clusterClock.jumpedMs,
+    };
+  }
+
   #createEntityEnvironment(): Environment {
     const { clock } = this.environment;
     const network = new SimulatedEntityNetwork(this.environment, () => this.node.view());
-    return { timers: clock, wall: () => clock.wall(), network, openMapSource: async () => network.openMapSource() };
+    return {
+      timers: clock,
+      wall: this.#applicationClocks.wall,
+      network,
+      openMapSource: async () => network.openMapSource(),
+    };
   }
 
   #openContext(options: Parameters<OpenContext>[0], schedules: Schedules): TestContext {
@@ -99,6 +113,7 @@ export class TestNode {
       { ...options, store: this.createStore(), clocks: clock, timers: clock },
       this.node,
       schedules,
+      this.#applicationClocks,
     );
     this.contexts.add(context);
     if (this.#isEnded) void context.close();

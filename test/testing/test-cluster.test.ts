@@ -265,8 +265,8 @@ describe('argument validation in a test cluster', () => {
     await assert.rejects(cluster.partition([]), /nodes must not be empty/);
     await assert.rejects(cluster.partition([node, undefined as never]), /nodes\[1\] must be a FunkNode/);
     await assert.rejects(cluster.resume(node), /node-0 is not paused/);
-    await assert.rejects(cluster.advance(-1), /ms must be a whole number from 0 to 3600000/);
-    await assert.rejects(cluster.advance(Number.NaN), /ms must be a whole number from 0 to 3600000, not NaN/);
+    await assert.rejects(cluster.advance(-1), /ms must be a whole number from 0 to 31622400000/);
+    await assert.rejects(cluster.advance(Number.NaN), /ms must be a whole number from 0 to 31622400000, not NaN/);
     await assert.rejects(cluster.partition(node, node as never), /pass several nodes as an array/);
     await assert.rejects(cluster.add({ dataDir: 'x' } as never), /options.dataDir is not supported/);
     await cluster.kill(node);

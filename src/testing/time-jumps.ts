@@ -1,0 +1,120 @@
+/**
+ * Advances a test cluster by more time than can be simulated. The application's clock jumps from one alarm, scheduled
+ * run or delayed queue item to the next. The nodes' own clocks do not jump, so leaders, shards and locks stay in place.
+ */
+import { entityServicesOf } from '../api/entity-services.ts';
+import type { EntityRuntime } from '../entities/runtime.ts';
+import type { LeaseId } from '../model/kv.ts';
+import { decodeText, reading } from '../recipes/store.ts';
+import type { NodeStore } from './node-store.ts';
+import type { Schedules } from './schedules.ts';
+import { findMajority, type SettlingCluster } from './settling.ts';
+
+/** Shorter gaps are simulated, because entities keep timers for alarms that are up to 20 s away. */
+const JUMP_MS_MIN = 21_000;
+/** The time that is simulated after a jump, for the work that has become due. */
+const WORK_MS = 100;
+/** A queue's consumers read the clock once a second. */
+const QUEUE_LEAD_MS = 1_000;
+/** The real time for which a running alarm or scheduled job delays the next jump. */
+const BUSY_MS_MAX = 2_000;
+const POLL_MS = 5;
+
+export class TimeJumps {
+  readonly #cluster: SettlingCluster;
+  readonly #schedules: Schedules;
+  /** The leases that time a queue item's back-off, and when each ends on the application's clock. */
+  #backOffs: Map<LeaseId, number> = new Map();
+  #busyMs = 0;
+
+  constructor(cluster: SettlingCluster, schedules: Schedules) {
+    this.#cluster = cluster;
+    this.#schedules = schedules;
+  }
+
+  async advance(ms: number): Promise<void> {
+    const { clock, stopped } = this.#cluster;
+    const end = clock.applicationWall + ms;
+    for (let isLast = false; !stopped.aborted; ) {
+      await this.#finishWork();
+      if (isLast) return;
+      // After an error, the store is unavailable, so nothing can run.
+      const next = await clock.skip(this.#findNext(end).catch(() => end));
+      const gapMs = next - clock.applicationWall;
+      if (gapMs >= JUMP_MS_MIN) this.#jump(gapMs);
+      else if (gapMs > 0) await clock.skip(clock.sleep(gapMs));
+      await clock.skip(this.#endBackOffs());
+      isLast = next === end;
+    }
+  }
+
+  get #runtimes(): EntityRuntime[] {
+    const running = this.#cluster.nodes.filter(({ isActive }) => isActive);
+    const all = running.flatMap(({ node }) => [...entityServicesOf(node).values()] as EntityRuntime[]);
+    return all.filter(({ admission }) => admission.isAdmitted);
+  }
+
+  #jump(ms: number): void {
+    this.#cluster.clock.jumpedMs += ms;
+    for (const { alarms } of this.#runtimes) alarms.scan();
+    for (const schedule of this.#schedules.all) schedule.wake();
+  }
+
+  async #finishWork(): Promise<void> {
+    const { clock } = this.#cluster;
+    await clock.skip(clock.sleep(WORK_MS));
+    const workers = [...this.#runtimes.map(({ alarms }) => alarms), ...this.#schedules.all];
+    for (; workers.some(({ isBusy }) => isBusy); this.#busyMs += POLL_MS) {
+      if (this.#busyMs >= BUSY_MS_MAX) return;
+      await clock.sleep(POLL_MS);
+    }
+    if (this.#busyMs > 0) await clock.skip(clock.sleep(WORK_MS));
+    this.#busyMs = 0;
+  }
+
+  /** Returns the next time up to `end` at which something is due. */
+  async #findNext(end: number): Promise<number> {
+    const majority = findMajority(this.#cluster);
+    const store = majority[0]?.source.createStore();
+    if (store === undefined) return end;
+    const now = this.#cluster.clock.applicationWall;
+    const times = this.#schedules.all.flatMap((schedule) => schedule.dueTimes());
+    for (const runtime of this.#runtimes.filter((one) => majority.some(({ node }) => node === one.node)))
+      for (const { dueAt } of await runtime.store.due(end + 1, undefined, 1_000)) times.push(dueAt);
+    for (const due of await this.#readDelays(store)) times.push(due - QUEUE_LEAD_MS > now ? due - QUEUE_LEAD_MS : due);
+    await this.#readBackOffs(store);
+    // Overdue work is failing. It gets further chances at doubling intervals.
+    return [...times, ...this.#backOffs.values()].reduce((first, at) => Math.min(first, now + Math.abs(at - now)), end);
+  }
+
+  async #readDelays(store: NodeStore): Promise<number[]> {
+    const contexts = this.#cluster.nodes.flatMap((node) => [...node.contexts]);
+    const times: number[] = [];
+    for (const prefix of new Set(contexts.map((context) => context.key('.queue/'))))
+      for (const { key } of (await store.read(reading({ prefix }, { keysOnly: true }))).kvs) {
+        const [, folder, due] = decodeText(key).slice(prefix.length).split('/');
+        if (folder === 'timers') times.push(Number(due));
+      }
+    return times;
+  }
+
+  async #readBackOffs(store: NodeStore): Promise<void> {
+    const { nodes, replaced } = this.#cluster;
+    const granted = [...nodes, ...replaced].flatMap(({ contexts }) =>
+      [...contexts].flatMap((one) => [...one.timerLeases]),
+    );
+    const live = new Set(granted.length > 0 ? await store.leases() : []);
+    this.#backOffs = new Map(granted.filter(([lease]) => live.has(lease)));
+  }
+
+  async #endBackOffs(): Promise<void> {
+    for (const [lease, at] of this.#backOffs) {
+      if (at > this.#cluster.clock.applicationWall) continue;
+      // A lease that cannot be revoked now is found again before the next jump.
+      await findMajority(this.#cluster)[0]
+        ?.source.createStore()
+        .revoke(lease)
+        .catch(() => undefined);
+    }
+  }
+}
