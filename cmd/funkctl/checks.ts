@@ -182,7 +182,7 @@ function checkVoters(nodes: readonly NodeReading[], members: readonly MemberFact
   if (missing.length > 0) sentences.push(rules.noQuorumText(missing, voterCount));
   else {
     if (!hasLeader) sentences.push(rules.NO_LEADER_TEXT);
-    if (votersDown > 0) sentences.push(...rules.downVoterFindings(down, spare, { leader: first.leaderId }));
+    if (votersDown > 0) sentences.push(...rules.downVoterFindings(down, spare, { leader: first.leaderId, members }));
     else if (spare === 0) sentences.push(rules.noToleranceText(voterCount));
   }
   const text = joinSentences(sentences) || `${Math.max(0, spare)} of ${voterCount} voters can fail`;

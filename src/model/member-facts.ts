@@ -1,15 +1,26 @@
 /** What the health rules know about each member: its gossip state, corrected by what the nodes have observed. */
+import { parseEndpoint } from './endpoint.ts';
 import { type HealthReport, parseHealthReport } from './health-report.ts';
 import { nodeIdOf } from './ids.ts';
 import type { MemberStatus } from './member.ts';
 import type { NodeView } from './node-view.ts';
-import { applicationState, TAG_CLUSTER_ID, TAG_DRAINED, TAG_HEALTH, TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
+import {
+  applicationState,
+  TAG_CLUSTER_ID,
+  TAG_DRAINED,
+  TAG_EP_RAFT,
+  TAG_HEALTH,
+  TAG_HEALTH_PROBLEM,
+  TAG_STORAGE,
+} from './tags.ts';
 
 export interface MemberFacts {
   readonly name: string;
   /** The gossip status. It is empty for a voter that is unknown to gossip. */
   readonly status: MemberStatus | '';
   readonly isVoter: boolean;
+  /** The host at which the member was last seen. */
+  readonly host?: string;
   /** The value of the `fn.storage` tag: `low`, `full` or empty. */
   readonly room: string;
   /** The value of the `fn.ailment` tag: `disk`, `loop` or empty. */
@@ -31,10 +42,12 @@ export interface MemberFacts {
 export function factsFromTags(
   tag: (name: string) => string | undefined,
   clusterId?: string,
-): Pick<MemberFacts, 'room' | 'ailment' | 'isDrained' | 'isApplicationDown' | 'report'> {
+): Pick<MemberFacts, 'host' | 'room' | 'ailment' | 'isDrained' | 'isApplicationDown' | 'report'> {
   const isOurs = !clusterId || (tag(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
   const report = isOurs ? tag(TAG_HEALTH) : undefined;
+  const host = parseEndpoint(tag(TAG_EP_RAFT) ?? '')?.host;
   return {
+    ...(host !== undefined && { host }),
     room: tag(TAG_STORAGE) ?? '',
     ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
     ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),

@@ -184,12 +184,14 @@ function voterFindings(facts: ClusterFacts): Finding[] {
 export function downVoterFindings(
   down: readonly string[],
   spare: number,
-  facts: Pick<ClusterFacts, 'leader' | 'formerLeader'>,
+  facts: Pick<ClusterFacts, 'leader' | 'formerLeader' | 'members'>,
 ): Finding[] {
   // Loss of quorum is reported separately.
   if (down.length === 0 || spare < 0) return [];
   const left = toleranceText(spare);
   const [again, they] = down.length === 1 ? ['it', 'it'] : ['them', 'one'];
+  const hosts = new Set(facts.members.flatMap(({ name, host }) => (down.includes(name) && host) || []));
+  const where = hosts.size === 0 ? '' : ` on ${list([...hosts])}`;
   const successor = facts.leader === '' ? '' : `: ${facts.leader} is now the leader`;
   const who =
     down.length === 1 && down[0] === facts.formerLeader
@@ -199,7 +201,7 @@ export function downVoterFindings(
     {
       severity: 'warning',
       text: `${who}. ${left}.`,
-      advice: `Restart ${again}. If ${they} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`,
+      advice: `Restart ${again}${where}. If ${they} will not return: funkctl node rm ${shellOperand(down[0] ?? '')}`,
     },
   ];
 }

@@ -1,7 +1,8 @@
 /** Tests the sentence that summarizes a cluster's health. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { MemberFacts } from '../../src/model/member-facts.ts';
+import { factsFromTags, type MemberFacts } from '../../src/model/member-facts.ts';
+import { TAG_EP_RAFT } from '../../src/model/tags.ts';
 import { type ClusterFacts, diagnoseCluster } from '../../src/model/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
@@ -52,6 +53,12 @@ describe('the cluster health verdict', () => {
     );
     assert.match(found[0].text, /^No quorum: 2 of 3 voters are missing: n2, n4\./);
     assert.deepEqual([found[0].advice, found[0].forMs], ['Start one of them.', 3_000]);
+  });
+
+  it('names the host on which to restart a voter', () => {
+    const published = factsFromTags((tag) => (tag === TAG_EP_RAFT ? '10.0.0.3:7947' : undefined));
+    const members = [member('n1'), member('n2'), member('9f2c', { status: 'failed', ...published })];
+    assert.match(diagnoseCluster(facts({ members }))[0].advice, /^Restart it on 10\.0\.0\.3\. /);
   });
 
   it('quotes a member’s name in the suggested command', () => {
