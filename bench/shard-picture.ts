@@ -1,6 +1,6 @@
 /**
  * Draws how shards move as nodes join and leave. Each shard map is a row with one cell per shard in its owner's color,
- * and shards that have just moved are marked. `npm run picture` writes docs/shards.svg, using the same planner as real
+ * and shards that have just moved are marked. `npm run picture` writes shards.svg, using the same planner as real
  * nodes.
  */
 import { writeFileSync } from 'node:fs';
@@ -31,9 +31,9 @@ interface Step {
 }
 
 const steps = play();
-const path = fileURLToPath(new URL('../../docs/shards.svg', import.meta.url));
+const path = fileURLToPath(new URL('../../docs/internals/shards.svg', import.meta.url));
 writeFileSync(path, draw(steps));
-process.stdout.write(`${steps.map(({ title }) => title).join('\n')}\nwritten to docs/shards.svg\n`);
+process.stdout.write(`${steps.map(({ title }) => title).join('\n')}\nwritten to docs/internals/shards.svg\n`);
 
 function play(): Step[] {
   const told: Step[] = [];

@@ -1,5 +1,5 @@
 /**
- * Runs every recipe in docs/recipes.md in turn, exactly as shown on that page. After building, run it against the
+ * Runs every recipe in the manual in turn, exactly as it is shown there. After building, run it against the
  * client endpoint of etcd or funknode: `node dist/examples/recipes.js 127.0.0.1:2379`. The example exits when it is
  * done.
  */

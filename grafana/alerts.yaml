@@ -1,4 +1,4 @@
-# Prometheus alert rules, to load with `rule_files`. They require the labels from a node's service discovery (`/sd`, docs/metrics.md).
+# Prometheus alert rules, to load with `rule_files`. They require the labels from a node's service discovery (`/sd`, docs/reference/metrics.md).
 # `critical`: requests are failing. `warning`: the cluster works, but has lost redundancy or will soon need attention.
 groups:
   - name: funknode
@@ -214,4 +214,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.node }} of {{ $labels.cluster }} is receiving gossip that it cannot read
-          description: A sender uses a different gossip key or label. docs/security.md explains how to tell the causes apart.
+          description: A sender uses a different gossip key or label. docs/guides/gossip-encryption.md explains how to tell the causes apart.

@@ -1,7 +1,7 @@
 /**
  * Bundles the compiled modules into the CommonJS files in `dist/bundle`, which the library and the programs share. Each
  * file, called a part, exports a table of functions that load its modules on first use. Each `src/` module that the
- * library uses is in exactly one part. docs/decisions.md explains why.
+ * library uses is in exactly one part. docs/internals/decisions.md explains why.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';

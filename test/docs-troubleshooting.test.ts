@@ -1,4 +1,4 @@
-/** Checks that the messages quoted in docs/troubleshooting.md still exist in the source. */
+/** Checks that the messages quoted in docs/guides/troubleshooting.md still exist in the source. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readTracked, trackedPaths } from './tools/source-tree.ts';
@@ -38,13 +38,13 @@ function normalize(source: string): string {
     .replaceAll("\\'", "'");
 }
 
-describe('docs/troubleshooting.md', () => {
+describe('docs/guides/troubleshooting.md', () => {
   it('quotes only messages that exist in the source', () => {
     const source = trackedPaths()
       .filter((path) => /^(?:src|cmd)\/.*\.ts$/.test(path) && !path.startsWith('src/gen/'))
       .map((path) => normalize(readTracked(path).text))
       .join('\n');
-    const quotes = findQuotes(readTracked('docs/troubleshooting.md').text);
+    const quotes = findQuotes(readTracked('docs/guides/troubleshooting.md').text);
     assert.ok(quotes.length > 40, `found only ${quotes.length} quotes`);
     const stale = quotes.flatMap((quote) => findMissingParts(quote, source).map((part) => `"${part}" in: ${quote}`));
     assert.deepEqual(stale, []);

@@ -1,4 +1,4 @@
-/** The exit codes of `funknode`, which are listed in docs/operating.md. */
+/** The exit codes of `funknode`, which are listed in docs/reference/process.md. */
 import { EXIT_BROKEN, EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../../src/model/exit-codes.ts';
 
 export const EXIT_DONE = 0;

@@ -1,6 +1,6 @@
 /**
  * A minimal application store that remembers the highest fencing token of each shard and rejects lower ones (see
- * docs/ownership.md). Reads also carry a token, so a new owner's first read fences off the previous owner.
+ * docs/internals/ownership.md). Reads also carry a token, so a new owner's first read fences off the previous owner.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';

@@ -1,6 +1,6 @@
 /**
  * The interface implemented by every core. A core is a state machine that does not perform I/O. See
- * docs/architecture.md.
+ * docs/internals/architecture.md.
  */
 
 /** A time in milliseconds, possibly fractional, on a monotonic clock. */

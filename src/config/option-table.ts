@@ -1,6 +1,6 @@
 /**
  * Combines the option groups in `options/` into one table. Flags, environment variables, YAML keys, `--help`,
- * `funknode config` and docs/options.md (`npm run docs`) are all derived from it.
+ * `funknode config` and docs/reference/options.md (`npm run docs`) are all derived from it.
  *
  * Each group's file declares the public type of its options (`…Options`), their parsed values (`…Values`) and their
  * table rows. To add an option, change only that file. Its value then appears in `NodeConfig` automatically.

@@ -1,6 +1,6 @@
 /**
  * Exit codes for failures that are not caused by the settings or the disk. For the full table, see "Exit codes" in
- * operating.md.
+ * process.md.
  */
 
 /** An unexpected error outside the core that could not be confined to one request or event. */

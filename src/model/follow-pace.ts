@@ -1,5 +1,5 @@
 /**
- * Derives how often a node outside the Raft group contacts its voter (docs/ownership.md O-16). Each contact renews the
+ * Derives how often a node outside the Raft group contacts its voter (ownership.md O-16). Each contact renews the
  * node's lease and requests new log entries, so this interval determines the idle cost of a large cluster.
  */
 import type { Timing } from './timing.ts';
@@ -24,7 +24,7 @@ const INTERVAL_MIN_MS = 125;
 const LEASE_SHARE = 1 / 5;
 const RETRY_SHARE = 1 / 2;
 const RELAY_DELAY_SHARE = 1 / 5;
-/** The holder's safety margin and a round of replication (docs/ownership.md section 6). */
+/** The holder's safety margin and a round of replication (docs/internals/ownership.md section 6). */
 const MARGIN_MS = 15;
 
 /**

@@ -100,6 +100,6 @@ export type NodeEvent =
   | { readonly kind: 'eventsForgotten'; readonly count: number }
   /**
    * The final event. `exitCode` is 0 after a graceful stop, and otherwise the code that the program should exit with
-   * (docs/operating.md).
+   * (docs/reference/process.md).
    */
   | { readonly kind: 'stopped'; readonly reason: string; readonly exitCode: number };

@@ -1,5 +1,5 @@
 /**
- * Types for the changes that operators make to the shard settings, and for shard plan reports. See docs/ownership.md
+ * Types for the changes that operators make to the shard settings, and for shard plan reports. See ownership.md
  * section 10.
  */
 import type { LogIndex, NodeId } from './ids.ts';

@@ -1,4 +1,4 @@
-/** The operator-defined shard settings, which are replicated as one small value. See docs/ownership.md section 10. */
+/** The operator-defined shard settings, which are replicated as one small value. See ownership.md section 10. */
 import type { LogIndex, NodeId } from './ids.ts';
 
 /** The shards from `from` to `to`, inclusive. */

@@ -1,4 +1,4 @@
-/** The timings that an adaptive cluster moves between (docs/operating.md#timing). */
+/** The timings that an adaptive cluster moves between (docs/reference/timing.md). */
 import type { Durations } from './timing.ts';
 
 export interface TimingStep extends Durations {

@@ -1,13 +1,13 @@
 /**
  * The settings that all nodes must agree on, because otherwise a shard could have two owners. A cluster starts with the
- * values from the node that created it, and changes them through the log (docs/ownership.md section 12).
+ * values from the node that created it, and changes them through the log (docs/internals/ownership.md section 12).
  */
 import type { LogIndex } from './ids.ts';
 import { formatExactDuration } from './text/durations.ts';
 
 /**
  * A holder stops serving this long before its lease expires, because clock jumps smaller than this are not detected
- * (docs/ownership.md section 1).
+ * (docs/internals/ownership.md section 1).
  */
 export const LEASE_MARGIN_MS = 5;
 
@@ -116,7 +116,7 @@ export function timingProblem({ leaseMs, heartbeatMs, electionMs }: Durations, h
 
 /**
  * Returns a warning if the lease time that remains when the leader dies does not cover a worst-case first election and
- * one retry. Such a timing is safe, but shards are not served throughout an election (docs/ownership.md section 6).
+ * one retry. Such a timing is safe, but shards are not served throughout an election (ownership.md section 6).
  */
 export function electionWarning(
   { leaseMs, electionMs, clockDrift: d }: Omit<Timing, 'heartbeatMs'>,

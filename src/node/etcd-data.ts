@@ -36,6 +36,6 @@ function importAdvice(directory: string, { clusterName, nodeId }: NodeConfig): s
     `${join(path, 'member')} contains etcd's data, which funknode does not serve until it is imported: ` +
     `run "etcdctl snapshot save etcd.db" against etcd, move ${path} away on every member, ` +
     `run "funknode restore etcd.db --data-dir ${path} ${names}" on one of them, and start that node first, ` +
-    'with the same --data-dir (see docs/migrating.md)'
+    'with the same --data-dir (see docs/guides/migrating.md)'
   );
 }

@@ -1,5 +1,5 @@
 /**
- * Tracks the ownerships that the application holds, and notifies it when they end (docs/ownership.md section 9). It
+ * Tracks the ownerships that the application holds, and notifies it when they end (ownership.md section 9). It
  * runs in the application's thread. If the node has its own thread, events arrive later than the results of `owns`, so
  * a signal may be aborted although the shard is served again. The next call to `owns` then returns a new ownership.
  */

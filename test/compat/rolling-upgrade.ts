@@ -286,7 +286,7 @@ async function issueCertificates(nodes: readonly RoutedNode[], restart: Restart)
   }
 }
 
-/** Performs the last step of docs/security.md while clients with a credential are writing. */
+/** Performs the last step of docs/guides/security.md while clients with a credential are writing. */
 async function finishSecuring(findings: Findings, nodes: readonly RoutedNode[], config: string): Promise<void> {
   const [first, second] = nodes as [RoutedNode, RoutedNode];
   const credentials = rootCredential(nodes, config);

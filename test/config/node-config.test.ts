@@ -272,7 +272,7 @@ describe('a mistyped name', () => {
   });
 });
 
-describe('docs/options.md', () => {
+describe('docs/reference/options.md', () => {
   it('matches the option table (npm run docs)', () => {
     assert.equal(readFileSync(OPTIONS_PAGE, 'utf8'), optionsPage());
   });

@@ -1,6 +1,6 @@
 /**
  * Tests backing up a running cluster with the programs, and recovering from backups and from the disks that a cluster
- * leaves behind. It covers R-4, R-5 and R-6 as described in docs/recovery.md. See raft.md 14.
+ * leaves behind. It covers R-4, R-5 and R-6 as described in docs/guides/recovery.md. See raft.md 14.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -24,9 +24,9 @@ describe('the example servers', () => {
       assert.equal(await runProgram('ip', [...inside, namespaces.prefix, name], 240_000), 'passed\n');
     });
 
-  it('the README shows the whole chat example, which has fewer than 40 lines', () => {
+  it('the manual shows the whole chat example, which has fewer than 40 lines', () => {
     const chat = readFileSync(join(ROOT, 'examples/chat.ts'), 'utf8');
-    assert.ok(readFileSync(join(ROOT, 'README.md'), 'utf8').includes(chat));
+    assert.ok(readFileSync(join(ROOT, 'docs/guides/chat-server.md'), 'utf8').includes(chat));
     assert.ok(chat.trimEnd().split('\n').length < 40);
   });
 });

@@ -24,7 +24,7 @@ type Machine = number | typeof OPERATOR;
 
 /** Returns the ports in the manual's firewall table as an nftables set, together with the application's own port. */
 function documentedPorts(protocol: 'TCP' | 'UDP'): string {
-  const table = readFileSync(join(ROOT, 'docs', 'operating.md'), 'utf8').split('## Firewall')[1] ?? '';
+  const table = readFileSync(join(ROOT, 'docs/reference/network.md'), 'utf8').split('## Firewall')[1] ?? '';
   const rows = [...table.matchAll(/^\| (\d+) ((?:UDP|TCP| and )+):/gm)].filter((row) => row[2]?.includes(protocol));
   return `{ ${[8080, ...rows.map((row) => row[1])].join(', ')} }`;
 }

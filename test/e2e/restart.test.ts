@@ -1,6 +1,6 @@
 /**
  * Tests restarts after a graceful stop, after all nodes are killed, at a different address, and with lost or corrupt
- * data. It covers R-1, R-2, R-3 and R-8 as described in docs/recovery.md. See raft.md 14.
+ * data. It covers R-1, R-2, R-3 and R-8 as described in docs/guides/recovery.md. See raft.md 14.
  */
 import assert from 'node:assert/strict';
 import {

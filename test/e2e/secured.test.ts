@@ -1,5 +1,5 @@
 /**
- * Tests a two-node cluster that is secured with the commands in docs/security.md, with an administrator and a read-only
+ * Tests a two-node cluster that is secured with the commands in security.md, with an administrator and a read-only
  * user.
  */
 import assert from 'node:assert/strict';

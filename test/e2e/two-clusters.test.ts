@@ -1,7 +1,7 @@
 /**
  * Tests two clusters with the same name that meet, from an operator's point of view. It uses real processes, and runs
  * the commands that `funkctl status` prints verbatim until all nodes are in one cluster. See "Two clusters with the
- * same name" in docs/recovery.md.
+ * same name" in duplicates.md.
  */
 import assert from 'node:assert/strict';
 import { after, beforeEach, describe, it } from 'node:test';

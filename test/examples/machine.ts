@@ -140,7 +140,7 @@ export class Machine implements Disposable {
   }
 
   /**
-   * Provides root's certificate to `etcdctl`, `curl` and the example programs, as docs/security.md does with options.
+   * Provides root's certificate to `etcdctl`, `curl` and the example programs, as security.md does with options.
    */
   #useCertificate(): void {
     const {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 export interface Block {
   readonly page: string;
-  /** The block's location, such as `docs/kv.md:5`. */
+  /** The block's location, such as `docs/reference/kv.md:5`. */
   readonly name: string;
   readonly language: string;
   readonly text: string;

@@ -39,7 +39,8 @@ function selectCells(): readonly Cell[] {
 }
 
 const skip =
-  skipWithoutNamespaces() || ['etcdctl', 'serf', 'promtool', 'curl', 'openssl'].map(skipWithout).find(Boolean);
+  skipWithoutNamespaces() ||
+  ['etcdctl', 'serf', 'prometheus', 'promtool', 'curl', 'openssl'].map(skipWithout).find(Boolean);
 
 describe('the examples, run against the tarball', { skip: skip ?? false }, () => {
   const project = tempDir('examples');

@@ -25,8 +25,7 @@ export interface Step extends BlockSelector {
   /** For a block that keeps running, the name under which `bin/background` runs it. */
   readonly background?: string;
   /**
-   * For a block that is a program, the name under which it is saved for a later step. It does not run as a separate
-   * example.
+   * The file name under which the block is saved for a later step. A saved program does not run as a separate example.
    */
   readonly saveAs?: string;
   /** A pattern for the expected output, or `exactly` to expect the output that the block shows. */
@@ -53,13 +52,18 @@ export function findBlocks(blocks: readonly Block[], selector: BlockSelector): B
   return blocks.filter(({ page, text, kind }) => kind !== 'output' && page === selector.page && matches(text));
 }
 
-const MIGRATING = 'docs/migrating.md';
-const OPERATING = 'docs/operating.md';
-const RECOVERY = 'docs/recovery.md';
-const SECURITY = 'docs/security.md';
-const TOUR = 'docs/tour.md';
+const LOST_MAJORITY = 'docs/guides/lost-majority.md';
+const MIGRATING = 'docs/guides/migrating.md';
+const MONITORING = 'docs/guides/monitoring.md';
+const RECOVERY = 'docs/guides/recovery.md';
+const SECURED_TOUR = 'docs/guides/secured-tour.md';
+const SECURITY = 'docs/guides/security.md';
+const SERVERS = 'docs/guides/servers.md';
+const TOUR = 'docs/guides/tour.md';
 const DATA = 'var/lib/funknode/data';
 const TO_N1 = { '127.0.0.1': '10.0.0.1' };
+/** A session's nodes have the default cluster name. */
+const DEFAULT_NAME = { '--cluster-name shop': '--cluster-name clusterfunk' };
 const NEW_TOKEN = '--token "$(funkctl token create)"';
 const OLD_KEY = 'MDEyMzQ1Njc4OWFiY2RlZg==';
 const NEW_KEY = 'ZmVkY2JhOTg3NjU0MzIxMA==';
@@ -88,27 +92,32 @@ export const SESSIONS: readonly Session[] = [
         background: 'watch',
         after: "background await watch 'node n2 of clusterfunk'",
       },
-      { page: TOUR, block: '/readyz', replace: TO_N1, prints: /"node":"n1"/u },
-      { page: OPERATING, block: 'funkctl status | grep', prints: /^State:.*^Voters:/msu },
+      { page: 'docs/reference/health.md', block: '/readyz', replace: TO_N1, prints: /"node":"n1"/u },
+      { page: SERVERS, block: 'funkctl status | grep', prints: /^State:.*^Voters:/msu },
       // A busy machine can cause warnings.
-      { page: OPERATING, block: '$ funkctl check', prints: /^FUNKNODE \w+ - /u, exitCodes: [0, 1, 2] },
-      { page: OPERATING, block: '$ funkctl pause', prints: /paused for 2h00m/u, after: 'funkctl resume' },
-      { page: OPERATING, block: '$ funkctl events', prints: /command +pause/u },
+      { page: MONITORING, block: '$ funkctl check', prints: /^FUNKNODE \w+ - /u, exitCodes: [0, 1, 2] },
       {
-        page: OPERATING,
+        page: 'docs/guides/shard-placement.md',
+        block: '$ funkctl pause',
+        prints: /paused for 2h00m/u,
+        after: 'funkctl resume',
+      },
+      { page: MONITORING, block: '$ funkctl events', prints: /command +pause/u },
+      {
+        page: MONITORING,
         block: 'funkctl rtt',
         replace: { db1: 'n1', db2: 'n2' },
         before: awaitOutput('funkctl rtt n1 n2', 'rtt'),
       },
       {
-        page: OPERATING,
+        page: 'docs/reference/process.md',
         block: '$ funkctl reload',
         before: `sed -i 's/^{/{"shard-weight":2,/' n1.yaml`,
         prints: /changed: shard-weight 2/u,
         only: { placement: 'remote', because: 'an embedded node has no settings file' },
       },
       {
-        page: OPERATING,
+        page: 'docs/guides/upgrading.md',
         block: 'restart-permit acquire',
         // The machine cannot reach a registry, and the package is already installed.
         replace: { 'sudo npm install -g': ':', 'OWN-ADDRESS': '10.0.0.1' },
@@ -126,30 +135,35 @@ export const SESSIONS: readonly Session[] = [
     name: 'replacing the data of one of three nodes',
     nodes: 3,
     steps: [
-      {
-        page: RECOVERY,
+      ...[RECOVERY, LOST_MAJORITY].map((page) => ({
+        page,
         block: 'recover rejoin',
         before: `funkctl kv put kept yes; ${awaitOutput('funkctl status', 'Voters: *3')}; background stop n1 KILL`,
         after: `until ${KEY_IS_THERE}; do sleep 0.5; done`,
-      },
+      })),
     ],
   },
   {
     name: 'keys and values',
     nodes: 1,
     steps: [
-      { page: 'docs/kv.md', block: '$ funkctl kv put', prints: 'exactly' },
-      { page: 'docs/etcd.md', block: '$ etcdctl put', prints: 'exactly' },
-      { page: 'docs/etcd.md', block: '/v3/kv/range', replace: TO_N1, prints: /"value":"MTAw"/u },
-      { page: RECOVERY, block: '> keys.json', replace: { STOPPED: '10.0.0.1' }, after: 'funkctl kv del config/limit' },
+      { page: 'docs/reference/kv.md', block: '$ funkctl kv put', prints: 'exactly' },
+      { page: 'docs/reference/etcd.md', block: '$ etcdctl put', prints: 'exactly' },
+      { page: 'docs/reference/etcd.md', block: '/v3/kv/range', replace: TO_N1, prints: /"value":"MTAw"/u },
       {
-        page: RECOVERY,
+        page: 'docs/guides/duplicates.md',
+        block: '> keys.json',
+        replace: { STOPPED: '10.0.0.1' },
+        after: 'funkctl kv del config/limit',
+      },
+      {
+        page: 'docs/guides/duplicates.md',
         block: 'readFileSync("keys.json"',
         replace: { WINNER: '10.0.0.1' },
         after: 'test "$(funkctl kv get config/limit)" = 100',
       },
       {
-        page: 'docs/etcd.md',
+        page: 'docs/reference/etcd.md',
         block: 'etcdctl auth enable',
         prints: /^open$/mu,
         only: { security: 'plain', because: 'a secured cluster has root and enforces users from its start' },
@@ -170,7 +184,7 @@ export const SESSIONS: readonly Session[] = [
       {
         page: MIGRATING,
         block: 'funknode restore etcd.db',
-        replace: { ' -o funknode': '' },
+        replace: { ' -o funknode': '', ...DEFAULT_NAME },
         prints: /^keys +1,/mu,
         after: `test $EXAMPLE_SECURITY = plain || funknode recover admin ${DATA}; ${KEY_IS_THERE}; funkctl timing | grep -i adaptive; funkctl kv put added too`,
       },
@@ -187,19 +201,24 @@ export const SESSIONS: readonly Session[] = [
     name: 'backups and recovery',
     nodes: 1,
     steps: [
-      { page: OPERATING, block: 'funknode.service', replace: { '$(npm root -g)': 'node_modules' } },
-      { page: OPERATING, block: 'mkdir -p /var/backups', before: 'funkctl kv put kept yes', prints: /is valid/u },
-      { page: RECOVERY, block: 'recover inspect', before: 'background stop n1 KILL', prints: /^last entry/mu },
-      { page: RECOVERY, block: 'force-new-cluster /var', after: `systemctl start n1; ${KEY_IS_THERE}` },
+      { page: SERVERS, block: 'funknode.service', replace: { '$(npm root -g)': 'node_modules' } },
       {
-        page: RECOVERY,
+        page: 'docs/guides/backup-restore.md',
+        block: 'mkdir -p /var/backups',
+        before: 'funkctl kv put kept yes',
+        prints: /is valid/u,
+      },
+      { page: LOST_MAJORITY, block: 'recover inspect', before: 'background stop n1 KILL', prints: /^last entry/mu },
+      { page: LOST_MAJORITY, block: 'force-new-cluster /var', after: `systemctl start n1; ${KEY_IS_THERE}` },
+      {
+        page: 'docs/guides/backup-restore.md',
         block: 'funknode restore cluster.backup',
         replace: { ' -o funknode': '', 'FILE.backup': 'var/backups/funknode/*.backup' },
         before: `background stop n1 KILL; mv ${DATA} lost`,
         after: `test $EXAMPLE_SECURITY = plain || funknode recover admin ${DATA}; ${KEY_IS_THERE}`,
       },
       {
-        page: RECOVERY,
+        page: LOST_MAJORITY,
         block: '--peers peers.json',
         before: `background stop n1 KILL; funknode backup save ${DATA} var/lib/funknode/furthest.backup`,
         prints: /one of the voters \(n1, n2\)/u,
@@ -211,9 +230,9 @@ export const SESSIONS: readonly Session[] = [
     nodes: 1,
     steps: [
       { page: RECOVERY, block: /^sudo systemctl start funknode\n$/u, before: 'background stop n1 KILL' },
-      { page: OPERATING, block: /^sudo systemctl enable --now funknode\n$/u, before: 'background stop n1 KILL' },
+      { page: SERVERS, block: /^sudo systemctl enable --now funknode\n$/u, before: 'background stop n1 KILL' },
       {
-        page: OPERATING,
+        page: SERVERS,
         block: 'funknode recover admin',
         before: 'background stop n1 KILL; rm -r .config/funkctl',
         prints: /^fnk1-/mu,
@@ -226,18 +245,21 @@ export const SESSIONS: readonly Session[] = [
     nodes: 1,
     steps: [
       {
-        page: 'docs/clients.md',
+        page: 'docs/reference/clients.md',
         block: '--service-name shop',
         // The node keeps running, so a reader would run the next command in another terminal.
-        replace: { '8080\n': `8080 >shop.log 2>&1 &\n${awaitOutput('funkctl endpoints', 'ep.shop')}\n` },
+        replace: {
+          ...DEFAULT_NAME,
+          '8080\n': `8080 >shop.log 2>&1 &\n${awaitOutput('funkctl endpoints', 'ep.shop')}\n`,
+        },
         replaceIfSecured: { '--join': `${NEW_TOKEN} --join` },
         prints: /10\.0\.0\.9:8080/u,
       },
       {
-        page: 'docs/clients.md',
+        page: 'docs/reference/clients.md',
         block: 'funknode seed',
         // n1 already uses these ports.
-        replace: { ':7946': ':9946', ':7950': ':9950' },
+        replace: { ...DEFAULT_NAME, ':7946': ':9946', ':7950': ':9950' },
         replaceIfSecured: { '--node-id': `${NEW_TOKEN} --join 10.0.0.1:7946 --node-id` },
         background: 'seed',
         after: `until funkctl join 10.0.0.1:9946; do sleep 0.5; done; ${awaitOutput('funkctl members', 'seed-1')}`,
@@ -260,8 +282,7 @@ export const SESSIONS: readonly Session[] = [
     only: { security: 'secured', because: 'it manages credentials' },
     steps: [
       { page: SECURITY, block: 'token create ann', prints: /^fnk1-/u },
-      { page: SECURITY, block: 'role add shop', after: 'funkctl role delete shop' },
-      { page: 'docs/recipes.md', block: 'role add shop' },
+      { page: SECURITY, block: 'role add shop' },
       {
         page: SECURITY,
         block: 'funkctl certificate certs',
@@ -270,7 +291,7 @@ export const SESSIONS: readonly Session[] = [
         prints: /^funknode_/mu,
       },
       { page: SECURITY, block: 'recover admin', before: 'rm -r .config/funkctl', after: 'funkctl whoami' },
-      { page: SECURITY, block: 'rotate-ca', after: 'funkctl kv put rotated yes' },
+      { page: 'docs/guides/certificates.md', block: 'rotate-ca', after: 'funkctl kv put rotated yes' },
     ],
   },
   {
@@ -280,7 +301,7 @@ export const SESSIONS: readonly Session[] = [
     settings: { 'keyring-file': 'gossip.json' },
     steps: [
       {
-        page: SECURITY,
+        page: 'docs/guides/gossip-encryption.md',
         block: 'keys install NEW',
         replace: { ' NEW ': ` ${NEW_KEY} `, ' OLD': ` ${OLD_KEY}` },
         after: `! grep ${OLD_KEY} gossip.json`,
@@ -288,32 +309,61 @@ export const SESSIONS: readonly Session[] = [
     ],
   },
   {
-    name: "the README's secured cluster and lock",
+    name: "the README's cluster, gRPC client and scrape",
+    nodes: 0,
+    steps: [
+      ...['first', 'second'].map((name) => ({
+        page: 'README.md',
+        block: 'funknode --zeroconf',
+        background: name,
+        after: awaitReady(name),
+      })),
+      { page: 'README.md', block: 'GetShardMap', saveAs: 'owner.mjs' },
+      {
+        page: 'README.md',
+        block: 'node owner.mjs',
+        // On a busy machine, each node can create a cluster, and there is briefly no leader while they merge.
+        replace: { 'node owner.mjs': "until node owner.mjs | grep -v 'leader: ,'; do sleep 0.5; done" },
+        prints: /^leader: [\da-f]{16}, owner of shard 17: [\da-f]{16}$/mu,
+      },
+      { page: 'README.md', block: 'scrape_configs', saveAs: 'prometheus.yml' },
+      {
+        page: 'README.md',
+        block: '7950/metrics',
+        prints: /^funknode_sharding_shards_owned \d+$/mu,
+        after: `echo 'exec prometheus --config.file prometheus.yml --storage.tsdb.path tsdb' >prometheus.command
+          background start prometheus
+          ${awaitOutput("promtool query instant http://127.0.0.1:9090 'count(funknode_node_info)'", '=> 2 ')}`,
+      },
+    ],
+  },
+  {
+    name: 'a secured cluster and a lock',
     nodes: 0,
     only: { security: 'secured', placement: 'remote', because: 'it starts the program with --secure' },
     steps: [
       {
-        page: 'README.md',
+        page: SECURED_TOUR,
         block: 'funknode --secure',
         background: 'first',
         after: `${awaitReady('first')}; until funkctl members; do sleep 0.5; done`,
       },
       ...['second', 'third'].map((name) => ({
-        page: 'README.md',
+        page: SECURED_TOUR,
         block: '--token fnk1-…',
         replace: { '--token fnk1-…': NEW_TOKEN },
         background: name,
         after: awaitReady(name),
       })),
       {
-        page: 'README.md',
+        page: SECURED_TOUR,
         block: 'funkctl nodes',
         before: awaitOutput('funkctl status', 'Voters: *3'),
         prints: /(?: Voter +alive\n.*){3}/u,
       },
-      { page: 'README.md', block: 'shared.lock(', saveAs: 'lock.mjs' },
+      { page: SECURED_TOUR, block: 'shared.lock(', saveAs: 'lock.mjs' },
       {
-        page: 'README.md',
+        page: SECURED_TOUR,
         block: 'node lock.mjs',
         prints: /^(?:acquired the lock, fencing token \d+\nreleasing the lock\n){2}$/u,
       },
@@ -331,7 +381,7 @@ export const SESSIONS: readonly Session[] = [
         -addext extendedKeyUsage=serverAuth,clientAuth -addext subjectAltName=IP:10.0.0.1`,
     steps: [
       {
-        page: SECURITY,
+        page: 'docs/guides/certificates.md',
         block: '--cert-file tls.crt',
         background: 'own',
         after: `${awaitReady('own')}; funkctl status`,
@@ -344,16 +394,21 @@ export const SESSIONS: readonly Session[] = [
     only: { security: 'plain', placement: 'remote', because: 'it starts the program with http:// URLs' },
     env: { HOST1: '10.0.0.1', HOST2: '10.0.0.2', HOST3: '10.0.0.3' },
     steps: [
-      { page: 'docs/easegress.md', block: '--initial-cluster', background: 'machine-1' },
+      { page: 'docs/guides/easegress.md', block: '--initial-cluster', background: 'machine-1' },
       {
-        page: 'docs/easegress.md',
+        page: 'docs/guides/easegress.md',
         block: '--initial-cluster',
         replace: { '"machine-1"': '"machine-2"', ' $HOST1': ' $HOST2', ' http://$HOST1': ' http://$HOST2' },
         background: 'machine-2',
         after: awaitReady('machine-1'),
       },
-      { page: 'docs/easegress.md', block: '"secondary"', background: 'machine-4', after: awaitReady('machine-4') },
-      { page: 'docs/easegress.md', block: 'get member', prints: /^machine-4 +secondary/mu },
+      {
+        page: 'docs/guides/easegress.md',
+        block: '"secondary"',
+        background: 'machine-4',
+        after: awaitReady('machine-4'),
+      },
+      { page: 'docs/guides/easegress.md', block: 'get member', prints: /^machine-4 +secondary/mu },
     ],
   },
 ];
@@ -370,13 +425,17 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
     because: 'it needs a checkout; test/smoke.test.ts starts such nodes',
   },
   { page: TOUR, block: '$ npm start', because: 'it needs a checkout; test/smoke.test.ts starts such nodes' },
-  { page: 'docs/protocols/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
-  { page: 'docs/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
-  { page: 'docs/platforms.md', block: 'pm2 start', because: 'test/install/pm2.test.ts runs these commands' },
-  { page: 'docs/deploy.md', block: 'podman build', because: 'it needs a container engine and an image registry' },
-  { page: 'docs/deploy.md', block: 'kubectl apply', because: 'it needs a Kubernetes cluster' },
+  { page: 'docs/internals/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
+  { page: 'docs/internals/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
+  { page: 'docs/guides/workers.md', block: 'pm2 start', because: 'test/install/pm2.test.ts runs these commands' },
   {
-    page: OPERATING,
+    page: 'docs/guides/kubernetes.md',
+    block: 'podman build',
+    because: 'it needs a container engine and an image registry',
+  },
+  { page: 'docs/guides/kubernetes.md', block: 'kubectl apply', because: 'it needs a Kubernetes cluster' },
+  {
+    page: SERVERS,
     block: 'useradd',
     because: 'it changes the real machine; test/install/ installs the tarball in a project',
   },

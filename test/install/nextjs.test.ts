@@ -17,7 +17,7 @@ it('entities in Next.js have one node and one runtime, and run edited code', {
   skip: skipWithoutNamespaces(),
 }, async () => {
   const project = join(scratchDirectory(), 'nextjs');
-  const manual = readFileSync(join(ROOT, 'docs/entities.md'), 'utf8');
+  const manual = readFileSync(join(ROOT, 'docs/guides/local-development.md'), 'utf8');
   const module = /```js\n(\/\/ lib\/entities\.js.*?)```/s.exec(manual)?.[1] ?? assert.fail('the manual has no pattern');
   createPackedProject(project, ['--ignore-scripts', 'next@16.5.3', 'react@19.2.0', 'react-dom@19.2.0']);
   writeFiles(project, {

@@ -1,4 +1,4 @@
-/** Follows docs/migrating.md: moves the data of a real etcd into funknode by snapshot, and back again. */
+/** Follows docs/guides/migrating.md: moves the data of a real etcd into funknode by snapshot, and back again. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Tests a standalone etcd that is restored from older data, as described in docs/recovery.md. */
+/** Tests a standalone etcd that is restored from older data, as described in docs/guides/recovery.md. */
 import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

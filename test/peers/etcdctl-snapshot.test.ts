@@ -1,6 +1,6 @@
 /**
  * Tests a cluster that is saved with the real `etcdctl`, lost, and restored from the file, as described in
- * docs/recovery.md (R-5).
+ * docs/guides/recovery.md (R-5).
  */
 // Command: npm run test:real
 import assert from 'node:assert/strict';

@@ -1,5 +1,5 @@
 /**
- * Scenarios for clusters that keep their log in a standalone etcd: case C-22 in docs/ownership.md section 7, and the
+ * Scenarios for clusters that keep their log in a standalone etcd: case C-22 in ownership.md section 7, and the
  * required behavior during an etcd outage.
  */
 import type { ShardId } from '../../src/model/ids.ts';

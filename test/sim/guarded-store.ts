@@ -1,5 +1,5 @@
 /**
- * An application's external store with one value per shard. As docs/ownership.md requires, it rejects any fencing token
+ * An application's external store with one value per shard. As ownership.md requires, it rejects any fencing token
  * lower than one it has seen (SH-6). It never fails or loses data, so any failure in a run is caused by the cluster.
  */
 import { EMPTY_REGISTER } from './history/register.ts';

@@ -204,7 +204,7 @@ export function drawOptions(seed: number): SimulationOptions {
   const wishes = new Chance(seed, 'wishes of operators');
   const priorities = wishes.isHit(0.2) ? Array.from({ length: 7 }, () => wishes.below(4)) : [];
   // Faults during creation can produce two clusters. If the one that yields has shard settings, it stays stopped until
-  // an operator moves its nodes (docs/recovery.md), as it does if it has keys.
+  // an operator moves its nodes (duplicates.md), as it does if it has keys.
   if (wishes.isHit(0.25) && !isCreationDisturbed) faults.push('configure');
   const restartGraceMs = wishes.isHit(0.2) ? wishes.between(500, 4_000) : 0;
   const timing = new Chance(seed, 'timing');

@@ -1,5 +1,5 @@
 /**
- * The cases in docs/ownership.md section 7 that need complete nodes. Each process is asked which shards it owns and
+ * The cases in ownership.md section 7 that need complete nodes. Each process is asked which shards it owns and
  * until when, in the same way as an application would ask.
  */
 import type { ShardId } from '../../src/model/ids.ts';
@@ -14,7 +14,7 @@ import { Violation } from './violation.ts';
 
 /**
  * The maximum durations of a shard lease and the leader lease in true time. Clocks can be 2% slow, and a turn can be
- * late (docs/ownership.md 6).
+ * late (docs/internals/ownership.md 6).
  */
 const LEASE_MS = 918;
 const LEADER_LEASE_MS = 246;

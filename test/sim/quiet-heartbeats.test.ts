@@ -1,4 +1,4 @@
-/** Checks how seldom idle voters wake up, and that failures are still handled on time (docs/raft.md 12.6). */
+/** Checks how seldom idle voters wake up, and that failures are still handled on time (docs/internals/raft.md 12.6). */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

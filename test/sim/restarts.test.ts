@@ -1,5 +1,5 @@
 /**
- * Tests drain, undrain and restart permits in simulated clusters of complete nodes. See docs/ownership.md O-23 and
+ * Tests drain, undrain and restart permits in simulated clusters of complete nodes. See ownership.md O-23 and
  * section 10.
  */
 // Command: npm run test:proofs

@@ -1,6 +1,6 @@
 /**
  * The application that runs on every node. It serves one register per shard from memory while it owns the shard, and
- * writes through to the guarded store with its epoch. It does exactly what docs/ownership.md requires of an
+ * writes through to the guarded store with its epoch. It does exactly what docs/internals/ownership.md requires of an
  * application, so the correctness of its reads depends on the lease.
  */
 import type { ShardId } from '../../src/model/ids.ts';

@@ -1,4 +1,4 @@
-/** Changes of the timing in clusters of complete nodes, by operators and automatically (docs/ownership.md 12). */
+/** Changes of the timing in clusters of complete nodes, by operators and automatically (ownership.md 12). */
 import assert from 'node:assert/strict';
 import type { ClusterOutcome } from '../../src/core/cluster/messages.ts';
 import { RAFT_PROFILES } from '../../src/core/raft/config.ts';

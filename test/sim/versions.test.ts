@@ -1,6 +1,6 @@
 /**
  * Tests simulated clusters that mix older and newer versions. Older nodes must never receive a log entry that they
- * cannot read. See docs/raft.md 13.1.
+ * cannot read. See docs/internals/raft.md 13.1.
  */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';

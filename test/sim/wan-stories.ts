@@ -1,4 +1,4 @@
-/** Bulk data on slow and long links, in clusters of complete nodes with the default timing (docs/raft.md 12.5). */
+/** Bulk data on slow and long links, in clusters of complete nodes with the default timing (raft.md 12.5). */
 import assert from 'node:assert/strict';
 import { utf8 } from '../../src/base/bytes.ts';
 import type { KvAnswer, KvRequest } from '../../src/model/kv.ts';

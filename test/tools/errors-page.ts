@@ -15,7 +15,7 @@ const DECLARATIONS: readonly string[] = [
 
 const HEAD = `# Error codes
 
-The library's errors and process warnings have a stable \`code\`. Compare codes rather than messages, which may change. For the programs' messages, see [troubleshooting](../troubleshooting.md).
+The library's errors and process warnings have a stable \`code\`. Compare codes rather than messages, which may change. For the programs' messages, see [troubleshooting](../guides/troubleshooting.md) and the [exit codes](process.md#exit-codes).
 
 ${GENERATED_NOTE}
 

@@ -1,4 +1,4 @@
-/** Generates docs/options.md from the option table (`npm run docs`). A test checks that the page is up to date. */
+/** Generates options.md from the option table (`npm run docs`). A test checks that the page is up to date. */
 import { join } from 'node:path';
 import {
   environmentName,
@@ -9,7 +9,7 @@ import {
 } from '../../src/config/option-table.ts';
 import { ROOT } from './source-tree.ts';
 
-export const OPTIONS_PAGE: string = join(ROOT, 'docs/options.md');
+export const OPTIONS_PAGE: string = join(ROOT, 'docs/reference/options.md');
 
 const HEAD = `# funknode options
 
@@ -19,6 +19,7 @@ the effective settings and where each one came from; add \`--json\` for scripts.
 the node reports all such problems and exits with code 78. An unknown flag is a usage error (exit code 2). An unknown \`FUNKNODE_\`
 variable only causes a warning.
 
+- The variable for \`--cluster-name\` is \`${environmentName('cluster-name')}\`, and the others are named in the same way.
 - Boolean flags can be written as \`--zeroconf\`, \`--zeroconf=true\`, \`--zeroconf=false\` or \`--no-zeroconf\`.
 - Durations use the units \`ms\`, \`s\`, \`m\`, \`h\` and \`d\`, which can be combined from largest to smallest: \`150ms\`, \`2s\`, \`1h30m\`, \`7d\`.
   \`funknode\` rejects a number without a unit, whereas \`funkctl\` treats it as seconds and the library treats it as milliseconds.
@@ -59,13 +60,9 @@ export function optionsPage(): string {
   const sections = groups.map((group) => {
     const rows = OPTION_KEYS.filter((key) => optionMeta(key).group === group).map((key) => {
       const name = optionName(key);
-      return row([
-        formatFlag(name, optionMeta(key)),
-        `\`${environmentName(name)}\``,
-        formatDescription(optionMeta(key)),
-      ]);
+      return row([formatFlag(name, optionMeta(key)), formatDescription(optionMeta(key))]);
     });
-    return `\n## ${group}\n\n| flag and YAML key | environment variable | description |\n|---|---|---|\n${rows.join('')}`;
+    return `\n## ${group}\n\n| flag and YAML key | description |\n|---|---|\n${rows.join('')}`;
   });
   return HEAD + sections.join('') + otherNames() + TAIL;
 }

@@ -67,7 +67,7 @@ export interface ShardValues {
 
 /**
  * The default lease duration for each Raft profile, in milliseconds. It is longer than a normal election takes
- * (docs/ownership.md section 6).
+ * (docs/internals/ownership.md section 6).
  */
 export const LEASE_MS: Readonly<Record<RaftProfile, number>> = {
   fast: TIMING_PROFILES.fast.leaseMs,

@@ -1,7 +1,7 @@
 /**
  * Elects the leader, which is the node that has created the leadership key and attached it to its lease. etcd restarts
  * the lease's TTL when it receives a keep-alive. This node counts from when it *sent* the keep-alive and allows for
- * clock drift, so it steps down before etcd lets another node create the key (docs/ownership.md, C-22).
+ * clock drift, so it steps down before etcd lets another node create the key (docs/internals/ownership.md, C-22).
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBelow, type Random } from '../../base/random.ts';

@@ -1,6 +1,6 @@
 /**
  * Detects whether the leader's clock and this node's clock run at rates that differ by more than the allowed drift
- * (docs/ownership.md sections 1 and 8). Each grant carries the leader's time at some instant between the request and
+ * (ownership.md sections 1 and 8). Each grant carries the leader's time at some instant between the request and
  * the response, which gives lower and upper bounds on the offset between the clocks. Comparing two such measurements,
  * taken a minute apart, gives bounds on the difference in rate. A slow network only widens the bounds, so it does not
  * cause false alarms.

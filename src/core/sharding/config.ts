@@ -1,4 +1,4 @@
-/** The settings of the shard ownership protocol. docs/ownership.md section 6 explains how they depend on each other. */
+/** The settings of the shard ownership protocol. ownership.md section 6 explains how they depend on each other. */
 import { followLagMs, followPace } from '../../model/follow-pace.ts';
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { electionWarning, type Timing, type TimingRecord } from '../../model/timing.ts';
@@ -189,7 +189,7 @@ export function releaseTimeMs({ ackTimeoutMs, releaseTimeoutMs }: ShardingConfig
 
 /**
  * Returns `W`, the time that the leader must wait for a lease to expire. After this time on the leader's clock, the
- * lease has definitely expired on its holder's clock (docs/ownership.md section 1).
+ * lease has definitely expired on its holder's clock (docs/internals/ownership.md section 1).
  */
 export function leaderWaitMs(config: ShardingConfig): number {
   return (config.longestLeaseMs * (1 + config.clockDrift)) / (1 - config.clockDrift);

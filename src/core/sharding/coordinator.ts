@@ -1,7 +1,7 @@
 /**
  * Moves shards on the leader by planning a map, proposing it, collecting acknowledgements and committing it.
  * `grants.ts` decides which owners have definitely stopped serving, and only applied log entries take effect
- * (docs/ownership.md section 5).
+ * (docs/internals/ownership.md section 5).
  *
  * 1. Append a proposal. `#inFlight` is set until it is applied, and `maps.pending` is set from then until the commit is
  *    applied.

@@ -1,7 +1,7 @@
 /**
  * The leader's side of the shard lease. It decides which processes get a lease, and when a process has definitely
  * stopped serving. The leader must never consider a lease expired too early, so it measures the lease from when it sent
- * the grant (docs/ownership.md section 4).
+ * the grant (docs/internals/ownership.md section 4).
  */
 import { assert } from '../../base/assert.ts';
 import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';

@@ -1,6 +1,6 @@
 /**
  * Tracks the processes that renew their leases with this leader. For each node, it stores the accepted process and at
- * most one other process that claims the same node ID. Processes are distinguished by their boot IDs (docs/ownership.md
+ * most one other process that claims the same node ID. Processes are distinguished by their boot IDs (ownership.md
  * O-10, O-13). A new leader starts with an empty list.
  */
 import type { Boot, LogIndex, NodeId, ShardId } from '../../model/ids.ts';

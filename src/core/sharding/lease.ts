@@ -1,7 +1,7 @@
 /**
  * The holder's side of the shard lease. It sends renewals, receives grants, and determines how long this process may
  * serve. The holder must never consider its lease valid for too long, so it measures the lease from when the renewal
- * was sent, and shortens it whenever the wall clock jumps forward (docs/ownership.md sections 1 and 3).
+ * was sent, and shortens it whenever the wall clock jumps forward (docs/internals/ownership.md sections 1 and 3).
  */
 import { assert } from '../../base/assert.ts';
 import { type Random, randomBetween } from '../../base/random.ts';

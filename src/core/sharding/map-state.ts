@@ -1,6 +1,6 @@
 /**
  * The replicated part of shard ownership, which consists of an active map and at most one pending map. Only log entries
- * change it, so all nodes that have applied the same entries have the same value (docs/ownership.md sections 1, 2 and
+ * change it, so all nodes that have applied the same entries have the same value (ownership.md sections 1, 2 and
  * 5).
  */
 import { assert } from '../../base/assert.ts';

@@ -1,5 +1,5 @@
 /**
- * Delays failover when many owners fall silent at once (docs/ownership.md O-27). The usual cause is a stalled host or
+ * Delays failover when many owners fall silent at once (ownership.md O-27). The usual cause is a stalled host or
  * network, and moving all of their shards away and back would add to the load. Owners that are really dead are replaced
  * after the delay.
  */

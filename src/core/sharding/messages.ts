@@ -1,4 +1,4 @@
-/** The inputs, effects and events of shard ownership. The rules (`O-n`) are defined in docs/ownership.md. */
+/** The inputs, effects and events of shard ownership. The rules (`O-n`) are defined in docs/internals/ownership.md. */
 import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
 import type { FormerOwner, OwnerPair, ReleaseEnd, ShardMap } from '../../model/shard-map.ts';
 import type { LeaseMessage, LeaseRefusalReason } from '../../wire/sharding/lease.ts';

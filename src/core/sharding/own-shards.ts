@@ -1,5 +1,5 @@
 /**
- * Tracks which shards the maps allow this process to serve, and which it still has to release (docs/ownership.md O-1,
+ * Tracks which shards the maps allow this process to serve, and which it still has to release (ownership.md O-1,
  * O-5, O-6, O-7).
  *
  * ```

@@ -1,6 +1,6 @@
 /**
  * Pure functions that explain a plan: how many shards each node gets, why each shard moves, and the minimum possible
- * number of moves (docs/ownership.md section 10).
+ * number of moves (docs/internals/ownership.md section 10).
  */
 import type { LogIndex, NodeId } from '../../model/ids.ts';
 import {

@@ -9,7 +9,7 @@
  * - weighted-spread.ts distributes all other shards.
  * - standbys.ts places the standbys.
  *
- * docs/ownership.md section 10 lists the rules that a plan follows.
+ * docs/internals/ownership.md section 10 lists the rules that a plan follows.
  */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../model/ids.ts';

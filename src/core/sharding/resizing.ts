@@ -1,6 +1,6 @@
 /**
  * Changes the number of shards. During a resize, the map has two sets of shards, called the old and the new numbering.
- * Every shard in both sets has an owner and an epoch as usual (docs/ownership.md section 10).
+ * Every shard in both sets has an owner and an epoch as usual (docs/internals/ownership.md section 10).
  *
  * ```
  * [a]   -> [a b]   started: nextShardCount is b

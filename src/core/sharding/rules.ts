@@ -1,7 +1,7 @@
 /**
  * The decisions that prevent a shard from having two owners, each expressed as a pure function. They are kept separate
  * so that the model test can replace any of them with a planted bug and show that the bug is detected
- * (docs/ownership.md section 8). All other callers use `OWNERSHIP_RULES`.
+ * (docs/internals/ownership.md section 8). All other callers use `OWNERSHIP_RULES`.
  */
 import type { Boot, LogIndex } from '../../model/ids.ts';
 import type { OwnerPair } from '../../model/shard-map.ts';

@@ -1,6 +1,6 @@
 /**
  * The sharding core, which decides which shards this process may serve and, on the leader, which node gets each shard.
- * The rules are defined in docs/ownership.md.
+ * The rules are defined in docs/internals/ownership.md.
  *
  * Its inputs are applied log entries and snapshots, lease messages, leadership changes, and the application's releases
  * (`ShardingInput`). Its outputs are lease messages, log entries to append, shards to start and release, and lease

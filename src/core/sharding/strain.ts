@@ -1,5 +1,5 @@
 /**
- * Collects the evidence that the cluster's timing is too fast for its hosts or its network (docs/ownership.md section
+ * Collects the evidence that the cluster's timing is too fast for its hosts or its network (ownership.md section
  * 12). An *incident* is a lease or a leadership that was lost by a process that was running all along. A process that
  * crashed never renews again under the same boot ID, so crashes and restarts are not incidents.
  */

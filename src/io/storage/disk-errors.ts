@@ -1,4 +1,4 @@
-/** Data directory errors and their exit codes (sysexits). See raft.md 11.6, and "Exit codes" in operating.md. */
+/** Data directory errors and their exit codes (sysexits). See raft.md 11.6, and "Exit codes" in process.md. */
 import { FunkError } from '../../base/errors.ts';
 import { isOutOfDescriptors } from '../../model/exit-codes.ts';
 

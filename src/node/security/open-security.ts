@@ -324,7 +324,7 @@ async function waitUntilValid(
   const remedy =
     authority === undefined
       ? `move ${path} away and start the node with a new --token`
-      : 'stop all nodes, move tls/ out of each data directory, and follow "Replacing all certificates" in the security manual; the data is kept';
+      : 'stop all nodes, move tls/ out of each data directory, and follow "Replacing all certificates" in docs/guides/certificates.md; the data is kept';
   if (clock > CLOCK_UNSET_BEFORE)
     logger.log('warn', 'security', {
       text: `if the clock is correct, the certificate in ${path} was issued by a node whose clock was ahead: wait until ${new Date(startsAt).toISOString()}, or ${remedy}`,

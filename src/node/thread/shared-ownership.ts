@@ -1,7 +1,7 @@
 /**
  * Publishes the shards that this node may serve in memory that is shared between the node's thread (the writer) and the
  * application's thread (the reader). On each call, the reader compares the lease's expiry with both the monotonic and
- * the wall clock (docs/ownership.md 1), so the lease expires on time even if either thread has stalled.
+ * the wall clock (docs/internals/ownership.md 1), so the lease expires on time even if either thread has stalled.
  *
  * A sequence lock guards the memory. The sequence number is odd during a write. A read is consistent if the number is
  * even and does not change during the read.

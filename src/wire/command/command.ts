@@ -107,7 +107,7 @@ export type Command =
       readonly voters: number;
     }
   | { readonly kind: 'resume'; readonly holder: string; readonly timeMs: number }
-  /** Changes the cluster's timing (docs/ownership.md section 12). */
+  /** Changes the cluster's timing (docs/internals/ownership.md section 12). */
   | { readonly kind: 'timing'; readonly record: TimingRecord }
   /** A command from a newer version, which is skipped. `bytes` holds everything after the type byte. */
   | { readonly kind: 'harmless'; readonly type: number; readonly bytes: Uint8Array };

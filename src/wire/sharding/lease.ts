@@ -1,5 +1,5 @@
 /**
- * Defines and encodes the messages between the holder of a shard lease and the leader. See docs/ownership.md section 2.
+ * Defines and encodes the messages between the holder of a shard lease and the leader. See ownership.md section 2.
  * A voter uses relay batches to forward the messages of the non-voters that are connected to it (O-16).
  */
 import { assert, present } from '../../base/assert.ts';
@@ -45,7 +45,7 @@ export interface LeaseRenew {
   readonly answeredSeq: number;
   /**
    * Set by a former leader that has just been deposed. It is the length of the series of incidents that this ended,
-   * from 1 to {@link INCIDENTS_MAX} (docs/ownership.md section 12). Releases before 0.3.0 ignore it.
+   * from 1 to {@link INCIDENTS_MAX} (docs/internals/ownership.md section 12). Releases before 0.3.0 ignore it.
    */
   readonly incidents?: number;
 }
@@ -98,7 +98,7 @@ export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease
 
 /**
  * The maximum number of messages in a relay batch. A larger batch would delay the other messages on its stream
- * (docs/ownership.md section 2).
+ * (docs/internals/ownership.md section 2).
  */
 export const LEASE_BATCH_MAX = 512;
 

@@ -1,7 +1,7 @@
 /**
  * Encodes the difference between two maps. Most log entries contain a delta instead of a full map, because few shards
  * move at a time. Owners that remain are identified by their position, and only shards whose owner or standby has
- * changed are listed. See docs/ownership.md section 10.
+ * changed are listed. See docs/internals/ownership.md section 10.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';

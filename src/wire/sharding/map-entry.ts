@@ -1,5 +1,5 @@
 /**
- * Defines and encodes the shard map's log entries. See docs/ownership.md sections 2 and 10. Type numbers are
+ * Defines and encodes the shard map's log entries. See docs/internals/ownership.md sections 2 and 10. Type numbers are
  * append-only, because new versions must read old logs. The encoded entry is the body of a `shard` command
  * (wire/command/command.ts).
  */

@@ -55,7 +55,9 @@ async function addRoutes(node: NodeRun, surface: Listing): Promise<void> {
 const WHOLE_SETS = new Set(['state', 'role', 'status', 'queue']);
 
 async function addMetrics(nodes: readonly NodeRun[], { root }: Build, surface: Listing): Promise<void> {
-  const documented = documentedLabels(join(root, 'docs', 'metrics.md'));
+  // Releases before 0.4.0 have the page directly in `docs`.
+  const page = join(root, 'docs', 'reference', 'metrics.md');
+  const documented = documentedLabels(existsSync(page) ? page : join(root, 'docs', 'metrics.md'));
   for (const route of ['/metrics', '/metrics/clusterfunk']) {
     for (const node of nodes) {
       const text = await (await fetch(`${node.http}${route}`)).text();

@@ -1,4 +1,4 @@
-/** Tests the cases in docs/ownership.md section 7 that the sharding core decides, in ID order. */
+/** Tests the cases in docs/internals/ownership.md section 7 that the sharding core decides, in ID order. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LeaseRenew } from '../../../src/core/sharding/messages.ts';

@@ -1,4 +1,4 @@
-/** Tests the report that operators receive about a plan before it is executed. See docs/ownership.md section 10. */
+/** Tests the report that operators receive about a plan before it is executed. See ownership.md section 10. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId } from '../../../src/model/ids.ts';

@@ -1,4 +1,4 @@
-/** Tests changing the number of shards while both numberings are live. See docs/ownership.md section 10. */
+/** Tests changing the number of shards while both numberings are live. See docs/internals/ownership.md section 10. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex } from '../../../src/model/ids.ts';

@@ -1,6 +1,6 @@
 /**
  * Tests `--restart-grace`, with which a node that stops gracefully and returns soon keeps its shards. See
- * docs/ownership.md section 5.
+ * docs/internals/ownership.md section 5.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

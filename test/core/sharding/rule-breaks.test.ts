@@ -1,5 +1,5 @@
 /**
- * Plants one bug for each rule in docs/ownership.md. The built code is copied, the rule is broken in the copy, and the
+ * Plants one bug for each rule in ownership.md. The built code is copied, the rule is broken in the copy, and the
  * step tests that cite the rule must then fail. For the planted bugs that the randomized runs of `model/` and the
  * simulator detect, see `model/mistakes.ts` and `test/sim/`.
  */

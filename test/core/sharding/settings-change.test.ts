@@ -1,5 +1,5 @@
 /**
- * Tests the settings that operators can change, and which changes are rejected (docs/ownership.md section 10). Ranges
+ * Tests the settings that operators can change, and which changes are rejected (ownership.md section 10). Ranges
  * are kept sorted, disjoint and merged where possible.
  */
 import assert from 'node:assert/strict';

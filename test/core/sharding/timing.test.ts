@@ -1,4 +1,4 @@
-/** Step tests for changes of the timing, and for the evidence that adaptation uses (docs/ownership.md section 12). */
+/** Step tests for changes of the timing, and for the evidence that adaptation uses (ownership.md section 12). */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ShardingInput } from '../../../src/core/sharding/messages.ts';

@@ -1,6 +1,6 @@
 /**
  * Tests that a caller in another thread is never told that a shard is served when the node itself would say that it is
- * not. See docs/ownership.md 1 and 3.
+ * not. See docs/internals/ownership.md 1 and 3.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { DOCUMENT, metricsDocument } from './metrics-document.ts';
 import { sampleMetrics } from './sample-node.ts';
 
-describe('docs/metrics.md', () => {
+describe('docs/reference/metrics.md', () => {
   it('matches the metric definitions', async () => {
     assert.equal(
       readFileSync(DOCUMENT, 'utf8'),

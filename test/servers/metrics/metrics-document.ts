@@ -1,5 +1,5 @@
 /**
- * Generates `docs/metrics.md` from the metric definitions. To write the file, run `npx tsc -p . && node
+ * Generates `docs/reference/metrics.md` from the metric definitions. To write the file, run `npx tsc -p . && node
  * dist/test/servers/metrics/metrics-document.js`.
  */
 import { writeFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import type { FamilyDescription } from '../../../src/servers/metrics/metric-pages.ts';
 import { sampleMetrics } from './sample-node.ts';
 
-export const DOCUMENT: string = fileURLToPath(new URL('../../../../docs/metrics.md', import.meta.url));
+export const DOCUMENT: string = fileURLToPath(new URL('../../../../docs/reference/metrics.md', import.meta.url));
 
 const SUBSYSTEMS: readonly (readonly [string, string])[] = [
   ['build', 'Build'],

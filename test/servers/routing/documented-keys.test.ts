@@ -22,9 +22,13 @@ function declarations<Fn>(path: string, name: string, pattern: RegExp): Fn[] {
 }
 
 describe('documented shard keys', () => {
-  it('docs/routing.md hashes the decoded user id', () => {
+  it('docs/guides/routing.md hashes the decoded user id', () => {
     type ShardOf = (request: { url: string }, count: number) => number;
-    const functions = declarations<ShardOf>('docs/routing.md', 'shardOf', /^const shardOf = [\s\S]*?shardCount\);$/gm);
+    const functions = declarations<ShardOf>(
+      'docs/guides/routing.md',
+      'shardOf',
+      /^const shardOf = [\s\S]*?shardCount\);$/gm,
+    );
     assert.ok(functions.length > 0);
     for (const shardOf of functions)
       for (const spelling of SPELLINGS)

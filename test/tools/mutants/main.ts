@@ -1,6 +1,6 @@
 /**
  * `npm run mutants` measures how many small changes to a core are detected by its tests and simulators. See
- * docs/testing.md 6.
+ * docs/internals/testing.md 6.
  */
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';

@@ -1,6 +1,6 @@
 /**
  * Decides which other clusters this node ignores, publishes the status that lets them make the same decision, and
- * reports them. See "Two clusters with the same name" in recovery.md.
+ * reports them. See "Two clusters with the same name" in duplicates.md.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';

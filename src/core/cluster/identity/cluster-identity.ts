@@ -2,7 +2,7 @@
  * Tracks which cluster this node belongs to. The node either has no cluster yet, follows one that it learned about
  * through gossip, or has a data directory that is bound to one. This class decides when to create, join and leave a
  * cluster, and what happens when two clusters with the same name discover each other. See raft.md 9.5, and "Two
- * clusters with the same name" in recovery.md.
+ * clusters with the same name" in duplicates.md.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';

@@ -1,7 +1,7 @@
 /**
  * Tracks other clusters with the same name. Each cluster summarizes its state in a claim, and both sides apply the same
  * rule to decide which cluster prevails and which yields. A cluster that has yielded stays stopped, regardless of what
- * happens to its voters or the network. docs/recovery.md explains how to move its nodes to the other cluster.
+ * happens to its voters or the network. duplicates.md explains how to move its nodes to the other cluster.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';

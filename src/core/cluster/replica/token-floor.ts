@@ -1,7 +1,7 @@
 /**
  * Computes the initial counters of a restored or forcibly recovered cluster. A backup does not show how far the lost
  * cluster had advanced, so the counters start at a floor that is derived from the current time and grows faster than
- * any cluster's counters. See "Fencing tokens after a restore" in recovery.md.
+ * any cluster's counters. See fencing-tokens.md.
  *
  * Never change the origin or the rates in a way that lowers a floor, because clusters restored by earlier releases
  * depend on them.

@@ -1,6 +1,6 @@
 /**
  * Keeps this node's cores on the cluster's timing, and reports changes. All nodes must use the timing in the log
- * instead of their own options, or a shard could have two owners (docs/ownership.md section 12).
+ * instead of their own options, or a shard could have two owners (docs/internals/ownership.md section 12).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { followPace } from '../../../model/follow-pace.ts';

@@ -1,6 +1,6 @@
 /**
  * Halves the heartbeat rate of an idle leader in an adaptive cluster, and sends the voters' lease grants with those
- * heartbeats (docs/raft.md 12.6). This affects only availability: the leader lease then tolerates a shorter stall, so
+ * heartbeats (raft.md 12.6). This affects only availability: the leader lease then tolerates a shorter stall, so
  * any work or delay restores the usual rate.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';

@@ -1,5 +1,5 @@
 /**
- * Lets a voter's periodic timers run on the wake-up of the next heartbeat (docs/raft.md 12.6). Waking up costs an idle
+ * Lets a voter's periodic timers run on the wake-up of the next heartbeat (raft.md 12.6). Waking up costs an idle
  * process more than the work itself, and Node.js wakes up even for a timer that has been postponed in the meantime.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';

@@ -1,5 +1,5 @@
 /**
- * Changes the cluster's timing on the leader, either at an operator's request or automatically (docs/ownership.md
+ * Changes the cluster's timing on the leader, either at an operator's request or automatically (ownership.md
  * section 12). Only one timing entry is in flight at a time, so each entry is based on the previous one.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';

@@ -1,6 +1,6 @@
 /**
  * Tests which cluster a node creates or joins, and what happens when two clusters with the same name meet. See
- * raft.md 9.5 and "Two clusters with the same name" in recovery.md.
+ * raft.md 9.5 and "Two clusters with the same name" in duplicates.md.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,6 +1,6 @@
 /**
  * Tests the Raft information that the sharding core receives, and which nodes may renew a lease. See O-13, O-16 and
- * O-22 in docs/ownership.md.
+ * O-22 in docs/internals/ownership.md.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * Runs three voters and two non-voters under seeded random faults, and checks the invariants of docs/ownership.md after
+ * Runs three voters and two non-voters under seeded random faults, and checks the invariants of ownership.md after
  * every turn. Each run has a phase with faults, followed by a fault-free phase in which the cluster must recover.
  */
 import assert from 'node:assert/strict';

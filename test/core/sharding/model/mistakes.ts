@@ -1,4 +1,4 @@
-/** The planted bugs from docs/ownership.md section 8. Each breaks one rule, and the model must detect it. */
+/** The planted bugs from docs/internals/ownership.md section 8. Each breaks one rule, and the model must detect it. */
 import type { LogIndex } from '../../../../src/model/ids.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from '../../../../src/core/sharding/rules.ts';
 import type { RunOptions } from './cluster.ts';

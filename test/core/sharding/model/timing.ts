@@ -1,4 +1,4 @@
-/** The part of the node that changes the timing (docs/ownership.md section 12), for one member of the model. */
+/** The part of the node that changes the timing (ownership.md section 12), for one member of the model. */
 import type { ShardingInput } from '../../../../src/core/sharding/messages.ts';
 import { changedRecord, completedRecord, type TimingRecord } from '../../../../src/model/timing.ts';
 import type { LogEntry } from './consensus.ts';
