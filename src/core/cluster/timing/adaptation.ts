@@ -23,6 +23,14 @@ const HEADROOM = 0.8;
 const ROUND_TRIPS_PER_ELECTION = 5;
 /** The cluster slows down once every round trip has been too long for this time. */
 const DISTANT_MS = 2_000;
+/**
+ * A renewal is late if this fraction of the lease has passed since the previous one. TCP doubles its delay with every
+ * lost retransmission, so on a lossy link, one more loss would have cost the lease.
+ */
+const LATE_FRACTION = 0.5;
+/** This many late renewals within `LATE_WINDOW_MS` slow the cluster down. Those within one lease count once. */
+const LATE_TO_SLOW = 5;
+const LATE_WINDOW_MS = 60_000;
 
 export interface Observation {
   readonly timing: Timing;
@@ -47,6 +55,7 @@ export interface Decision {
 export class Adaptation {
   #stableSince: MonotonicMs;
   #distantSince: MonotonicMs | undefined;
+  #lateAt: MonotonicMs[] = [];
   #stableMs: number = STABLE_MS;
   #spedUpAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
@@ -58,6 +67,7 @@ export class Adaptation {
   onChanged(cause: TimingCause, now: MonotonicMs): void {
     this.#stableSince = now;
     this.#distantSince = undefined;
+    this.#lateAt = [];
     if (cause === 'instability' && now - this.#spedUpAt < STABLE_MS_MAX)
       this.#stableMs = Math.min(STABLE_MS_MAX, 2 * this.#stableMs);
     this.#spedUpAt = cause === 'recovery' ? now : Number.NEGATIVE_INFINITY;
@@ -73,11 +83,18 @@ export class Adaptation {
     const slower = slowerStep(timing);
     const isUnstable = incidents >= (cause === 'instability' ? INCIDENTS_TO_SLOW_AGAIN : INCIDENTS_TO_SLOW);
     const isDistant = now - (this.#distantSince ?? now) >= DISTANT_MS;
-    if (slower !== undefined && (isUnstable || isDistant)) return { step: slower, cause: 'instability' };
+    const isLossy = this.#countLate(observed, now) >= LATE_TO_SLOW;
+    if (slower !== undefined && (isUnstable || isDistant || isLossy)) return { step: slower, cause: 'instability' };
     const faster = fasterStep(timing);
     if (faster === undefined) return undefined;
     if (!wouldTolerate(faster, observed)) this.#stableSince = now;
     return now - this.#stableSince >= this.#stableMs ? { step: faster, cause: 'recovery' } : undefined;
+  }
+
+  #countLate({ renewalMs, timing: { leaseMs } }: Observation, now: MonotonicMs): number {
+    this.#lateAt = this.#lateAt.filter((at) => now - at <= LATE_WINDOW_MS);
+    if (renewalMs > LATE_FRACTION * leaseMs && this.#lateAt.every((at) => now - at > leaseMs)) this.#lateAt.push(now);
+    return this.#lateAt.length;
   }
 }
 
@@ -90,7 +107,7 @@ function wouldTolerate(step: TimingStep, observed: Observation): boolean {
     incidents === 0 &&
     ROUND_TRIPS_PER_ELECTION * roundTripMs < HEADROOM * step.electionMs &&
     stepForSize(nodes / SHRUNK_FRACTION).leaseMs <= step.leaseMs &&
-    renewalDelayMs < HEADROOM * (step.leaseMs - followPace({ ...timing, ...step }).intervalMs) &&
+    renewalDelayMs + followPace({ ...timing, ...step }).intervalMs <= LATE_FRACTION * step.leaseMs &&
     roundMs - timing.heartbeatMs < HEADROOM * (step.electionMs - step.heartbeatMs)
   );
 }

@@ -59,6 +59,13 @@ describe('adaptive timing', () => {
     assert.deepEqual(cluster.observe(5, { incidents: 2 }), ['1: 6000 instability', '2: 12000 instability']);
   });
 
+  it('slows down before a lease is lost if renewals are often late, but not if they rarely are', () => {
+    const cluster = new AdaptiveCluster();
+    for (let count = 0; count < 20; count++)
+      assert.deepEqual([...cluster.observe(1, { renewalMs: 600 }), ...cluster.observe(19)], []);
+    assert.deepEqual(new AdaptiveCluster().observe(60, { renewalMs: 600 }), ['5: 3000 instability']);
+  });
+
   it('speeds up by one step every two minutes, and waits twice as long after a relapse', () => {
     const cluster = new AdaptiveCluster();
     cluster.observe(1, { incidents: 3 });
@@ -68,7 +75,7 @@ describe('adaptive timing', () => {
   });
 
   it('does not speed up while the faster step would not tolerate the delays', () => {
-    for (const delays of [{ roundMs: 300 }, { renewalMs: 1_700 }, { incidents: 1 }])
+    for (const delays of [{ roundMs: 300 }, { renewalMs: 1_200 }, { incidents: 1 }])
       assert.deepEqual(new AdaptiveCluster(TIMING_STEPS[2]).observe(600, delays), []);
   });
 
