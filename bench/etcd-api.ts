@@ -1,5 +1,5 @@
 /**
- * Compares the etcd API of funknode with etcd 3.4. Two three-node clusters with fsync enabled are measured alternately
+ * Compares the etcd API of funknode with etcd. Two three-node clusters with fsync enabled are measured alternately
  * with the same lightweight client, which costs a few microseconds per call. In the output, `1` means one connection to
  * the leader, and `many` means one connection per client, spread over all three nodes. `--only secured` compares a
  * funknode cluster without TLS with a secured one. Set `BESIDE` to add a cluster of another build.

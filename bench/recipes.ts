@@ -10,7 +10,6 @@ import { countStoreRequests } from '../test/recipes/store-probes.ts';
 import { startEtcd, startFunknodes } from './lib/kv-servers.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { killAll } from './lib/program.ts';
 import {
   type Connection,
   CONNECTIONS,
@@ -24,7 +23,7 @@ import { print, printHead } from './lib/report.ts';
 const flags = parseOptions({
   seconds: { fallback: 1, least: 1, most: 30 },
   rounds: { fallback: 3, least: 1, most: 20 },
-  warm: { fallback: 3, least: 0, most: 60 },
+  warm: { fallback: 6, least: 0, most: 60 },
   backlog: { fallback: 200_000, least: 20_000, most: 2_000_000 },
   systems: { text: 'a list of redis, remote, embedded and etcd' },
   rows: { text: 'a list of words, one of which must be in the name of a row' },
@@ -177,7 +176,7 @@ await inOwnNetwork(async () => {
   }
   for (const row of ROWS)
     if (flags.rows.split(',').some((word) => row.name.includes(word))) await compare(row, systems);
-  await killAll();
-  // The clients would otherwise keep reconnecting.
+  for (const system of systems) await system.stop?.();
+  // Exiting kills the servers before the clients can report their loss.
   process.exit(0);
 });

@@ -94,7 +94,7 @@ async function measure(network: ShapedNetwork, cluster: WanCluster): Promise<boo
   await fill(cluster, voters[0]);
   await sleep(WATCH_MS);
   network.shape({ rttMs: flags.rtt, mbit: flags.mbit });
-  const term = await raftTerm(cluster, voters[0]);
+  const [from, term] = [performance.now(), await raftTerm(cluster, voters[0])];
   const client = cluster.connect(voters[0]);
   let failures = 0;
   const writer = setInterval(
@@ -109,6 +109,8 @@ async function measure(network: ShapedNetwork, cluster: WanCluster): Promise<boo
   clearInterval(writer);
   const elections = (await raftTerm(cluster, voters[0])) - term;
   print(`elections: ${elections}; failed light writes: ${failures}`);
+  if (cluster instanceof FunknodeCluster)
+    print(`leases lost: ${cluster.nodes.reduce((sum, node) => sum + node.count('leaseLost', from), 0)}`);
   client.close();
   return results.every(Boolean) && elections === 0;
 }
@@ -123,7 +125,6 @@ await inOwnNetwork(async () => {
       const cluster = new FunknodeCluster(isSecured, main);
       try {
         if (!(await measure(network, cluster))) process.exitCode = 1;
-        print(`leases lost: ${cluster.nodes.reduce((sum, node) => sum + node.count('leaseLost', 0), 0)}`);
       } finally {
         if (flags.logs === 'yes') printLogs(cluster.nodes);
       }

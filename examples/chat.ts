@@ -18,8 +18,8 @@ class Page extends Entity {
 const node = new FunkNode({ clusterName: 'chat', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
 const app = entities(node, { Page }, { mailboxMax: 100_000, stateBytesMax: 2 ** 20 });
 await node.start();
-const server = new WebSocketServer({ port: Number(process.env['PORT'] ?? 8080), maxPayload: 1_000 });
-server.on('connection', async (socket, { url = '/' }) => {
+const [port, host] = [Number(process.env['PORT'] ?? 8080), node.config.interface.address];
+new WebSocketServer({ port, host, maxPayload: 1_000 }).on('connection', async (socket, { url = '/' }) => {
   const page = (at: number, options: object) => app.get(Page, `${url.slice(0, 100)}/${Math.floor(at / 100)}`, options);
   const [unsent, closed, retry] = [[] as string[], new AbortController(), () => setTimeout(100, [])];
   let seen = 0;

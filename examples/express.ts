@@ -24,7 +24,8 @@ function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>, shardCount: number)
 }
 
 const routing = new HttpRouting(new ShardRouter(node, { service: 'users' }));
-const server = createServer(routing.handler(shardOf, (request, response) => app(request, response))).listen(port);
+const server = createServer(routing.handler(shardOf, (request, response) => app(request, response)));
+server.listen(port, node.config.interface.address);
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => server.close()));
 await node.setEndpoint('users', { port });
 console.log(`listening on port ${port}`);

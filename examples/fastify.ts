@@ -29,6 +29,6 @@ app.post<{ Params: { id: string } }>('/users/:id/visits', (request) => ({
 }));
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => app.close()));
-await app.listen({ host: '0.0.0.0', port });
+await app.listen({ host: node.config.interface.address, port });
 await node.setEndpoint('users', { port });
 console.log(`listening on port ${port}`);

@@ -33,7 +33,8 @@ function join(room: string, socket: WebSocket, ownershipEnded: AbortSignal | und
 }
 
 const routing = new HttpRouting(new ShardRouter(node, { service: 'rooms' }));
-const server = createServer((_request, response) => response.writeHead(426).end()).listen(port);
+const server = createServer((_request, response) => response.writeHead(426).end());
+server.listen(port, node.config.interface.address);
 server.on(
   'upgrade',
   routing.upgrade(

@@ -17,7 +17,7 @@ process.env['XDG_CONFIG_HOME'] = scratch;
 // Kill all child processes, regardless of how the benchmark exits.
 process.on('exit', () => {
   for (const program of running) program.signal('SIGKILL');
-  rmSync(scratch, { recursive: true, force: true });
+  rmSync(scratch, { recursive: true, force: true, maxRetries: 3 });
 });
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1));
 

@@ -32,6 +32,8 @@ export interface System {
   readonly name: string;
   readonly programs: readonly Program[];
   readonly connections: readonly Connection[];
+  /** Stops the part of the system that runs in this process. */
+  readonly stop?: () => Promise<void>;
 }
 
 export async function startRedis(): Promise<System> {
@@ -86,7 +88,12 @@ export async function startEmbedded(): Promise<System> {
   );
   const countVoters = async () => (await programs[0]?.ask().catch(() => undefined))?.status.voterCount;
   await until('there are three voters', async () => (await countVoters()) === 3 || 'not yet', WAIT_MS);
-  return { name: 'embedded', programs, connections: Array.from({ length: CONNECTIONS }, () => connectRecipes(node)) };
+  return {
+    name: 'embedded',
+    programs,
+    connections: Array.from({ length: CONNECTIONS }, () => connectRecipes(node)),
+    stop: () => node.stop(),
+  };
 }
 
 function connectRecipes(source: StoreSource): Connection {

@@ -41,7 +41,7 @@ export class RefusedError extends FunkError {
   readonly code = 'FUNK_REFUSED';
 }
 
-/** The leader's disk is full. The request had no effect. */
+/** The leader's disk is full, or the store has reached a quota below its size limit. The request had no effect. */
 export class StorageShortError extends FunkError {
   readonly code = 'FUNK_STORAGE_FULL';
 }

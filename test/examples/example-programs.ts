@@ -30,6 +30,8 @@ export interface Program {
  * about an unknown option is always the example's fault.
  */
 const OPERATOR_WARNINGS = /^\((?:node:\d+\) FunknodeWarning: (?!.* is unknown)|Use `node --trace-warnings).*\n/gmu;
+/** The cells move the examples' nodes off loopback, so unsecured nodes are right to warn. */
+const OPEN_PORTS_WARNING = /^\((?:node:\d+\) FunknodeWarning: anyone who can reach|Use `node --trace-warnings).*\n/gmu;
 
 const SELF_CONTAINED: Partial<Program> = {
   isSelfContained: true,
@@ -130,7 +132,7 @@ export async function runProgram(project: string, cell: Cell, program: Program):
          background await example '${program.interruptAfter}'; kill -INT $!; wait $!; cat example.log`;
   const outcome = await machine.run(script);
   const missing = program.prints.filter((line) => !line.test(outcome.out));
-  const errors = IS_SOAK ? outcome.errors : outcome.errors.replace(OPERATOR_WARNINGS, '');
+  const errors = outcome.errors.replace(IS_SOAK ? OPEN_PORTS_WARNING : OPERATOR_WARNINGS, '');
   if (outcome.code !== 0 || errors !== '' || missing.length > 0)
     assert.fail(`${missing.map((line) => `not printed: ${line}\n`).join('')}${await machine.report(script, outcome)}`);
 }

@@ -1,5 +1,5 @@
 /**
- * Decides when an adaptive cluster changes its timing (docs/ownership.md section 12). Each leader starts with a new
+ * Decides when an adaptive cluster changes its timing (ownership.md section 12). Each leader starts with a new
  * instance. These decisions affect only availability, because every change is safe.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';

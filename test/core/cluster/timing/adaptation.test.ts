@@ -1,4 +1,4 @@
-/** Tests when an adaptive cluster changes its timing (docs/operating.md#timing). */
+/** Tests when an adaptive cluster changes its timing (docs/reference/timing.md). */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Adaptation, type Observation } from '../../../../src/core/cluster/timing/adaptation.ts';
