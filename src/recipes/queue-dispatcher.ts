@@ -34,6 +34,7 @@ const LINGER_MS = 250;
 const LAST_LOOK_MS = 250;
 /** Each process leaves delayed items to the one ahead of it for this long. */
 const PROMOTION_STAGGER_MS = 50;
+const SHORT_JOB_MS_MAX = 20;
 const CLOCK_CHECK_MS = 1_000;
 const SWEEP_EVERY_MS = 60_000;
 
@@ -56,6 +57,8 @@ export class QueueDispatcher {
   #wanting: Session | undefined;
   /** Whether the dispatcher has found nothing to claim, and has not claimed anything since. */
   #isStarved = false;
+  /** Whether the last jobs ended sooner than a write takes. A claim then also requests the items that follow it. */
+  #areJobsShort = false;
   #claimsMax = CLAIMS_MAX;
   #deliveries = 0;
   #sweepAt = Number.NEGATIVE_INFINITY;
@@ -146,8 +149,17 @@ export class QueueDispatcher {
     const items = free.slice(reserved, reserved + (own?.count ?? CLAIMS_MAX));
     const checkInMs = Number.isFinite(dueInMs) ? Math.min(dueInMs, CLOCK_CHECK_MS) : dueInMs;
     if (items.length === 0) return void (await this.#sleep(Math.min(changesInMs, checkInMs)));
+    const sentAt = this.#context.clocks.monotonic();
     await this.#claim(session, view, items, this.#consumers);
+    if (view.isShared) await this.#awaitJobs(this.#context.clocks.monotonic() - sentAt);
     if (dueInMs <= 0) await this.#promote(view);
+  }
+
+  /** Gives the running jobs the time of one write to ask for more, before the request for items is withdrawn. */
+  async #awaitJobs(writeMs: number): Promise<void> {
+    const isBusy = this.#consumers.size === 0;
+    if (isBusy) await this.#sleep(Math.min(writeMs, SHORT_JOB_MS_MAX));
+    this.#areJobsShort = isBusy && this.#consumers.size > 0;
   }
 
   async #load(session: Session): Promise<void> {
@@ -217,7 +229,8 @@ export class QueueDispatcher {
     for (const consumer of from) if (consumers.push(consumer) >= Math.min(free.length, this.#claimsMax)) break;
     const items = free.slice(0, consumers.length);
     const keys = this.#keys;
-    const rest = view.isShared ? this.#consumers.size - items.length : 0;
+    const looksAhead = view.isShared && this.#areJobsShort;
+    const rest = view.isShared ? this.#consumers.size - (looksAhead ? 0 : items.length) : 0;
     const withdrawal = view.wants.has(session.lease) ? [deleting(keys.wants + session.lease)] : [];
     const also = rest > 0 ? [this.#putWant(session, rest)] : withdrawal;
     const [chosenAt, readsLogs] = [view.revision, items.some(({ wasDelivered }) => wasDelivered)];
@@ -233,6 +246,8 @@ export class QueueDispatcher {
       this.#isStarved = false;
       this.#wanting = rest > 0 ? session : undefined;
       this.#await(claimed.revision);
+      // With a current view, the next claim can share a transaction with these items' acknowledgements.
+      if (looksAhead) await this.#catchUp(view);
       await Promise.all(claimed.claims.flatMap((claim, at) => this.#deliver(claim, consumers[at] as Consumer) ?? []));
     } catch (error) {
       // The store may have lower limits than etcd's defaults, or little free space.

@@ -161,6 +161,21 @@ describe('a queue', () => {
     assert.deepEqual(seen, upTo(601));
   });
 
+  it('acknowledges short jobs and claims the next ones in one request, in each of several processes', async () => {
+    await using world = new FakeWorld();
+    const producer = world.start().shared.queue('q');
+    await Promise.all(upTo(800).map((at) => producer.put(`${at}`)));
+    const seen: number[] = [];
+    const queues = upTo(4).map(() => world.start().shared.queue('q'));
+    for (const queue of queues) queue.work(({ text }) => seen.push(Number(text)), { concurrency: 8 });
+    await world.pass(100);
+    assert.deepEqual(
+      seen.toSorted((a, b) => a - b),
+      upTo(800),
+    );
+    assertRequests(world, 180);
+  });
+
   it('skips a waiting process that has stopped responding', async () => {
     await using world = new FakeWorld();
     const [silent, queue] = [world.start(), world.start().shared.queue('q')];
