@@ -92,7 +92,6 @@ export class Site implements AsyncDisposable {
     const all = {
       nodeId,
       dataDir: join(this.#directory, nodeId),
-      raftProfile: 'steady',
       token: this.#token,
       ...options,
     };
