@@ -135,7 +135,7 @@ async function workers(): Promise<void> {
   const receipts = shared.queue('receipts');
   const worker = receipts.work(({ text, signal }) => work(`send ${text}`, signal), { concurrency: 10 });
   await receipts.put('receipt for Ann');
-  await worker.close(); // waits for the jobs that are running
+  await worker.close(); // waits for running jobs, and leaves the others in the queue
 }
 
 async function delayedItems(): Promise<void> {

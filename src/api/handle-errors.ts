@@ -48,7 +48,9 @@ export class StorageShortError extends FunkError {
 
 /**
  * Leadership was lost, or the request timed out, after the request had been appended to the log. The request may or may
- * not take effect.
+ * not take effect, even if a read still returns the old value. Retry only if repeating it is harmless, or make the
+ * write conditional on the key's revision with `compareAndSet`. After this error from a recipe, the process may also
+ * lose its locks and queue items, whose signals are then aborted.
  */
 export class OutcomeUnknownError extends FunkError {
   readonly code = 'FUNK_OUTCOME_UNKNOWN';

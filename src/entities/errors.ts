@@ -13,7 +13,7 @@ export type EntityErrorCode =
   | 'FUNK_ENTITIES_REFUSED'
   /** The caller's certificate does not allow the request. */
   | 'FUNK_FORBIDDEN'
-  /** The call was sent but got no response, so it may have taken effect. */
+  /** The call was sent but got no response, so it may have taken effect. Repeat it only if that is harmless. */
   | 'FUNK_OUTCOME_UNKNOWN'
   /** The call took effect, but its result was lost in a failover. */
   | 'FUNK_REPLY_GONE'

@@ -9,7 +9,7 @@ export abstract class StorageError extends FunkError {
   abstract readonly exitCode: StorageExitCode;
 }
 
-/** Durable data has been modified or corrupted. The node leaves the data untouched (raft.md 14, R-2). */
+/** Durable data has been modified or corrupted. The node leaves the data untouched. */
 export class DamagedLogError extends StorageError {
   readonly code = 'FUNK_DAMAGED_LOG';
   readonly exitCode = 65;
@@ -31,10 +31,7 @@ export class DamagedLogError extends StorageError {
   }
 }
 
-/**
- * The directory belongs to a cluster member but its log is missing, so the member would forget its votes (raft.md 14,
- * R-1).
- */
+/** The directory belongs to a cluster member but its log is missing, so the member would forget its votes. */
 export class DataLostError extends StorageError {
   readonly code = 'FUNK_DATA_LOST';
   readonly exitCode = 65;
