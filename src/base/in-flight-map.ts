@@ -31,8 +31,12 @@ export class InFlightMap<Key, Value> {
     this.#map.set(key, value);
   }
 
-  delete(key: Key): void {
-    this.#map.delete(key);
+  has(key: Key): boolean {
+    return this.#map.has(key);
+  }
+
+  delete(key: Key): boolean {
+    return this.#map.delete(key);
   }
 
   clear(): void {

@@ -1,7 +1,7 @@
 /** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
 import { errorMessage } from '../model/text/error-text.ts';
 import { afterFailure, afterInterruption, NO_ATTEMPTS, nextAttemptAt } from './alarm-attempts.ts';
-import { digest } from './digest.ts';
+import { digest, fingerprint } from './digest.ts';
 import { type Entity, type EntityClass, invoke, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import type { Job } from './job.ts';
@@ -227,7 +227,7 @@ export class Activation {
   #instantiate(Class: EntityClass, state: string): Entity {
     const instance = new Class();
     if (state !== '') Reflect.set(instance, 'state', decodeState(state));
-    this.#stateDigest = digest(encodeState(instance));
+    this.#stateDigest = fingerprint(encodeState(instance));
     this.#instance = instance;
     return instance;
   }
@@ -236,7 +236,7 @@ export class Activation {
   #commit(step: Step, run: MethodRun, result: string): boolean {
     const [{ gate, isDestroyed }, { settings, wall, counts }] = [run, this.#runtime];
     const state = isDestroyed ? '' : encodeState(run.instance as Entity);
-    const stateDigest = digest(state);
+    const stateDigest = fingerprint(state);
     const alarmAt = isDestroyed ? undefined : run.alarmAt;
     const isSameAlarm = step !== 'alarm' && alarmAt === gate.alarm?.[0];
     if (stateDigest === this.#stateDigest && isSameAlarm) return false;
@@ -252,7 +252,7 @@ export class Activation {
 
   #hasChanged(): boolean {
     try {
-      return this.#instance !== undefined && digest(encodeState(this.#instance)) !== this.#stateDigest;
+      return this.#instance !== undefined && fingerprint(encodeState(this.#instance)) !== this.#stateDigest;
     } catch {
       return true; // State that cannot be encoded has certainly changed.
     }

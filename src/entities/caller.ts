@@ -1,6 +1,7 @@
 /** Starts calls: it gives each an ID and a deadline, and links it to the method that makes it, if there is one. */
 import { randomBytes } from 'node:crypto';
 import { RequestTrace } from '../api/routing/request-trace.ts';
+import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
@@ -35,9 +36,9 @@ export class Caller {
   readonly id: string = randomBytes(9).toString('base64url');
   readonly #runtime: EntityRuntime;
   /** The unfinished calls by their number. */
-  readonly #pending: Map<number, OutgoingCall> = new Map();
+  readonly #pending: InFlightMap<number, OutgoingCall> = new InFlightMap();
   readonly #freeSlots: string[] = [];
-  readonly #lanes: Map<string, Lane> = new Map();
+  readonly #lanes: InFlightMap<string, Lane> = new InFlightMap();
   #laneNumber = 0;
   #slots = 0;
   #nextSeq = 0;

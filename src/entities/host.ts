@@ -1,4 +1,5 @@
 /** Holds this node's live entities, admits requests to them, and evicts those that are idle or have moved away. */
+import { InFlightMap } from '../base/in-flight-map.ts';
 import type { EntityRequest } from '../model/entity-requests.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { Activation } from './activation.ts';
@@ -18,7 +19,7 @@ const FORBIDDEN: Reply = refuse('FUNK_FORBIDDEN', "a non-member's certificate on
 
 export class Host {
   readonly #runtime: EntityRuntime;
-  readonly #busy: Map<string, Activation> = new Map();
+  readonly #busy: InFlightMap<string, Activation> = new InFlightMap();
   /** The least recently used entity comes first. */
   readonly #idle: Map<string, Activation> = new Map();
   /**

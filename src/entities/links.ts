@@ -1,4 +1,5 @@
 /** Sends requests to other nodes over one connection each, and passes the requests that arrive to the host. */
+import { InFlightMap } from '../base/in-flight-map.ts';
 import { formatEndpoint } from '../model/endpoint.ts';
 import type { Channel, ChannelListener } from './environment.ts';
 import { BrokenLanes, Job } from './job.ts';
@@ -17,7 +18,7 @@ import type { EntityRuntime } from './runtime.ts';
 interface Link {
   readonly address: string;
   readonly channel: Channel;
-  readonly waiting: Map<number, (reply: Reply) => void>;
+  readonly waiting: InFlightMap<number, (reply: Reply) => void>;
   /** When the last reply arrived, on the monotonic clock. */
   heardAt: number;
 }
@@ -89,7 +90,7 @@ export class Links {
 
   accept(channel: Channel): ChannelListener {
     const { host, placement, timers } = this.#runtime;
-    const [jobs, broken] = [new Map<number, Job>(), new BrokenLanes()];
+    const [jobs, broken] = [new InFlightMap<number, Job>(), new BrokenLanes()];
     const receive = (id: number, request: Request): void => {
       if (request.kind === 'cancel') {
         jobs.get(id)?.cancel();
@@ -129,7 +130,7 @@ export class Links {
     const endpoint = this.#runtime.placement.endpoints.get(owner);
     if (endpoint === undefined) return undefined;
     const address = formatEndpoint(endpoint);
-    const waiting: Link['waiting'] = new Map();
+    const waiting: Link['waiting'] = new InFlightMap();
     const channel = this.#runtime.network.connect(endpoint, {
       onLine: (line) => {
         const [id, reply] = decodeReply(line);

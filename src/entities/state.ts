@@ -11,6 +11,8 @@ import { decodeValue, encodeValue } from './values.ts';
 export function encodeState(instance: Entity): string {
   const state: unknown = Reflect.get(instance, 'state');
   const json = encodeValue(state, 'state', PAYLOAD_BYTES_MAX);
+  const isFlat = !json.includes('{', 1) && !json.includes('[', 1);
+  if (isFlat) return json;
   const firstPlaces = new Map<object, number>();
   const shared: [place: number, first: number][] = [];
   let place = 0;
