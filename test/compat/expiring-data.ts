@@ -119,6 +119,8 @@ async function writeEverything(site: Site): Promise<readonly number[]> {
     for (let count = 0; count < mebibytes; count += 1) await root.put('filler', 'x'.repeat(2 ** 20));
   };
   await fill(28);
+  // A state of more than 48 MiB would postpone the snapshot.
+  await root.call('kv/compaction', { revision: await root.put('filler', '') });
   const inSnapshot = await writeToLocation(site, root, 'snapshot');
   await fill(21);
   const snapshots = join(site.folder, 'data', 'snap');
