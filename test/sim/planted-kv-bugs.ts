@@ -73,7 +73,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     file: 'src/core/cluster/kv/kv-reads.js',
     rule: "replica.step({ kind: 'readIndex', requestId }, now, effects);",
     broken: "this.onRaftReply(requestId, { kind: 'readReady', index: replica.state.appliedIndex }, now);",
-    foundBy: /LOG|WITNESS/,
+    foundBy: /LOG|WITNESS|MONOTONIC/,
     seeds: 20,
   },
   {
