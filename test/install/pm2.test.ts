@@ -90,7 +90,7 @@ describe('several processes of the installed package', { skip: skipWithoutNamesp
     await step(1, 'reload', 'shop');
 
     await pm2('delete', 'shop');
-    const example = /```ts\n([^`]*new FunkNode[\s\S]*?)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1];
+    const example = /```ts\n(import \{ FunkNode[\s\S]*?)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1];
     writeFileSync(join(project, 'readme.mjs'), example ?? assert.fail('the README has a library example'));
     assert.match(await node('readme.mjs'), /^cart-17 is served here, fencing token \d+$/m);
   });

@@ -233,6 +233,10 @@ it('a rolling update of ten nodes that starts each replacement first moves each 
       play: (simulation) => {
         for (const machine of simulation.machines) machine.deployment = 'v1';
         form(simulation);
+        // A node gets no shards until the leader knows its deployment.
+        const findUneven = (): string | undefined =>
+          simulation.running().find((one) => owned(simulation, one) !== 5)?.nodeId;
+        mustBecome(simulation, 'an even spread', findUneven, 10_000);
         const moves = countMoves(simulation);
         for (const deployment of ['v2', 'v1']) {
           const before = moves();

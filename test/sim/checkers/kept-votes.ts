@@ -65,11 +65,14 @@ export class KeptVotes implements Checker {
     const isVisible =
       options.faults.every((family) => VISIBLE_FAULTS.includes(family)) &&
       options.network.loss + options.network.lateness === 0;
-    const running = before.filter((voter) => !wasLately(this.#awayAt, voter));
-    if (isVisible && running.length > before.length / 2) return `${running.length} of them keep running`;
     const isReplaced = removed.every((voter) =>
       before.some((other) => other !== voter && nodeIdOf(other) === nodeIdOf(voter)),
     );
+    // A node that has returned without its data runs as a new member, so its old member is not running.
+    if (isReplaced && !machines.some(({ process }) => process && removed.includes(process.cluster.self)))
+      return undefined;
+    const running = before.filter((voter) => !wasLately(this.#awayAt, voter));
+    if (isVisible && running.length > before.length / 2) return `${running.length} of them keep running`;
     return !isVisible || isReplaced || before.some(isStopping) ? undefined : 'no voter is stopping';
   }
 }
