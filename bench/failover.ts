@@ -2,14 +2,15 @@
  * Measures failover. Kills one node of a stable cluster (or suspends it to simulate a hung host), and measures the time
  * until all survivors are Operational with a committed shard map that excludes it.
  *
- * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`. Set `BESIDE` to repeat the run with
- * another build.
+ * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`. Set `BESIDE` to alternate the trials
+ * with those of another build.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { forEachBuild } from './lib/builds.ts';
+import { listBuilds, printBuild } from './lib/builds.ts';
 import { formatLastStates, startCluster, startNode, whenOperational, whenSettled } from './lib/cluster.ts';
 import { type Funknode, whenAll } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
+import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
 import { parseOptions } from './lib/options.ts';
 
@@ -48,25 +49,36 @@ const clusterOf = (main: string | undefined): string => `failover-${process.pid}
 // Repeated pauses would make an adaptive cluster slow down, and so change what later trials measure.
 if (flags.signal === 'SIGSTOP') process.env['FUNKNODE_RAFT_PROFILE'] = 'fast';
 
-async function run(main: string | undefined): Promise<void> {
-  const isNonVoter = flags.victim === 'non-voter';
+interface Contender {
+  /** The program of another build, or undefined for this one. */
+  readonly main: string | undefined;
+  readonly nodes: Funknode[];
+  readonly recoveries: Recovery[];
+}
+
+async function run(): Promise<void> {
   printHead(`failover: ${flags.signal} of a ${flags.victim}, ${flags.nodes} voters, ${flags.trials} trials`);
-  const nodes = startCluster(clusterOf(main), { voters: flags.nodes, nonVoters: isNonVoter ? 1 : 0 }, main);
-  const recoveries: Recovery[] = [];
-  let never = 0;
-  for (let trial = 1; trial <= flags.trials; trial++) {
-    const leader = await whenSettled(nodes, { owners: nodes, voters: flags.nodes, ms: SETTLE_MS });
-    if (leader === undefined) {
-      print(`trial ${trial}: not settled before the fault\n${formatLastStates(nodes)}`);
-      never += flags.trials - trial + 1;
-      break;
+  const roles = { voters: flags.nodes, nonVoters: flags.victim === 'non-voter' ? 1 : 0 };
+  const contenders = listBuilds().map(
+    (main): Contender => ({ main, nodes: startCluster(clusterOf(main), roles, main), recoveries: [] }),
+  );
+  try {
+    for (let trial = 1; trial <= flags.trials; trial++) for (const contender of contenders) await runTrial(contender);
+  } finally {
+    for (const { main, recoveries } of contenders) {
+      printBuild(main);
+      report(recoveries, flags.trials - recoveries.length);
     }
-    await sleep(flags.idle * 1_000 + Math.random() * JITTER_MS);
-    const recovery = await failOver(nodes, leader, main);
-    if (recovery === undefined) never += 1;
-    else recoveries.push(recovery);
+    await killAll();
   }
-  report(recoveries, never);
+}
+
+async function runTrial({ main, nodes, recoveries }: Contender): Promise<void> {
+  const leader = await whenSettled(nodes, { owners: nodes, voters: flags.nodes, ms: SETTLE_MS });
+  if (leader === undefined) throw new Error(`not settled before the fault\n${formatLastStates(nodes)}`);
+  await sleep(flags.idle * 1_000 + Math.random() * JITTER_MS);
+  const recovery = await failOver(nodes, leader, main);
+  if (recovery !== undefined) recoveries.push(recovery);
 }
 
 /** Injects one fault and then restarts the victim, replacing it in `nodes` with the new process. */
@@ -112,6 +124,8 @@ function report(recoveries: readonly Recovery[], never: number): void {
   const fault = flags.signal;
   if (flags.victim === 'leader') printSpread(`${fault} -> all survivors know a new leader`, times('newLeaderMs'), 'ms');
   printSpread(`${fault} -> survivors Operational, map without the failed node`, times('operationalMs'), 'ms');
+  const afterElection = recoveries.map((one) => one.operationalMs - one.newLeaderMs).filter(Number.isFinite);
+  if (flags.victim === 'leader') printSpread('of which after the election', afterElection, 'ms');
   const back = fault === 'SIGSTOP' ? 'SIGCONT' : 'started again';
   printSpread(`${back} -> all Operational, map includes it again`, times('returnMs'), 'ms');
   const leases = recoveries.reduce((sum, one) => sum + one.leasesLost, 0);
@@ -123,4 +137,4 @@ function report(recoveries: readonly Recovery[], never: number): void {
   if (never > 0) process.exitCode = 1;
 }
 
-await inOwnNetwork(() => forEachBuild(run));
+await inOwnNetwork(run);

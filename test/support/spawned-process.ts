@@ -1,5 +1,6 @@
 /** Starts a process for a test, collects and saves its output, waits for it, and kills it. */
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
+import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { openProcessLog, type ProcessLog } from './process-log.ts';
 
@@ -33,6 +34,8 @@ const running: Set<SpawnedProcess> = new Set();
 process.on('exit', () => {
   for (const each of running) each.kill();
 });
+// The runner aborts a file with SIGTERM, which would otherwise end the process without an `exit` event.
+process.once('SIGTERM', () => process.exit(128 + constants.signals.SIGTERM));
 
 /** A child process. It is killed when it is disposed of, or at the latest when the test process exits. */
 export class SpawnedProcess implements AsyncDisposable {
