@@ -59,6 +59,34 @@ describe('a secured cluster', () => {
     noSecretIn([first, second], [token, forAnn]);
   });
 
+  it('is rejoined by its first node after `recover rejoin`, although that node still has --secure', async () => {
+    await using scratch = new Scratch();
+    const cluster = freshClusterName();
+    const env = { XDG_CONFIG_HOME: join(scratch.folder, 'admin') };
+    const ask = async (node: NodeProcess, ...words: string[]): Promise<string> =>
+      done(await funkctl.run(['--endpoint', await node.endpoint('ep.clusterfunk.management'), ...words], env));
+    const first = scratch.start({ id: 'n1', cluster, env, args: ['--secure'] });
+    await first.waitFor('secured', ({ event, fields }) => event === 'secured' && 'credential' in fields);
+    const joining = [
+      '--join',
+      await first.endpoint('ep.serf'),
+      '--token',
+      (await ask(first, 'token', 'create')).trim(),
+    ];
+    const second = scratch.start({ id: 'n2', cluster, args: joining });
+    await second.operationalUnder({ owners: 2 });
+    await ask(second, 'kv', 'put', 'order', 'paid');
+    first.signal('SIGTERM');
+    await first.ended;
+
+    done(await funknode.run(['recover', 'rejoin', join(scratch.folder, 'n1'), '--yes'], env));
+    const args = ['--secure', '--join', await second.endpoint('ep.serf')];
+    const again = scratch.start({ id: 'n1', cluster, env, args });
+    await again.waitForState('Operational');
+    assert.doesNotMatch(again.output, /clusterCreated/);
+    assert.match(await ask(again, 'kv', 'get', 'order'), /paid/);
+  });
+
   it('can be converted from a running cluster by restarting each node and running a final command', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();

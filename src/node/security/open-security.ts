@@ -104,6 +104,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   if (folder !== undefined && kept !== undefined) {
     for (const text of folder.restrictPermissions()) logger.log('warn', 'security', { text });
     checkIdentityOwner(folder, kept, start);
+    checkWayBack(folder, start);
     await waitUntilValid(folder, kept, start);
     // Either the cluster rotated its CA while this node was down, or the token is for a different cluster.
     if (token !== undefined && !matchesTrustedAuthority(token, kept)) return await rejoin(start, folder, token, kept);
@@ -149,6 +150,29 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     await checkNoSecuredSibling(config, siblings);
     return create();
   });
+}
+
+/**
+ * Returns true if `secure` makes the node create the cluster. That includes the start after an interrupted first one,
+ * but not a node that has been a member and has lost its log, as after `recover rejoin`.
+ */
+function createsCluster(folder: IdentityFolder | undefined, { config, clusterId }: SecurityStart): boolean {
+  return config.secure && clusterId === undefined && config.join.length === 0 && (folder?.isUnfinished ?? true);
+}
+
+function canFindPeers({ config, peers }: SecurityStart): boolean {
+  return config.join.length > 0 || config.zeroconf || peers.length > 0;
+}
+
+/** Throws if a former member has lost its log, and still has only the options with which it created the cluster. */
+function checkWayBack(folder: IdentityFolder, start: SecurityStart): void {
+  const { config, clusterId } = start;
+  if (!config.secure || clusterId !== undefined || config.bootstrap) return;
+  if (createsCluster(folder, start) || canFindPeers(start)) return;
+  throw new ConfigError([
+    `secure: this node has a certificate in ${folder.path} but no log, so it does not create a second cluster: ` +
+      'use --join host:port or --zeroconf to rejoin its cluster, or an empty --data-dir to create a new one',
+  ]);
 }
 
 /**
@@ -398,8 +422,7 @@ async function rejoin(
   token: string,
   kept: StoredIdentity,
 ): Promise<NodeSecurity> {
-  const { config, peers } = start;
-  if (config.join.length > 0 || config.zeroconf || peers.length > 0) return await join(start, folder, token, kept);
+  if (canFindPeers(start)) return await join(start, folder, token, kept);
   throw new ConfigError([
     `token: the token is for a different cluster than the certificates in ${folder.path}: ` +
       'omit it, or use an empty --data-dir to join as a new node. If the cluster rotated ' +
@@ -449,11 +472,12 @@ function warnOfClockSkew(logger: Logger, aheadMs: number): void {
 }
 
 function secured(
-  { config, clusterId, plain }: ResolvedSecurityStart,
+  start: ResolvedSecurityStart,
   folder: IdentityFolder | undefined,
   { material, authority, nextAuthority }: StoredIdentity,
   gossipKeys: readonly Uint8Array[] | undefined,
 ): NodeSecurity {
+  const { config, plain } = start;
   const hasOwnKeys = config.encrypt !== undefined || config.keyringFile !== undefined;
   const keyringFile = hasOwnKeys ? config.keyringFile : folder?.gossipKeysFile;
   const { verifyIncoming, verifyOutgoing } = gossipChecks(plain);
@@ -464,12 +488,11 @@ function secured(
     folder,
     isUnfinished: folder?.isUnfinished === true,
     gossipChecksForRound: (round) => (hasOwnKeys ? undefined : gossipChecks(round)),
-    // A node whose first start was interrupted creates the cluster at its next start.
     config: {
       ...config,
       ...(!hasOwnKeys && checks),
       keyringFile,
-      bootstrap: config.bootstrap || (config.secure && clusterId === undefined),
+      bootstrap: config.bootstrap || createsCluster(folder, start),
     },
     gossipKeys: hasOwnKeys || keyringFile !== undefined ? undefined : gossipKeys,
   };

@@ -61,6 +61,21 @@ describe('a node’s identity', () => {
     assert.equal(await openSecurity(securityStartFor('plain', { config: settings })), undefined);
   });
 
+  it('creates a cluster after an interrupted first start, but not after a member has lost its log', async () => {
+    const bootstraps = async (options: Partial<SecurityStart['config']>): Promise<boolean | undefined> => {
+      const config = { ...settings, secure: true, ...options };
+      return (await openSecurity(securityStartFor('emptied', { config })))?.config.bootstrap;
+    };
+    const first = await openSecurity(securityStartFor('emptied'));
+    assert.equal(await bootstraps({}), true);
+    assert.equal(await bootstraps({ join: ['127.0.0.1:1'] }), false);
+    first?.folder?.finish();
+    assert.equal(await bootstraps({ join: ['127.0.0.1:1'] }), false);
+    assert.equal(await bootstraps({ zeroconf: true }), false);
+    assert.equal(await bootstraps({ bootstrap: true }), true);
+    await refused(securityStartFor('emptied'), /secure: this node has a certificate .* but no log.*use --join/);
+  });
+
   it('is stored in private files, and startup restores their permissions and logs it', {
     skip: skipOnWindows('file modes'),
   }, async () => {
