@@ -3,16 +3,19 @@
  * until all survivors are Operational with a committed shard map that excludes it.
  *
  * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`. Set `BESIDE` to alternate the trials
- * with those of another build.
+ * with those of another build, and `--peers yes` to alternate them with kills of etcd's leader.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { listBuilds, printBuild } from './lib/builds.ts';
 import { formatLastStates, startCluster, startNode, whenOperational, whenSettled } from './lib/cluster.ts';
+import { Etcd } from './lib/etcd.ts';
 import { type Funknode, whenAll } from './lib/funknode.ts';
-import { inOwnNetwork } from './lib/own-network.ts';
+import { UnaryClient } from './lib/grpc-client.ts';
+import { inOwnNetwork, isOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
 import { parseOptions } from './lib/options.ts';
+import { put } from './lib/wan-clusters.ts';
 
 const SETTLE_MS = 30_000;
 const RECOVER_MS = 15_000;
@@ -23,6 +26,7 @@ const RECOVER_MS = 15_000;
 const JITTER_MS = 1_000;
 /** How long the survivors are observed after recovery. The cluster should remain stable during this time. */
 const WATCH_MS = 1_000;
+const PUT_INTERVAL_MS = 20;
 
 const flags = parseOptions({
   nodes: { fallback: 3, least: 3, most: 7 },
@@ -31,6 +35,7 @@ const flags = parseOptions({
   /** The seconds to wait before each fault. After 10 s, an idle leader sends quiet heartbeats. */
   idle: { fallback: 0, least: 0, most: 600 },
   signal: { choices: ['SIGKILL', 'SIGSTOP'] },
+  peers: { choices: ['no', 'yes'] },
 });
 
 interface Recovery {
@@ -59,16 +64,26 @@ interface Contender {
 async function run(): Promise<void> {
   printHead(`failover: ${flags.signal} of a ${flags.victim}, ${flags.nodes} voters, ${flags.trials} trials`);
   const roles = { voters: flags.nodes, nonVoters: flags.victim === 'non-voter' ? 1 : 0 };
+  if (flags.peers === 'yes' && !isOwnNetwork)
+    throw new Error('etcd runs only in a private network, which requires root');
+  const etcd = flags.peers === 'yes' ? new Etcd() : undefined;
+  const etcdMs: number[] = [];
+  // etcd takes its ports first, because funknode can choose others.
+  await etcd?.leader();
   const contenders = listBuilds().map(
     (main): Contender => ({ main, nodes: startCluster(clusterOf(main), roles, main), recoveries: [] }),
   );
   try {
-    for (let trial = 1; trial <= flags.trials; trial++) for (const contender of contenders) await runTrial(contender);
+    for (let trial = 1; trial <= flags.trials; trial++) {
+      for (const contender of contenders) await runTrial(contender);
+      if (etcd !== undefined) etcdMs.push(await failOverEtcd(etcd));
+    }
   } finally {
     for (const { main, recoveries } of contenders) {
       printBuild(main);
       report(recoveries, flags.trials - recoveries.length);
     }
+    if (etcd !== undefined) printSpread('etcd: SIGKILL of the leader -> next write', etcdMs, 'ms');
     await killAll();
   }
 }
@@ -111,6 +126,30 @@ async function failOver(nodes: Funknode[], leader: string, main: string | undefi
   const newLeaderMs = ((await hasNewLeader) ?? Number.NaN) - faultAt;
   const returnMs = (isBackAt ?? Number.NaN) - returnedAt;
   return { newLeaderMs, operationalMs: recoveredAt - faultAt, leasesLost, wavered, returnMs };
+}
+
+/** A write that was forwarded to the dead leader waits for its timeout, so new ones are sent until one succeeds. */
+async function failOverEtcd(etcd: Etcd): Promise<number> {
+  await sleep(Math.random() * JITTER_MS);
+  const leader = await etcd.leader();
+  const client = new UnaryClient(etcd.address((leader + 1) % etcd.programs.length));
+  const write = (): Promise<void> => put(client, 'key', Buffer.from('value'));
+  await write();
+  const faultAt = performance.now();
+  etcd.programs[leader]?.signal('SIGKILL');
+  const writtenAt: number[] = [];
+  do {
+    await sleep(PUT_INTERVAL_MS);
+    write().then(
+      () => writtenAt.push(performance.now()),
+      () => undefined,
+    );
+  } while (writtenAt.length === 0 && performance.now() < faultAt + RECOVER_MS);
+  client.close();
+  if (writtenAt[0] === undefined) throw new Error('etcd has not recovered');
+  await etcd.restart(leader);
+  await etcd.leader();
+  return writtenAt[0] - faultAt;
 }
 
 function isVictim(node: Funknode, leader: string): boolean {

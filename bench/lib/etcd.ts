@@ -1,4 +1,4 @@
-/** A cluster of three `etcd` processes, using the Debian build. */
+/** A cluster of three `etcd` processes, using the program on `PATH`. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,18 +7,12 @@ import { Program, scratch } from './program.ts';
 const COUNT = 3;
 
 export class Etcd {
-  readonly programs: readonly Program[];
+  readonly programs: Program[] = Array.from({ length: COUNT }, (_, at) => startMember(at));
 
-  constructor() {
-    const all = Array.from({ length: COUNT }, (_, at) => `e${at + 1}=http://127.0.0.${at + 1}:2380`).join();
-    this.programs = Array.from({ length: COUNT }, (_, at) => {
-      const host = `127.0.0.${at + 1}`;
-      const words = ['etcd', '--name', `e${at + 1}`, '--data-dir', join(scratch, `etcd-${at + 1}`)];
-      words.push('--listen-client-urls', `http://${host}:2379`, '--advertise-client-urls', `http://${host}:2379`);
-      words.push('--listen-peer-urls', `http://${host}:2380`, '--initial-advertise-peer-urls', `http://${host}:2380`);
-      words.push('--initial-cluster', all, '--initial-cluster-state', 'new', '--logger', 'zap', '--log-level', 'warn');
-      return new Program(words, () => undefined);
-    });
+  /** Waits for a member to end, and starts it again with its data. */
+  async restart(at: number): Promise<void> {
+    await this.programs[at]?.ended;
+    this.programs[at] = startMember(at);
   }
 
   address(at: number): string {
@@ -35,6 +29,16 @@ export class Etcd {
     }
     throw new Error('etcd has not elected a leader');
   }
+}
+
+function startMember(at: number): Program {
+  const all = Array.from({ length: COUNT }, (_, other) => `e${other + 1}=http://127.0.0.${other + 1}:2380`).join();
+  const host = `127.0.0.${at + 1}`;
+  const words = ['etcd', '--name', `e${at + 1}`, '--data-dir', join(scratch, `etcd-${at + 1}`)];
+  words.push('--listen-client-urls', `http://${host}:2379`, '--advertise-client-urls', `http://${host}:2379`);
+  words.push('--listen-peer-urls', `http://${host}:2380`, '--initial-advertise-peer-urls', `http://${host}:2380`);
+  words.push('--initial-cluster', all, '--initial-cluster-state', 'new', '--logger', 'zap', '--log-level', 'warn');
+  return new Program(words, () => undefined);
 }
 
 interface EndpointStatus {
