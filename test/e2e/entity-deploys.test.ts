@@ -1,45 +1,16 @@
-/** Rolls an order-and-wallet service between two versions, while a web tier on a non-member keeps calling it. */
+/** Tests rolling deploys of entities in the cluster's store. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { skipWithoutPostgres, startPostgres } from '../peers/postgres.ts';
 import { until } from '../support/until.ts';
-import { HOSTS, Shop } from './shop-cluster.ts';
-
-const DEPLOYS = 10;
+import { Shop } from './shop-cluster.ts';
+import { checkDeploys } from './shop-deploys.ts';
 
 describe('rolling deploys of entities', () => {
-  for (const store of ['cluster store', 'PostgreSQL'])
-    for (const security of ['plain', 'secured']) {
-      const skip = store === 'PostgreSQL' && skipWithoutPostgres();
-      it(`fail no call, lose no money and fire every alarm (${store}, ${security})`, { skip }, async (t) => {
-        const postgres = store === 'PostgreSQL' ? await startPostgres() : undefined;
-        t.after(() => postgres?.stop());
-        await using shop = new Shop(postgres?.url, security === 'secured');
-        await shop.form({ version: 2 });
-        await shop.start('web', { node: { role: 'non-member' }, postgres: undefined });
-        await shop.ask('web', 'call', 'Wallet', 'shop', 'balance');
-        await shop.ask('web', 'startLoad');
-        for (let deploy = 1; deploy <= DEPLOYS; deploy++)
-          for (const id of HOSTS) {
-            await shop.stop(id);
-            await shop.start(id, { version: deploy % 2 === 0 ? 2 : 1 });
-            await shop.settled();
-          }
-        const { failures, paid, declined, reminders, balances, idleMsMax } = await shop.ask('web', 'stopLoad');
-        t.diagnostic(`${paid} paid, ${reminders.length} alarms, slowest idle call ${idleMsMax.toFixed(0)} ms`);
-        assert.deepEqual(failures.slice(0, 10), []);
-        assert.ok(paid > 100 && declined > 0 && reminders.length > 10);
-        assert.deepEqual(
-          [await shop.ask('web', 'call', 'Wallet', 'shop', 'balance'), balances],
-          [paid, declined - paid],
-        );
-        await until('every alarm has fired', () => {
-          const lines = new Set(shop.output.split('\n'));
-          return reminders.every((key) => lines.has(`reminded ${key}`));
-        });
-        for (const key of reminders) assert.equal(await shop.ask('web', 'call', 'Order', key, 'reminders'), 1);
-      });
-    }
+  for (const security of ['plain', 'secured'])
+    it(`fail no call, lose no money and fire every alarm (${security})`, async (t) => {
+      await using shop = new Shop(undefined, security === 'secured');
+      await checkDeploys(t, shop);
+    });
 
   it('serve other entities while a stopping node finishes a slow alarm', async (t) => {
     await using shop = new Shop();

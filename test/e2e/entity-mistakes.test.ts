@@ -91,4 +91,16 @@ describe("entities in the cluster's store", () => {
     for (let at = 0; at < 300; at++) await shop.ask('n1', 'call', 'Trouble', `k${at}`, 'save', 250_000);
     assert.equal(((await shop.ask('n1', 'list', 'Trouble')) as unknown[]).length, 300);
   });
+
+  it('respond as soon as the nodes are ready, after all nodes were killed with 20,000 entities', async (t) => {
+    await using shop = new Shop();
+    await shop.form();
+    assert.equal(await shop.ask('n1', 'addToAll', 20_000), 20_000);
+    await Promise.all(HOSTS.map((id) => shop.process(id)[Symbol.asyncDispose]()));
+    const start = performance.now();
+    await Promise.all(HOSTS.map((id) => shop.start(id)));
+    t.diagnostic(`ready after ${(performance.now() - start).toFixed(0)} ms`);
+    assert.equal(await shop.ask('n2', 'addToAll', 20_000), 40_000);
+    t.diagnostic(`all entities had saved again after ${(performance.now() - start).toFixed(0)} ms`);
+  });
 });

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, it } from 'node:test';
 import { type ProcessOptions, SpawnedProcess } from './spawned-process.ts';
 import { tempDir } from './temp-dir.ts';
+import { until } from './until.ts';
 
 function shell(script: string, options: ProcessOptions = {}): SpawnedProcess {
   return new SpawnedProcess('sh', ['-c', script], { stdin: 'pipe', ...options });
@@ -53,6 +54,19 @@ describe('a spawned process', { skip: process.platform === 'win32' && 'requires 
     await child.nextLine();
     await assert.rejects(child.exitCode(10), /no "exit" within 10 ms:\nstarted/);
     assert.deepEqual(await child.endedOrKilled(10), { code: null, signal: 'SIGKILL' });
+  });
+
+  it('is killed when the runner aborts its test file', async () => {
+    const program = `
+      import { SpawnedProcess } from '${new URL('./spawned-process.js', import.meta.url)}';
+      console.log(new SpawnedProcess('sleep', ['600']).pid);`;
+    await using file = new SpawnedProcess(process.execPath, ['--input-type=module', '-e', program], { name: 'file' });
+    const pid = await file.nextLine();
+    file.signal('SIGTERM');
+    await until('the child has ended', async () => {
+      await using check = shell(`grep -q '^State:.[RS]' /proc/${pid}/status`);
+      return (await check.exitCode()) !== 0;
+    });
   });
 
   it('reports a program that cannot be started', async () => {

@@ -164,6 +164,18 @@ const commands = {
   keysOn: (id: string): string[] =>
     Array.from({ length: 90 }, (_, at) => `k${at}`).filter((key) => node.ownerOf(key) === id),
   list: (name: string): Promise<unknown> => app.list(name),
+  /** Adds 1 to each of `count` wallets, with the default timeout, and resolves with the sum of their balances. */
+  async addToAll(count: number): Promise<number> {
+    let [next, sum] = [0, 0];
+    const addInTurn = async (): Promise<void> => {
+      while (next < count) {
+        const balance = await app.get(Wallet, `many-${next++}`).add(1);
+        sum += balance;
+      }
+    };
+    await Promise.all(Array.from({ length: 200 }, addInTurn));
+    return sum;
+  },
   startLoad(): void {
     isLoading = true;
     loops = Promise.all([...new Array(8).fill(placeOrder), callIdle, callIdle, checkOrder].map(repeat));
