@@ -3,13 +3,16 @@ import { FunkError } from '../base/errors.ts';
 
 /** The codes of {@link EntityError}. */
 export type EntityErrorCode =
-  /** Too many calls are waiting, or too many entities are busy. */
+  /** Too many calls are waiting, or too many entities are busy. The message names the limit. Retry later. */
   | 'FUNK_BUSY'
   /** The call would wait for itself. */
   | 'FUNK_CALL_CYCLE'
   /** The caller's clock is more than a minute behind the owner's. */
   | 'FUNK_CLOCK_SKEW'
-  /** This node has another store or application than the cluster. */
+  /**
+   * This node cannot host entities, because its entity store or its application differs from the cluster's. Check the
+   * `postgres` option, and give each application its own `clusterName`.
+   */
   | 'FUNK_ENTITIES_REFUSED'
   /** The caller's certificate does not allow the request. */
   | 'FUNK_FORBIDDEN'
