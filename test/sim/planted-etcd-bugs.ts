@@ -51,7 +51,7 @@ export const ETCD_BUGS: readonly PlantedBug[] = [
     rule: 'const index = end === undefined ? undefined : indexIn(end);',
     broken: 'const index = end === undefined ? undefined : this.#commitIndex;',
     overrides: HARMED,
-    foundBy: /LOG/,
+    foundBy: /LOG|MONOTONIC/,
     seeds: 60,
   },
   {

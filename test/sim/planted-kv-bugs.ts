@@ -111,7 +111,7 @@ export const KV_BUGS: readonly PlantedBug[] = [
     file: 'src/core/cluster/kv/kv-reads.js',
     rule: 'if (!backlog.isBusy || this.#leases.canAnswerEarly(open.request))',
     broken: 'if (true)',
-    foundBy: /WITNESS|LOG/,
+    foundBy: /WITNESS|LOG|MONOTONIC/,
     seeds: 30,
   },
 ];
