@@ -42,6 +42,7 @@ describe('poisonous entities', () => {
     const call = shop.ask('web', 'call', 'Trouble', 'a', 'cause', 'kill').catch(String);
     await superviseUntil(/onError: the call to cause of Trouble\/a.* died during it/);
     assert.match(String(await call), /FUNK_OUTCOME_UNKNOWN/);
+    await Promise.all(starts);
     await shop.settled();
     await shop.ask('web', 'call', 'Trouble', 'b', 'later', 'kill');
     await superviseUntil(/onError: the alarm of Trouble\/b.* 2 times in a row/);
