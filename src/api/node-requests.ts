@@ -55,7 +55,8 @@ export interface NodeRequests {
     readonly delivery?: ListDelivery | undefined;
   }): KvDone;
   addNode(input: { readonly node: NodeId }): void;
-  removeNode(input: { readonly node: NodeId }): void;
+  /** `by` is the user who requested the removal, which is reported to the removed node. */
+  removeNode(input: { readonly node: NodeId; readonly by?: string | undefined }): void;
   /** `to` is the voter that should become the leader. If it is omitted, the leader chooses one. */
   stepDown(input: { readonly to?: NodeId | undefined }): void;
   drain(input: object): void;
@@ -135,7 +136,7 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
     delivery: optional(oneOf('streamed', 'transferred')),
   },
   addNode: { node: nodeId },
-  removeNode: { node: nodeId },
+  removeNode: { node: nodeId, by: optional(text) },
   stepDown: { to: optional(nodeId) },
   drain: {},
   undrain: {},

@@ -41,7 +41,7 @@ export async function logIn(
     ...options,
     now: new SystemClock().wall(),
   });
-  const { domain, certificate } = material;
+  const { domain = '', certificate } = material;
   const named = identityIn(new X509Certificate(certificate).toLegacyObject(), domain);
   return { ...material, clusterName, user: named?.kind === 'user' ? named.user : '', endpoints: [formatEndpoint(at)] };
 }

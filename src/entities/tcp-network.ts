@@ -1,15 +1,15 @@
 /** Carries lines between nodes over TCP. In a secured cluster, it uses TLS with the nodes' certificates. */
-import { constants } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { connect as connectTls, createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
-import { isHandshake } from '../io/tls/secure-accept.ts';
-import type { ClusterTls } from '../io/tls/secure-options.ts';
+import { connect as connectTls, TLSSocket } from 'node:tls';
+import { identityOf } from '../api/entity-services.ts';
+import { SecureAccept } from '../io/tls/secure-accept.ts';
+import { SecureConnect } from '../io/tls/secure-connect.ts';
+import { peerOf } from '../io/tls/secure-names.ts';
 import { bindAny } from '../io/transport/bind.ts';
 import type { Endpoint, ServiceEndpoint } from '../model/endpoint.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import type { Channel, ChannelListener, EntityNetwork } from './environment.ts';
-import { checkPeer, isNonMember, plainConnections, trustCheck } from './peer-trust.ts';
 
 const DEFAULT_PORT = 7951;
 const LINE_LENGTH_MAX = 2 * 1024 * 1024;
@@ -18,7 +18,6 @@ const UNREAD_LENGTH_MAX = 256 * 1024 * 1024;
 const CONNECTIONS_MAX = 8_192;
 const CONNECT_MS = 3_000;
 const HANDSHAKE_MS = 5_000;
-const TRUST_CHECK_MS = 500;
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 5_000 } as const;
 
 export class TcpNetwork implements EntityNetwork {
@@ -26,7 +25,8 @@ export class TcpNetwork implements EntityNetwork {
   readonly #port: number | undefined;
   readonly #sockets: Set<Socket> = new Set();
   #server: Server | undefined;
-  #secure: { readonly certificates: string; readonly server: TlsServer } | undefined;
+  #accept: SecureAccept | undefined;
+  #connect: SecureConnect | undefined;
 
   constructor(node: FunkNode, port: number | undefined) {
     this.#node = node;
@@ -34,31 +34,25 @@ export class TcpNetwork implements EntityNetwork {
   }
 
   async listen(accept: (channel: Channel) => ChannelListener): Promise<ServiceEndpoint> {
+    const identity = identityOf(this.#node);
     const serve = (socket: Socket): void => {
-      const isTrusted = trustCheck(this.#node, socket);
-      let checkedAt = Number.NEGATIVE_INFINITY;
+      const { identity: peer, lostAccess } = peerOf(socket, identity);
+      // Plaintext connections get here only while the node allows them.
+      if (socket instanceof TLSSocket && peer?.kind !== 'node') return void this.#track(socket).destroy();
       // This listener runs before the one that reads the lines.
-      socket.on('data', () => {
-        if (performance.now() - checkedAt < TRUST_CHECK_MS) return;
-        checkedAt = performance.now();
-        if (!isTrusted()) socket.destroy();
-      });
-      this.#read(
-        socket,
-        accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited: isNonMember(this.#node, socket) }),
-        () => true,
-      );
+      socket.on('data', () => lostAccess?.() !== undefined && socket.destroy());
+      const isLimited = peer?.kind === 'node' && peer.role === 'non-member';
+      this.#read(socket, accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited }), () => true);
       socket.resume();
     };
-    const server = createServer(SOCKET_OPTIONS, (socket) => {
-      this.#track(socket).setTimeout(HANDSHAKE_MS, () => socket.destroy());
-      socket.once('data', (bytes: Buffer) => {
-        socket.setTimeout(0).pause().unshift(bytes);
-        const { tls } = this.#node;
-        if (tls === undefined || !isHandshake(bytes)) serve(socket);
-        else this.#tlsServer(tls, serve).emit('connection', socket);
-      });
-    });
+    const acceptPlain = (socket: Socket): void => {
+      socket.setTimeout(HANDSHAKE_MS, () => socket.destroy()).once('data', () => socket.setTimeout(0));
+      serve(socket);
+    };
+    const secure = new SecureAccept({ identity, protocols: [], accept: serve, acceptPlain });
+    const server = createServer(SOCKET_OPTIONS, (socket) => secure.take(this.#track(socket)));
+    this.#accept?.[Symbol.dispose]();
+    this.#accept = secure;
     this.#server?.close();
     this.#server = server;
     server.maxConnections = CONNECTIONS_MAX;
@@ -74,11 +68,9 @@ export class TcpNetwork implements EntityNetwork {
   }
 
   connect(to: Endpoint, listener: ChannelListener): Channel {
-    const tls = plainConnections(this.#node) === 'sent' ? undefined : this.#node.tls;
-    const socket =
-      tls === undefined
-        ? connect(to)
-        : connectTls({ ...tls, ...to, checkServerIdentity: (_host, peer) => checkPeer(this.#node, tls, peer) });
+    this.#connect ??= new SecureConnect(identityOf(this.#node));
+    const tls = this.#connect.options();
+    const socket = tls === undefined ? connect(to) : connectTls({ ...tls, ...to });
     socket.setNoDelay().setKeepAlive(true, SOCKET_OPTIONS.keepAliveInitialDelay);
     let isOpen = false;
     const timer = setTimeout(() => socket.destroy(new Error('the connection timed out')), CONNECT_MS);
@@ -94,19 +86,8 @@ export class TcpNetwork implements EntityNetwork {
   close(): void {
     this.#server?.close();
     this.#server = undefined;
+    this.#accept?.[Symbol.dispose]();
     for (const socket of this.#sockets) socket.destroy();
-  }
-
-  /** Returns a server for the handshakes. It is replaced when the node's certificate or its CAs change. */
-  #tlsServer(tls: ClusterTls, serve: (socket: Socket) => void): TlsServer {
-    const certificates = `${tls.cert}${tls.ca.join('')}`;
-    if (this.#secure?.certificates === certificates) return this.#secure.server;
-    // A resumed session could outlive the certificate that established it.
-    const secureOptions = constants.SSL_OP_NO_TICKET;
-    const server = createTlsServer({ ...tls, secureOptions, requestCert: true, handshakeTimeout: HANDSHAKE_MS }, serve);
-    server.on('tlsClientError', (_error, socket) => socket.destroy());
-    this.#secure = { certificates, server };
-    return server;
   }
 
   #track(socket: Socket): Socket {

@@ -13,6 +13,13 @@ export interface Peer {
   readonly identity: Identity | undefined;
   /** Set if the certificate belongs to a removed node, in which case it is not accepted. */
   readonly removed?: Removal;
+  /** Set if the certificate is this node's own. */
+  readonly isOwn?: true;
+  /**
+   * Set if the certificate was a node's when the peer was identified. It returns the reason if that is no longer the
+   * case, so that a removal applies to open connections and streams at once.
+   */
+  readonly lostAccess?: () => string | undefined;
 }
 
 /** A peer, together with the credentials that it sent with a request. */
@@ -64,6 +71,6 @@ export interface Refusal {
   readonly kind: 'unknown' | 'forbidden' | 'unready';
   /** A message that identifies the caller and the missing credential or permission. */
   readonly reason: string;
-  /** Set if the caller presented a credential, but this node has not loaded any users to check it against. */
+  /** Set if the caller presented a credential, but this node has not loaded the current users to check it against. */
   readonly isUnverifiable?: true;
 }

@@ -13,6 +13,22 @@ export function removedText({ node, by }: Removal): string {
   return (
     `node ${node} was removed from the cluster${who}: stop it, or add it back with ` +
     `"funkctl node add ${shellOperand(node)}". Once stopped, it can join as a new node ` +
-    'with an empty data directory and, in a secured cluster, a new token'
+    'with an empty data directory and, in a secured cluster, a new token or a certificate with a new key'
+  );
+}
+
+/** Returns true if an error message contains {@link removedText}. */
+export function reportsRemoval(message: string): boolean {
+  return message.includes(' was removed from the cluster');
+}
+
+/** The maximum number of node IDs in {@link sharedCertificateText}. */
+const SHARERS_MAX = 5;
+
+export function sharedCertificateText(node: string, sharers: readonly string[]): string {
+  const more = sharers.length > SHARERS_MAX ? ` and ${sharers.length - SHARERS_MAX} more` : '';
+  return (
+    `the removed node ${node} shares its certificate with ${sharers.slice(0, SHARERS_MAX).join(', ')}${more}, so it ` +
+    'keeps its access while one of them uses that certificate: give them a certificate with a new key'
   );
 }

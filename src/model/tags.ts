@@ -61,6 +61,17 @@ export const TAG_SET = 'fn.tags';
 export const TAG_PLAIN = 'fn.plain';
 /** A digest of the common name in a node's certificate, if it comes from the operator's own CA. */
 export const TAG_CERTIFICATE = 'fn.cn';
+/** Distinguishes a node's certificate from others with the same name. See `AnnouncedCertificate`. */
+export const TAG_CERTIFICATE_ID = 'fn.cert';
+
+/** The tags that decide which certificates other nodes trust. Only the node itself can set or remove them. */
+export const TRUST_TAGS: readonly string[] = [
+  TAG_PLAIN,
+  TAG_CERTIFICATE,
+  TAG_CERTIFICATE_ID,
+  TAG_AUTHORITY,
+  TAG_REMOVED,
+];
 
 /** Set to `low` or `full` while a voter is low on disk space for its log. It is absent otherwise. */
 export const TAG_STORAGE = 'fn.storage';
@@ -111,6 +122,7 @@ export const META_ORDER: readonly string[] = [
   TAG_MERGE,
   TAG_YIELDS,
   TAG_CERTIFICATE,
+  TAG_CERTIFICATE_ID,
   TAG_PLAIN,
   TAG_EP_LIVENESS,
   TAG_EP_SERF,

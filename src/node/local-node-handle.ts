@@ -47,6 +47,12 @@ export interface IoStats {
   storage(): Readonly<StorageStats> | undefined;
 }
 
+/** Wraps the addition and removal of nodes, which in a secured cluster also change whose certificates are valid. */
+export interface MembershipChanges {
+  add(node: NodeId, addMember: (node: NodeId) => Promise<unknown>): Promise<void>;
+  remove(node: NodeId, by: string, removeMember: () => Promise<unknown>): Promise<void>;
+}
+
 export class LocalNodeHandle extends NodeHandle {
   static {
     checkArguments<ReadingMethods>(LocalNodeHandle, HANDLE_ARGUMENTS);
@@ -58,6 +64,7 @@ export class LocalNodeHandle extends NodeHandle {
   readonly #ownerships: Ownerships;
   #routing: RoutingTally = new RoutingTally();
   #reportFailure: ReportFailure | undefined;
+  #membership: MembershipChanges | undefined;
 
   constructor(loop: NodeLoop, clock: SystemClock, io: IoStats, ownerships: Ownerships = new Ownerships()) {
     super();
@@ -80,7 +87,18 @@ export class LocalNodeHandle extends NodeHandle {
     const handle = new LocalNodeHandle(this.#loop, this.#clock, this.#io);
     handle.#routing = this.#routing;
     handle.#reportFailure = reportFailure;
+    handle.#membership = this.#membership;
     return handle;
+  }
+
+  /** It must be called before `forServers`. */
+  wrapMembershipChanges(membership: MembershipChanges): void {
+    this.#membership = membership;
+  }
+
+  /** Publishes `TRUST_TAGS`. It is static so that applications cannot reach it through their node's handle. */
+  static async setTrustTags(handle: LocalNodeHandle, tags: ReadonlyMap<string, string | undefined>): Promise<void> {
+    await handle.#request({ kind: 'setTrustTags', tags }, undefined);
   }
 
   view(): NodeView {
@@ -156,8 +174,17 @@ export class LocalNodeHandle extends NodeHandle {
     options?: CallOptions,
   ): Promise<RequestAnswer<Name>> {
     const message = { ...checkedInput(name, input, options), kind: name } as RequestMessage;
-    const answer = message.kind === 'kv' ? this.#askKv(message, options) : this.#request(message, options);
-    return (await answer) as RequestAnswer<Name>;
+    return (await this.#dispatch(message, options)) as RequestAnswer<Name>;
+  }
+
+  #dispatch(message: RequestMessage, options: CallOptions | undefined): Promise<unknown> {
+    const membership = this.#membership;
+    if (message.kind === 'kv') return this.#askKv(message, options);
+    if (membership !== undefined && message.kind === 'addNode')
+      return membership.add(message.node, (node) => this.#request({ kind: 'addNode', node }, options));
+    if (membership !== undefined && message.kind === 'removeNode')
+      return membership.remove(message.node, message.by ?? '', () => this.#request(message, options));
+    return this.#request(message, options);
   }
 
   /** Stops the core gracefully. `LocalNode` closes everything afterward. */

@@ -35,7 +35,7 @@ import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from './node-r
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { StoreAccess } from '../api/store-access.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import type { TlsMaterial } from '../io/tls/tls-identity.ts';
+import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
 import { bindAny } from '../io/transport/bind.ts';
 import { GossipSnapshot } from './gossip-snapshot.ts';
 import { HealthMonitor } from './health/health-monitor.ts';
@@ -175,6 +175,10 @@ export class LocalNode implements NodeRunner {
     return this.#secured?.identity.material;
   }
 
+  get identity(): TlsIdentity | undefined {
+    return this.#secured?.identity;
+  }
+
   get handle(): LocalNodeHandle | undefined {
     return this.#handle;
   }
@@ -258,7 +262,7 @@ export class LocalNode implements NodeRunner {
     const endpoints = listening.published(config);
     snapshot?.follow(handle);
     const times = snapshot?.before.times;
-    const tags = ownTags(config, endpoints, secured?.identity);
+    const tags = ownTags(config, endpoints, secured?.trustTags);
     await loop.take({ kind: 'start', tags, endpoints, ...(times && { times }) });
     const named = config.join.length > 0 ? {} : { named: [] };
     if (remembered.length > 0) handle.discovered({ gossip: remembered, searched: false, ...named });
@@ -319,7 +323,7 @@ export class LocalNode implements NodeRunner {
       onReloadFailed: this.#onReloadFailed,
       signal: this.#stopRequested.signal,
     });
-    this.#closers.push(async () => secured?.[Symbol.dispose]());
+    this.#closers.push(async () => await secured?.[Symbol.asyncDispose]());
     this.#secured = secured;
     const problem = secured && openRpcProblem(this.#config);
     if (problem !== undefined) throw new ConfigError([problem]);
@@ -354,6 +358,8 @@ export class LocalNode implements NodeRunner {
     const loop = new NodeLoop(cluster, clock, performer, this.#failures, this.#hooks.publish);
     const io = { peers: () => links.stats, storage: () => this.#storage?.stats };
     this.#handle = new LocalNodeHandle(loop, clock, io, this.#hooks.ownerships);
+    this.#store = new LocalStoreAccess(loop, this.#secured === undefined || this.#config.kind === 'voter');
+    this.#secured?.followCluster(this.#handle, loop, this.#store);
     const handle = this.#handle.forServers(this.#failures.reporter('other'));
     this.#loop = loop;
     this.#currentStorage.watch({
@@ -363,12 +369,12 @@ export class LocalNode implements NodeRunner {
     const { history, close } = openHistory(handle, this.dataDir, this.#logger('history'));
     this.#history = history;
     this.#closers.push(close);
-    this.#store = new LocalStoreAccess(loop, this.#secured === undefined || this.#config.kind === 'voter');
     this.#access = createUserAccess(this.#store, this.#config, this.dataDir, {
       identity: this.#secured?.identity,
       logger: this.#logger('access'),
       handle,
       history: this.#history,
+      onConfirmed: (auth) => this.#secured?.onConfirmed(auth),
     });
     this.#shardHooks = new ShardHookCalls(this.#hooks, handle, this.#logger('shards'));
     this.#closers.push(async () => this.#shardHooks?.close());

@@ -27,9 +27,10 @@ export function createUserAccess(
     readonly logger: Logger;
     readonly handle: NodeHandle;
     readonly history: History | undefined;
+    readonly onConfirmed: (auth: AuthView) => void;
   },
 ): UserAccess {
-  const { identity, logger, handle, history } = parts;
+  const { identity, logger, handle, history, onConfirmed } = parts;
   const clock = new SystemClock();
   const wall = (): number => clock.wall();
   if (identity === undefined) warnOfLostIdentity(store, logger);
@@ -53,6 +54,7 @@ export function createUserAccess(
     signsLogins: store.mayChangeUsers,
     wall,
     audit,
+    onConfirmed,
     memory: dataDir === undefined ? undefined : openEnforcementMemory(dataDir, logger),
   });
 }

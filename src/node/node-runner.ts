@@ -6,7 +6,7 @@ import { FunkError } from '../base/errors.ts';
 import type { ReloadReport } from '../model/reload-report.ts';
 import type { HostInterface } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
-import type { TlsMaterial } from '../io/tls/tls-identity.ts';
+import type { TlsIdentity, TlsMaterial } from '../io/tls/tls-identity.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { ShardState } from '../model/shard-map.ts';
 import type { Logger } from '../model/ports/logger.ts';
@@ -82,4 +82,6 @@ export interface NodeRunner {
    * secured.
    */
   readonly material: TlsMaterial | undefined;
+  /** Identifies the peers of a secured node. It is undefined if the node is not secured. */
+  readonly identity?: TlsIdentity | undefined;
 }

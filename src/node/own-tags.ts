@@ -1,38 +1,38 @@
 /** Computes the tags that a node publishes, based on its settings. */
 import type { NodeConfig } from '../config/node-config.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
-import type { TlsIdentity } from '../io/tls/tls-identity.ts';
+import type { TlsMaterial } from '../io/tls/tls-identity.ts';
 import {
   TAG_APPLICATION,
   TAG_CERTIFICATE,
+  TAG_CERTIFICATE_ID,
   TAG_DEPLOYMENT,
   TAG_ENTITIES,
-  TAG_PLAIN,
   TAG_PRIORITY,
   TAG_ROLE,
   TAG_SERVICE_NAME,
   TAG_WEIGHT,
 } from '../model/tags.ts';
-import { certificateTag } from '../io/tls/node-certificates.ts';
+import { keyDigest, nameDigest, parseCertificate } from '../io/tls/node-certificates.ts';
+import { identityIn } from '../io/tls/secure-names.ts';
+import { certificateIdTag } from '../model/node-certificate.ts';
 
 export interface RunnerConfig extends NodeConfig {
   /** Whether the node starts with entities, which must be admitted before it takes shards. */
   readonly hasEntities?: boolean;
 }
 
-/** Returns the node's tags. `identity` is given if the node has a certificate. */
+/** Returns the node's tags. `trustTags` describe its certificate, if it has one. */
 export function ownTags(
   config: RunnerConfig,
   endpoints: ReadonlyMap<string, Endpoint>,
-  identity?: Pick<TlsIdentity, 'plain' | 'material'>,
+  trustTags: ReadonlyMap<string, string> = new Map(),
 ): Map<string, string> {
   const tags = new Map(config.tags);
   for (const [name, endpoint] of endpoints) tags.set(name, formatEndpoint(endpoint));
   tags.set(TAG_SERVICE_NAME, config.serviceName ?? config.clusterName);
   tags.set(TAG_ROLE, config.kind);
-  if (identity !== undefined) tags.set(TAG_PLAIN, identity.plain);
-  if (identity !== undefined && identity.material.domain === undefined)
-    tags.set(TAG_CERTIFICATE, certificateTag(identity.material.certificate));
+  for (const [name, value] of trustTags) tags.set(name, value);
   if (config.appCheck !== undefined) tags.set(TAG_APPLICATION, 'starting');
   if (config.hasEntities === true && config.wantsShards) tags.set(TAG_ENTITIES, 'checking');
   if (config.deployment !== undefined)
@@ -40,4 +40,12 @@ export function ownTags(
   if (config.shardWeight !== 1) tags.set(TAG_WEIGHT, String(config.shardWeight));
   if (config.leaderPriority !== 0) tags.set(TAG_PRIORITY, String(config.leaderPriority));
   return tags;
+}
+
+/** Returns the tags that announce the node's certificate. See `AnnouncedCertificate`. */
+export function certificateTags({ certificate: pem, domain }: TlsMaterial, validAt: number): Map<string, string> {
+  const certificate = parseCertificate(pem);
+  const id = domain === undefined ? keyDigest(certificate) : String(identityIn(certificate, domain)?.since ?? 0);
+  const tags = new Map([[TAG_CERTIFICATE_ID, certificateIdTag(id, validAt)]]);
+  return domain === undefined ? tags.set(TAG_CERTIFICATE, nameDigest(certificate.subject?.CN)) : tags;
 }

@@ -3,19 +3,39 @@
  * the one handling the request.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CallRefusedError, type ManagementClient } from '../../../src/client.ts';
+import { CallRefusedError, type ClusterMember, type ManagementClient } from '../../../src/client.ts';
+import {
+  type AnnouncedCertificate,
+  announcedCertificate,
+  mayShareCertificate,
+} from '../../../src/model/node-certificate.ts';
+import { sharedCertificateText } from '../../../src/model/removal.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine } from '../output.ts';
+import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 const RETRY_TIMEOUT_MS = 5_000;
 const RETRY_INTERVAL_MS = 200;
 const TRANSIENT_REASONS: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER', 'FUNK_LEADER_UNREACHABLE'];
 
 export async function removeNode(node: string, options: GlobalOptions): Promise<void> {
-  const leaderId = await withNode(options, (client) => remove(client, node));
+  const { leaderId, sharers } = await withNode(options, async (client) => ({
+    sharers: await nodesWithSameCertificate(client, node),
+    leaderId: await remove(client, node),
+  }));
+  if (sharers.length > 0) printNotice(`Warning: ${sharedCertificateText(node, sharers)}`);
   if (options.json) return printJson({ nodeId: node, leaderId, removed: true });
   printLine(`Node ${printable(node)} removed from cluster`);
+}
+
+async function nodesWithSameCertificate(client: ManagementClient, node: string): Promise<string[]> {
+  const certificateOf = ({ tags }: ClusterMember): AnnouncedCertificate =>
+    announcedCertificate(new Map(Object.entries(tags)));
+  const { members } = await client.members();
+  const own = members.filter(({ name }) => name === node).map(certificateOf)[0];
+  if (own === undefined) return [];
+  const others = members.filter(({ name, isRemoved }) => name !== node && !isRemoved);
+  return others.filter((member) => mayShareCertificate(own, certificateOf(member))).map(({ name }) => name);
 }
 
 async function remove(client: ManagementClient, node: string): Promise<string> {

@@ -153,8 +153,8 @@ export type StorageInput =
 
 export type ClusterRequest =
   | { readonly kind: 'join'; readonly addresses: readonly Endpoint[]; readonly replay?: boolean }
-  /** Sets tags. A value of undefined removes the tag. */
-  | { readonly kind: 'setTags'; readonly tags: ReadonlyMap<string, string | undefined> }
+  /** Sets tags. A value of undefined removes the tag. `setTrustTags` is not available to callers of the node's API. */
+  | { readonly kind: 'setTags' | 'setTrustTags'; readonly tags: ReadonlyMap<string, string | undefined> }
   /** Changes this node's gossip address and the endpoints that it publishes as tags. */
   | { readonly kind: 'readdress'; readonly gossip: Endpoint; readonly endpoints: ReadonlyMap<string, Endpoint> }
   /**

@@ -6,6 +6,7 @@ import { type LogIndex, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '
 import type { RaftOutcome } from '../raft/messages.ts';
 import type { ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import {
+  TAG_CERTIFICATE,
   TAG_CLUSTER_ID,
   TAG_EP_LIVENESS,
   TAG_EP_RAFT,
@@ -16,6 +17,7 @@ import {
   TAG_SET,
   TAG_DATA_ID,
   TAG_ENTITIES,
+  TRUST_TAGS,
 } from '../../model/tags.ts';
 import { encodeCommand } from '../../wire/command/command.ts';
 import { encodeShardCommand } from '../../wire/sharding/map-entry.ts';
@@ -33,7 +35,7 @@ const REPLAYING =
   'use another node, or stop this one and run "funknode backup save"';
 const NOTHING_TO_COPY =
   'this node has no cluster state to copy: it is a gossip-only node, or has not joined a cluster yet';
-/** The tags that other nodes use to identify and reach this node. Callers cannot change them. */
+/** The tags that other nodes use to identify, reach and trust this node. Callers cannot change them. */
 const OWN_TAGS: readonly string[] = [
   TAG_SET,
   TAG_CLUSTER_ID,
@@ -44,6 +46,7 @@ const OWN_TAGS: readonly string[] = [
   TAG_EP_RAFT,
   TAG_EP_SERF,
   TAG_EP_LIVENESS,
+  ...TRUST_TAGS,
 ];
 /** A placeholder with the length of a cluster ID. */
 const NO_CLUSTER_ID: string = '0'.repeat(22);
@@ -104,7 +107,8 @@ export class Requests {
         gossip.join(requestId, request, now, effects);
         return;
       case 'setTags':
-        reply(requestId, this.#changeTags(request.tags, now, effects), effects);
+      case 'setTrustTags':
+        reply(requestId, this.#changeTags(request, now, effects), effects);
         return;
       case 'readdress':
         gossip.readdress(request, now, effects);
@@ -295,20 +299,21 @@ export class Requests {
   }
 
   #changeTags(
-    changes: ReadonlyMap<string, string | undefined>,
+    { kind, tags: changes }: Extract<ClusterRequest, { kind: 'setTags' | 'setTrustTags' }>,
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): ClusterOutcome {
     const { gossip, peers, serf } = this.#context;
     const before = peers.tags;
     const own = OWN_TAGS.find((tag) => changes.has(tag) && changes.get(tag) !== before.get(tag));
-    if (own !== undefined) return refusal('REFUSED', `tag ${own} is set by the node itself`);
+    if (own !== undefined && kind === 'setTags') return refusal('REFUSED', `tag ${own} is set by the node itself`);
     const tags = peers.tagsWith(changes);
     // Reserve space for the cluster ID, which a node without a cluster will publish later.
     const problem = serf.checkTags(new Map([[TAG_CLUSTER_ID, NO_CLUSTER_ID], ...tags]));
     if (problem !== undefined) return refusal('TAGS_TOO_LARGE', problem);
-    // Shards follow an admission at once, so callers need the endpoint of the entities just as soon.
-    const isUrgent = changes.has(TAG_ENTITIES);
+    // Shards follow an admission at once, so callers need the endpoint of the entities just as soon. Other nodes
+    // may reject a new certificate until they have seen its announcement.
+    const isUrgent = changes.has(TAG_ENTITIES) || (changes.has(TAG_CERTIFICATE) && kind === 'setTrustTags');
     if (peers.setTags(tags)) gossip.step({ kind: 'setTags', tags, isUrgent }, now, effects);
     return { kind: 'done', count: 1 };
   }

@@ -39,6 +39,8 @@ const NO_DATA: readonly string[] = [
   'DISSOLVED',
   'DISSOLVED.tmp',
   'ENFORCED',
+  'REVOKED',
+  'REVOKED.tmp',
   'ROOT-PASSWORD',
   'FOLLOWED',
   'FORCED',

@@ -1,21 +1,21 @@
 /** The identity of a running node. Its certificate can be replaced while its ports stay open. */
 import { Listeners } from '../../base/listeners.ts';
-import { removalOf, type ShutOutNode } from '../../model/auth.ts';
-import type { Identity } from '../../model/identity.ts';
-import type { Removal } from '../../model/removal.ts';
-import type { PlainConnections, TlsIdentity, TlsMaterial } from './tls-identity.ts';
-import { type AnnouncingMember, isAnnounced, listsNames, type PresentedCertificate } from './node-certificates.ts';
+import type { ShutOutNode } from '../../model/auth.ts';
+import type { PresentedCertificate } from './node-certificates.ts';
+import { type AnnouncingMember, PeerRegistry } from './peer-registry.ts';
+import type { CertificateOwner, PlainConnections, TlsIdentity, TlsMaterial } from './tls-identity.ts';
 
 export class CurrentIdentity implements TlsIdentity {
   readonly #listeners: Listeners = new Listeners();
+  readonly #peers: PeerRegistry;
   #material: TlsMaterial;
   #plain: PlainConnections;
-  #shutOut: readonly ShutOutNode[] = [];
-  #members: (() => readonly AnnouncingMember[]) | undefined;
+  #version = 0;
 
   constructor(material: TlsMaterial, plain: PlainConnections = 'refused') {
     this.#material = material;
     this.#plain = plain;
+    this.#peers = new PeerRegistry(material);
   }
 
   get material(): TlsMaterial {
@@ -26,41 +26,42 @@ export class CurrentIdentity implements TlsIdentity {
     return this.#plain;
   }
 
+  get version(): number {
+    return this.#version;
+  }
+
+  identify(certificate: PresentedCertificate): CertificateOwner {
+    return this.#peers.identify(certificate);
+  }
+
   replace(material: TlsMaterial): void {
     this.#material = material;
-    this.#listeners.call();
+    this.#peers.setMaterial(material);
+    this.#changed();
   }
 
   setPlaintextMode(plain: PlainConnections): void {
     if (plain === this.#plain) return;
     this.#plain = plain;
-    this.#listeners.call();
+    this.#changed();
   }
 
-  removalOf(identity: Identity): Removal | undefined {
-    return removalOf(identity, this.#shutOut);
+  /** See {@link PeerRegistry.setMembers}. */
+  setMembers(members: readonly AnnouncingMember[], clusterId?: string): void {
+    if (this.#peers.setMembers(members, clusterId)) this.#changed();
   }
 
-  /** From now on, a certificate is a node's only if one of these members announces its name. */
-  followMembers(members: () => readonly AnnouncingMember[]): void {
-    this.#members = members;
-  }
-
-  hasNodeName(certificate: PresentedCertificate): boolean {
-    if (this.#members === undefined || listsNames(this.#material.peerRules)) return true;
-    return isAnnounced(certificate, this.#members());
-  }
-
-  /** Sets the nodes that are denied access. Their connections are closed. */
-  shutOut(nodes: readonly ShutOutNode[]): void {
-    const isSame = (one: ShutOutNode, i: number): boolean =>
-      one.node === this.#shutOut[i]?.node && one.before === this.#shutOut[i]?.before;
-    if (nodes.length === this.#shutOut.length && nodes.every(isSame)) return;
-    this.#shutOut = nodes;
-    this.#listeners.call();
+  /** Sets the nodes that are denied access. See {@link PeerRegistry.setRemovals}. */
+  shutOut(nodes: readonly ShutOutNode[], isConfirmed = true): void {
+    if (this.#peers.setRemovals(nodes, isConfirmed)) this.#changed();
   }
 
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener);
+  }
+
+  #changed(): void {
+    this.#version += 1;
+    this.#listeners.call();
   }
 }

@@ -6,9 +6,9 @@
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
-import { signerOf } from './authority-exchange.ts';
+import { isIssuedBy, type PresentedCertificate } from './node-certificates.ts';
 import { peerOf } from './secure-names.ts';
-import type { TlsIdentity, TlsMaterial } from './tls-identity.ts';
+import type { CertificateOwner, TlsIdentity, TlsMaterial } from './tls-identity.ts';
 import { trustAnchors } from './trust-anchors.ts';
 
 /**
@@ -22,7 +22,7 @@ const HANDSHAKE_MS = 5_000;
 export const SPEAKS_TLS = 'this port speaks TLS';
 /**
  * The delay before a removed node's connection is closed, so that a node that requested its own removal still receives
- * the response.
+ * the response. New requests are rejected at once (`Peer.lostAccess`).
  */
 const REMOVAL_GRACE_MS = 500;
 /** The maximum timer duration. Capping it ensures that changes to the system clock are noticed. */
@@ -52,13 +52,14 @@ export interface SecureAcceptOptions {
   readonly accept: (socket: Socket) => void;
   /** Handles plaintext connections, if they need different treatment. */
   readonly acceptPlain?: (socket: Socket) => void;
-  /**
-   * Keeps a connection open after the client's certificate expires. By default, the connection is closed at that time,
-   * and the client reconnects with its renewed certificate.
-   */
-  readonly outlastsCertificates?: true;
   /** Called when a connection is closed before it was accepted. `from` has the form `host:port`. */
   readonly onRefused?: (from: string, reason: string) => void;
+}
+
+interface Authenticated {
+  readonly certificate: PresentedCertificate;
+  /** What the certificate was when the connection was accepted. */
+  readonly kind: string;
 }
 
 const PEER_ABORT_CODES: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ERR_TLS_HANDSHAKE_TIMEOUT']);
@@ -74,17 +75,16 @@ export class SecureAccept implements Disposable {
   /** The plaintext connections that were accepted while they were allowed. */
   readonly #plain: Set<Socket> = new Set();
   /** The open connections that presented a valid certificate. */
-  readonly #authenticated: Set<TLSSocket> = new Set();
-  #authorities: readonly string[] = [];
+  readonly #authenticated: Map<TLSSocket, Authenticated> = new Map();
   readonly #unsubscribe: (() => void) | undefined;
 
   constructor(options: SecureAcceptOptions) {
     this.#options = options;
     const { identity, protocols, clientPort } = options;
     if (identity === undefined) return;
-    this.#authorities = identity.material.authorities;
+    let { material } = identity;
     this.#server = createServer({
-      ...contextOptions(identity.material, clientPort),
+      ...contextOptions(material, clientPort),
       ALPNProtocols: [...protocols],
       requestCert: true,
       // A client without a valid certificate may still have a token or a password, so the servers decide whether to
@@ -95,11 +95,12 @@ export class SecureAccept implements Disposable {
     this.#server.on('secureConnection', (socket) => {
       this.#waiting.delete(connectionKey(socket));
       if (socket.authorized) {
-        this.#authenticated.add(socket);
+        const certificate = socket.getPeerCertificate();
+        this.#authenticated.set(socket, { certificate, kind: kindOf(identity.identify(certificate)) });
         socket.once('close', () => this.#authenticated.delete(socket));
+        // The client reconnects with its renewed certificate.
+        closeAt(socket, Date.parse(certificate.valid_to));
       }
-      if (socket.authorized && options.outlastsCertificates !== true)
-        closeAt(socket, Date.parse(socket.getPeerCertificate().valid_to));
       options.accept(socket);
     });
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
@@ -109,24 +110,24 @@ export class SecureAccept implements Disposable {
       options.onRefused?.(peerOf(socket, undefined).address, `the TLS handshake failed: ${error.message}`);
     });
     this.#unsubscribe = identity.onChange(() => {
-      this.#server?.setSecureContext(contextOptions(identity.material, clientPort));
+      const before = material;
+      ({ material } = identity);
+      if (material !== before) this.#server?.setSecureContext(contextOptions(material, clientPort));
       if (identity.plain === 'refused') for (const socket of this.#plain) socket.destroy();
-      this.#closeUntrusted(identity);
+      const hasDroppedAuthority = before.authorities.some((one) => !material.authorities.includes(one));
+      this.#closeChanged(identity, hasDroppedAuthority);
     });
   }
 
   /**
-   * Closes connections from nodes that have been removed, and from peers that authenticated through a CA that is no
-   * longer trusted.
+   * Closes the connections whose certificate now has a different owner, such as those of a removed node, and those
+   * that may depend on a CA that is no longer trusted. A client that is still allowed reconnects.
    */
-  #closeUntrusted(identity: TlsIdentity): void {
-    const { authorities, domain } = identity.material;
-    const hasDroppedAuthority = domain !== undefined && this.#authorities.some((one) => !authorities.includes(one));
-    this.#authorities = authorities;
-    for (const socket of this.#authenticated) {
-      const certificate = hasDroppedAuthority ? socket.getPeerX509Certificate() : undefined;
-      if (certificate !== undefined && signerOf(certificate, authorities) === undefined) socket.destroy();
-      else if (peerOf(socket, identity).removed !== undefined) {
+  #closeChanged(identity: TlsIdentity, hasDroppedAuthority: boolean): void {
+    for (const [socket, { certificate, kind }] of this.#authenticated) {
+      if (hasDroppedAuthority && !isIssuedBy(certificate.raw, identity.material.authorities)) socket.destroy();
+      else if (kindOf(identity.identify(certificate)) !== kind) {
+        this.#authenticated.delete(socket);
         const timer = setTimeout(() => socket.destroy(), REMOVAL_GRACE_MS).unref();
         socket.once('close', () => clearTimeout(timer));
       }
@@ -196,6 +197,10 @@ export function peekFirstBytes(socket: Socket, seen: (bytes: Buffer) => void): v
 
 export function isHandshake(bytes: Buffer): boolean {
   return bytes[0] === HANDSHAKE;
+}
+
+function kindOf({ identity }: CertificateOwner): string {
+  return identity?.kind ?? 'nobody';
 }
 
 /** Closes the socket at `endsAt`, which is in Unix milliseconds. */

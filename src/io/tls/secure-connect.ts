@@ -5,11 +5,13 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecured, type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
 import type { Endpoint } from '../../model/endpoint.ts';
+import { removedText } from '../../model/removal.ts';
 import { type ClientMaterial, clusterTls, notNodeError } from './secure-options.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 import { isValidForHost } from './node-certificates.ts';
 
-type LocalIdentity = Pick<TlsIdentity, 'plain' | 'hasNodeName'> & { readonly material: ClientMaterial };
+type LocalIdentity = Pick<TlsIdentity, 'plain'> &
+  Partial<Pick<TlsIdentity, 'identify'>> & { readonly material: ClientMaterial };
 
 export class SecureConnect {
   readonly #identity: LocalIdentity | undefined;
@@ -48,8 +50,11 @@ export class SecureConnect {
       servername,
       checkServerIdentity: (host, certificate) => {
         if (clientHost !== undefined && isValidForHost(certificate.raw, clientHost)) return undefined;
-        if (this.#identity?.hasNodeName?.(certificate) === false) return notNodeError();
-        return checkServerIdentity?.(host, certificate);
+        // A client that is not a node does not know the members or the removed nodes.
+        const owner = this.#identity?.identify?.(certificate);
+        if (owner === undefined) return checkServerIdentity?.(host, certificate);
+        if (owner.removed !== undefined) return new Error(removedText(owner.removed));
+        return owner.identity?.kind === 'node' ? undefined : notNodeError();
       },
     };
   }

@@ -7,10 +7,9 @@ import { TLSSocket } from 'node:tls';
 import type { Peer } from '../../model/access.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type Identity, type NodeProof, parseIdentityUri } from '../../model/identity.ts';
-import { isNodeId, type NodeId } from '../../model/ids.ts';
+import { removedText } from '../../model/removal.ts';
+import type { PresentedCertificate } from './node-certificates.ts';
 import type { TlsIdentity } from './tls-identity.ts';
-import { SERVER_AUTH } from './trust-anchors.ts';
-import { isFromPeerCaOnly, meetsPeerRules, type PresentedCertificate } from './node-certificates.ts';
 
 /**
  * Matches one name in Node.js's list, such as `DNS:n1.example, URI:spiffe://…`. Node.js formats a name that contains a
@@ -18,15 +17,17 @@ import { isFromPeerCaOnly, meetsPeerRules, type PresentedCertificate } from './n
  */
 const ALT_NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/y;
 /** The domain for identities that are issued by the user's own CA. */
-const NO_DOMAIN = '';
+export const NO_DOMAIN = '';
+const NO_LONGER_A_NODE = 'the certificate no longer belongs to a node of this cluster';
 
 /**
- * Returns the cluster identity in a certificate, or undefined if there is none or more than one. `domain` is the
- * cluster's trust domain. It is undefined when the user supplies their own CA. In that case, a server certificate
- * can identify a node, which {@link identifyPeer} checks further. Any other identifies the user in its common name.
+ * Returns the identity that a certificate from the built-in CA names, or undefined if it names none or more than one.
+ * `domain` is the cluster's trust domain. Use {@link identifyPeer} to decide whether the identity is still valid.
  */
-export function identityIn(certificate: PresentedCertificate, domain: string | undefined): Identity | undefined {
-  if (domain === undefined) return ownIdentity(certificate);
+export function identityIn(
+  certificate: Pick<PresentedCertificate, 'subjectaltname'>,
+  domain: string,
+): Identity | undefined {
   const named = uris(certificate.subjectaltname ?? '')
     .map(parseIdentityUri)
     .filter((identity) => identity !== undefined);
@@ -51,10 +52,19 @@ export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer 
  * Returns the identity of a peer that has presented a valid certificate. `identity` is the local node's TLS identity.
  */
 export function identifyPeer(certificate: PresentedCertificate, identity: TlsIdentity): Omit<Peer, 'address'> {
-  const { domain } = identity.material;
-  const named = domain === undefined ? ownIdentity(certificate, identity) : identityIn(certificate, domain);
-  const removed = named && identity.removalOf?.(named);
-  return removed === undefined ? { identity: named } : { identity: undefined, removed };
+  let { version } = identity;
+  const owner = identity.identify(certificate);
+  if (owner.identity?.kind !== 'node') return owner;
+  let reason: string | undefined;
+  const lostAccess = (): string | undefined => {
+    if (version === identity.version) return reason;
+    ({ version } = identity);
+    const current = identity.identify(certificate);
+    if (current.identity?.kind === 'node') reason = undefined;
+    else reason = current.removed === undefined ? NO_LONGER_A_NODE : removedText(current.removed);
+    return reason;
+  };
+  return { ...owner, lostAccess };
 }
 
 /**
@@ -64,21 +74,6 @@ export function identifyPeer(certificate: PresentedCertificate, identity: TlsIde
 export function nodeProof({ identity }: Peer): NodeProof | undefined {
   if (identity?.kind !== 'node') return undefined;
   return { role: identity.role, nodeId: identity.domain === NO_DOMAIN ? undefined : identity.nodeId };
-}
-
-function ownIdentity(certificate: PresentedCertificate, local?: TlsIdentity): Identity | undefined {
-  const { subject, ext_key_usage: usages } = certificate;
-  const rules = local?.material.peerRules;
-  // A certificate may have several common names, although the declared type allows only one.
-  const name: string | readonly string[] | undefined = subject.CN;
-  const commonName = typeof name === 'string' ? name : '';
-  const isForServers = usages === undefined || usages.includes(SERVER_AUTH);
-  if (isForServers && local?.hasNodeName?.(certificate) !== false && meetsPeerRules(certificate, rules)) {
-    const nodeId = isNodeId(commonName) ? commonName : ('node' as NodeId);
-    return { kind: 'node', domain: NO_DOMAIN, role: 'voter', nodeId };
-  }
-  if (commonName === '' || isFromPeerCaOnly(certificate, rules)) return undefined;
-  return { kind: 'user', domain: NO_DOMAIN, user: commonName };
 }
 
 function uris(names: string): string[] {

@@ -1,9 +1,8 @@
 /**
  * The certificate that a node presents over TLS, and the CAs that it trusts. All of its ports use the same material.
  */
-import type { PeerCertificate } from 'node:tls';
-import type { Identity } from '../../model/identity.ts';
-import type { Removal } from '../../model/removal.ts';
+import type { Peer } from '../../model/access.ts';
+import type { PresentedCertificate } from './node-certificates.ts';
 
 export interface TlsMaterial {
   /**
@@ -44,20 +43,17 @@ export interface PeerRules {
  */
 export type PlainConnections = 'sent' | 'accepted' | 'refused';
 
+/** The node or user that a certificate belongs to. */
+export type CertificateOwner = Pick<Peer, 'identity' | 'removed' | 'isOwn'>;
+
 export interface TlsIdentity {
   /** The current TLS material. Each renewal replaces the object. */
   readonly material: TlsMaterial;
   readonly plain: PlainConnections;
-  /**
-   * Returns the removal record if the identity belongs to a node that was removed and has not rejoined. Such a node's
-   * certificate is rejected even though it is valid.
-   */
-  removalOf?(identity: Identity): Removal | undefined;
-  /** Returns false for a certificate from the operator's own CA whose name is not known to be a node's. */
-  hasNodeName?(certificate: Pick<PeerCertificate, 'subject'>): boolean;
-  /**
-   * Calls `listener` when `material` or `plain` changes. Existing connections stay open. Returns a function that
-   * removes the listener.
-   */
+  /** A number that changes whenever `material`, `plain` or a result of `identify` may have changed. */
+  readonly version: number;
+  /** Identifies a certificate that a TLS handshake has verified (`peer-registry.ts`). */
+  identify(certificate: PresentedCertificate): CertificateOwner;
+  /** Calls `listener` when `version` changes. Returns a function that removes the listener. */
   onChange(listener: () => void): () => void;
 }

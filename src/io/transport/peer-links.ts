@@ -124,13 +124,14 @@ export class PeerLinks implements AsyncDisposable {
       bulkAt: Number.NEGATIVE_INFINITY,
     };
     let wasSecured = this.#connect.isSecured;
-    let authority = identity && authorityOf(identity);
+    let certificate = identity?.material.certificate;
     this.#unsubscribe = identity?.onChange(() => {
       const { isSecured } = this.#connect;
       // The next frame to each peer opens a new link with the new TLS setting.
       if (isSecured !== wasSecured) this.#dropAll();
-      else if (authorityOf(identity) !== authority) this.#renewAll();
-      [wasSecured, authority] = [isSecured, authorityOf(identity)];
+      // Peers close a link when its certificate expires, and reconnecting only then would delay Raft.
+      else if (identity.material.certificate !== certificate) this.#renewAll();
+      [wasSecured, certificate] = [isSecured, identity.material.certificate];
     });
     this.#server = new GrpcServer({
       methods: new Map<string, GrpcMethod>([
@@ -165,12 +166,7 @@ export class PeerLinks implements AsyncDisposable {
   async listen(at: Endpoint, admit?: AdmitConnection): Promise<Endpoint> {
     const listener = new TcpListener({
       admit,
-      tls: {
-        identity: this.#identity,
-        protocols: ['h2'],
-        // Nodes renew their certificates, and reconnecting would delay Raft.
-        outlastsCertificates: true,
-      },
+      tls: { identity: this.#identity, protocols: ['h2'] },
       requiresHttp2: true,
       accept: (socket) => {
         this.#server.accept(socket, peerOf(socket, this.#identity));
@@ -357,7 +353,7 @@ export class PeerLinks implements AsyncDisposable {
 
   #onExchange(call: GrpcCall): void {
     const sender = nodeProof(call.peer);
-    if (this.#identity?.plain === 'refused' && sender === undefined) {
+    if (call.peer.removed !== undefined || (this.#identity?.plain === 'refused' && sender === undefined)) {
       const message = 'only nodes of this cluster may connect to this port, and they must present their certificate';
       call.end({ code: STATUS.unauthenticated, message });
       return;
@@ -365,6 +361,12 @@ export class PeerLinks implements AsyncDisposable {
     const incoming: Incoming = { call, echoedAt: 0, isEchoPending: false };
     this.#incoming.add(incoming);
     call.onMessage = (bytes) => {
+      const message = call.peer.lostAccess?.();
+      if (message !== undefined) {
+        this.#incoming.delete(incoming);
+        call.end({ code: STATUS.unauthenticated, message });
+        return;
+      }
       const frames = splitPeerBatch(plainBytes(bytes));
       this.#stats.messagesReceived += frames.length;
       this.#stats.bytesReceived += bytes.length;
@@ -397,9 +399,4 @@ export class PeerLinks implements AsyncDisposable {
     incoming.echoedAt = now;
     incoming.call.send(ECHO);
   }
-}
-
-/** Returns the last certificate in the chain that the node presents. */
-function authorityOf({ material: { certificate } }: TlsIdentity): string {
-  return certificate.slice(certificate.lastIndexOf('-----BEGIN'));
 }

@@ -16,7 +16,7 @@ export interface TcpListenerOptions {
   /** Limits the number of connections. By default, all are accepted. */
   readonly admit?: AdmitConnection | undefined;
   /** The TLS options. If they are omitted or do not include an identity, the port does not use TLS. */
-  readonly tls?: Pick<SecureAcceptOptions, 'identity' | 'protocols' | 'outlastsCertificates' | 'clientPort'>;
+  readonly tls?: Pick<SecureAcceptOptions, 'identity' | 'protocols' | 'clientPort'>;
   readonly keepAlive?: Pick<ServerOpts, 'keepAlive' | 'keepAliveInitialDelay'>;
   /**
    * If true, a connection is handed over only after the HTTP/2 preface has been received, and the socket is paused at

@@ -32,7 +32,7 @@ import {
 import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
 import { LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
-import { entityServicesOf } from '../../api/entity-services.ts';
+import { entityServicesOf, provideIdentity } from '../../api/entity-services.ts';
 import { callGuarded, callListener } from '../../api/guarded-calls.ts';
 import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -113,6 +113,7 @@ export class FunkNode implements AsyncDisposable {
     checkCall({ settings: fields({}), hooks: HOOKS }, settings, hooks);
     this.#config = 'endpoints' in settings ? settings : resolveNodeConfig(settings);
     this.#hooks = hooks;
+    provideIdentity(this, () => this.#runner?.identity);
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
- * Carries out this node's part of a CA rotation, and denies removed nodes access to its ports. The store records which
- * CAs are trusted and which nodes have been removed.
+ * Follows the store's record of which CAs are trusted and which nodes have been removed. It carries out this node's
+ * part of a CA rotation, and finds out why other nodes reject this node.
  */
 import { backoffMs } from '../../base/backoff.ts';
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
@@ -31,7 +31,8 @@ const POLL_INTERVAL_MS = 5_000;
 
 export interface FollowerDependencies {
   readonly security: NodeSecurity;
-  readonly renewal: Pick<CertificateRenewal, 'renew'>;
+  /** It is undefined if the certificates come from the operator's CA, which funknode does not rotate. */
+  readonly renewal: Pick<CertificateRenewal, 'renew'> | undefined;
   readonly handle: Pick<NodeHandle, 'view' | 'setTags'>;
   readonly store: StoreAccess;
   /** The gossip addresses that the node saved in a previous run. */
@@ -43,6 +44,8 @@ export interface FollowerDependencies {
   readonly logger: Logger;
   /** Called with the reason when other nodes reject this node's certificate, and with undefined when they accept it. */
   readonly onRefused?: (reason: string | undefined) => void;
+  /** Called with each state that a leader has confirmed, and with undefined if none could be read. */
+  readonly onRead?: (auth: AuthView | undefined) => void;
   /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
 }
@@ -125,11 +128,15 @@ export class AuthorityFollower implements Disposable {
    * rotation that finished long ago.
    */
   async #follow(): Promise<void> {
-    const { security, store } = this.#deps;
-    const { exchange, shutOut } = await readAuth(store);
-    this.#deps.onRefused?.(undefined);
-    const { identity } = security;
-    identity.shutOut(shutOut);
+    const { security, store, renewal, onRead, onRefused } = this.#deps;
+    const auth = await readAuth(store).catch((error: unknown) => {
+      onRead?.(undefined);
+      throw error;
+    });
+    onRefused?.(undefined);
+    onRead?.(auth);
+    if (renewal === undefined) return;
+    const [{ identity }, { exchange }] = [security, auth];
     const { certificate, authorities } = identity.material;
     const signer = signerOf(certificate, exchange === undefined ? authorities : [exchange.former, exchange.next]);
     // The store may have been restored from a backup of a cluster with different CAs.
@@ -174,7 +181,7 @@ export class AuthorityFollower implements Disposable {
       await gossipKeys?.use(exchange.gossipKey);
     }
     // The renewal has already logged why it failed.
-    if (phase === 'signing' && signer !== next && !(await renewal.renew(next))) throw new RenewalRefusedError();
+    if (phase === 'signing' && signer !== next && !(await renewal?.renew(next))) throw new RenewalRefusedError();
     await this.#publishProgress(doneMark(exchange));
   }
 

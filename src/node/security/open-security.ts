@@ -277,7 +277,7 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
     const certificates = await OwnCertificates.open(files, { logger, now, onReloadFailed, names });
     const { identity } = certificates;
     // The ports open before gossip starts.
-    identity.followMembers(() => []);
+    identity.setMembers([]);
     identity.setPlaintextMode(await fetchSecuringRound(start, identity.material));
     const parts = {
       identity,

@@ -7,6 +7,7 @@ import { signerOf } from '../../io/tls/authority-exchange.ts';
 import { fetchPresentedNode } from '../../io/tls/presented-authority.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { reportsRemoval } from '../../model/removal.ts';
 
 /** The maximum number of nodes to contact. */
 const CONTACTED_NODES_MAX = 5;
@@ -26,9 +27,10 @@ export async function findRejectionCause(
     const presented = await fetchPresentedNode(at, signal).catch(() => undefined);
     signal.throwIfAborted();
     if (presented === undefined || presented.domain !== material.domain) continue;
-    const why = isFromUnknownAuthority(presented.chain, material)
-      ? rotationMessage(at)
-      : await refusalAt(at, material, signal);
+    const why =
+      material.domain !== undefined && isFromUnknownAuthority(presented.chain, material)
+        ? rotationMessage(at)
+        : await refusalAt(at, material, signal);
     if (why !== undefined) return why;
   }
   return undefined;
@@ -54,7 +56,9 @@ async function refusalAt(at: Endpoint, credentials: TlsMaterial, signal: AbortSi
     await client.status({ signal });
   } catch (error) {
     signal.throwIfAborted();
-    if (error instanceof CallRefusedError && error.reason === UNKNOWN_CALLER)
+    if (!(error instanceof CallRefusedError) || error.reason !== UNKNOWN_CALLER) return undefined;
+    // A certificate from the operator's CA is also rejected for a moment, until its announcement has arrived.
+    if (credentials.domain !== undefined || reportsRemoval(error.message))
       return `${formatEndpoint(at)} rejected this node: ${error.message}`;
   }
   return undefined;

@@ -2,6 +2,11 @@
  * Manages a secured node's identity while the node runs. It renews the certificate, issues certificates to other nodes
  * and users, and secures the cluster if this node created it.
  */
+import { StoppedError } from '../../api/handle-errors.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
+import { contained } from '../../model/contained-failures.ts';
+import type { NodeId } from '../../model/ids.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
@@ -14,15 +19,23 @@ import { CertificateRenewal } from './certificate-renewal.ts';
 import { checkClock } from '../clock-check.ts';
 import { ForeignClusters } from './foreign-clusters.ts';
 import { GossipKeys } from './gossip-keys.ts';
-import type { LocalNodeHandle } from '../local-node-handle.ts';
+import { LocalNodeHandle } from '../local-node-handle.ts';
 import { LocalStoreAccess } from '../local-store-access.ts';
 import type { NodeLoop } from '../node-loop.ts';
 import { type NodeSecurity, openSecurity, type SecurityStart } from './open-security.ts';
 import { checkPeerCertificates } from './peer-certificates.ts';
 import { secureOnceLeaderKnown } from './secure-cluster.ts';
 import { SecureRounds } from './secure-rounds.ts';
-import { certificateTag } from '../../io/tls/node-certificates.ts';
-import { TAG_CERTIFICATE } from '../../model/tags.ts';
+import type { StoreAccess } from '../../api/store-access.ts';
+import { parseCertificate } from '../../io/tls/node-certificates.ts';
+import type { AuthView } from '../../model/auth.ts';
+import { TAG_CLUSTER_ID, TAG_PLAIN } from '../../model/tags.ts';
+import { certificateTags } from '../own-tags.ts';
+import { NodeRevocation } from './node-revocation.ts';
+import { RevocationList } from './revocation-list.ts';
+
+/** The interval at which the leader looks for removed nodes whose certificates are still valid. */
+const REVOCATION_CHECK_MS = 5_000;
 
 const NO_KEY_ACCESS =
   "a non-member's certificate does not grant access to keys: connect to another node with a user " +
@@ -36,9 +49,10 @@ export interface RunningDependencies {
   readonly config: () => NodeConfig;
 }
 
-export class SecuredNode implements Disposable {
+export class SecuredNode implements AsyncDisposable {
   readonly #security: NodeSecurity;
   readonly #rounds: SecureRounds;
+  readonly #revoked: RevocationList;
   readonly #logger: Logger;
   readonly #now: () => number;
   readonly #lifeMs: number | undefined;
@@ -49,6 +63,9 @@ export class SecuredNode implements Disposable {
   #endPeerCheck: () => void = () => undefined;
   #foreign: ForeignClusters | undefined;
   #endSecuring: () => void = () => undefined;
+  #revocationCheck: NodeJS.Timeout | undefined;
+  /** Publishes the tags for the current certificate. It does nothing until the node has joined gossip. */
+  #announce: () => void = () => undefined;
 
   private constructor(security: NodeSecurity, start: SecurityStart) {
     const { logger, now, dataDir, peers, certificateLifeMs } = start;
@@ -56,6 +73,8 @@ export class SecuredNode implements Disposable {
     this.#peers = peers;
     this.#security = security;
     this.#rounds = new SecureRounds({ identity: security.identity, dataDir, logger });
+    this.#revoked = new RevocationList(security.identity, dataDir, logger);
+    if (start.config.kind === 'voter' && start.clusterId === undefined) this.#revoked.forget();
     this.#logger = logger;
     this.#now = now;
   }
@@ -81,6 +100,49 @@ export class SecuredNode implements Disposable {
   /** The gossip keys, if the node does not have a keyring file. */
   get gossipKeys(): readonly Uint8Array[] | undefined {
     return this.#security.gossipKeys;
+  }
+
+  /** The tags that describe the node's certificate. */
+  get trustTags(): Map<string, string> {
+    const { material, plain } = this.identity;
+    return certificateTags(material, this.#revoked.validAt).set(TAG_PLAIN, plain);
+  }
+
+  /**
+   * Keeps the identity informed of the members and the removed nodes, and revokes the certificates of nodes that are
+   * removed through `handle`. It is called before the node serves any request.
+   */
+  followCluster(handle: LocalNodeHandle, loop: NodeLoop, store: StoreAccess): void {
+    const { identity } = this;
+    const isExcluded = (node: NodeId): boolean => loop.cluster.isRemoved(node);
+    const revocation = new NodeRevocation({ handle, store, identity, isExcluded, logger: this.#logger });
+    handle.wrapMembershipChanges(revocation);
+    store.onAuthChange(() => this.#revoked.onApplied(store.auth));
+    let isScheduled = false;
+    const updateMembers = contained(loop.reportFailure.bind(loop), 'updating the known certificates', () => {
+      isScheduled = false;
+      const { id, clusterId, members } = handle.view();
+      this.#revoked.onCluster(clusterId);
+      identity.setMembers(members, members.find(({ name }) => name === id)?.tags.get(TAG_CLUSTER_ID));
+    });
+    loop.subscribe((event) => {
+      if (!('member' in event) || isScheduled) return;
+      // One turn can report hundreds of members.
+      isScheduled = true;
+      queueMicrotask(updateMembers);
+    });
+    this.#revocationCheck = setInterval(() => {
+      // No event reports that a member that has left gossip has also left the Raft group.
+      updateMembers();
+      revocation.revokeMissing().catch((error: unknown) => {
+        this.#logger.log('warn', 'security', { text: `failed to revoke a removed node's access: ${String(error)}` });
+      });
+    }, REVOCATION_CHECK_MS).unref();
+  }
+
+  /** Takes the removed nodes from a state that a leader has confirmed, or from the node's own if that is newer. */
+  onConfirmed(confirmed: AuthView, own: AuthView = confirmed): void {
+    this.#revoked.onConfirmed(own.revision > confirmed.revision ? own : confirmed);
   }
 
   /** Returns the security options for the management server. */
@@ -138,8 +200,15 @@ export class SecuredNode implements Disposable {
       follow();
       access.recheck();
     });
+    // The components below publish tags that callers of the handle cannot set.
+    const trusted = {
+      view: () => handle.view(),
+      subscribe: handle.subscribe.bind(handle),
+      setTags: (tags: ReadonlyMap<string, string | undefined>) => LocalNodeHandle.setTrustTags(handle, tags),
+    };
+    this.#announceCertificate(trusted);
     this.#rounds.run({
-      handle,
+      handle: trusted,
       onRound: (round) =>
         new Promise((resolve) => {
           const checks = gossipChecksForRound(round);
@@ -149,32 +218,53 @@ export class SecuredNode implements Disposable {
     });
     this.#endClockCheck = checkClock(parts);
     this.#foreign = new ForeignClusters({ ...parts, identity });
-    // User-supplied certificates are renewed by another program.
     const store = new LocalStoreAccess(loop);
-    if (own === undefined) {
-      const renewal = new CertificateRenewal({ ...parts, config, lifeMs: this.#lifeMs });
-      this.#renewal = renewal;
-      const more = { peers: this.#peers, gossipKeys: this.#gossipKeysOf(loop) };
-      this.#follower = new AuthorityFollower({ ...parts, ...more, config, renewal, store, onRefused });
-    } else {
-      this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
-      this.#exchangeNames(handle);
-    }
+    // User-supplied certificates are renewed by another program.
+    if (own === undefined) this.#renewal = new CertificateRenewal({ ...parts, config, lifeMs: this.#lifeMs });
+    else this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
+    this.#follower = new AuthorityFollower({
+      ...parts,
+      handle: trusted,
+      peers: this.#peers,
+      gossipKeys: this.#gossipKeysOf(loop),
+      renewal: this.#renewal,
+      config,
+      store,
+      onRefused,
+      onRead: (auth) => this.#onRead(auth, store, handle),
+    });
     // With `--client-cert-auth`, the operator enables authentication, as in etcd.
     if (isUnfinished || (own !== undefined && !config().clientCertAuth))
       this.#endSecuring = secureOnceLeaderKnown({ ...parts, store });
   }
 
-  /** Learns the names in the other nodes' certificates, and announces changes to this node's. */
-  #exchangeNames(handle: LocalNodeHandle): void {
-    const { identity } = this;
-    identity.followMembers(() => handle.view().members);
-    identity.onChange(() => {
-      const tags = new Map([[TAG_CERTIFICATE, certificateTag(identity.material.certificate)]]);
-      handle.setTags(tags).catch((error: unknown) => {
+  #announceCertificate(handle: Pick<NodeHandle, 'setTags'>): void {
+    let announced: readonly [TlsMaterial, number] | undefined;
+    this.#announce = () => {
+      const [{ material }, { validAt }] = [this.identity, this.#revoked];
+      if (material === announced?.[0] && validAt === announced[1]) return;
+      announced = [material, validAt];
+      handle.setTags(certificateTags(material, validAt)).catch((error: unknown) => {
+        if (error instanceof StoppedError) return;
         this.#logger.log('warn', 'security', { text: `failed to announce the new certificate: ${String(error)}` });
       });
-    });
+    };
+    this.identity.onChange(this.#announce);
+    this.#announce();
+  }
+
+  #onRead(auth: AuthView | undefined, store: StoreAccess, handle: LocalNodeHandle): void {
+    this.#revoked.onCluster(handle.view().clusterId);
+    if (auth === undefined) {
+      this.#revoked.onLeaderLost();
+      return;
+    }
+    this.onConfirmed(auth, store.auth);
+    const { identity } = this;
+    const { removed } = identity.identify(parseCertificate(identity.material.certificate));
+    if (this.config.kind !== 'voter' || removed !== undefined || handle.view().isRemoved === true) return;
+    this.#revoked.setValidAt(auth.revision);
+    this.#announce();
   }
 
   /** Receives the gossip addresses of discovered nodes that use this cluster's name. */
@@ -196,7 +286,8 @@ export class SecuredNode implements Disposable {
     return await this.#security.own?.reloadFiles();
   }
 
-  [Symbol.dispose](): void {
+  async [Symbol.asyncDispose](): Promise<void> {
+    clearInterval(this.#revocationCheck);
     this.#security.own?.[Symbol.dispose]();
     this.#rounds[Symbol.dispose]();
     this.#follower?.[Symbol.dispose]();
@@ -205,5 +296,6 @@ export class SecuredNode implements Disposable {
     this.#renewal?.[Symbol.dispose]();
     this.#foreign?.[Symbol.dispose]();
     this.#endSecuring();
+    await this.#revoked.written;
   }
 }

@@ -19,7 +19,16 @@ import { isLargeResult } from '../../model/item-list.ts';
 import { sendInChunks } from './thread-kv.ts';
 import { toAcquireColumns, toReleaseColumns } from './hook-call-columns.ts';
 import { toThreadFailure } from './thread-failures.ts';
-import type { SyncResponse, FromThread, ViewAndStats, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
+import {
+  type FromThread,
+  type IdentityState,
+  type SyncRequest,
+  type SyncResponse,
+  type ThreadMemory,
+  type ToThread,
+  type ViewAndStats,
+  WORD_IDENTITY,
+} from './thread-messages.ts';
 import { ThreadEventQueue } from './thread-event-queue.ts';
 import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
@@ -48,7 +57,7 @@ export class ThreadHost {
   readonly #hookCalls: Map<number, HookCall> = new Map();
   #lastHookCall = 0;
   #handle: NodeHandle | undefined;
-  #node: Pick<NodeRunner, 'material' | 'reload' | 'heartbeat'> | undefined;
+  #node: Pick<NodeRunner, 'identity' | 'reload' | 'heartbeat'> | undefined;
 
   constructor(ports: ThreadPorts, stop: () => void) {
     this.#ports = ports;
@@ -60,11 +69,24 @@ export class ThreadHost {
   }
 
   /** Starts serving requests, once the node has been created. */
-  run(handle: NodeHandle, node: Pick<NodeRunner, 'dataDir' | 'material' | 'reload' | 'heartbeat'>): void {
+  run(handle: NodeHandle, node: Pick<NodeRunner, 'dataDir' | 'identity' | 'reload' | 'heartbeat'>): void {
     this.#handle = handle;
     this.#node = node;
     serveSyncCalls(this.#ports.questions, this.#ports.memory.words, (syncRequest) => this.#answer(handle, syncRequest));
-    this.#queue.send({ kind: 'running', ...this.#readings(handle), dataDir: node.dataDir, nowMs: handle.now() });
+    const [{ dataDir, identity }, words] = [node, new Int32Array(this.#ports.memory.words)];
+    Atomics.store(words, WORD_IDENTITY, identity?.version ?? 0);
+    identity?.onChange(() => {
+      Atomics.store(words, WORD_IDENTITY, identity.version);
+      this.#queue.withdraw(({ kind }) => kind === 'identityChanged');
+      this.#queue.send({ kind: 'identityChanged' });
+    });
+    const readings = { ...this.#readings(handle), identity: this.#identityState() };
+    this.#queue.send({ kind: 'running', ...readings, dataDir, nowMs: handle.now() });
+  }
+
+  #identityState(): IdentityState | undefined {
+    const identity = this.#node?.identity;
+    return identity && { material: identity.material, plain: identity.plain, version: identity.version };
   }
 
   started(outcome: { readonly failure: unknown } | undefined): void {
@@ -244,8 +266,12 @@ export class ThreadHost {
         return { kind: 'stats', stats: handle.stats() };
       case 'clock':
         return { kind: 'clock', nowMs: handle.now() };
-      case 'material':
-        return { kind: 'material', material: this.#node?.material };
+      case 'identity':
+        return { kind: 'identity', state: this.#identityState() };
+      case 'identify': {
+        const owner = this.#node?.identity?.identify(syncRequest.certificate);
+        return { kind: 'identify', owner: owner ?? { identity: undefined } };
+      }
       case 'confirmShardMap':
         return { kind: 'confirmShardMap', ...handle.confirmShardMap(syncRequest.node, syncRequest.version) };
     }

@@ -2,7 +2,8 @@
 import type { HostInterface } from '../../config/host-interface.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
-import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
+import type { PresentedCertificate } from '../../io/tls/node-certificates.ts';
+import type { CertificateOwner, TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { EntityOutcome, EntityRequest } from '../../model/entity-requests.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
@@ -21,7 +22,7 @@ import type { ViewDelta } from './thread-view.ts';
 export interface ThreadMemory {
   /** See `shared-ownership.ts`. */
   readonly ownership: SharedArrayBuffer;
-  /** The 32-bit counters that `sync-calls.ts` and `thread-event-queue.ts` use. */
+  /** The 32-bit counters that `sync-calls.ts`, `thread-event-queue.ts` and `thread-identity.ts` use. */
   readonly words: SharedArrayBuffer;
 }
 
@@ -29,7 +30,10 @@ export interface ThreadMemory {
 export const WORD_ANSWERS = 0;
 export const WORD_TAKEN = 1;
 export const WORD_WAITS = 2;
+export const WORD_IDENTITY = 3;
 const WORDS = 4;
+
+export type IdentityState = Pick<TlsIdentity, 'material' | 'plain' | 'version'>;
 
 export function threadWords(): SharedArrayBuffer {
   return new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT * WORDS);
@@ -72,10 +76,13 @@ export type FromThread =
       readonly view: ViewDelta;
       readonly stats: NodeStats;
       readonly dataDir: string | undefined;
+      /** The TLS identity, if the node is secured. */
+      readonly identity?: IdentityState | undefined;
       /** The current monotonic time in the node's thread. */
       readonly nowMs: number;
     }
   | { readonly kind: 'started' }
+  | { readonly kind: 'identityChanged' }
   | { readonly kind: 'moved'; readonly to: HostInterface }
   | { readonly kind: 'startFailed'; readonly failure: ThreadFailure }
   /** `seq` is the event's sequence number. */
@@ -117,8 +124,8 @@ export type SyncRequest =
   | { readonly kind: 'view'; readonly basis: number }
   | { readonly kind: 'stats' }
   | { readonly kind: 'clock' }
-  /** See `NodeRunner.material`. */
-  | { readonly kind: 'material' }
+  | { readonly kind: 'identity' }
+  | { readonly kind: 'identify'; readonly certificate: PresentedCertificate }
   | { readonly kind: 'confirmShardMap'; readonly node: NodeId; readonly version: number };
 
 export type SyncResponse =
@@ -126,5 +133,6 @@ export type SyncResponse =
   | { readonly kind: 'view'; readonly seq: number; readonly view: ViewDelta }
   | { readonly kind: 'stats'; readonly stats: NodeStats }
   | { readonly kind: 'clock'; readonly nowMs: number }
-  | { readonly kind: 'material'; readonly material: TlsMaterial | undefined }
+  | { readonly kind: 'identity'; readonly state: IdentityState | undefined }
+  | { readonly kind: 'identify'; readonly owner: CertificateOwner }
   | { readonly kind: 'confirmShardMap'; readonly success: boolean; readonly currentIndex: number };

@@ -25,6 +25,7 @@ import { SystemClock } from '../../io/system-clock.ts';
 import { ThreadClock } from './thread-clock.ts';
 import { startWorker } from '../../io/start-worker.ts';
 import { type WorkerSource, workerSource } from '../../io/worker-source.ts';
+import { ThreadIdentity } from './thread-identity.ts';
 import { ThreadNodeHandle } from './thread-node-handle.ts';
 import { ThreadEventReader } from './thread-event-queue.ts';
 import { SyncCalls } from './sync-calls.ts';
@@ -60,6 +61,7 @@ export class ThreadNode implements NodeRunner {
   #syncCalls: SyncCalls | undefined;
   #handle: ThreadNodeHandle | undefined;
   #dataDir: string | undefined;
+  #identity: ThreadIdentity | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   #started: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
@@ -86,8 +88,11 @@ export class ThreadNode implements NodeRunner {
   }
 
   get material(): TlsMaterial | undefined {
-    const answer = this.#hasEnded ? undefined : this.#syncCalls?.ask({ kind: 'material' });
-    return answer?.kind === 'material' ? answer.material : undefined;
+    return this.#hasEnded ? undefined : this.#identity?.material;
+  }
+
+  get identity(): ThreadIdentity | undefined {
+    return this.#identity;
   }
 
   start(): Promise<void> {
@@ -179,6 +184,9 @@ export class ThreadNode implements NodeRunner {
       case 'started':
         this.#started?.resolve();
         return;
+      case 'identityChanged':
+        this.#identity?.changed();
+        return;
       case 'startFailed':
         this.#started?.reject(errorFrom(notice.failure, KNOWN_ERRORS));
         return;
@@ -246,6 +254,8 @@ export class ThreadNode implements NodeRunner {
     };
     this.#handle = new ThreadNodeHandle(link, notice, this.#hooks.ownerships);
     this.#dataDir = notice.dataDir;
+    const read: typeof link.read = (syncRequest) => (this.#hasEnded ? undefined : link.read(syncRequest));
+    this.#identity = notice.identity && new ThreadIdentity(notice.identity, this.#memory.words, read);
   }
 
   /**

@@ -16,7 +16,7 @@ import type { AuthUser, AuthView } from '../../model/auth.ts';
 import type { Identity } from '../../model/identity.ts';
 import { removedText } from '../../model/removal.ts';
 import type { AuditLog } from './audit-log.ts';
-import { Credentials, explainUnusableToken, isBlank } from './credentials.ts';
+import { type Credential, Credentials, explainUnusableToken, isBlank } from './credentials.ts';
 import { TokenSigner } from './login-tokens.ts';
 import { Passwords } from './passwords.ts';
 import { Rights, ROOT } from './rights.ts';
@@ -57,6 +57,8 @@ export interface UserAccessOptions {
   readonly ownId?: string;
   readonly memory?: EnforcementMemory | undefined;
   readonly audit?: AuditLog;
+  /** Called with each state that a leader has confirmed, before any request is checked against it. */
+  readonly onConfirmed?: (auth: AuthView) => void;
 }
 
 /** On a node that does not replicate the store, a request waits for a refresh if the last one is older than this. */
@@ -110,6 +112,9 @@ export class UserAccess implements AccessControl, Logins {
       void this.#refresh();
       return isServedWithoutLeader(need) ? undefined : UNREADY;
     }
+    // A token or a password is valid on any connection.
+    const lostAccess = caller.token === undefined ? caller.lostAccess?.() : undefined;
+    if (lostAccess !== undefined) return { kind: 'unknown', reason: lostAccess };
     if (this.#trustedUser(caller) !== undefined) {
       if (this.#isConfirmed()) return undefined;
       void this.#refresh();
@@ -123,6 +128,15 @@ export class UserAccess implements AccessControl, Logins {
       const reason = describeAuthFailure(caller, this.#view);
       return { kind: 'unknown', reason, ...(reason === NO_USERS_LOADED && { isUnverifiable: true }) };
     }
+    const refusal = this.#missingPermission(credential, need);
+    if (refusal !== undefined || this.#confirmedAt !== undefined) return refusal;
+    if (isServedWithoutLeader(need) || isIrrevocable(caller, credential)) return undefined;
+    // The node may have missed a revocation while it was down, or may not have replayed it yet.
+    void this.#refresh();
+    return UNVERIFIED;
+  }
+
+  #missingPermission(credential: Credential, need: AccessRequirement): Refusal | undefined {
     if (credential.kind === 'node') {
       const isOwnKeyAccess = credential.identity.nodeId === this.#options.ownId && need.kind !== 'manage';
       return isOwnKeyAccess && this.#options.followsStore ? undefined : authorizeNode(credential.identity, need);
@@ -252,7 +266,9 @@ export class UserAccess implements AccessControl, Logins {
         if (answer.kind === 'done' || isOld) this.#confirmedAt = performance.now();
         const fetched = answer.kind === 'done' && answer.result.kind === 'auth' ? answer.result.auth : this.#view;
         const isNewer = !followsStore || fetched.revision > store.auth.revision;
-        this.#adopt(isNewer ? fetched : store.auth);
+        const view = isNewer ? fetched : store.auth;
+        if (answer.kind === 'done') this.#options.onConfirmed?.(view);
+        this.#adopt(view);
         resolve();
       });
     });
@@ -280,6 +296,21 @@ const UNREADY: Refusal = {
   kind: 'unready',
   reason: 'this node has not yet learned from a leader whether the cluster has users',
 };
+
+const UNVERIFIED: Refusal = {
+  kind: 'unready',
+  reason:
+    'this node has had no leader since it started, so it cannot check whether the credential has been revoked: ' +
+    'try again, or use a certificate for the root user',
+  isUnverifiable: true,
+};
+
+/** Returns true for the credentials that must work without a leader: the node's own, and a certificate for `root`. */
+function isIrrevocable({ isOwn, lostAccess }: Caller, credential: Credential): boolean {
+  if (credential.shown !== 'certificate') return false;
+  // Another node's certificate can name a user that it forwards a call for.
+  return isOwn === true || (lostAccess === undefined && credential.kind === 'user' && credential.user.name === ROOT);
+}
 
 /** Returns true for requests that a node can serve without a leader. */
 function isServedWithoutLeader(need: AccessRequirement): boolean {

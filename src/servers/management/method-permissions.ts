@@ -64,7 +64,8 @@ export async function authorizeMethod(
   const decided = await decide(access, caller, [need]);
   // Without a leader, the node cannot know whether the cluster has users. Allow the call, because a cluster without
   // users must remain manageable.
-  const refusal = decided?.kind === 'unready' && need.kind === 'manage' ? undefined : decided;
+  const mayHaveNoUsers = decided?.kind === 'unready' && decided.isUnverifiable !== true;
+  const refusal = mayHaveNoUsers && need.kind === 'manage' ? undefined : decided;
   if (refusal !== undefined || isChange(need)) access.record(caller, path.slice(1), refusal);
   return refusal;
 }

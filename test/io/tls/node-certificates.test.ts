@@ -5,20 +5,18 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
 import type { PeerCertificate } from 'node:tls';
-import { checkPeer } from '../../../src/entities/peer-trust.ts';
-import { type AnnouncingMember, certificateTag } from '../../../src/io/tls/node-certificates.ts';
+import type { AnnouncingMember } from '../../../src/io/tls/peer-registry.ts';
+import { certificateTags } from '../../../src/node/own-tags.ts';
 import { type OwnCertificateFiles, OwnCertificates } from '../../../src/io/tls/own-certificates.ts';
 import { SecureConnect } from '../../../src/io/tls/secure-connect.ts';
 import { identifyPeer } from '../../../src/io/tls/secure-names.ts';
-import { clusterTls } from '../../../src/io/tls/secure-options.ts';
-import { TAG_CERTIFICATE, TAG_PLAIN } from '../../../src/model/tags.ts';
-import type { FunkNode } from '../../../src/node/library/funk-node.ts';
+import { TAG_PLAIN } from '../../../src/model/tags.ts';
 import { skipWithout } from '../../peers/peer.ts';
 import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { CA, type Issued, issue } from './openssl-authority.ts';
 
-/** Returns the kind of a peer's identity, and checks that outgoing connections and entities agree with it. */
+/** Returns the kind of a peer's identity, and checks that outgoing connections agree with it. */
 async function kindOf(
   peer: Issued,
   files: OwnCertificateFiles,
@@ -28,13 +26,11 @@ async function kindOf(
   const names = { peerCertAllowedCn: [], peerCertAllowedHostname: hosts };
   using own = await OwnCertificates.open(files, { logger: new RecordingLogger(), now: Date.now, names });
   const { identity } = own;
-  identity.followMembers(() => members);
+  identity.setMembers(members);
   const certificate: PeerCertificate = new X509Certificate(readFileSync(peer.certFile)).toLegacyObject();
   const kind = identifyPeer(certificate, identity).identity?.kind;
-  const node = { config: { ...files, ...names }, members } as unknown as FunkNode;
   const outgoing = new SecureConnect(identity).options()?.checkServerIdentity?.('', certificate);
-  for (const error of [outgoing, checkPeer(node, clusterTls(identity.material), certificate)])
-    assert.equal(error === undefined, kind === 'node');
+  assert.equal(outgoing === undefined, kind === 'node');
   return kind;
 }
 
@@ -42,12 +38,14 @@ it('a node is recognized by an announced or a listed name', { skip: skipWithout(
   const folder = tempDir('names');
   const by = issue(folder, 'ca', { extensions: CA });
   const [n1, ann] = [issue(folder, 'n1', { by }), issue(folder, 'ann', { by, extensions: ['subjectAltName=DNS:ann'] })];
-  const files = { caFile: by.certFile, ...n1 };
-  const old = { status: 'alive', tags: new Map<string, string>([[TAG_PLAIN, 'refused']]) } as const;
-  const current = {
-    ...old,
-    tags: new Map(old.tags).set(TAG_CERTIFICATE, certificateTag(readFileSync(n1.certFile, 'utf8'))),
-  };
+  const files = { caFile: by.certFile, ...issue(folder, 'own', { by }) };
+  const tags = new Map<string, string>([[TAG_PLAIN, 'refused']]);
+  const old = { name: 'n1', status: 'alive', raft: '', memberId: undefined, tags } as const;
+  const material = { certificate: readFileSync(n1.certFile, 'utf8'), key: '', authorities: [], domain: undefined };
+  const current = { ...old, tags: new Map([...tags, ...certificateTags(material, 0)]) };
+  assert.equal(await kindOf(n1, files, [{ ...current, status: 'failed' }]), 'node');
+  assert.equal(await kindOf(n1, files, [{ ...current, status: 'left' }]), 'user');
+  assert.equal(await kindOf(n1, files, [{ ...current, status: 'left', raft: 'Voter' }]), 'node');
   assert.equal(await kindOf(n1, files, [current]), 'node');
   assert.equal(await kindOf(ann, files, [current]), 'user');
   assert.equal(await kindOf(n1, files, [old]), 'node', 'an old version does not announce its name');

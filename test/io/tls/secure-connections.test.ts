@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
+import { parseCertificate } from '../../../src/io/tls/node-certificates.ts';
 import { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import { SecureAccept } from '../../../src/io/tls/secure-accept.ts';
 import { SecureConnect } from '../../../src/io/tls/secure-connect.ts';
@@ -118,8 +119,7 @@ describe('a secured port', () => {
 });
 
 describe('names in certificates', () => {
-  const named = (subjectaltname: string): Identity | undefined =>
-    identityIn({ subject: {} as never, subjectaltname }, ours.domain);
+  const named = (subjectaltname: string): Identity | undefined => identityIn({ subjectaltname }, ours.domain);
   const root = `spiffe://${ours.domain}/user/root`;
 
   it('are valid only if there is exactly one and it belongs to this cluster', () => {
@@ -137,16 +137,15 @@ describe('names in certificates', () => {
     const own = (identity: CurrentIdentity): CurrentIdentity =>
       new CurrentIdentity({ ...identity.material, domain: undefined });
     assert.deepEqual(await seen(own(n1), own(ours.user('ann')).material), { kind: 'user', domain: '', user: 'ann' });
-    const server = { subject: { CN: 'n2' } as never, ext_key_usage: ['1.3.6.1.5.5.7.3.1'] };
-    assert.equal(identityIn(server, undefined)?.kind, 'node');
-    assert.deepEqual(nodeProof({ address: '', identity: identityIn(server, undefined) }), {
+    const { identity: server } = own(n1).identify(parseCertificate(ours.node('n2').material.certificate));
+    assert.deepEqual(nodeProof({ address: '', identity: server }), {
       role: 'voter',
       nodeId: undefined,
     });
     assert.deepEqual(
       nodeProof({
         address: '',
-        identity: identityIn({ subject: {} as never, subjectaltname: `URI:${root}` }, ours.domain),
+        identity: identityIn({ subjectaltname: `URI:${root}` }, ours.domain),
       }),
       undefined,
     );

@@ -95,6 +95,8 @@ describe('TcpListener', () => {
     const identity: TlsIdentity = {
       material: new TestAuthority().node('n1').material,
       plain: 'refused',
+      version: 0,
+      identify: () => ({ identity: undefined }),
       onChange: (subscriber) => {
         subscribers.add(subscriber);
         return () => subscribers.delete(subscriber);

@@ -33,7 +33,12 @@ const CATCH_UP_MS = 10_000;
 
 type PendingRequest =
   | { readonly kind: 'add'; readonly node: NodeId; readonly deadline: MonotonicMs; readonly done: Done }
-  | { readonly kind: 'remove'; readonly member: MemberId; readonly deadline: MonotonicMs; readonly done: Done };
+  | {
+      readonly kind: 'remove' | 'readmit';
+      readonly member: MemberId;
+      readonly deadline: MonotonicMs;
+      readonly done: Done;
+    };
 
 /** Called exactly once with the outcome. */
 export type Done = (outcome: ClusterOutcome, now: MonotonicMs, effects: ClusterEffect[]) => void;
@@ -106,10 +111,8 @@ export class Autopilot {
     const { replica, features } = this.#context.ownMember;
     const peer = this.#context.peers.peer(node);
     if (!replica.hasVoters) {
-      if (peer !== undefined && replica.state.isExcluded(peer.member)) {
-        replica.propose([encodeCommand({ kind: 'include', member: peer.member })], now, effects);
-        done({ kind: 'done', count: 1 }, now, effects);
-      } else done(refusal('REFUSED', 'this cluster keeps its log in etcd, and has no voters'), now, effects);
+      if (peer !== undefined && replica.state.isExcluded(peer.member)) this.#readmit(peer.member, done, now, effects);
+      else done(refusal('REFUSED', 'this cluster keeps its log in etcd, and has no voters'), now, effects);
       return;
     }
     const isVoter = replica.configuration.voters.some((voter) => nodeIdOf(voter) === node && peer?.member === voter);
@@ -123,7 +126,8 @@ export class Autopilot {
       return;
     }
     if (peer.kind !== 'voter') {
-      done(refusal('REFUSED', `node ${node} runs as ${peer.kind}: start it with --role voter`), now, effects);
+      if (replica.state.isExcluded(peer.member)) this.#readmit(peer.member, done, now, effects);
+      else done(refusal('REFUSED', `node ${node} runs as ${peer.kind}: start it with --role voter`), now, effects);
       return;
     }
     const problem = features.problemOf(peer.member) ?? this.#smallNodes.problemOf(peer);
@@ -134,6 +138,12 @@ export class Autopilot {
     if (replica.state.isExcluded(peer.member))
       replica.propose([encodeCommand({ kind: 'include', member: peer.member })], now, effects);
     this.#wait({ kind: 'add', node, deadline: now + REQUEST_MS, done }, now, effects);
+  }
+
+  /** Readmits a removed member that does not vote. */
+  #readmit(member: MemberId, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#context.ownMember.replica.propose([encodeCommand({ kind: 'include', member })], now, effects);
+    this.#wait({ kind: 'readmit', member, deadline: now + REQUEST_MS, done }, now, effects);
   }
 
   removeNode(node: NodeId, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -337,7 +347,9 @@ export class Autopilot {
       const isDone =
         wait.kind === 'add'
           ? voters.some((voter) => nodeIdOf(voter) === wait.node && !replica.state.isExcluded(voter))
-          : !members.includes(wait.member) && replica.state.isExcluded(wait.member);
+          : wait.kind === 'readmit'
+            ? !replica.state.isExcluded(wait.member)
+            : !members.includes(wait.member) && replica.state.isExcluded(wait.member);
       if (isDone && isCommitted && wait.kind === 'add')
         this.#confirm({ kind: 'done', count: 1 }, wait.done, now, effects);
       else if (isDone && isCommitted) wait.done({ kind: 'done', count: 1 }, now, effects);

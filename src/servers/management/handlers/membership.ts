@@ -12,15 +12,14 @@ import { atLeader } from '../leader-forwarder.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { HandlerContext, UnaryCall, UnaryHandler } from '../rpc.ts';
 import { orRefusal } from './clusterfunk/refusal.ts';
-import { reinstateNodeCertificate, revokeNodeCertificate } from './security/node-revocation.ts';
 
-const REQUESTS = { AddNode: 'addNode', RemoveNode: 'removeNode' } as const;
+type Method = 'AddNode' | 'RemoveNode';
 
 /**
  * Creates the funk.v1 handler. It works in any state as long as there is a leader, because dead nodes have to be
  * removable while the cluster is degraded.
  */
-export function changeMembers(method: keyof typeof REQUESTS): UnaryHandler<AddNodeRequest__Output, AddNodeResponse> {
+export function changeMembers(method: Method): UnaryHandler<AddNodeRequest__Output, AddNodeResponse> {
   return (context, call) => {
     const { handle, protos } = context;
     const node = requireNodeId(call.request.nodeId);
@@ -32,7 +31,7 @@ export function changeMembers(method: keyof typeof REQUESTS): UnaryHandler<AddNo
 }
 
 /** Creates the managepb handler, which works only in an Operational cluster. */
-export function changeManagepbMembers(method: keyof typeof REQUESTS): UnaryHandler<ManagepbRequest, ManagepbResponse> {
+export function changeManagepbMembers(method: Method): UnaryHandler<ManagepbRequest, ManagepbResponse> {
   return (context, call) =>
     orRefusal(context, call, () => {
       const { handle, protos } = context;
@@ -46,18 +45,8 @@ export function changeManagepbMembers(method: keyof typeof REQUESTS): UnaryHandl
     });
 }
 
-/**
- * Adds or removes a node. Its certificate is reinstated before it is added, and revoked only after it is removed,
- * because a node with a revoked certificate can neither join nor hand over its shards.
- */
-async function change(
-  method: keyof typeof REQUESTS,
-  context: HandlerContext,
-  call: UnaryCall<unknown>,
-  node: NodeId,
-): Promise<void> {
-  if (method === 'AddNode') await reinstateNodeCertificate(context, node);
-  await context.handle.ask(REQUESTS[method], { node }, call);
-  if (method === 'RemoveNode')
-    await revokeNodeCertificate(context, { node, by: context.access.userOf(call.caller) ?? '' });
+async function change(method: Method, context: HandlerContext, call: UnaryCall<unknown>, node: NodeId): Promise<void> {
+  const by = context.access.userOf(call.caller);
+  if (method === 'AddNode') await context.handle.ask('addNode', { node }, call);
+  else await context.handle.ask('removeNode', { node, ...(by !== undefined && { by }) }, call);
 }

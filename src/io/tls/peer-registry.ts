@@ -1,0 +1,208 @@
+/**
+ * Decides whether a verified certificate belongs to a node, a user or nobody. Every listener and every outgoing
+ * connection of a node asks this code, through `TlsIdentity.identify`.
+ *
+ * A certificate from the built-in CA states whose it is. One from the operator's CA does not: many tools issue every
+ * certificate for all purposes, and the list of users cannot tell either, because deleting a user would turn its
+ * certificate into a node's. Unless the operator lists the nodes' names, each node therefore announces its
+ * certificate through gossip, for which only nodes have the key.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { removalOf, type ShutOutNode } from '../../model/auth.ts';
+import type { Identity } from '../../model/identity.ts';
+import { isNodeId, type NodeId } from '../../model/ids.ts';
+import {
+  type AnnouncedCertificate,
+  announcedCertificate,
+  type StoredRevocation,
+  storedRevocations,
+} from '../../model/node-certificate.ts';
+import type { MemberView } from '../../model/node-view.ts';
+import type { Removal } from '../../model/removal.ts';
+import { TAG_CLUSTER_ID, TAG_PLAIN } from '../../model/tags.ts';
+import {
+  isForServers,
+  isFromPeerCaOnly,
+  keyDigest,
+  listsNames,
+  meetsPeerRules,
+  nameDigest,
+  type PresentedCertificate,
+  parseCertificate,
+} from './node-certificates.ts';
+import { identityIn, NO_DOMAIN } from './secure-names.ts';
+import type { CertificateOwner, TlsMaterial } from './tls-identity.ts';
+
+export type AnnouncingMember = Pick<MemberView, 'name' | 'status' | 'tags' | 'raft' | 'memberId'>;
+
+interface Announcement extends AnnouncedCertificate {
+  readonly node: string;
+  readonly member: string | undefined;
+  /** Whether the member is running, or is in the Raft group and therefore expected to return. */
+  readonly isPresent: boolean;
+}
+
+/** The part of the decision that depends only on the certificate and on this node's own material. */
+interface Candidate {
+  /** The identity that the certificate has if it is accepted as a node's. */
+  readonly node: Extract<Identity, { kind: 'node' }> | undefined;
+  /** The identity that it has otherwise. */
+  readonly user: Identity | undefined;
+  /** The node ID or, with the operator's CA, the digest of the common name. */
+  readonly name: string;
+  /** See `AnnouncedCertificate.id`. */
+  readonly id: string;
+}
+
+/** The maximum number of cached candidates. The cache is emptied when it is full. */
+const CANDIDATES_MAX = 4_096;
+
+export class PeerRegistry {
+  #material: TlsMaterial;
+  #own: Candidate | undefined;
+  readonly #candidates: Map<string, Candidate> = new Map();
+  /** The announcements, or undefined if this is not a node's identity, so that any server can be a node. */
+  #announcements: readonly Announcement[] | undefined;
+  #byName: ReadonlyMap<string, readonly Announcement[]> = new Map();
+  #hasOldMember = false;
+  #shutOut: readonly ShutOutNode[] = [];
+  #revocations: readonly StoredRevocation[] = [];
+  #removedMembers: ReadonlySet<string | undefined> = new Set();
+  #isConfirmed = true;
+
+  constructor(material: TlsMaterial) {
+    this.#material = material;
+  }
+
+  setMaterial(material: TlsMaterial): void {
+    this.#material = material;
+    this.#own = undefined;
+    this.#candidates.clear();
+  }
+
+  /** Sets the gossip members. `clusterId` is this node's own tag. Returns true if a decision may have changed. */
+  setMembers(members: readonly AnnouncingMember[], clusterId?: string): boolean {
+    const isOwnCa = this.#material.domain === undefined;
+    const announcements = members.flatMap(({ name: node, status, tags, raft, memberId: member }) => {
+      if (!tags.has(TAG_PLAIN) || (status === 'left' && raft === '')) return [];
+      const { name, id, validAt } = announcedCertificate(tags);
+      const isRunning = status === 'alive' || status === 'leaving';
+      if (isOwnCa ? name === undefined && !isRunning : validAt === 0) return [];
+      // Another cluster's revisions are unrelated to this cluster's.
+      const isOurs = clusterId === undefined || tags.get(TAG_CLUSTER_ID) === clusterId;
+      const isPresent = isRunning || raft !== '';
+      return { node, member, name: isOwnCa ? name : node, id, validAt: isOurs ? validAt : 0, isPresent };
+    });
+    if (isDeepStrictEqual(announcements, this.#announcements)) return false;
+    this.#announcements = announcements;
+    this.#index();
+    return true;
+  }
+
+  /**
+   * Sets the removed nodes. `isConfirmed` is false while the list may be outdated, because this node cannot reach a
+   * leader. Returns true if a decision may have changed.
+   */
+  setRemovals(shutOut: readonly ShutOutNode[], isConfirmed: boolean): boolean {
+    if (isConfirmed === this.#isConfirmed && isDeepStrictEqual(shutOut, this.#shutOut)) return false;
+    const hadRemovals = this.#shutOut.length > 0;
+    this.#shutOut = shutOut;
+    this.#isConfirmed = isConfirmed;
+    this.#revocations = storedRevocations(shutOut);
+    this.#removedMembers = new Set(this.#revocations.map(({ member }) => member));
+    this.#index();
+    return hadRemovals || shutOut.length > 0;
+  }
+
+  identify(certificate: PresentedCertificate): CertificateOwner {
+    const candidate = this.#candidateFor(certificate);
+    const { node, user } = candidate;
+    if (node === undefined) return { identity: user };
+    const removed = this.#removalOf(candidate, node);
+    // A removed node does not fall back to being a user, because `--client-cert-auth` trusts every user.
+    if (removed !== undefined) return { identity: undefined, removed };
+    this.#own ??= this.#examine(parseCertificate(this.#material.certificate));
+    if (candidate.name === this.#own.name && candidate.id === this.#own.id) return { identity: node, isOwn: true };
+    return { identity: candidate.name === this.#own.name || this.#isKnown(candidate) ? node : user };
+  }
+
+  #isKnown({ name }: Candidate): boolean {
+    const { domain, peerRules } = this.#material;
+    if (domain !== undefined || this.#announcements === undefined || listsNames(peerRules)) return true;
+    return this.#hasOldMember || this.#announcersOf(name).length > 0;
+  }
+
+  #announcersOf(name: string): readonly Announcement[] {
+    return this.#byName.get(name)?.filter(({ member }) => !this.#removedMembers.has(member)) ?? [];
+  }
+
+  #removalOf(candidate: Candidate, node: Identity): Removal | undefined {
+    const { name, id } = candidate;
+    const records =
+      this.#material.domain === undefined
+        ? this.#revocations.filter((revocation) => this.#revokes(revocation, candidate))
+        : this.#shutOut.filter((record) => removalOf(node, [record]) !== undefined);
+    // A node that has missed a readmission must not reject the readmitted voter, which may be its only way to a leader.
+    const isReadmitted = (before: number): boolean =>
+      !this.#isConfirmed && this.#byName.get(name)?.some((one) => one.id === id && one.validAt >= before) === true;
+    const record = records.find(({ before }) => !isReadmitted(before));
+    return record && { node: record.node, by: record.by };
+  }
+
+  /**
+   * A certificate with a removed node's key is revoked, unless the remaining members share it. Any other certificate
+   * with its name is accepted only while a remaining member announces it, as a replacement with the same name does.
+   */
+  #revokes({ name, key, isShared }: StoredRevocation, candidate: Candidate): boolean {
+    const hasKey = key === candidate.id;
+    if (hasKey && !isShared) return true;
+    if (!hasKey && name !== candidate.name) return false;
+    const holders = this.#announcersOf(candidate.name).filter(({ id }) => id === undefined || id === candidate.id);
+    // A member without a data directory leaves a failed member with the same key behind at every restart.
+    if (holders.some(({ isPresent }) => isPresent || !hasKey)) return false;
+    return !(this.#hasOldMember && (isShared || !hasKey));
+  }
+
+  #index(): void {
+    const byName = new Map<string, Announcement[]>();
+    this.#hasOldMember = false;
+    for (const announcement of this.#announcements ?? []) {
+      const { name, member } = announcement;
+      // Versions before 0.4.0 do not announce their names, so any server certificate can be theirs while they run.
+      if (name === undefined) this.#hasOldMember ||= !this.#removedMembers.has(member);
+      else if (byName.get(name)?.push(announcement) === undefined) byName.set(name, [announcement]);
+    }
+    this.#byName = byName;
+  }
+
+  #candidateFor(certificate: PresentedCertificate): Candidate {
+    const { fingerprint256: fingerprint } = certificate;
+    const cached = this.#candidates.get(fingerprint);
+    if (cached !== undefined) return cached;
+    if (this.#candidates.size >= CANDIDATES_MAX) this.#candidates.clear();
+    const candidate = this.#examine(certificate);
+    this.#candidates.set(fingerprint, candidate);
+    return candidate;
+  }
+
+  #examine(certificate: PresentedCertificate): Candidate {
+    const { domain, peerRules } = this.#material;
+    if (domain !== undefined) {
+      const named = identityIn(certificate, domain);
+      if (named?.kind !== 'node') return { node: undefined, user: named, name: '', id: '' };
+      return { node: named, user: undefined, name: named.nodeId, id: String(named.since ?? 0) };
+    }
+    // A certificate may have several common names, although the declared type allows only one.
+    const given: string | readonly string[] | undefined = certificate.subject?.CN;
+    const commonName = typeof given === 'string' ? given : '';
+    const nodeId = isNodeId(commonName) ? commonName : ('node' as NodeId);
+    const mayBeNode = isForServers(certificate) && meetsPeerRules(certificate, peerRules);
+    const mayBeUser = commonName !== '' && !isFromPeerCaOnly(certificate, peerRules);
+    return {
+      node: mayBeNode ? { kind: 'node', domain: NO_DOMAIN, role: 'voter', nodeId } : undefined,
+      user: mayBeUser ? { kind: 'user', domain: NO_DOMAIN, user: commonName } : undefined,
+      name: nameDigest(given),
+      id: mayBeNode ? keyDigest(certificate) : '',
+    };
+  }
+}
