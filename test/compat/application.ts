@@ -44,6 +44,8 @@ export interface WrittenFacts {
 export interface Journal extends entitiesLibrary.Entity {
   /** Returns the new number of entries. */
   append(entry: unknown, alarm?: number | Date): number;
+  /** Appends to another journal with a nested call. */
+  forward(key: string, entry: unknown): Promise<number>;
   read(): { readonly entries: unknown[]; readonly alarm: Date | undefined };
   /** Returns whether the fencing token is higher than it was for the last entry. */
   hasHigherToken(): boolean;
@@ -94,6 +96,10 @@ export async function openJournals(
       if (alarm !== undefined) this.setAlarm(alarm);
       this.state.token = this.fencingToken;
       return this.state.entries.push(entry);
+    }
+
+    forward(key: string, entry: unknown): Promise<number> {
+      return this.entities.get(JournalEntity, key, { timeoutMs: TIMEOUT_MS }).append(entry);
     }
 
     read(): ReturnType<Journal['read']> {

@@ -1,4 +1,6 @@
 /** Checks that an application continues with the entities, queues, schedules and counters that a release wrote. */
+import { cpSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { FunkNode } from '../../src/index.ts';
 import type * as recipes from '../../src/recipes.ts';
@@ -18,10 +20,33 @@ import {
 } from './application.ts';
 import { importEntry } from './build.ts';
 import type { OpenedDataSet } from './data-sets.ts';
+import { run, scratchFolder } from './program-runs.ts';
+import type { Resumed } from './programs/resume-application.ts';
 
 type Check = Pick<OpenedDataSet, 'findings' | 'what'>;
 
 const WAIT = { timeoutMs: TIMEOUT_MS };
+const RESUME: string = fileURLToPath(new URL('programs/resume-application.js', import.meta.url));
+
+/** Checks a copy of the data as it would be found immediately after the release was killed. */
+export async function resumeApplication(opened: OpenedDataSet, postgres?: string): Promise<void> {
+  const { build, findings, what, folder, expected } = opened;
+  if (expected.killedAt === undefined) return;
+  const copy = scratchFolder();
+  cpSync(folder, copy, { recursive: true });
+  const args = [build.root, copy, String(expected.killedAt), ...(postgres === undefined ? [] : [postgres])];
+  const { code, out, err } = await run(RESUME, args);
+  if (code !== 0) throw new Error(`the resumed application ended with ${code}: ${err}`);
+  const resumed = JSON.parse(out) as readonly Resumed[];
+  for (const [index, location] of LOCATIONS.entries()) {
+    findings.same(`${what}, in the ${location}: an interrupted transfer`, resumed[index]?.transfer, {
+      outcomes: [100, 'the balance is only 100', 85, 70, 30],
+      payer: 1_070,
+      payee: 30,
+    });
+    findings.same(`${what}, in the ${location}: items that are due`, resumed[index]?.delivered, ['waiting']);
+  }
+}
 
 /** Continues with everything that is in the cluster's store. */
 export async function continueApplication(opened: OpenedDataSet): Promise<void> {
@@ -35,6 +60,7 @@ export async function continueApplication(opened: OpenedDataSet): Promise<void> 
     const check = { findings, what: `${what}, in the ${location}` };
     for (const part of [continueCounters, continueQueue, continueSchedule])
       await findings.part(check.what, () => part(check, shared, expected.written?.[location] as WrittenFacts));
+    if (expected.killedAt !== undefined) await findings.part(check.what, () => continueReminders(check, shared));
   }
   await using leased = coordination(node, { namespace: LEASED });
   const items = (await consume(leased.queue('jobs'), 2)).map(describeItem).sort();
@@ -138,6 +164,24 @@ async function continueQueue(
   findings.same(`${what}: ID of the retried item`, items[0]?.id, written.retriedItemId);
   const further = await queue.take({ timeoutMs: 0 }).then(describeItem, (error: recipes.FunkError) => error.code);
   findings.same(`${what}: the queue is empty`, [further, await queue.failed()], ['FUNK_TIMED_OUT', []]);
+}
+
+async function continueReminders({ findings, what }: Check, shared: recipes.Coordination): Promise<void> {
+  const queue = shared.queue('reminders');
+  for (const id of ['waiting/1', 'delayed/1 🔑', 'dead/1']) {
+    await queue.put('a duplicate', { id });
+    await queue.put('a delayed duplicate', { id, delayMs: 1 });
+  }
+  await queue.put('the ID of a completed item', { id: 'done/1' });
+  const items = await consume(queue, 4);
+  findings.same(
+    `${what}: waiting and delayed items, without duplicates`,
+    items.map(({ text }) => text),
+    ['waiting', 'the ID of a completed item', 'in one hour', 'in two hours'],
+  );
+  findings.same(`${what}: ID of a delayed item`, items[3]?.id, 'delayed/1 🔑');
+  const { waiting, delayed, active, failed } = await queue.counts();
+  findings.same(`${what}: only the dead letter remains`, [waiting, delayed, active, failed], [0, 0, 0, 1]);
 }
 
 async function continueSchedule(

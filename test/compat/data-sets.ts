@@ -48,6 +48,8 @@ export interface ExpectedSet extends StoreSummary {
   /** The output of `funkctl timing`, since 0.3.0. */
   readonly timing?: Readonly<Record<string, unknown>>;
   readonly written?: Readonly<Record<StorageLocation, WrittenFacts>>;
+  /** The application's clock when it was killed. Since 0.4.0, whose data also has transfers and delayed items. */
+  readonly killedAt?: number;
 }
 
 export interface ExpectedSets {

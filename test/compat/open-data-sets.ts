@@ -7,7 +7,7 @@ import { until } from '../support/until.ts';
 import { NODE_ID } from './application.ts';
 import type { Build } from './build.ts';
 import { connectKvWithBuild } from './build.ts';
-import { continueApplication, continuePostgresEntities } from './continue-application.ts';
+import { continueApplication, continuePostgresEntities, resumeApplication } from './continue-application.ts';
 import {
   type ClusterFacts,
   DATA,
@@ -51,6 +51,7 @@ export async function openPostgresData(build: Build): Promise<Findings> {
         join(opened.folder, 'entities.sql'),
         postgres.url,
       ]);
+      await resumeApplication(opened, postgres.url);
       await continuePostgresEntities(opened, postgres.url);
     } finally {
       await postgres.stop();
@@ -93,6 +94,7 @@ async function checkApplication(opened: OpenedDataSet): Promise<void> {
   const durations = [changed['leaseMs'], changed['heartbeatMs']];
   findings.same(`${what}: timing after a change of the lease`, durations, [5_000, expected.timing?.['heartbeatMs']]);
   await node.stop('SIGKILL');
+  await resumeApplication(opened);
   await continueApplication(opened);
 
   const restored = { ...opened, what: `${what}, restored from a backup`, folder: scratchFolder() };

@@ -239,7 +239,7 @@ async function recordApplication(folder: string): Promise<ExpectedSet> {
   await kv.close();
   await node.stop();
   // The copy's revision may be higher, because its leases expire.
-  return { ...expected, ...(JSON.parse(out) as Pick<ExpectedSet, 'revision' | 'written'>) };
+  return { ...expected, ...(JSON.parse(out) as Pick<ExpectedSet, 'revision' | 'killedAt' | 'written'>) };
 }
 
 const RECORDERS = { application: recordApplication, single: recordSingle, killed: recordKilled, voters: recordVoters };

@@ -35,6 +35,8 @@ export const UPGRADES: readonly (readonly [Release, Security])[] = [
   ['0.2.0', 'secured'],
   ['0.3.0', 'plain'],
   ['0.3.0', 'secured'],
+  ['0.4.0', 'plain'],
+  ['0.4.0', 'secured'],
 ];
 
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
@@ -140,7 +142,7 @@ class ShardRequests {
   }
 }
 
-/** Appends to entities, one call at a time, through any running node. */
+/** Appends to entities, one call at a time, through any running node. Every other call is nested. */
 class EntityCalls {
   readonly failures: string[] = [];
   count = 0;
@@ -178,7 +180,8 @@ class EntityCalls {
     const key = randomBelow(this.#random, JOURNALS);
     const length = (this.#lengths.get(key) ?? 0) + 1;
     this.#lengths.set(key, length);
-    const text = await fetch(`http://127.0.0.1:${servicePort}/journals/${key}`)
+    const via = this.count % 2 === 0 ? '' : `/forwarder-${randomBelow(this.#random, JOURNALS)}`;
+    const text = await fetch(`http://127.0.0.1:${servicePort}/journals/${key}${via}`)
       .then((response) => response.text())
       .catch(String);
     if (text !== String(length)) this.failures.push(`call ${length} of entity ${key} through ${name}: ${text}`);

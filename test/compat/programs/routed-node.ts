@@ -1,7 +1,8 @@
 /**
  * An application that runs on a node of any build. It responds to each request with the node that serves the shard and
  * its fencing token, and also accepts requests for other nodes' shards. The arguments are the root of the build, the
- * node options and the service port. If the build has entities, `/journals/KEY` appends to one and returns its length.
+ * node options and the service port. If the build has entities, `/journals/KEY` appends to one and returns its length,
+ * and `/journals/KEY/OTHER` does so with a nested call from the entity OTHER.
  */
 import { createServer } from 'node:http';
 import type * as library from '../../../src/index.ts';
@@ -31,13 +32,10 @@ const serveShard = routing.handler(
     response.end(JSON.stringify({ node: node.id, shard: shardOf(url), epoch: ownership?.epoch })),
 );
 const server = createServer((request, response) => {
-  const key = /^\/journals\/(.+)/u.exec(request.url ?? '')?.[1];
+  const [, key, via] = /^\/journals\/([^/]+)(?:\/(.+))?/u.exec(request.url ?? '') ?? [];
   if (key === undefined || journals === undefined) return serveShard(request, response);
-  void journals
-    .get(key)
-    .append(node.id)
-    .then(String, String)
-    .then((text) => response.end(text));
+  const length = via === undefined ? journals.get(key).append(node.id) : journals.get(via).forward(key, node.id);
+  void length.then(String, String).then((text) => response.end(text));
 });
 server.listen(
   Number(port),

@@ -1,6 +1,6 @@
 /**
- * Writes the `application` data set with a build's library, prints its revision and `WrittenFacts`, and kills itself.
- * The arguments are the root of the build, the data set's directory and the URL of a PostgreSQL database.
+ * Writes the `application` data set with a build's library, prints its revision, the time and `WrittenFacts`, and kills
+ * itself. The arguments are the root of the build, the data set's directory and the URL of a PostgreSQL database.
  */
 import { readdirSync } from 'node:fs';
 import os from 'node:os';
@@ -22,6 +22,8 @@ import {
   type WrittenFacts,
 } from '../application.ts';
 import { importEntry, openBuild } from '../build.ts';
+import { setClock } from '../shifted-clock.ts';
+import { openTransfers, type Transfers } from '../transfers.ts';
 
 const HOUR_MS = 3_600_000;
 /**
@@ -29,11 +31,7 @@ const HOUR_MS = 3_600_000;
  * age then fails immediately instead of months later.
  */
 const AGE_MS = 10 * 365 * 24 * HOUR_MS;
-const realNow = Date.now;
-Date.now = () => realNow() - AGE_MS;
-globalThis.Date = new Proxy(Date, {
-  construct: (target, args) => Reflect.construct(target, args.length === 0 ? [Date.now()] : args) as Date,
-});
+setClock(Date.now() - AGE_MS);
 
 // The recipes store the host name, which does not belong in the repository.
 os.hostname = () => 'recorder';
@@ -46,6 +44,24 @@ const { connectManagement } = await importEntry<typeof clientLibrary>(build, './
 const node = await startApplicationNode(build, directory, { bootstrap: true, shards: 16, thread: 'caller' });
 await node.ready();
 const stores = [await openJournals(build, node), await openJournals(build, node, { name: 'postgres', postgres })];
+const interrupted = new Set<string>();
+const transferStores = await Promise.all(
+  [undefined, postgres].map((database, index) =>
+    openTransfers(build, node, {
+      postgres: database,
+      afterDebit: (key) => new Promise(() => interrupted.add(`${index} ${key}`)),
+    }),
+  ),
+);
+
+/** The second deposit would change the outcome of each nested call, if the call were executed again. */
+async function interruptTransfer(transfers: Transfers, location: StorageLocation): Promise<void> {
+  const before = interrupted.size;
+  await transfers.deposit(location, 100);
+  await transfers.start(location);
+  await until('the transfer has debited its payer', () => interrupted.size > before);
+  await transfers.deposit(location, 1_000);
+}
 
 async function writeEntities(journals: Journals, location: StorageLocation): Promise<void> {
   await journals.get(`${location}/types 🔑`).append(EVERY_TYPE);
@@ -70,6 +86,18 @@ async function writeQueue(shared: recipes.Coordination): Promise<Pick<WrittenFac
   return { deadItemId: await failNext(queue, 'last failure'), retriedItemId: await failNext(queue, 'first failure') };
 }
 
+/** Leaves an item with an ID in each state. The delayed items are added in another order than they are due. */
+async function writeReminders(shared: recipes.Coordination): Promise<void> {
+  const queue = shared.queue('reminders', { maxAttempts: 1, onError: () => undefined });
+  await queue.put('done', { id: 'done/1' });
+  await (await queue.take()).done();
+  await queue.put('dead', { id: 'dead/1' });
+  await failNext(queue, 'no recipient');
+  await queue.put('in two hours', { id: 'delayed/1 🔑', delayMs: 2 * HOUR_MS });
+  await queue.put('in one hour', { delayMs: HOUR_MS });
+  await queue.put('waiting', { id: 'waiting/1' });
+}
+
 /** Completes one run, and fails the next one. */
 async function writeSchedule(
   shared: recipes.Coordination,
@@ -89,7 +117,9 @@ async function writeSchedule(
 
 async function writeToLocation(location: StorageLocation): Promise<WrittenFacts> {
   for (const journals of stores) await writeEntities(journals, location);
+  for (const transfers of transferStores) await interruptTransfer(transfers, location);
   await using shared = coordination(node, { namespace: location });
+  await writeReminders(shared);
   await shared.counter('orders').add(40);
   await shared.counter('orders').add();
   await shared.counter('debt').add(-Number.MAX_SAFE_INTEGER);
@@ -121,6 +151,6 @@ await forceSnapshot();
 const log = await writeToLocation('log');
 await writeLeasedItems();
 const { revision } = await node.kv.put('last of all', 'acknowledged before the end');
-process.stdout.write(JSON.stringify({ revision, written: { snapshot, log } }), () =>
+process.stdout.write(JSON.stringify({ revision, killedAt: Date.now(), written: { snapshot, log } }), () =>
   process.kill(process.pid, 'SIGKILL'),
 );
