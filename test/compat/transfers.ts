@@ -1,7 +1,7 @@
 /**
- * Defines the transfers in the `application` data set, since 0.4.0. The release is killed between a transfer's debit and
- * its credit, so the next version runs the method again and must use the saved results of its nested calls. The recorded
- * data depends on the names and arguments in this file, so do not change them.
+ * Defines the transfers in the `application` data set, since 0.4.0. The release is killed between a transfer's debit
+ * and its credit, so the next version runs the method again and must use the saved results of its nested calls. The
+ * recorded data depends on the names and arguments in this file, so do not change them.
  */
 import type * as entitiesLibrary from '../../src/entities.ts';
 import type { FunkNode } from '../../src/index.ts';
