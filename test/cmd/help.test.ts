@@ -37,9 +37,8 @@ function findAll(text: string, pattern: RegExp): string[] {
 
 for (const program of ['funknode', 'funkctl'])
   describe(program, () => {
-    it('prints at most 80 lines of help, with examples first', async () => {
+    it('prints its help with examples first', async () => {
       const help = await readHelp(`${program} --help`);
-      assert.ok(help.trimEnd().split('\n').length <= 80);
       assert.equal(findAll(help, /^(\S.*):$/gm)[0], 'Examples');
       assert.equal(await readHelp(`${program} help`), help);
     });

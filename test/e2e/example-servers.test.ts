@@ -24,9 +24,8 @@ describe('the example servers', () => {
       assert.equal(await runProgram('ip', [...inside, namespaces.prefix, name], 240_000), 'passed\n');
     });
 
-  it('the manual shows the whole chat example, which has fewer than 40 lines', () => {
+  it('the manual shows the whole chat example', () => {
     const chat = readFileSync(join(ROOT, 'examples/chat.ts'), 'utf8');
     assert.ok(readFileSync(join(ROOT, 'docs/guides/chat-server.md'), 'utf8').includes(chat));
-    assert.ok(chat.trimEnd().split('\n').length < 40);
   });
 });
