@@ -14,6 +14,7 @@ const sources: readonly SourceFile[] = paths
   .filter((path) => /^(?:src|cmd|test|examples|bench)\/.*\.ts$/.test(path) && !path.startsWith('src/gen/'))
   .map(readTracked);
 
+const DOCUMENTS_IN_COMMENTS = /\b[a-z][a-z-]*\.md\b(?<=(?:^ *\*|\/\*|\/\/ ).*)/gm;
 /**
  * Matches `raft.md 9.2`, `raft.md §9.2` and `ownership.md section 10`, as well as lists such as `raft.md 9.2, 10.4`.
  */
@@ -22,6 +23,16 @@ const SECTIONS = /\b([a-z][a-z-]*\.md),? (?:sections? |§)?(\d+(?:\.\d+)*(?:(?:,
 const RULES = /(?<![\w-])(?:SO|SH|PL|O|I|P|E|H|R)-\d+(?![\w-])/g;
 
 describe('citations', () => {
+  it('refer only to documents that exist', () => {
+    const known = new Set(documents.map(({ path }) => basename(path)));
+    const missing = sources.flatMap(({ path, text }) =>
+      [...text.matchAll(DOCUMENTS_IN_COMMENTS)]
+        .filter(([name]) => !known.has(name))
+        .map((match) => `${path}:${lineAt(text, match.index)}: there is no document ${match[0]}`),
+    );
+    assert.deepEqual(missing, []);
+  });
+
   it('refer only to sections that exist', () => {
     const headings = new Map<string, Set<string>>();
     for (const { path, text } of documents) {

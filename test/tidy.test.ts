@@ -383,14 +383,6 @@ describe('tidy: sources', () => {
       .flatMap((file) => MACHINE_WORDS.flatMap((pattern) => matches(file, file.text, pattern)));
     none(findings, 'a path or host of one machine is of no use on another');
   });
-
-  it('cites only documents that exist', (t) => {
-    const known = new Set(paths.filter((path) => path.endsWith('.md')).map((path) => basename(path)));
-    const cited = sources.flatMap((file) => matches(file, file.text, /\b[a-z][a-z-]*\.md\b/g));
-    for (const finding of cited.filter((one) => !known.has(one.slice(one.lastIndexOf(' ') + 1)))) {
-      t.diagnostic(`not among our documents: ${finding}`);
-    }
-  });
 });
 
 /** Finds empty error handlers that lack a comment explaining why the error is ignored. */
