@@ -21,10 +21,16 @@ export interface ScriptCoverage {
 }
 
 const BUILT: string = new URL('../../..', import.meta.url).href;
-const MARKED: readonly string[] = ['core', 'servers/discovery'].map((folder) => `${BUILT}src/${folder}/`);
+const CORES: readonly string[] = ['src/core/', 'src/servers/discovery/'];
 
 export class BlockCoverage {
   readonly #session: Session = new Session();
+  readonly #prefixes: readonly string[];
+
+  /** Covers the files whose paths start with one of `prefixes`. */
+  constructor(prefixes: readonly string[] = CORES) {
+    this.#prefixes = prefixes;
+  }
 
   async begin(): Promise<void> {
     this.#session.connect();
@@ -40,7 +46,7 @@ export class BlockCoverage {
   async take(): Promise<ScriptCoverage[]> {
     const { result } = await this.#session.post('Profiler.takePreciseCoverage');
     return result
-      .filter(({ url }) => MARKED.some((folder) => url.startsWith(folder)))
+      .filter(({ url }) => this.#prefixes.some((prefix) => url.startsWith(BUILT + prefix)))
       .map(({ url, functions }) => ({ path: url.slice(BUILT.length), functions }));
   }
 }

@@ -14,14 +14,42 @@ export interface SourceLocation {
   readonly line: number;
   /** The text of the line on which the block starts. */
   readonly text: string;
+  /** The function that contains the block. See `functionNames`. */
+  readonly name: string;
   readonly seeds: number;
 }
 
-/** A reviewed block that no seed is expected to reach. */
+/** A reviewed function with blocks that no seed is expected to reach. */
 export interface Unreached {
   readonly file: string;
-  readonly text: string;
+  readonly name: string;
   readonly reason: string;
+}
+
+interface MappedFile {
+  readonly code: string;
+  readonly map: SourceMap;
+  readonly lines: readonly string[];
+  readonly names: readonly string[];
+}
+
+const DECLARATION = /^(?:export )?(?:abstract )?(function\*?|class|const) (\w+)/;
+const MEMBER = /^ {2}(?:(?:static|override|readonly|get|set) |\*)*(#?\w+)/;
+
+/**
+ * Returns, for each line of a formatted source file, the name of the top-level declaration or class member that
+ * contains it. Nested functions count as part of the outer one.
+ */
+export function functionNames(source: string): string[] {
+  let name = '';
+  let isInClass = false;
+  return source.split('\n').map((line) => {
+    const declaration = DECLARATION.exec(line);
+    if (declaration !== null) isInClass = declaration[1] === 'class';
+    else if (line === '}') isInClass = false;
+    name = declaration?.[2] ?? (isInClass ? MEMBER.exec(line)?.[1] : undefined) ?? name;
+    return name;
+  });
 }
 
 export function readSource(path: string): string {
@@ -30,8 +58,7 @@ export function readSource(path: string): string {
 
 /** Maps blocks in compiled files to source locations, one file at a time. */
 export class SourceLocator {
-  readonly #files: Map<string, { readonly code: string; readonly map: SourceMap; readonly lines: string[] }> =
-    new Map();
+  readonly #files: Map<string, MappedFile> = new Map();
 
   /**
    * Returns a block's locations. There are several if it spans multiple switch cases, and none if it only reports a
@@ -47,20 +74,22 @@ export class SourceLocator {
   }
 
   #placeOf({ path, seeds }: Block, start: number): SourceLocation {
-    const { code, map, lines } = this.#file(path);
+    const { code, map, lines, names } = this.#file(path);
     const before = code.slice(0, start).split('\n');
     const entry = map.findEntry(before.length - 1, before.at(-1)?.length ?? 0);
     const originalLine = 'originalLine' in entry ? entry.originalLine : 0;
     const file = path.replace(/\.js$/, '.ts');
-    return { file, line: originalLine + 1, text: (lines[originalLine] ?? '').trim(), seeds };
+    const text = (lines[originalLine] ?? '').trim();
+    return { file, line: originalLine + 1, text, name: names[originalLine] ?? '', seeds };
   }
 
-  #file(path: string): { readonly code: string; readonly map: SourceMap; readonly lines: string[] } {
+  #file(path: string): MappedFile {
     const known = this.#files.get(path);
     if (known !== undefined) return known;
     const code = readFileSync(`${BUILT}${path}`, 'utf8');
     const map = new SourceMap(JSON.parse(readFileSync(`${BUILT}${path}.map`, 'utf8')));
-    const file = { code, map, lines: readSource(path.replace(/\.js$/, '.ts')).split('\n') };
+    const source = readSource(path.replace(/\.js$/, '.ts'));
+    const file = { code, map, lines: source.split('\n'), names: functionNames(source) };
     this.#files.set(path, file);
     return file;
   }
@@ -92,21 +121,19 @@ export function isOnlyInvariantFailure(code: string): boolean {
   return /^(throw|return unreachable\(|unreachable\()/.test(text) && !/;\s*\n/.test(text);
 }
 
-/** Parses the list, in which each line has the form `file | first line of the block | reason`. */
+/** Parses the list, in which each line has the form `file | function | reason`. */
 export function parseList(text: string): Unreached[] {
-  return text.split('\n').flatMap((line, place) => {
+  return text.split('\n').flatMap((line, index) => {
     if (line.trim() === '' || line.startsWith('#')) return [];
-    const [first, last] = [line.indexOf(' | '), line.lastIndexOf(' | ')];
-    if (first < 0 || last === first) throw new Error(`${LIST}:${place + 1} is not "file | first line | reason"`);
-    return [{ file: line.slice(0, first), text: line.slice(first + 3, last), reason: line.slice(last + 3) }];
+    const [, file, name, reason] = /^(\S+) \| (\S+) \| (\S.*)$/.exec(line) ?? [];
+    if (file === undefined || name === undefined || reason === undefined)
+      throw new Error(`${LIST}:${index + 1} is not "file | function | reason"`);
+    return [{ file, name, reason }];
   });
 }
 
-/**
- * Returns the unreached blocks that are not in the list. A list entry matches all identical lines in its file, and `*`
- * matches the whole file.
- */
+/** Returns the unreached blocks whose function is not in the list. The name `*` matches the whole file. */
 export function notReviewed(holes: readonly SourceLocation[], list: readonly Unreached[]): SourceLocation[] {
-  const known = new Set(list.map(({ file, text }) => `${file} | ${text}`));
-  return holes.filter(({ file, text }) => !known.has(`${file} | ${text}`) && !known.has(`${file} | *`));
+  const known = new Set(list.map(({ file, name }) => `${file} | ${name}`));
+  return holes.filter(({ file, name }) => !known.has(`${file} | ${name}`) && !known.has(`${file} | *`));
 }

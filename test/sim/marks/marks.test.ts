@@ -7,52 +7,55 @@ import { before, describe, it } from 'node:test';
 import { BlockCoverage } from './block-coverage.ts';
 import {
   casesIn,
+  functionNames,
   isOnlyInvariantFailure,
   LIST,
   notReviewed,
   parseList,
   type SourceLocation,
-  readSource,
   SourceLocator,
 } from './holes.ts';
 import { Marks } from './marks.ts';
 import { reportMarks } from './report.ts';
 
-describe('the marks from three seeds', () => {
+describe('the marks of a fixture that three seeds run', () => {
+  const FIXTURE = 'test/sim/marks/coverage-fixture';
   const marks = new Marks();
-  let places: SourceLocation[] = [];
+  let locations: SourceLocation[] = [];
 
   before(async () => {
-    const coverage = new BlockCoverage();
+    const coverage = new BlockCoverage([FIXTURE]);
     await coverage.begin();
-    const { runSeed } = await import('../swarm.ts');
+    const { Turnstile } = await import('./coverage-fixture.ts');
     marks.load(await coverage.take());
-    for (const seed of [11, 13, 14]) {
-      assert.equal(runSeed(seed).failure, undefined);
+    for (const inputs of [['coin'], ['coin', 'coin'], ['push']] as const) {
+      const turnstile = new Turnstile();
+      for (const input of inputs) turnstile.step(input);
       marks.add(await coverage.take());
     }
     coverage.end();
     const sources = new SourceLocator();
-    places = marks.blocks().flatMap((block) => sources.of(block));
+    locations = marks.blocks().flatMap((block) => sources.of(block));
   });
 
-  const seedsOf = (file: string, text: string): number | undefined =>
-    places.find((place) => place.file === file && place.text.startsWith(text))?.seeds;
-
-  it('count common code in all three seeds, and operator-only code in none', () => {
-    assert.equal(marks.seeds, 3);
-    assert.equal(seedsOf('src/core/raft/raft.ts', "case 'propose':"), 3);
-    assert.equal(seedsOf('src/core/cluster/voters/restart-permits.ts', 'take('), 0);
+  it('count the seeds that reach each block, and name its function', () => {
+    const found = ["case 'coin':", "case 'push':", 'get isLocked('].map((line) => {
+      const location = locations.find(({ text }) => text.startsWith(line));
+      return [location?.name, location?.seeds];
+    });
+    assert.deepEqual(found, [
+      ['step', 2],
+      ['step', 1],
+      ['isLocked', 0],
+    ]);
   });
 
-  it('map each block to a source line', () => {
-    for (const { file, line, text } of places) assert.equal(readSource(file).split('\n')[line - 1]?.trim(), text);
-  });
-
-  it('produce a report that ends with the numbers of unreached and unreviewed blocks', () => {
+  it('produce a report of the blocks that are neither reached nor reviewed', () => {
     const lines: string[] = [];
-    const unknown = reportMarks(marks, (text) => lines.push(text));
-    assert.match(lines.at(-1) ?? '', new RegExp(`^3 seeds, \\d+ blocks reached, .* ${unknown} not reviewed$`));
+    const unreviewed = reportMarks(marks, (text) => lines.push(text));
+    assert.equal(unreviewed, 1);
+    assert.match(lines[0] ?? '', new RegExp(`^not reached: ${FIXTURE}\\.ts:\\d+ \\(isLocked\\)`));
+    assert.match(lines.at(-1) ?? '', /^3 seeds, \d+ blocks reached, 1 not: .* 1 not reviewed$/);
   });
 });
 
@@ -117,28 +120,23 @@ describe('marks', () => {
 });
 
 describe(`the list ${LIST}`, () => {
-  it('gives a file, the first line of a block, and a reason in each entry', () => {
-    assert.deepEqual(parseList('# why\n\nsrc/a.ts | if (a | b) { | never asked\n'), [
-      { file: 'src/a.ts', text: 'if (a | b) {', reason: 'never asked' },
+  it('gives a file, a function and a reason in each entry', () => {
+    assert.deepEqual(parseList('# why\n\nsrc/a.ts | #b | never called\n'), [
+      { file: 'src/a.ts', name: '#b', reason: 'never called' },
     ]);
-    assert.throws(() => parseList('src/a.ts | if (a)'), /:1 is not/);
-    const hole: SourceLocation = { file: 'src/a.ts', line: 7, text: 'b();', seeds: 0 };
-    assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', text: 'c();', reason: '' }]), [hole]);
-    assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', text: 'b();', reason: '' }]), []);
-    assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', text: '*', reason: '' }]), []);
+    assert.throws(() => parseList('src/a.ts | b'), /:1 is not/);
   });
 
-  it('refers only to existing lines, and has no duplicates', () => {
-    const list = parseList(readSource(LIST));
-    const names = list.map(({ file, text }) => `${file} | ${text}`);
-    assert.deepEqual(
-      names.filter((name, place) => names.indexOf(name) !== place),
-      [],
-    );
-    for (const { file, text, reason } of list) {
-      const lines = readSource(file).split('\n');
-      assert.ok(text === '*' || lines.some((line) => line.trim() === text), `${file} has no line "${text}"`);
-      assert.ok(reason.length > 3, `${file} | ${text} has no reason`);
-    }
+  it('covers the blocks of a listed function, or of a whole file', () => {
+    const hole: SourceLocation = { file: 'src/a.ts', line: 7, text: 'return;', name: 'b', seeds: 0 };
+    assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', name: 'c', reason: '' }]), [hole]);
+    assert.deepEqual(notReviewed([hole], [{ file: 'src/c.ts', name: 'b', reason: '' }]), [hole]);
+    assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', name: 'b', reason: '' }]), []);
+    assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', name: '*', reason: '' }]), []);
+  });
+
+  it('attributes a line to its top-level function or class member', () => {
+    const source = 'class A {\n  static #b(\n    c,\n  ) {\n    d();\n  }\n}\nexport function* e() {\n  f(() => g);\n}';
+    assert.deepEqual(functionNames(source), ['A', '#b', '#b', '#b', '#b', '#b', '#b', 'e', 'e', 'e']);
   });
 });

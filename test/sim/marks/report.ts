@@ -3,7 +3,7 @@ import { LIST, notReviewed, parseList, type SourceLocation, readSource, SourceLo
 import type { Marks } from './marks.ts';
 
 const LEAST = 10;
-/** The prefix of a reason for a case that the generator does not produce yet. */
+/** Marks a reason for a case that the generator does not produce yet. */
 const OPEN = 'open: ';
 
 /** Prints the report, and returns the number of unreached blocks that have not been reviewed. */
@@ -17,7 +17,7 @@ export function reportMarks(marks: Marks, print: (text: string) => void): number
   const open =
     notReviewed(
       holes,
-      list.filter(({ reason }) => !reason.startsWith(OPEN)),
+      list.filter(({ reason }) => !reason.includes(OPEN)),
     ).length - unknown.length;
   for (const place of unknown) print(formatLocation(place));
   const reached = blocks.filter(({ seeds }) => seeds > 0).sort((a, b) => a.seeds - b.seeds);
@@ -36,6 +36,6 @@ function inOrder(places: readonly SourceLocation[]): SourceLocation[] {
   return [...byLine.values()].sort((a, b) => (a.file === b.file ? a.line - b.line : a.file < b.file ? -1 : 1));
 }
 
-function formatLocation({ file, line, text, seeds }: SourceLocation): string {
-  return `${seeds === 0 ? 'not reached' : `${seeds} seeds`}: ${file}:${line} ${text}`;
+function formatLocation({ file, line, text, name, seeds }: SourceLocation): string {
+  return `${seeds === 0 ? 'not reached' : `${seeds} seeds`}: ${file}:${line} (${name}) ${text}`;
 }
