@@ -5,6 +5,7 @@
 import { Command, Option } from 'commander';
 import { nearestName } from '../../src/config/nearest-name.ts';
 import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from '../../src/config/option-table.ts';
+import { parseSwitch } from '../../src/config/option-values.ts';
 import { etcdOption } from './etcd-options.ts';
 
 export interface GivenFlag {
@@ -19,6 +20,8 @@ export interface Arguments {
   readonly command: string;
   readonly flags: readonly GivenFlag[];
   readonly configFile: string | undefined;
+  /** Whether the file was given with etcd's flag, `--config-file`. */
+  readonly hasEtcdFileFlag: boolean;
   /** The value of `--env-prefix`. */
   readonly environmentPrefix: string | undefined;
   readonly json: boolean;
@@ -77,6 +80,14 @@ const EASEGRESS_ALIASES: ReadonlyMap<string, string> = new Map([
   ['--config-file', '--config'],
   ['-v', '--version'],
 ]);
+/** The flags that are not settings. */
+const OWN_FLAGS: ReadonlyMap<string, { readonly isSwitch: boolean }> = new Map([
+  ['config', { isSwitch: false }],
+  ['config-file', { isSwitch: false }],
+  ['env-prefix', { isSwitch: false }],
+  ['help', { isSwitch: true }],
+  ['version', { isSwitch: true }],
+]);
 const PRINT_CONFIG: readonly string[] = ['--print-config', '-c'];
 const COMMANDS: readonly string[] = ['run', 'config', 'seed', 'version', 'help', 'help-all'];
 /** The commands that operate on the data directory of a stopped node. They have their own parser. */
@@ -117,7 +128,9 @@ export function readArguments(argv: readonly string[], version: string): Argumen
     .exitOverride()
     .action(() => undefined);
   const isSeed = argv.includes('seed');
-  const words = (isSeed ? seedWords(argv) : argv)
+  const longWords = withDoubleDashes(argv);
+  const hasEtcdFileFlag = longWords.some((word) => /^--config-file(?:=|$)/.test(word));
+  const words = (isSeed ? seedWords(longWords) : longWords)
     .flatMap(normalizeSwitch)
     .map((word) => EASEGRESS_ALIASES.get(word) ?? word.replace(/^--config-file=/, '--config='));
   // To save startup time, register only the options that appear on the command line.
@@ -153,7 +166,7 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   if (command !== 'seed' && (seed.liveView || seed.showAllNodes))
     unknown.push('--live-view and --show-all-nodes can only be used with funknode seed');
   const environmentPrefix = envPrefix?.replace(/_$/, '');
-  return { command, flags, configFile: config, environmentPrefix, json: json === true, seed, unknown };
+  return { command, flags, configFile: config, hasEtcdFileFlag, environmentPrefix, json: json === true, seed, unknown };
 }
 
 function createOption({ key, name, gives, meaning, isSwitch }: Spelling, flags: GivenFlag[]): Option {
@@ -162,9 +175,20 @@ function createOption({ key, name, gives, meaning, isSwitch }: Spelling, flags: 
   option.negate = false;
   return option.argParser((value) => {
     if (gives === undefined) flags.push({ key, flag: `--${name}`, value: meaning(value) });
-    else if (value === 'true') flags.push({ key, flag: `--${name}`, value: gives });
-    else if (value !== 'false') flags.push({ key, flag: `--${name}`, value });
+    else if (parseSwitch(value) === true) flags.push({ key, flag: `--${name}`, value: gives });
+    else if (parseSwitch(value) === undefined) flags.push({ key, flag: `--${name}`, value });
     return value;
+  });
+}
+
+/** Rewrites `-name` to `--name`, because Go programs such as etcd accept both. An option's value is left as it is. */
+function withDoubleDashes(argv: readonly string[]): string[] {
+  let isValue = false;
+  return argv.map((word) => {
+    const [, name = '', inline] = (isValue ? null : /^--?([a-z][a-z\d-]*)(=.*)?$/s.exec(word)) ?? [];
+    const option = SPELLINGS.get(name) ?? etcdOption(name) ?? OWN_FLAGS.get(name);
+    isValue = word === '-f' || (option?.isSwitch === false && inline === undefined);
+    return option === undefined ? word : `--${name}${inline ?? ''}`;
   });
 }
 

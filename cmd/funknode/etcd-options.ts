@@ -11,7 +11,7 @@ export interface EtcdOption {
   readonly text: string;
 }
 
-const OFF = /^(?:false|f|0|)$/i;
+const OFF = /^(?:false|f|no|n|off|0|)$/i;
 const EMPTY = /^$/;
 
 /** `names` is separated by whitespace, and each switch has a trailing `?`. */
@@ -33,7 +33,8 @@ const OPTIONS: ReadonlyMap<string, EtcdOption> = new Map([
     '--raft-profile and "funkctl timing" set the timing',
   ),
   ...ignored(
-    `snapshot-count snapshot-catchup-entries max-snapshots max-wals backend-batch-interval backend-batch-limit
+    `snapshot-count snapshot-catchup-entries snapshot-catch-up-entries max-snapshots max-wals
+    backend-batch-interval backend-batch-limit
     backend-bbolt-freelist-type compaction-batch-limit compaction-sleep-interval bootstrap-defrag-threshold-megabytes
     initial-corrupt-check? corrupt-check-time compact-hash-check-enabled? compact-hash-check-time memory-mlock?
     enable-lease-checkpoint? enable-lease-checkpoint-persist? txn-mode-write-with-shared-buffer? unsafe-no-fsync?
@@ -43,7 +44,8 @@ const OPTIONS: ReadonlyMap<string, EtcdOption> = new Map([
   ...ignored(
     `grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout max-concurrent-streams socket-reuse-port?
     socket-reuse-address? raft-read-timeout raft-write-timeout enable-grpc-gateway? strict-reconfig-check? max-learners
-    downgrade-check-time feature-gates self-signed-cert-validity`,
+    downgrade-check-time feature-gates self-signed-cert-validity next-cluster-version-compatible?
+    grpc-additional-server-options`,
     'funknode has no such setting',
   ),
   ...ignored(
@@ -58,8 +60,22 @@ const OPTIONS: ReadonlyMap<string, EtcdOption> = new Map([
     'there is no v2 API',
     OFF,
   ),
+  ...ignored(
+    `cluster-active-size? cluster-remove-delay? cluster-sync-interval? max-result-buffer? max-retry-attempts?
+    peer-heartbeat-interval? peer-election-timeout? retry-interval?`,
+    'it is obsolete, and etcd ignores it too',
+  ),
+  ...ignored(
+    `discovery-dial-timeout discovery-request-timeout discovery-keepalive-time discovery-keepalive-timeout discovery-cert
+    discovery-key discovery-cacert discovery-user discovery-password discovery-insecure-transport?
+    discovery-insecure-skip-tls-verify? discovery-srv-name`,
+    "funknode does not use etcd's discovery",
+  ),
   ...ignored('cors', 'the etcd port rejects all requests from browsers'),
-  ...ignored('peer-skip-client-san-verification?', "nodes are identified by their certificates' names, not by address"),
+  ...ignored(
+    'skip-client-san-verification? peer-skip-client-san-verification?',
+    "nodes are identified by their certificates' names, not by address",
+  ),
   ...unsupported('auto-tls? peer-auto-tls?', OFF, 'use --secure, which creates certificates'),
   ...unsupported('client-crl-file peer-crl-file', EMPTY, 'to revoke a certificate, delete its user or replace the CA'),
   ...unsupported(
@@ -76,8 +92,13 @@ const OPTIONS: ReadonlyMap<string, EtcdOption> = new Map([
   ...unsupported('tls-max-version', /^(?:TLS1\.3)?$/, 'TLS 1.3 cannot be disabled'),
   ...unsupported('auth-token', /^(?:simple)?$/, 'nodes sign login tokens with their own keys, so remove it'),
   ...unsupported('bcrypt-cost', /^(?:\d|10)?$/, 'new passwords are hashed with scrypt, so remove it'),
-  ...unsupported('discovery discovery-srv discovery-srv-name', EMPTY, 'use --initial-cluster or --join'),
-  ...unsupported('listen-client-http-urls', EMPTY, 'add the URLs to --listen-client-urls'),
+  ...unsupported(
+    'discovery discovery-srv discovery-token discovery-endpoints',
+    EMPTY,
+    'use --initial-cluster or --join',
+  ),
+  // `translateUrls` handles a value that is not empty.
+  ...ignored('listen-client-http-urls', 'it has no URL'),
   ...unsupported('proxy', /^(?:off)?$/, 'use --role non-voter'),
   ...rows('peer-client-cert-auth?', {
     severity: 'problems',
@@ -91,8 +112,11 @@ export function etcdOption(name: string): EtcdOption | undefined {
   return OPTIONS.get(name.replace(/^experimental-/, ''));
 }
 
-/** Returns the flag name for a key in one of the TLS sections of etcd's configuration file. */
-export function nameInTlsSection(section: 'client' | 'peer', key: string): string {
-  if (key.startsWith('allowed-')) return `${section}-cert-${key}`;
-  return section === 'peer' ? `peer-${key}` : key;
-}
+/** For each section of etcd's file, returns the flag name of a key, or undefined if the key is irrelevant. */
+export const FILE_SECTIONS: ReadonlyMap<string, (key: string) => string | undefined> = new Map([
+  ['client-transport-security', (key) => (key.startsWith('allowed-') ? `client-cert-${key}` : key)],
+  ['peer-transport-security', (key) => (key.startsWith('allowed-') ? `peer-cert-${key}` : `peer-${key}`)],
+  ['socket-options', (key) => `socket-${key}`],
+  // etcd uses the rest of this section only if it has a token.
+  ['discovery-config', (key): string | undefined => (key === 'token' ? 'discovery-token' : undefined)],
+]);

@@ -28,9 +28,9 @@ async function main(words: readonly string[]): Promise<number> {
     const { fullHelp, shortHelp } = await import('./help.ts');
     return await print(given.command === 'help' ? shortHelp() : fullHelp());
   }
-  const { flags, environmentPrefix } = given;
+  const { flags, environmentPrefix, hasEtcdFileFlag } = given;
   const file = given.configFile ?? configFileFromEnvironment(process.env, environmentPrefix);
-  const sources = { flags, environment: process.env, environmentPrefix, file };
+  const sources = { flags, environment: process.env, environmentPrefix, file, hasEtcdFileFlag };
   const settings = gatherSettings(sources);
   try {
     if (given.unknown.length > 0) throw new ConfigError([...given.unknown, ...findSettingsProblems(settings)]);

@@ -2,10 +2,12 @@
 import { readUserFile } from '../../src/io/user-file.ts';
 import { NotJsonError, toJson } from './yaml-json.ts';
 import { parseYaml, type YamlMap, type YamlValue } from './yaml-tree.ts';
-import { nameInTlsSection } from './etcd-options.ts';
+import { FILE_SECTIONS } from './etcd-options.ts';
 
 export interface FileSetting {
   readonly name: string;
+  /** The section of an etcd or Easegress file that contains the setting. */
+  readonly section?: string;
   /** The value, or undefined if it is `null`, which selects the default. */
   readonly value: unknown;
   /** Whether the whole value is missing, or only part of a list or map. */
@@ -19,6 +21,8 @@ export interface FileSettings {
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
 }
+
+type Entry = readonly [name: string, value: YamlValue, section?: string];
 
 const FILE_BYTES_MAX = 1 << 20;
 /**
@@ -49,7 +53,7 @@ export function parseSettings(text: string, path: string): FileSettings {
   const entries = settingsIn(root);
   if (entries.length > SETTINGS_MAX) return refused(`${path}: expected at most ${SETTINGS_MAX} settings`);
   try {
-    return { settings: entries.map(([name, value]) => toSetting(name, value)), problems: [], warnings };
+    return { settings: entries.map(toSetting), problems: [], warnings };
   } catch (error) {
     if (error instanceof NotJsonError) return refused(error.message);
     throw error;
@@ -70,24 +74,27 @@ function refused(...problems: readonly string[]): FileSettings {
   return { settings: [], problems, warnings: [] };
 }
 
-/** Lists the settings, flattening Easegress's `cluster` section and etcd's TLS sections. */
-function settingsIn({ entries }: YamlMap): readonly (readonly [string, YamlValue])[] {
+/** Lists the settings, flattening Easegress's `cluster` section and etcd's sections. */
+function settingsIn({ entries }: YamlMap): readonly Entry[] {
   return [...entries]
     .filter(([name]) => !name.startsWith(EXTENSION_PREFIX))
-    .flatMap(([name, value]): (readonly [string, YamlValue])[] => {
-      if (value.kind !== 'map') return [[name, value]];
-      const section = (['client', 'peer'] as const).find((one) => name === `${one}-transport-security`);
-      if (section === undefined) return name === 'cluster' ? [...value.entries] : [[name, value]];
-      // etcd's sample file lists the unused keys without values.
-      const used = [...value.entries].filter(([, held]) => toText(held) !== '');
-      return used.map(([key, held]) => [nameInTlsSection(section, key), held]);
+    .flatMap(([name, value]): Entry[] => {
+      const flagName = FILE_SECTIONS.get(name);
+      if (flagName !== undefined && value.kind === 'scalar' && value.value === null) return [];
+      if (value.kind !== 'map' || (flagName === undefined && name !== 'cluster')) return [[name, value]];
+      return [...value.entries].flatMap(([key, held]): Entry[] => {
+        if (flagName === undefined) return [[key, held, name]];
+        const flag = flagName(key);
+        // etcd's sample file lists the unused keys without values.
+        return flag === undefined || toText(held) === '' ? [] : [[flag, held, name]];
+      });
     });
 }
 
-function toSetting(name: string, value: YamlValue): FileSetting {
+function toSetting([name, value, section]: Entry): FileSetting {
   const parts = value.kind === 'scalar' ? [] : value.kind === 'list' ? value.items : [...value.entries.values()];
   const lacks = isMissing(value) ? 'all' : parts.some(isMissing) ? 'part' : undefined;
-  return { name, value: plainValue(value), lacks, place: value.place };
+  return { name, value: plainValue(value), lacks, place: value.place, ...(section !== undefined && { section }) };
 }
 
 /** Returns true if nothing follows the colon. An explicit `null` or `~` counts as a value. */

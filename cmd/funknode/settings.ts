@@ -15,7 +15,16 @@ import {
 } from '../../src/config/option-table.ts';
 import type { ProgramValues } from '../../src/config/options/program.ts';
 import { type GivenFlag, SPELLINGS } from './arguments.ts';
-import { readSettingsFile } from './settings-file.ts';
+import { parseSwitch } from '../../src/config/option-values.ts';
+import { type FileSetting, readSettingsFile } from './settings-file.ts';
+import {
+  emptyValueWarnings,
+  fileDifferences,
+  isEtcdConfiguration,
+  isSharedName,
+  meaningDifferences,
+  repeatedFlagDifferences,
+} from './etcd-differences.ts';
 import { etcdOption } from './etcd-options.ts';
 import { applyEtcdSettings, type Findings, type Setting } from './etcd-settings.ts';
 
@@ -36,6 +45,8 @@ export interface Sources {
   /** The prefix of additional environment variables to read, such as `EASEGRESS`. */
   readonly environmentPrefix?: string | undefined;
   readonly file: string | undefined;
+  /** Whether the file was given with etcd's flag, `--config-file`. */
+  readonly hasEtcdFileFlag?: boolean;
   /** Whether the settings are being reloaded by a running node. */
   readonly isReload?: boolean;
 }
@@ -63,9 +74,21 @@ export function gatherSettings(sources: Sources): Settings {
   const problems: string[] = [];
   const warnings: string[] = [];
   const findings: Findings = { problems, warnings, etcdOnly: new Map() };
-  const given = new Map<OptionKey, Setting>();
-  const layers = [fromFile(sources, findings), fromEnvironment(sources, findings), fromFlags(sources.flags, findings)];
-  for (const layer of layers) for (const [key, setting] of layer) given.set(key, setting);
+  const { flags, file: path, isReload = false } = sources;
+  const file = path === undefined ? undefined : readSettingsFile(path, { isReload });
+  problems.push(...(file?.problems ?? []));
+  warnings.push(...(file?.warnings ?? []));
+  const hasEtcdSource = sources.hasEtcdFileFlag === true || sources.environmentPrefix === 'ETCD';
+  const isForEtcd = isEtcdConfiguration(flags, file?.settings ?? [], hasEtcdSource);
+  const inFile = fromFile(file?.settings ?? [], isForEtcd, findings);
+  const layers = [inFile, fromEnvironment(sources, findings), fromFlags(flags, findings)];
+  if (isForEtcd) for (const layer of layers) dropEmptyValues(layer, warnings);
+  const given = new Map(layers.flatMap((layer) => [...layer]));
+  // The settings of a file that cannot be read are unknown.
+  if (isForEtcd && (file?.problems.length ?? 0) === 0) {
+    if (file !== undefined) warnings.push(...fileDifferences(file.settings, inFile, given));
+    warnings.push(...repeatedFlagDifferences(flags), ...meaningDifferences(given));
+  }
   applyEtcdSettings(given, findings);
   warnOfUnreadVariables(sources, warnings);
   for (const [key, { place }] of given) {
@@ -77,12 +100,20 @@ export function gatherSettings(sources: Sources): Settings {
   return { given, problems, warnings };
 }
 
+function dropEmptyValues(layer: Map<OptionKey, Setting>, warnings: string[]): void {
+  for (const [key, { name = '', value, place }] of layer) {
+    if (value !== '' || !isSharedName(name)) continue;
+    layer.delete(key);
+    warnings.push(...emptyValueWarnings(name, place));
+  }
+}
+
 /** etcd's variables are read only on request, because they may be meant for an etcd on the same machine. */
 function warnOfUnreadVariables({ environment, environmentPrefix }: Sources, warnings: string[]): void {
   if (environmentPrefix === 'ETCD') return;
   const unread = Object.keys(environment).filter((variable) => {
     const name = variable.startsWith('ETCD_') ? flagName(variable.slice('ETCD_'.length)) : '';
-    return SPELLINGS.has(name) || etcdOption(name) !== undefined;
+    return SPELLINGS.has(name) || name === 'config-file' || etcdOption(name) !== undefined;
   });
   if (unread.length > 0) warnings.push(`${unread.join(', ')}: etcd's variables are read only with --env-prefix ETCD`);
 }
@@ -174,22 +205,21 @@ function fromEnvironment(
 }
 
 function fromFile(
-  { file: path, isReload = false }: Sources,
+  settings: readonly FileSetting[],
+  isForEtcd: boolean,
   { problems, warnings, etcdOnly }: Findings,
 ): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
-  if (path === undefined) return found;
-  const read = readSettingsFile(path, { isReload });
-  problems.push(...read.problems);
-  warnings.push(...read.warnings);
-  for (const { name, value, lacks, place } of read.settings) {
+  for (const { name, value, lacks, place } of settings) {
     if (etcdOption(name) !== undefined) {
       etcdOnly.set(name, { value: value ?? '', source: 'file', place: `${place}: ${name}` });
       continue;
     }
     const spelling = SPELLINGS.get(name);
     if (spelling !== undefined) {
-      if (lacks === 'all' && requiresExplicitValue(spelling.key))
+      if (lacks === 'all' && isForEtcd && isSharedName(name))
+        warnings.push(...emptyValueWarnings(name, `${place}: ${name}`));
+      else if (lacks === 'all' && requiresExplicitValue(spelling.key))
         problems.push(`${place}: ${name} has no value: set one, or use null for the default`);
       else if (lacks === 'all' && optionMeta(spelling.key).mayBeEmpty !== true)
         warnings.push(`${place}: ${name} has no value: using the default`);
@@ -220,14 +250,15 @@ function addSetting(found: Map<OptionKey, Setting>, problems: string[], name: st
   const spelling = SPELLINGS.get(name);
   if (spelling === undefined) return;
   const { key, gives, meaning } = spelling;
-  const word = typeof setting.value === 'object' ? undefined : String(setting.value);
-  if (gives !== undefined && word === 'false') return;
-  const isSwitchOn = gives !== undefined && word === 'true';
+  const isOn = gives === undefined ? undefined : parseSwitch(setting.value);
+  if (isOn === false) return;
   const before = found.get(key);
-  if (before !== undefined)
+  // etcd 3.4 accepts both `debug` and `log-level`, and its default logger obeys `debug`.
+  if (before?.name === 'debug' && name === 'log-level') return;
+  if (before !== undefined && !(before.name === 'log-level' && name === 'debug'))
     problems.push(`${setting.place}: ${before.place} sets the same option; use only one of them`);
   const value = typeof setting.value === 'string' ? meaning(setting.value) : setting.value;
-  found.set(key, { ...setting, name, value: isSwitchOn ? gives : value });
+  found.set(key, { ...setting, name, value: isOn === true ? gives : value });
 }
 
 /** Returns all options in table order, with their settings. */

@@ -71,14 +71,16 @@ export function gossipKey(): Schema<Uint8Array> {
   });
 }
 
-/** Accepts `true` and `false`, and also yes/no, on/off and 1/0, which are common in environment variables. */
+/** Parses `true` and `false`, and also yes/no, on/off, 1/0 and Go's t/f. Returns undefined for anything else. */
+export function parseSwitch(value: unknown): boolean | undefined {
+  if (typeof value === 'boolean') return value;
+  const text = typeof value === 'string' ? value : '';
+  if (/^(?:true|t|yes|on|1)$/i.test(text)) return true;
+  return /^(?:false|f|no|off|0)$/i.test(text) ? false : undefined;
+}
+
 export function toggle(): Schema<boolean> {
-  return new Schema<boolean>((value) => {
-    if (typeof value === 'boolean') return value;
-    const text = typeof value === 'string' ? value : '';
-    if (/^(?:true|yes|on|1)$/i.test(text)) return true;
-    return /^(?:false|no|off|0)$/i.test(text) ? false : new Refusal();
-  });
+  return new Schema<boolean>((value) => parseSwitch(value) ?? new Refusal());
 }
 
 /** Accepts one of `names` or `aliases`, ignoring case. */

@@ -37,10 +37,7 @@ it("etcd's settings load from every source, with one warning for each tuning opt
   for (const sources of [...flat, { yaml: JSON.stringify({ ...COMMON, ...sections }) }]) {
     const { unknown, warnings } = loadTestSettings(sources);
     assert.deepEqual(unknown, []);
-    assert.deepEqual(
-      warnings.map((text) => text.includes('has no effect')),
-      [true, true],
-    );
+    assert.equal(warnings.filter((text) => text.includes('has no effect')).length, 2);
     const config = configOf(sources);
     assert.deepEqual([config.caFile, config.peerCertFile, config.peerCertAllowedCn], ['ca', 'c', ['a', 'b']]);
     assert.equal(config.endpoints.client.bind.host, '10.0.0.1');

@@ -92,7 +92,7 @@ describe('initial-cluster', () => {
   it('explains why a value is invalid', () => {
     const said = (...argv: string[]): string => problemsOf({ argv: ['--initial-cluster', ...argv] }).join();
     assert.match(said('a=http://h:1,b=i:2', '--name=a'), /\("b=i:2" is invalid\)/);
-    assert.match(said('a=http://h:1,a=http://i:2', '--name=a'), /"a" appears twice/);
+    assert.match(said('a=http://h:1,a=ftp://i:2', '--name=b'), /"a=ftp:..i:2" is invalid/);
     assert.match(said('a=http://h:1'), /by ID, but this node has none: .*--node-id/);
     assert.match(said('a=http://h:1', '--name=a', '--bootstrap'), /--bootstrap and --initial-cluster: use one/);
     assert.match(said('a=http://h:1', '--name=a', '--secure'), /--secure and --initial-cluster .*: the first node/);

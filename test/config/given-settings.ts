@@ -22,13 +22,12 @@ export function loadTestSettings({
   interface: on = '127.0.0.1',
 }: TestSources): Settings & Arguments {
   const given = readArguments(argv, '0.0.0');
-  const { flags, environmentPrefix } = given;
   const folder = tempDir('settings');
   try {
     const file = yaml === undefined ? undefined : join(folder, 'node.yaml');
     if (file !== undefined) writeFileSync(file, yaml ?? '');
     const variables = { ...(on !== null && { FUNKNODE_INTERFACE: on }), ...environment };
-    return { ...given, ...gatherSettings({ flags, environment: variables, environmentPrefix, file }) };
+    return { ...given, ...gatherSettings({ ...given, environment: variables, file }) };
   } finally {
     rmSync(folder, { recursive: true });
   }

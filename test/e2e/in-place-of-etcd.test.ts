@@ -1,7 +1,7 @@
 /** Starts real nodes with etcd's command line, certificates and data directory. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect, type IncomingHttpHeaders } from 'node:http2';
 import { request } from 'node:https';
 import { join } from 'node:path';
@@ -145,6 +145,38 @@ it("kubeadm's command line starts a cluster, here with a separate peer CA", { sk
   assert.equal(await isPeerOf(node, unlisted), false);
   await assert.rejects(etcdctl(at, by, unlisted, 'get key'), /etcdserver:/);
   assert.equal(await isPeerOf(node, issue(folder, 'namesake', { by, subject: '/CN=b' })), false);
+});
+
+it("etcd's file starts a cluster whose members list two peer URLs in different orders", async () => {
+  await using scratch = new Scratch();
+  const url = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
+  const members = [];
+  for (const id of ['a', 'b', 'c'])
+    members.push({ id, peers: [await url(), await url()], client: await url(), http: await url() });
+  const initial = members.flatMap(({ id, peers }) => peers.toReversed().map((peer) => `${id}=${peer}`)).join();
+  const cluster = freshClusterName();
+  const nodes = members.map(({ id, peers, client, http }) => {
+    const file = join(scratch.folder, `${id}.yaml`);
+    const settings = {
+      'initial-cluster': initial,
+      'listen-peer-urls': peers.join(),
+      'initial-advertise-peer-urls': peers.toReversed().join(),
+      'listen-client-urls': client,
+      'listen-client-http-urls': http,
+      'advertise-client-urls': client.replace('127.0.0.1', '0.0.0.0'),
+      'experimental-watch-progress-notify-interval': 5_000_000_000,
+      'socket-options': { 'reuse-port': true },
+    };
+    writeFileSync(file, JSON.stringify(settings));
+    return scratch.start({ id, cluster, args: ['-config-file', file, ...COMMON] });
+  });
+  await Promise.all(nodes.map((node) => node.waitForState('Operational')));
+  for (const [index, { client, http }] of members.entries()) {
+    assert.equal(`http://${await nodes[index]?.endpoint('ep.client')}`, client);
+    const put = (): Promise<Response> =>
+      fetch(`${http}/v3/kv/put`, { method: 'POST', body: JSON.stringify({ key: btoa('key') }) });
+    await until('a write succeeds', async () => (await put()).ok, E2E_TIMEOUT_MS);
+  }
 });
 
 it("a node refuses etcd's data directory, unless it already has a cluster there", async () => {

@@ -26,7 +26,8 @@ variable only causes a warning.
 - A repeatable option also accepts a comma-separated list, or a list in YAML.
 - An endpoint can be written as \`host:port\` or \`http://host:port\`.
 
-Many option names from Serf, clusterfunk, etcd and Easegress are accepted as [aliases](#other-names).
+Many option names from Serf, clusterfunk, etcd and Easegress are accepted as [aliases](#other-names). A flag can also have a single dash, as in Go programs.
+Options that etcd has too [accept its values](../guides/migrating.md#keeping-etcds-configuration), such as nanoseconds in YAML.
 `;
 
 const OTHER_NAMES = `

@@ -121,7 +121,7 @@ export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
   }),
   extraClientEndpoints: option(bindEndpoints().default([]), {
     group: 'Endpoints',
-    text: 'additional listen addresses for etcd clients; a list in --listen-client-urls sets them too',
+    text: 'additional listen addresses for etcd clients; --listen-client-http-urls and a list in --listen-client-urls set them too',
     expected: 'host:port, or a comma-separated list',
     valueName: 'host:port',
     fallback: 'none',

@@ -44,7 +44,9 @@ export const MONITORING_OPTIONS: OptionTable<MonitoringValues> = {
     },
   ),
   logLevel: option(
-    choice(['trace', 'debug', 'info', 'warn', 'error'], { panic: 'error', fatal: 'error' }).default('info'),
+    choice(['trace', 'debug', 'info', 'warn', 'error'], { dpanic: 'error', panic: 'error', fatal: 'error' }).default(
+      'info',
+    ),
     {
       group: 'Monitoring',
       text: 'minimum severity of messages to log',
