@@ -61,7 +61,8 @@ it('tokens, passwords, credentials and certificates may be in UTF-16', { skip: s
   piped(admin, 'pässword\n', 'user', 'password', 'ann');
   await run(admin, 'certificate', path('certs'));
   const etcd = ['--endpoints', `https://${await first.endpoint('ep.client')}`, '--cacert', path('certs/ca.crt')];
-  assert.match(await runProgram('etcdctl', [...etcd, '--user', 'ann:pässword', 'put', 'a', 'b']), /OK/);
+  const timeouts = ['--dial-timeout=30s', '--command-timeout=30s'];
+  assert.match(await runProgram('etcdctl', [...etcd, ...timeouts, '--user', 'ann:pässword', 'put', 'a', 'b']), /OK/);
 
   const files = { '--ca-file': 'ca.crt', '--cert-file': 'tls.crt', '--key-file': 'tls.key' };
   const words = Object.entries(files).flatMap(([option, name]) => [option, saved(path(`certs/${name}`))]);
