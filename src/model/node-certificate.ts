@@ -33,20 +33,32 @@ export function mayShareCertificate(one: AnnouncedCertificate, other: AnnouncedC
   return one.id === undefined || other.id === undefined || one.id === other.id;
 }
 
-/** The certificate from the operator's CA that a node had when it was removed. */
+/**
+ * Whether the remaining members use a removed node's key:
+ *
+ * - `own`: They do not, so the key is revoked.
+ * - `shared`: They do. The key is valid while one of them announces it, and becomes `own` when all have replaced it.
+ * - `pending`: They may be about to, because they share a certificate that is being renewed. The key is valid while one
+ *   of them announces it.
+ */
+export type Sharing = 'own' | 'shared' | 'pending';
+
+/** The certificate that a node had when it was removed. */
 export interface RevokedCertificate {
   readonly node: NodeId;
   /** The member ID, or an empty string if it is unknown. This member's announcements no longer count. */
   readonly member: string;
   /**
-   * The digest of the common name, which also covers renewed certificates. It is empty if other members have the same
-   * name and the key identifies the certificate.
+   * The digest of the common name. It is empty if other members have certificates with the same name and other keys.
+   * Unless the key is `shared`, the record also applies to renewed certificates with this name.
    */
   readonly name: string;
-  /** The digest of the public key, or an empty string if it is unknown. */
+  /**
+   * The digest of the public key, or an empty string if it is unknown. With the built-in CA, it is a revision, and the
+   * record applies to the node's certificates from earlier revisions.
+   */
   readonly key: string;
-  /** Whether other members had the same certificate. If so, it is valid as long as one of them announces it. */
-  readonly isShared: boolean;
+  readonly sharing: Sharing;
   /** See `Removal.by`. */
   readonly by: string;
 }
@@ -59,18 +71,18 @@ export interface StoredRevocation extends RevokedCertificate {
 }
 
 const RECORD_PREFIX = 'certificate.';
-const RECORD_FIELDS = /^(\S+) (\S*) (\S*) (\S*) (shared|own) (.*)$/s;
+const RECORD_FIELDS = /^(\S+) (\S*) (\S*) (\S*) (own|shared|pending) (.*)$/s;
 
 /**
  * Returns the change that records a revocation. It is encoded as the removal of a nonexistent node, so that every
- * version can store it. Older versions do not read these records if the certificates come from the operator's CA.
+ * version can store it. Older versions ignore it.
  */
-export function revocationChange({ node, member, name, key, isShared, by }: RevokedCertificate): AuthChange {
+export function revocationChange({ node, member, name, key, sharing, by }: RevokedCertificate): AuthChange {
   const suffix = crc32c(utf8(member || node)).toString(16);
   return {
     kind: 'shutOutNode',
     node: `${RECORD_PREFIX}${key || name}.${suffix}` as NodeId,
-    by: [node, member, name, key, isShared ? 'shared' : 'own', by].join(' '),
+    by: [node, member, name, key, sharing, by].join(' '),
   };
 }
 
@@ -80,6 +92,6 @@ export function storedRevocations(shutOut: readonly ShutOutNode[]): StoredRevoca
     const fields = record.startsWith(RECORD_PREFIX) ? RECORD_FIELDS.exec(text) : null;
     if (fields === null) return [];
     const [, node = '', member = '', name = '', key = '', sharing, by = ''] = fields;
-    return { record, before, node: node as NodeId, member, name, key, isShared: sharing === 'shared', by };
+    return { record, before, node: node as NodeId, member, name, key, sharing: sharing as Sharing, by };
   });
 }

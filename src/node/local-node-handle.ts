@@ -180,10 +180,16 @@ export class LocalNodeHandle extends NodeHandle {
   #dispatch(message: RequestMessage, options: CallOptions | undefined): Promise<unknown> {
     const membership = this.#membership;
     if (message.kind === 'kv') return this.#askKv(message, options);
-    if (membership !== undefined && message.kind === 'addNode')
-      return membership.add(message.node, (node) => this.#request({ kind: 'addNode', node }, options));
-    if (membership !== undefined && message.kind === 'removeNode')
-      return membership.remove(message.node, message.by ?? '', () => this.#request(message, options));
+    if (membership !== undefined && (message.kind === 'addNode' || message.kind === 'removeNode'))
+      return abortable(options?.signal, (resolve, reject) => {
+        const change =
+          message.kind === 'addNode'
+            ? membership.add(message.node, (node) => this.#request({ kind: 'addNode', node }, undefined))
+            : membership.remove(message.node, message.by ?? '', () => this.#request(message, undefined));
+        change.then(resolve, reject);
+        // The change has several steps, which must all happen even if the caller stops waiting.
+        return () => undefined;
+      });
     return this.#request(message, options);
   }
 

@@ -42,7 +42,7 @@ export function createUserAccess(
     onRefused: ({ method, outcome, user, node, address }) =>
       history?.note({ kind: 'refusal', text: `${method}: ${outcome}`, by: user ?? node ?? address }),
   });
-  return new UserAccess({
+  const access = new UserAccess({
     store,
     followsStore: kind !== 'non-member',
     get isSecured() {
@@ -57,6 +57,9 @@ export function createUserAccess(
     onConfirmed,
     memory: dataDir === undefined ? undefined : openEnforcementMemory(dataDir, logger),
   });
+  store.onAuthChange(() => access.onLeaderKnown());
+  handle.subscribe((event) => event.kind === 'leaderChanged' && event.leader !== undefined && access.onLeaderKnown());
+  return access;
 }
 
 /**

@@ -1,13 +1,16 @@
 /** Tests what the removal of a node does to its certificate across restarts, readmissions and shared certificates. */
 import assert from 'node:assert/strict';
-import { copyFileSync } from 'node:fs';
+import { copyFileSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { connectManagement } from '../../src/client.ts';
 import type { FunkNode } from '../../src/index.ts';
+import type { Issued } from '../io/tls/openssl-authority.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
 import { type ClientCertificate, LISTENERS } from './listener-probes.ts';
 import { E2E_TIMEOUT_MS } from './node-process.ts';
-import { certificateOf, SecuredCluster, servingListeners } from './secured-cluster.ts';
+import { addressOf, certificateOf, SecuredCluster, servingListeners } from './secured-cluster.ts';
 
 const CALL = { timeoutMs: E2E_TIMEOUT_MS };
 const ALL = LISTENERS.map(({ name }) => name);
@@ -23,6 +26,11 @@ function untilServedBy(listeners: readonly string[], node: FunkNode, certificate
     },
     E2E_TIMEOUT_MS,
   );
+}
+
+function install(from: Issued, to: Issued): void {
+  copyFileSync(from.certFile, to.certFile);
+  copyFileSync(from.keyFile, to.keyFile);
 }
 
 for (const kind of ['the built-in CA', 'an own CA'] as const)
@@ -52,6 +60,35 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
       await admin.addNode('n2');
       await second.ready(CALL);
       assert((await servingListeners(n1, certificate)).includes('entities'));
+    });
+
+    it('readmitting a node does not readmit an earlier node with the same ID', async () => {
+      await using cluster = new SecuredCluster(kind);
+      const n1 = await cluster.create();
+      const first = await cluster.join('n2', n1);
+      const certificate = certificateOf(first);
+      await n1.handle.removeNode(first.id);
+      await first.stop();
+      await until(() => n1.members.every(({ isRemoved }) => isRemoved !== true));
+      const second = await cluster.join('n2', n1);
+      await n1.handle.removeNode(second.id);
+      await n1.handle.addNode(second.id);
+      assert((await servingListeners(n1, certificateOf(second))).includes('entities'));
+      assert.deepEqual(await servingListeners(n1, certificate), []);
+    });
+
+    it('a node that has lost its leader still serves a backup to a user', async () => {
+      await using cluster = new SecuredCluster(kind);
+      const n1 = await cluster.create();
+      const { cert: certificate, key } = await cluster.addUser('ann', n1);
+      const n2 = await cluster.join('n2', n1);
+      await n1.stop();
+      await until(() => n2.leader === undefined);
+      const credentials = { authorities: n2.tls?.ca ?? [], certificate: String(certificate), key: String(key) };
+      using client = await connectManagement(addressOf(n2, 'clusterfunk.management'), { credentials });
+      let bytes = 0;
+      for await (const piece of client.backup()) bytes += piece.length;
+      assert(bytes > 0);
     });
 
     it('a voter without a leader remembers a removal, and accepts a readmission that it has missed', async () => {
@@ -90,19 +127,30 @@ describe('with an own CA', OPTIONS, () => {
     await using cluster = new SecuredCluster('an own CA');
     const n1 = await cluster.create();
     const shared = cluster.filesOf(n1);
-    const n2 = await cluster.join('n2', n1, shared);
+    const own = cluster.newFiles('n1');
+    install(shared, own);
+    const n2 = await cluster.join('n2', n1, own);
     const certificate = certificateOf(n2);
     await (await cluster.admin(n1)).removeNode('n2');
-    await n2.stop();
     assert(cluster.logged.some((text) => text.startsWith('the removed node n2 shares its certificate with n1,')));
     const n3 = await cluster.join('n3', n1, shared);
     await untilServedBy(ALL, n1, certificate);
 
+    // The removed node gets the renewed certificate first.
     const next = cluster.newFiles('n1');
-    copyFileSync(next.certFile, shared.certFile as string);
-    copyFileSync(next.keyFile, shared.keyFile as string);
+    install(next, own);
+    await n2.reload();
+    await untilServedBy([], n1, certificateOf(n2));
+    const retired = cluster.newFiles('n1');
+    install(shared, retired);
+    install(next, shared);
     await Promise.all([n1.reload(), n3.reload()]);
     for (const node of [n1, n3]) await untilServedBy([], node, certificate);
+    await untilServedBy(ALL, n1, certificateOf(n3));
+    await until(() => readFileSync(join(n1.dataDir as string, 'REVOKED'), 'utf8').includes(' own '));
+    await cluster.start('n4', n1, retired);
+    await until(() => n1.members.some(({ name }) => name === 'n4'));
+    assert.deepEqual(await servingListeners(n1, certificate), []);
     await n3.kv.put('k', 'v', CALL);
   });
 
@@ -116,8 +164,7 @@ describe('with an own CA', OPTIONS, () => {
     assert.deepEqual(await servingListeners(n1, certificateOf(n2)), []);
     assert.deepEqual(await servingListeners(n1, certificateOf(n3)), ALL);
     const renewed = cluster.newFiles('peer');
-    copyFileSync(renewed.certFile, files2.certFile);
-    copyFileSync(renewed.keyFile, files2.keyFile);
+    install(renewed, files2);
     assert.deepEqual((await n2.reload()).changed, ['certificate']);
     await untilServedBy([], n1, certificateOf(n2));
   });

@@ -108,7 +108,7 @@ export class SecuredCluster implements AsyncDisposable {
   }
 
   /** Returns the options that give a node the same certificate from the operator's CA as `node`. */
-  filesOf(node: FunkNode): NodeOptions {
+  filesOf(node: FunkNode): Issued {
     const { certFile = '', keyFile = '' } = this.#options.get(node) ?? {};
     return { certFile, keyFile };
   }

@@ -34,7 +34,7 @@ async function nodesWithSameCertificate(client: ManagementClient, node: string):
   const { members } = await client.members();
   const own = members.filter(({ name }) => name === node).map(certificateOf)[0];
   if (own === undefined) return [];
-  const others = members.filter(({ name, isRemoved }) => name !== node && !isRemoved);
+  const others = members.filter(({ name, serfState }) => name !== node && serfState === 'alive');
   return others.filter((member) => mayShareCertificate(own, certificateOf(member))).map(({ name }) => name);
 }
 

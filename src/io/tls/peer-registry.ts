@@ -33,13 +33,13 @@ import {
 import { identityIn, NO_DOMAIN } from './secure-names.ts';
 import type { CertificateOwner, TlsMaterial } from './tls-identity.ts';
 
-export type AnnouncingMember = Pick<MemberView, 'name' | 'status' | 'tags' | 'raft' | 'memberId'>;
+export type AnnouncingMember = Pick<MemberView, 'name' | 'status' | 'tags' | 'raft' | 'memberId' | 'isRemoved'>;
 
 interface Announcement extends AnnouncedCertificate {
-  readonly node: string;
   readonly member: string | undefined;
   /** Whether the member is running, or is in the Raft group and therefore expected to return. */
   readonly isPresent: boolean;
+  readonly isVoter: boolean;
 }
 
 /** The part of the decision that depends only on the certificate and on this node's own material. */
@@ -63,11 +63,11 @@ export class PeerRegistry {
   readonly #candidates: Map<string, Candidate> = new Map();
   /** The announcements, or undefined if this is not a node's identity, so that any server can be a node. */
   #announcements: readonly Announcement[] | undefined;
+  /** The announcements of the members that have not been removed. */
   #byName: ReadonlyMap<string, readonly Announcement[]> = new Map();
   #hasOldMember = false;
   #shutOut: readonly ShutOutNode[] = [];
   #revocations: readonly StoredRevocation[] = [];
-  #removedMembers: ReadonlySet<string | undefined> = new Set();
   #isConfirmed = true;
 
   constructor(material: TlsMaterial) {
@@ -83,15 +83,16 @@ export class PeerRegistry {
   /** Sets the gossip members. `clusterId` is this node's own tag. Returns true if a decision may have changed. */
   setMembers(members: readonly AnnouncingMember[], clusterId?: string): boolean {
     const isOwnCa = this.#material.domain === undefined;
-    const announcements = members.flatMap(({ name: node, status, tags, raft, memberId: member }) => {
-      if (!tags.has(TAG_PLAIN) || (status === 'left' && raft === '')) return [];
+    const announcements = members.flatMap(({ name: node, status, tags, raft, memberId: member, isRemoved }) => {
+      // A running member that is excluded counts until it is revoked, because `force-new-cluster` also excludes members.
+      const isRunning = status === 'alive' || status === 'leaving' || isRemoved === true;
+      if (!tags.has(TAG_PLAIN) || (status === 'left' && raft === '' && !isRunning)) return [];
       const { name, id, validAt } = announcedCertificate(tags);
-      const isRunning = status === 'alive' || status === 'leaving';
       if (isOwnCa ? name === undefined && !isRunning : validAt === 0) return [];
       // Another cluster's revisions are unrelated to this cluster's.
       const isOurs = clusterId === undefined || tags.get(TAG_CLUSTER_ID) === clusterId;
-      const isPresent = isRunning || raft !== '';
-      return { node, member, name: isOwnCa ? name : node, id, validAt: isOurs ? validAt : 0, isPresent };
+      const state = { isPresent: isRunning || raft !== '', isVoter: raft === 'Voter' };
+      return { member, name: isOwnCa ? name : node, id, validAt: isOurs ? validAt : 0, ...state };
     });
     if (isDeepStrictEqual(announcements, this.#announcements)) return false;
     this.#announcements = announcements;
@@ -109,7 +110,6 @@ export class PeerRegistry {
     this.#shutOut = shutOut;
     this.#isConfirmed = isConfirmed;
     this.#revocations = storedRevocations(shutOut);
-    this.#removedMembers = new Set(this.#revocations.map(({ member }) => member));
     this.#index();
     return hadRemovals || shutOut.length > 0;
   }
@@ -129,11 +129,7 @@ export class PeerRegistry {
   #isKnown({ name }: Candidate): boolean {
     const { domain, peerRules } = this.#material;
     if (domain !== undefined || this.#announcements === undefined || listsNames(peerRules)) return true;
-    return this.#hasOldMember || this.#announcersOf(name).length > 0;
-  }
-
-  #announcersOf(name: string): readonly Announcement[] {
-    return this.#byName.get(name)?.filter(({ member }) => !this.#removedMembers.has(member)) ?? [];
+    return this.#hasOldMember || this.#byName.has(name);
   }
 
   #removalOf(candidate: Candidate, node: Identity): Removal | undefined {
@@ -141,35 +137,44 @@ export class PeerRegistry {
     const records =
       this.#material.domain === undefined
         ? this.#revocations.filter((revocation) => this.#revokes(revocation, candidate))
-        : this.#shutOut.filter((record) => removalOf(node, [record]) !== undefined);
+        : [
+            ...this.#shutOut.filter((record) => removalOf(node, [record]) !== undefined),
+            ...this.#revocations.filter(
+              (revocation) => revocation.node === name && Number(id) < Number(revocation.key),
+            ),
+          ];
     // A node that has missed a readmission must not reject the readmitted voter, which may be its only way to a leader.
     const isReadmitted = (before: number): boolean =>
-      !this.#isConfirmed && this.#byName.get(name)?.some((one) => one.id === id && one.validAt >= before) === true;
+      !this.#isConfirmed &&
+      this.#announcements?.some((one) => one.name === name && one.id === id && one.validAt >= before) === true;
     const record = records.find(({ before }) => !isReadmitted(before));
     return record && { node: record.node, by: record.by };
   }
 
   /**
-   * A certificate with a removed node's key is revoked, unless the remaining members share it. Any other certificate
+   * A certificate with a removed node's key is revoked, unless the remaining members use it. Any other certificate
    * with its name is accepted only while a remaining member announces it, as a replacement with the same name does.
    */
-  #revokes({ name, key, isShared }: StoredRevocation, candidate: Candidate): boolean {
+  #revokes({ name, key, sharing }: StoredRevocation, candidate: Candidate): boolean {
     const hasKey = key === candidate.id;
-    if (hasKey && !isShared) return true;
-    if (!hasKey && name !== candidate.name) return false;
-    const holders = this.#announcersOf(candidate.name).filter(({ id }) => id === undefined || id === candidate.id);
+    if (!hasKey && (name !== candidate.name || (sharing === 'shared' && key !== ''))) return false;
+    const announcers = this.#byName.get(candidate.name) ?? [];
+    // A node cannot become a voter with a revoked key, so a voter that announces one has switched to it.
+    if (hasKey && sharing === 'own') return !announcers.some(({ id, isVoter }) => isVoter && id === key);
+    if (this.#hasOldMember) return false;
     // A member without a data directory leaves a failed member with the same key behind at every restart.
-    if (holders.some(({ isPresent }) => isPresent || !hasKey)) return false;
-    return !(this.#hasOldMember && (isShared || !hasKey));
+    return !announcers.some(({ id = candidate.id, isPresent }) => id === candidate.id && (isPresent || !hasKey));
   }
 
   #index(): void {
+    const removed = new Set<string | undefined>(this.#revocations.map(({ member }) => member));
     const byName = new Map<string, Announcement[]>();
     this.#hasOldMember = false;
     for (const announcement of this.#announcements ?? []) {
       const { name, member } = announcement;
+      if (removed.has(member)) continue;
       // Versions before 0.4.0 do not announce their names, so any server certificate can be theirs while they run.
-      if (name === undefined) this.#hasOldMember ||= !this.#removedMembers.has(member);
+      if (name === undefined) this.#hasOldMember = true;
       else if (byName.get(name)?.push(announcement) === undefined) byName.set(name, [announcement]);
     }
     this.#byName = byName;

@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { changeAuth, readAuth } from '../../api/access/auth-store.ts';
+import { UnknownNodeError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import { nameDigest } from '../../io/tls/node-certificates.ts';
@@ -11,15 +12,17 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { AuthChange, ShutOutNode } from '../../model/auth.ts';
 import type { NodeId } from '../../model/ids.ts';
 import {
+  type AnnouncedCertificate,
   announcedCertificate,
   mayShareCertificate,
   revocationChange,
+  type StoredRevocation,
   storedRevocations,
 } from '../../model/node-certificate.ts';
 import type { MemberView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { sharedCertificateText } from '../../model/removal.ts';
-import { TAG_ROLE } from '../../model/tags.ts';
+import { TAG_CLUSTER_ID, TAG_ROLE } from '../../model/tags.ts';
 import type { MembershipChanges } from '../local-node-handle.ts';
 
 /** How long a removed node keeps its certificate so that it can hand over its shards. */
@@ -48,7 +51,10 @@ export class NodeRevocation implements MembershipChanges {
   async remove(node: NodeId, by: string, removeMember: () => Promise<unknown>): Promise<void> {
     this.#changes += 1;
     try {
-      await removeMember();
+      await removeMember().catch((error: unknown) => {
+        // A retry completes a removal that was interrupted before the revocation.
+        if (!(error instanceof UnknownNodeError && this.#lacksRecord(node))) throw error;
+      });
       await this.#untilHandedOver(node);
       await this.#revoke(node, by);
     } finally {
@@ -66,6 +72,7 @@ export class NodeRevocation implements MembershipChanges {
       const member = this.#runningHolder(node, shutOut);
       if (member === undefined) return void (await addMember(node));
       const records = this.#recordsAgainst(member, shutOut);
+      if (records.length > 0 && !this.#isOwnCa) await this.#revokePredecessors(member, '');
       for (const record of records) await changeAuth(store, { kind: 'letInNode', node: record });
       // A node that does not vote is a new member after a restart, so only its certificate was in the way.
       const isDone = records.length > 0 && member.tags.get(TAG_ROLE) !== 'voter' && !this.#isRemoved(member);
@@ -76,50 +83,77 @@ export class NodeRevocation implements MembershipChanges {
   }
 
   /**
-   * Revokes the certificates of removed members that still have a valid one. The removal may have been interrupted or
-   * made by an older version, or the member may have announced its certificate later.
+   * Brings the revocations up to date with the members. A removal may have been interrupted or made by an older
+   * version, a removed member may have renewed its certificate, and the others may have replaced a shared one.
    */
-  async revokeMissing(): Promise<void> {
+  async update(): Promise<void> {
     const { handle, store } = this.#deps;
     const { id, leader, members } = handle.view();
     if (leader !== id) return;
+    // `force-new-cluster` excludes the members of the previous cluster, which keep their certificates.
+    const clusterId = members.find(({ name }) => name === id)?.tags.get(TAG_CLUSTER_ID);
     const isMissing = (member: MemberView, shutOut: readonly ShutOutNode[]): boolean =>
-      this.#changes === 0 && this.#isRemoved(member) && !this.#isRecorded(member, shutOut);
+      this.#changes === 0 &&
+      member.tags.get(TAG_CLUSTER_ID) === clusterId &&
+      this.#isRemoved(member) &&
+      !this.#isRecorded(member, shutOut);
     for (const member of members.filter((one) => isMissing(one, store.auth.shutOut)))
       if (isMissing(member, (await readAuth(store)).shutOut)) await this.#revoke(member.name as NodeId, '');
+    const retired = storedRevocations(store.auth.shutOut).find((revocation) => this.#isRetired(revocation));
+    if (retired !== undefined && this.#changes === 0)
+      await changeAuth(store, revocationChange({ ...retired, name: '', sharing: 'own' }));
   }
 
   get #isOwnCa(): boolean {
     return this.#deps.identity.material.domain === undefined;
   }
 
+  #member(node: NodeId): MemberView | undefined {
+    return this.#deps.handle.view().members.find(({ name }) => name === node);
+  }
+
   #isRemoved({ name, raft, memberId }: MemberView): boolean {
     return raft === '' && memberId !== undefined && this.#deps.isExcluded(name as NodeId);
   }
 
+  #lacksRecord(node: NodeId): boolean {
+    const [member, { shutOut }] = [this.#member(node), this.#deps.store.auth];
+    if (member !== undefined) return this.#isRemoved(member) && !this.#isRecorded(member, shutOut);
+    const records = this.#isOwnCa ? storedRevocations(shutOut) : shutOut;
+    return this.#deps.isExcluded(node) && !records.some((record) => record.node === node);
+  }
+
   #isRecorded(member: MemberView, shutOut: readonly ShutOutNode[]): boolean {
     if (!this.#isOwnCa) return this.#recordsAgainst(member, shutOut).length > 0;
-    const { id = '' } = announcedCertificate(member.tags);
+    const { id = '' } = certificateOf(member);
     return storedRevocations(shutOut).some((one) => one.member === member.memberId && one.key === id);
   }
 
+  /** Returns true if the members that shared the key have replaced it. */
+  #isRetired({ sharing, name, key }: StoredRevocation): boolean {
+    if (sharing !== 'shared' || key === '') return false;
+    const present = this.#deps.handle.view().members.filter((one) => isPresent(one) && !this.#isRemoved(one));
+    const sameName = present.map(certificateOf).filter((one) => one.name === name);
+    return sameName.length > 0 && sameName.every(({ id = key }) => id !== key);
+  }
+
   /** Returns the records that apply to the member's current certificate, but not those of its predecessors. */
-  #recordsAgainst({ name, memberId, tags }: MemberView, shutOut: readonly ShutOutNode[]): NodeId[] {
-    const { id } = announcedCertificate(tags);
+  #recordsAgainst(member: MemberView, shutOut: readonly ShutOutNode[]): NodeId[] {
+    const { id } = certificateOf(member);
     if (!this.#isOwnCa)
-      return shutOut.flatMap(({ node, before }) => (node === name && Number(id ?? 0) < before ? node : []));
+      return shutOut.flatMap(({ node, before }) => (node === member.name && Number(id ?? 0) < before ? node : []));
     return storedRevocations(shutOut)
-      .filter(({ member, key, isShared }) => member === memberId || (key === id && !isShared))
+      .filter((one) => one.member === member.memberId || (one.key === id && one.sharing === 'own'))
       .map(({ record }) => record);
   }
 
   /** Returns the running member with this ID or, if it has restarted under a random ID, with its revoked key. */
   #runningHolder(node: NodeId, shutOut: readonly ShutOutNode[]): MemberView | undefined {
     const running = this.#deps.handle.view().members.filter((one) => one.status === 'alive' || one.isRemoved === true);
-    const keys = storedRevocations(shutOut).flatMap((one) => (one.node === node && !one.isShared ? one.key : []));
+    const records = storedRevocations(shutOut).filter((one) => one.node === node && one.sharing === 'own');
     return (
       running.find(({ name }) => name === node) ??
-      running.find(({ tags }) => keys.some((key) => key === announcedCertificate(tags).id))
+      running.find((member) => this.#isOwnCa && records.some(({ key }) => key === certificateOf(member).id))
     );
   }
 
@@ -131,14 +165,26 @@ export class NodeRevocation implements MembershipChanges {
   }
 
   async #revoke(node: NodeId, by: string): Promise<void> {
-    const change: AuthChange = this.#isOwnCa ? this.#ownCaRevocation(node, by) : { kind: 'shutOutNode', node, by };
+    const member = this.#member(node);
+    // If a lost voter has been replaced under the same ID, the removal was the lost one's.
+    const isReplaced = member?.memberId !== undefined && !this.#deps.isExcluded(node);
+    if (member !== undefined && isReplaced && !this.#isOwnCa) return await this.#revokePredecessors(member, by);
+    const change: AuthChange = this.#isOwnCa
+      ? this.#ownCaRevocation(node, by, isReplaced ? undefined : member)
+      : { kind: 'shutOutNode', node, by };
     await changeAuth(this.#deps.store, change);
   }
 
-  #ownCaRevocation(node: NodeId, by: string): AuthChange {
+  /** Revokes the certificates that the built-in CA issued to earlier nodes with this member's ID. */
+  async #revokePredecessors(member: MemberView, by: string): Promise<void> {
+    const { id: key } = certificateOf(member);
+    if (key === undefined) return;
+    const revocation = { node: member.name as NodeId, member: '', name: '', key, sharing: 'own', by } as const;
+    await changeAuth(this.#deps.store, revocationChange(revocation));
+  }
+
+  #ownCaRevocation(node: NodeId, by: string, member: MemberView | undefined): AuthChange {
     const { handle, logger } = this.#deps;
-    const { members } = handle.view();
-    const member = members.find(({ name }) => name === node);
     const announced = announcedCertificate(member?.tags ?? new Map());
     if (announced.name === undefined) {
       const text =
@@ -146,19 +192,27 @@ export class NodeRevocation implements MembershipChanges {
         'revoked: if it has another name, remove that name from --peer-cert-allowed-cn, or rotate your CA';
       logger.log('warn', 'security', { text });
     }
-    const remaining = members.filter((one) => one !== member && !this.#isRemoved(one));
-    const sharers = remaining.filter(({ tags }) => mayShareCertificate(announced, announcedCertificate(tags)));
-    const names = sharers.map(({ name }) => name);
-    if (names.length > 0) logger.log('warn', 'security', { text: sharedCertificateText(node, names) });
     const { name = nameDigest(node), id: key = '' } = announced;
-    const isNameShared = remaining.some(({ tags }) => announcedCertificate(tags).name === name);
-    return revocationChange({
-      node,
-      member: member?.memberId ?? '',
-      name: isNameShared && key !== '' ? '' : name,
-      key,
-      isShared: sharers.length > 0,
-      by,
-    });
+    // A stopped member on the same host is an earlier run of the removed node.
+    const isOther = (one: MemberView): boolean =>
+      one.name !== node && !this.#isRemoved(one) && (isPresent(one) || one.address.host !== member?.address.host);
+    const sameName = handle.view().members.filter((one) => certificateOf(one).name === name && isOther(one));
+    const sharers = sameName.filter((one) => mayShareCertificate(announced, certificateOf(one))).map((one) => one.name);
+    if (sharers.length > 0) logger.log('warn', 'security', { text: sharedCertificateText(node, sharers) });
+    const wasShared = storedRevocations(this.#deps.store.auth.shutOut).some(
+      (one) => one.member === member?.memberId && one.sharing !== 'own',
+    );
+    const othersShare = new Set(sameName.map((one) => certificateOf(one).id)).size < sameName.length;
+    const sharing = sharers.length > 0 ? 'shared' : wasShared || othersShare ? 'pending' : 'own';
+    const coversName = sameName.length === 0 || key === '' || sharing === 'shared';
+    return revocationChange({ node, member: member?.memberId ?? '', name: coversName ? name : '', key, sharing, by });
   }
+}
+
+function certificateOf({ tags }: MemberView): AnnouncedCertificate {
+  return announcedCertificate(tags);
+}
+
+function isPresent({ status, raft }: MemberView): boolean {
+  return status === 'alive' || status === 'leaving' || raft !== '';
 }

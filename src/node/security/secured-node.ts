@@ -134,7 +134,8 @@ export class SecuredNode implements AsyncDisposable {
     this.#revocationCheck = setInterval(() => {
       // No event reports that a member that has left gossip has also left the Raft group.
       updateMembers();
-      revocation.revokeMissing().catch((error: unknown) => {
+      this.#announce();
+      revocation.update().catch((error: unknown) => {
         this.#logger.log('warn', 'security', { text: `failed to revoke a removed node's access: ${String(error)}` });
       });
     }, REVOCATION_CHECK_MS).unref();
@@ -246,6 +247,7 @@ export class SecuredNode implements AsyncDisposable {
       announced = [material, validAt];
       handle.setTags(certificateTags(material, validAt)).catch((error: unknown) => {
         if (error instanceof StoppedError) return;
+        announced = undefined;
         this.#logger.log('warn', 'security', { text: `failed to announce the new certificate: ${String(error)}` });
       });
     };

@@ -95,6 +95,11 @@ export class UserAccess implements AccessControl, Logins {
     });
   }
 
+  /** Has the leader confirm the users once, so that the node can still check credentials if it loses its leader. */
+  onLeaderKnown(): void {
+    if (this.#confirmedAt === undefined && this.#isEnabled()) void this.#refresh();
+  }
+
   /** Makes open streams recheck their permissions. */
   recheck(): void {
     this.#adopt(this.#view);
@@ -113,7 +118,8 @@ export class UserAccess implements AccessControl, Logins {
       return isServedWithoutLeader(need) ? undefined : UNREADY;
     }
     // A token or a password is valid on any connection.
-    const lostAccess = caller.token === undefined ? caller.lostAccess?.() : undefined;
+    const usesCertificate = caller.token === undefined || this.#trustedUser(caller) !== undefined;
+    const lostAccess = usesCertificate ? caller.lostAccess?.() : undefined;
     if (lostAccess !== undefined) return { kind: 'unknown', reason: lostAccess };
     if (this.#trustedUser(caller) !== undefined) {
       if (this.#isConfirmed()) return undefined;
@@ -299,9 +305,7 @@ const UNREADY: Refusal = {
 
 const UNVERIFIED: Refusal = {
   kind: 'unready',
-  reason:
-    'this node has had no leader since it started, so it cannot check whether the credential has been revoked: ' +
-    'try again, or use a certificate for the root user',
+  reason: 'this node has had no leader since it started, so it cannot check whether the credential is still valid',
   isUnverifiable: true,
 };
 
