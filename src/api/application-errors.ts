@@ -18,6 +18,16 @@ export function applicationErrorReporter(source: string, onError: ReportFailure 
   };
 }
 
+/** Calls a hook whose result nothing waits for. If it throws or rejects, the error is reported. */
+export function callHook(report: ReportFailure, name: string, hook: () => unknown): void {
+  try {
+    const result = hook();
+    if (result !== undefined) Promise.resolve(result).catch((error: unknown) => report(error, name));
+  } catch (error) {
+    report(error, name);
+  }
+}
+
 function warningReporter(source: string): ReportFailure {
   const warnings: Logger = {
     log: (_level, _event, { text, stack, suppressed }) => {

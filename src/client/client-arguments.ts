@@ -5,6 +5,7 @@ import {
   either,
   fields,
   finiteMilliseconds,
+  InvalidArgumentError,
   kinds,
   listOf,
   oneOf,
@@ -33,12 +34,19 @@ export const ADDRESSES: Check = either(
   [() => true, address],
 );
 
+/** A token is sent in a header. Unlike other checks, this one does not quote the value, which is a secret. */
+const token: Check = (value, name) => {
+  text(value, name);
+  if (/[^ -~]/.test(value as string))
+    throw new InvalidArgumentError(`${name} must not contain line breaks or other characters outside printable ASCII`);
+};
+
 export const CREDENTIALS: Check = fields({
   authorities: listOf(text),
   domain: optional(text),
   certificate: optional(text),
   key: optional(text),
-  token: optional(text),
+  token: optional(token),
   login: optional(fields({ user: text, password: text })),
 });
 

@@ -29,6 +29,8 @@ export async function credentialProblem(
         'pass readCredential(FILE), where FILE is the file written by "funkctl login"',
     );
   if (presented === undefined || presented.domain !== domain) return undefined;
+  if (![...authorities, ...(certificate === undefined ? [] : [certificate])].every(isCertificate))
+    return refused(`the credential${where} contains a certificate that cannot be read: ${again}`);
   const isKnown = presented.chain.some((one) => authorities.includes(one) || signerOf(one, authorities) !== undefined);
   if (!isKnown)
     return refused(
@@ -50,4 +52,12 @@ export async function credentialProblem(
 
 function refused(message: string): CallRefusedError {
   return new CallRefusedError({ message, status: 'UNAUTHENTICATED', reason: 'FUNK_UNKNOWN_CALLER' });
+}
+
+function isCertificate(pem: string): boolean {
+  try {
+    return new X509Certificate(pem).raw.length > 0;
+  } catch {
+    return false;
+  }
 }

@@ -73,10 +73,14 @@ function isStored(credentials: ClusterCredentials): credentials is ClusterCreden
   return 'path' in credentials && 'user' in credentials && credentials.certificate !== undefined;
 }
 
-/** Returns a fingerprint of the file, or undefined if it does not exist, as after `funkctl logout`. */
+/** Returns a fingerprint of the file, or undefined if it is inaccessible or missing, as after `funkctl logout`. */
 function fileFingerprint(path: string): string | undefined {
-  const found = statSync(path, { throwIfNoEntry: false });
-  return found && `${found.ino} ${found.mtimeMs} ${found.size}`;
+  try {
+    const found = statSync(path, { throwIfNoEntry: false });
+    return found && `${found.ino} ${found.mtimeMs} ${found.size}`;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Reads the stored credential. Returns an empty object if the file is corrupt or now holds a different identity. */

@@ -3,7 +3,7 @@
  * loop turn share a message. If the stream breaks or the node does not respond, the client moves on to the next node.
  * Pending requests then fail, although their writes may have taken effect.
  */
-import { type Client, type ClientDuplexStream, type ServiceError, status as Status } from '@grpc/grpc-js';
+import { type Client, type ClientDuplexStream, type StatusObject, status as Status } from '@grpc/grpc-js';
 import { checkCall, optional } from '../base/arguments.ts';
 import type { KvAsk as AskMessage } from '../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest } from '../gen/funk/v1/KvExchangeRequest.ts';
@@ -15,6 +15,7 @@ import type { KvRequest } from '../model/kv.ts';
 import { abortable } from '../api/abortable.ts';
 import { KvClient, type KvTryOptions } from '../api/kv/kv-client.ts';
 import { kvErrorFromCode, type KvDone } from '../api/kv/kv-errors.ts';
+import { statusOf } from '../io/grpc-status.ts';
 import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
 import { type ClusterCredentials, authorizationMetadata } from './client-options.ts';
@@ -121,7 +122,7 @@ class KvStream implements Disposable {
         if (answer.error?.code === 'FUNK_STOPPED') this.#abandon(connection, 'the node is stopping');
         else onAnswer(connection, answer);
     });
-    stream.on('error', (error: ServiceError) => void this.#onError(connection, error));
+    stream.on('error', (error) => void this.#onError(connection, error));
     // The `end` event is also emitted after an error.
     stream.on('end', () => connection.hasFailed || this.#abandon(connection, 'the node closed the stream'));
     return connection;
@@ -131,11 +132,12 @@ class KvStream implements Disposable {
    * Handles a stream error, and never rejects. If the certificate was rejected, callers get the cause immediately
    * instead of retrying until they time out.
    */
-  async #onError(connection: Connection, error: ServiceError): Promise<void> {
+  async #onError(connection: Connection, error: Error): Promise<void> {
     if (connection.hasFailed) return;
     connection.hasFailed = true;
-    const refusal = toAuthError(error);
-    const isTlsError = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(error.details);
+    const status = statusOf(error);
+    const refusal = toAuthError(status);
+    const isTlsError = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(status.details);
     const problem = isTlsError ? await credentialProblem(connection.at, this.#credentials.value) : undefined;
     this.#abandon(connection, error.message, problem ?? refusal);
   }
@@ -162,9 +164,9 @@ class KvStream implements Disposable {
  * Returns an error if the credentials were rejected. There is no point in retrying, because every node would reject
  * them.
  */
-function toAuthError({ code, details: message, metadata }: ServiceError): CallRefusedError | undefined {
+function toAuthError({ code, details: message, metadata }: StatusObject): CallRefusedError | undefined {
   if (code !== Status.UNAUTHENTICATED && code !== Status.PERMISSION_DENIED) return undefined;
-  return new CallRefusedError({ message, status: Status[code], reason: String(metadata?.get(FUNK_CODE_KEY)[0] ?? '') });
+  return new CallRefusedError({ message, status: Status[code], reason: String(metadata.get(FUNK_CODE_KEY)[0] ?? '') });
 }
 
 function flush(connection: Connection): void {

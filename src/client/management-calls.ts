@@ -1,11 +1,12 @@
 /** The gRPC side of the management client: connecting, reading streams, and converting errors. */
-import { type ServiceError, status as grpcStatus } from '@grpc/grpc-js';
+import { status as grpcStatus } from '@grpc/grpc-js';
 import { deadlineIn, earlierDeadline } from '../io/deadlines.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { connected, ConnectionFailedError } from '../api/management/channel-ready.ts';
 import { CHANNEL_OPTIONS, keepaliveOptions } from '../api/management/grpc-options.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
+import { statusOf } from '../io/grpc-status.ts';
 import { ClientConnection } from './client-connection.ts';
 import { CallRefusedError, TimedOutError, UnreachableError } from './client-errors.ts';
 import { type ConnectOptions, authorizationMetadata } from './client-options.ts';
@@ -61,15 +62,16 @@ export async function* readStream<Request, Response>(
     for await (const message of stream) yield message as Response;
   } catch (error) {
     signal?.throwIfAborted();
-    throw toClientError(error as ServiceError, connection.address);
+    throw toClientError(error, connection.address);
   } finally {
     signal?.removeEventListener('abort', onAbort);
     stream.cancel();
   }
 }
 
-export function toClientError(error: ServiceError, address: string): Error {
-  const reason = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
+export function toClientError(failure: unknown, address: string): Error {
+  const error = statusOf(failure);
+  const reason = String(error.metadata.get(FUNK_CODE_KEY)[0] ?? '');
   switch (error.code) {
     case grpcStatus.DEADLINE_EXCEEDED:
       return new TimedOutError(reason === '' ? `${address} did not respond in time` : error.details);

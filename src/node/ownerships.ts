@@ -4,7 +4,7 @@
  * a signal may be aborted although the shard is served again. The next call to `owns` then returns a new ownership.
  */
 import { setMaxListeners } from 'node:events';
-import { callGuarded } from '../api/guarded-calls.ts';
+import { applicationErrorReporter, callHook } from '../api/application-errors.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { LogIndex, ShardId } from '../model/ids.ts';
@@ -19,6 +19,7 @@ import {
   type ShardLoss,
 } from '../model/ports/shard-hooks.ts';
 import type { Ownership, ShardMap } from '../model/shard-map.ts';
+import type { ReportFailure } from '../model/contained-failures.ts';
 
 /** Holds are abandoned when this fraction of the time for a release is left, so that the node keeps its lease. */
 const HOLD_MARGIN = 0.1;
@@ -107,6 +108,7 @@ export class Ownerships {
   #assigned: Map<ShardId, LogIndex> = new Map();
   #acquisitions: Map<ShardId, Acquisition> = new Map();
   #numbering: Pick<ShardMap, 'shardCount' | 'nextShardCount'> = { shardCount: 0 };
+  readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
   #host: OwnershipHost | undefined;
   #hasLease = false;
   readonly #onWatched = (): void => this.#host?.onWatched?.();
@@ -279,7 +281,7 @@ export class Ownerships {
   }
 
   #reportLoss(shards: readonly LostShard[], reason: ShardLoss['reason']): void {
-    if (shards.length > 0) callGuarded(() => this.#hooks.onLost?.({ shards, reason }));
+    if (shards.length > 0) callHook(this.#report, 'onLost', () => this.#hooks.onLost?.({ shards, reason }));
   }
 
   /** Follows the end of a resize, after which the shards of the new numbering occupy the first slots. */

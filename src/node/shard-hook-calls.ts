@@ -7,6 +7,7 @@ import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { type AcquireCall, type AcquiredShard, HookOverError, type ReleaseCall } from '../model/ports/shard-hooks.ts';
+import { errorText } from '../model/text/error-text.ts';
 
 /** The initial delay before a failed acquire hook is retried. It doubles up to the maximum. */
 const RETRY_MS = 1_000;
@@ -90,7 +91,7 @@ export class ShardHookCalls {
     const settled = answer.then(
       (states) => this.#node.released(version, states),
       (error: unknown) => {
-        this.#logger.log('error', 'release', { text: String(error), version });
+        this.#logger.log('error', 'release', { text: errorText(error), version });
         this.#node.releaseFailed(version);
       },
     );
@@ -134,7 +135,7 @@ export class ShardHookCalls {
       },
       (error: unknown) => {
         if (!this.#acquisitions.has(acquisition)) return;
-        this.#logger.log('error', 'acquire', { text: String(error), epoch, shards: acquisition.shards.length });
+        this.#logger.log('error', 'acquire', { text: errorText(error), epoch, shards: acquisition.shards.length });
         const retry = timersOf(this.#node).after(backoffMs(retries, RETRY_MS, RETRY_MS_MAX), () => {
           this.#retries.delete(retry);
           this.#callAcquire(acquisition, retries + 1);

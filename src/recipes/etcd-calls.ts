@@ -164,6 +164,7 @@ export class EtcdCalls {
   }
 
   async #connect(): Promise<OpenConnection> {
+    if (this.#isClosed) throw new UnreachableError('no response: the client is closed');
     const address = this.#find();
     const tls = await openStoreTls(address);
     const credentials = tls.credentials();
@@ -195,7 +196,6 @@ export class EtcdCalls {
       members.ask<CallResult<Path>>(
         timeoutsUntil(until),
         (member, deadline, onEnd) => {
-          tally.doubtful += 1;
           callEtcd(member.brief, path, request, { deadline, token: this.#token }, (received) => {
             const result =
               received.kind === 'answer' ? this.#checkClusterId(received.response, member, members) : received;
@@ -203,6 +203,7 @@ export class EtcdCalls {
             if (result.kind === 'failed' && result.isUnsupported) unsupported.push(result);
             onEnd(result);
           });
+          tally.doubtful += 1;
         },
         resolve,
       );

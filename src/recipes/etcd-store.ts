@@ -18,6 +18,7 @@ const REVOKE_OPTIONS: EtcdCallOptions = { limitMs: 2_000 };
 export class EtcdStore implements Store {
   readonly #calls: EtcdCalls;
   readonly #watches: Set<EtcdWatch> = new Set();
+  #isClosed = false;
 
   /**
    * `find` resolves the store's address. It is called on the first request, and again on the next request if it throws.
@@ -69,6 +70,8 @@ export class EtcdStore implements Store {
   }
 
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void {
+    // The watch would otherwise wait forever for the store to respond.
+    if (this.#isClosed) return () => undefined;
     const watch = new EtcdWatch(request, {
       member: async () => {
         const probe = { key: request.key, limit: 1, keysOnly: true };
@@ -90,6 +93,7 @@ export class EtcdStore implements Store {
   }
 
   close(): void {
+    this.#isClosed = true;
     for (const watch of this.#watches) watch.close();
     this.#watches.clear();
     this.#calls.close();

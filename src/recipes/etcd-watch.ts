@@ -53,17 +53,17 @@ export class EtcdWatch {
   }
 
   async #open(): Promise<void> {
-    let member: EtcdMember;
     try {
       const found = await this.#deps.member();
       if (this.#wasInterrupted || found.mayBeRestored) return this.#end({ kind: 'reconnected' });
-      member = found.member;
+      if (!this.#isOver) this.#startStream(found.member);
     } catch (error) {
       if (error instanceof StoreRefusedError) this.#end({ kind: 'ended', reason: error.message });
       else this.#openLater();
-      return;
     }
-    if (this.#isOver) return;
+  }
+
+  #startStream(member: EtcdMember): void {
     const { key, rangeEnd, prevKv, startRevision, without = [] } = this.#request;
     const filters = without.map((kind) => (kind === 'put' ? ('NOPUT' as const) : ('NODELETE' as const)));
     const request = { key, rangeEnd, prevKv, filters, startRevision };

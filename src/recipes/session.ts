@@ -278,6 +278,8 @@ export class Session {
   }
 
   async #renew(): Promise<void> {
+    // After a long pause, the timer fires when the lease has already expired.
+    if (!this.held()) return;
     const { store } = this.#deps;
     const sentAt = this.#clock.now();
     try {

@@ -353,6 +353,8 @@ export class ShardCall implements Call {
     const held: (() => void)[] = [];
     let hasDelivered = false;
     const deliver = (part: () => void): void => {
+      // After a deadline or a cancellation, grpc-js can still deliver a message, which would break the caller's stream.
+      if (this.#isOver || this.#inner !== inner) return;
       if (this.#holdsAnswer) return void held.push(part);
       hasDelivered = true;
       part();

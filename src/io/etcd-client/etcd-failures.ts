@@ -1,5 +1,6 @@
 /** Classifies errors from etcd calls. The caller decides whether to retry. */
-import { type ServiceError, status } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
+import { statusOf } from '../grpc-status.ts';
 
 /**
  * The status codes that indicate that a member is unable to respond. etcd uses other codes when it rejects a request.
@@ -34,10 +35,10 @@ export interface EtcdFailure {
 }
 
 /** Converts a gRPC error to an `EtcdFailure`. `error` is null if the call ended without an error or a response. */
-export function classifyError(error: Pick<ServiceError, 'code' | 'details'> | null): EtcdFailure {
+export function classifyError(error: unknown): EtcdFailure {
   if (error === null)
     return { kind: 'failed', reason: 'the connection was closed', isRefused: false, isDoubtful: true };
-  const { code, details } = error;
+  const { code, details } = statusOf(error);
   const reason = code === status.DEADLINE_EXCEEDED ? 'the attempt timed out' : plainReason(details);
   if (NO_RESPONSE.includes(code))
     return { kind: 'failed', reason, isRefused: false, isDoubtful: !NEVER_SENT.test(details) };

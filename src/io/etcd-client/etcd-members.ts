@@ -7,6 +7,7 @@ import { randomInt } from 'node:crypto';
 import * as grpc from '@grpc/grpc-js';
 import type { Logger } from '../../model/ports/logger.ts';
 import { withoutIpServerName } from '../tls/grpc-server-name.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
 import type { EtcdFailure } from './etcd-failures.ts';
 
 /**
@@ -137,24 +138,28 @@ export class EtcdMembers {
       // If no member responds, none is marked as failed, because etcd may be electing a leader.
       if (isOver) return this.#onFailed(member, answer.reason);
       failures.set(member, answer.reason);
-      if (failures.size < order.length) return askNext();
-      const reason = [...failures].map(([{ url }, why]) => `${url}: ${why}`).join('; ');
-      finish({ kind: 'failed', reason, isRefused: false });
+      askNext();
     };
     const askNext = (): void => {
       clearTimeout(hedge);
-      // Keep waiting for attempts in flight, but start no new ones, because gRPC throws when a closed client is used.
-      if (this.#isClosed && asked === failures.size)
-        return finish({ kind: 'failed', reason: 'the client is closed', isRefused: false });
-      if (this.#isClosed) return;
       const member = order[asked];
-      if (member === undefined) return;
+      // The deadline may have passed while the process was paused. Attempts in flight are always awaited.
+      if (member === undefined || this.#isClosed || (asked > 0 && Date.now() >= deadline)) {
+        if (failures.size < asked) return;
+        const reasons = [...failures].map(([{ url }, why]) => `${url}: ${why}`).join('; ');
+        return finish({ kind: 'failed', reason: this.#isClosed ? 'the client is closed' : reasons, isRefused: false });
+      }
       asked += 1;
       const now = performance.now();
       const silentMs = Math.max(0, now - member.unansweredSince);
       member.unansweredSince = Math.min(member.unansweredSince, now);
       if (asked < order.length) hedge = setTimeout(askNext, Math.max(0, hedgeMs - silentMs)).unref();
-      askMember(member, deadline, (answer) => onEnd(member, answer));
+      try {
+        askMember(member, deadline, (answer) => onEnd(member, answer));
+      } catch (error) {
+        // Later attempts start from a timer or a callback, where no caller could catch the error.
+        queueMicrotask(() => onEnd(member, { kind: 'failed', reason: errorMessage(error), isRefused: false }));
+      }
     };
     askNext();
   }

@@ -1,5 +1,5 @@
 /** Sends a single call or watch request to a single etcd member, without retries. */
-import { type Call, type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { type Call, type Client, type ClientDuplexStream, Metadata } from '@grpc/grpc-js';
 import { type Event, METHODS, type Messages, type Methods, type WatchCreateRequest } from '../../gen/etcd-messages.ts';
 import { readRangeResponse, readTxnResponse, readWatchResponse } from '../../wire/etcd/kv-responses.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
@@ -129,14 +129,14 @@ function classifyCancellation(compactRevision: number, reason: string): WatchEnd
 }
 
 /**
- * Calls the listener when the stream terminates. A failed stream emits `error` and then `end`, so the listener must
- * ignore all calls but the first.
+ * Calls the listener when the stream terminates. A failed stream emits one or more errors and then `end`, so the
+ * listener must ignore all calls but the first.
  */
 function onStreamEnd<Request, Response>(
   stream: ClientDuplexStream<Request, Response>,
   listener: (failure: EtcdFailure) => void,
 ): void {
-  stream.on('error', (error: ServiceError) => listener(classifyError(error)));
+  stream.on('error', (error) => listener(classifyError(error)));
   stream.on('end', () => listener(classifyError(null)));
 }
 

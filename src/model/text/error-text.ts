@@ -10,6 +10,15 @@ export function errorStack(error: unknown): string {
   return readErrorField(error, 'stack');
 }
 
+/** Works like `String(error)`, but never throws. */
+export function errorText(error: unknown): string {
+  try {
+    return String(error);
+  } catch {
+    return errorMessage(error);
+  }
+}
+
 function readErrorField(error: unknown, field: 'message' | 'stack'): string {
   try {
     // Avoid `instanceof Error`, because under Jest, Node.js's own errors come from another realm.

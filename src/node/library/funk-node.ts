@@ -33,7 +33,9 @@ import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
 import { LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
 import { entityServicesOf } from '../../api/entity-services.ts';
-import { callGuarded, callListener } from '../../api/guarded-calls.ts';
+import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
+import { callListener } from '../../api/guarded-calls.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
 import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
@@ -92,6 +94,7 @@ export class FunkNode implements AsyncDisposable {
 
   #config: NodeConfig;
   readonly #hooks: FunkNodeHooks;
+  readonly #logger: Logger | undefined;
   readonly #stopRequested: AbortController = new AbortController();
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(tags));
@@ -113,6 +116,7 @@ export class FunkNode implements AsyncDisposable {
     checkCall({ settings: fields({}), hooks: HOOKS }, settings, hooks);
     this.#config = 'endpoints' in settings ? settings : resolveNodeConfig(settings);
     this.#hooks = hooks;
+    this.#logger = hooks.logger && guardLogger(hooks.logger);
   }
 
   /**
@@ -139,8 +143,9 @@ export class FunkNode implements AsyncDisposable {
    * refuses the node's entities, it rejects with the reason.
    */
   async ready(options: ReadyOptions = {}): Promise<void> {
-    const started = this.#starting?.then(() => this.handle);
-    if (started === undefined) throw new NotRunningError('the node has not been started');
+    if (this.#starting === undefined) throw new NotRunningError('the node has not been started');
+    options.signal?.throwIfAborted();
+    const started = this.#starting.then(() => this.handle);
     const refusal = (): Error | undefined => [...entityServicesOf(this).values()].find((one) => one.refusal)?.refusal;
     await whenReady(started, options, (text) => this.#report('warn', 'ready', text), refusal);
   }
@@ -177,7 +182,7 @@ export class FunkNode implements AsyncDisposable {
     const report = await runner.reload(config, problems);
     this.#config = withLiveOptions(this.#config, config);
     const level = report.refused.length > 0 ? 'warn' : 'info';
-    for (const text of reloadLines(report)) this.#hooks.logger?.child('reload').log(level, 'reload', { text });
+    for (const text of reloadLines(report)) this.#logger?.child('reload').log(level, 'reload', { text });
     return report;
   }
 
@@ -433,7 +438,7 @@ export class FunkNode implements AsyncDisposable {
 
   /** Logs a message, or emits a process warning if there is no logger, so that a stalled start is always visible. */
   #report(level: 'info' | 'warn', topic: string, text: string): void {
-    const { logger } = this.#hooks;
+    const logger = this.#logger;
     if (logger === undefined) process.emitWarning(text, 'FunknodeWarning');
     else logger.child(topic).log(level, topic, { text });
   }
@@ -441,9 +446,8 @@ export class FunkNode implements AsyncDisposable {
   async #makeRunner(): Promise<NodeRunner> {
     // The faults in a test cluster are intended, and it has no real ports.
     const isReal = !(CREATE_RUNNER in this.#hooks);
-    const given = this.#hooks.logger;
     const fallback = isReal ? processWarningLogger(this.#stopRequested.signal) : undefined;
-    const logger = given === undefined ? fallback : guardLogger(given);
+    const logger = this.#logger ?? fallback;
     if (logger !== undefined && isReal && !(LOGS_EVENTS in this.#hooks))
       this.#warnings = new OperatorWarnings(this, logger.child('cluster'));
     const ownerships = new Ownerships(this.#hooks);
@@ -493,16 +497,17 @@ export class FunkNode implements AsyncDisposable {
   }
 }
 
-/**
- * Wraps a logger so that the node keeps running if it throws. As with listeners, the error becomes an uncaught
- * exception in the application.
- */
-function guardLogger(logger: Logger): Logger {
+/** Wraps a logger, so that its own errors become process warnings. */
+function guardLogger(logger: Logger, report: ReportFailure = applicationErrorReporter('FunkNode', undefined)): Logger {
   return {
-    log: (level, event, details) => callGuarded(() => logger.log(level, event, details)),
+    log: (level, event, details) => callHook(report, 'the logger', () => logger.log(level, event, details)),
     child: (component) => {
-      const child = callGuarded(() => logger.child(component));
-      return child === undefined ? guardLogger(logger) : guardLogger(child);
+      try {
+        return guardLogger(logger.child(component) ?? logger, report);
+      } catch (error) {
+        report(error, 'the logger');
+        return guardLogger(logger, report);
+      }
     },
   };
 }

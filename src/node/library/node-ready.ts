@@ -37,7 +37,6 @@ export async function whenReady(
   warn: (text: string) => void,
   refusal: () => Error | undefined = () => undefined,
 ): Promise<void> {
-  signal?.throwIfAborted();
   let handle: NodeHandle | undefined;
   let unsubscribe: (() => void) | undefined;
   let isOver = false;
@@ -74,6 +73,7 @@ export async function whenReady(
           pollTimer = timersOf(node).after(isOperational ? LOADING_POLL_MS : STATE_POLL_MS, () => check(node));
       };
       starting.then((node) => {
+        if (isOver) return;
         handle = node;
         unsubscribe = node.subscribe((event) => {
           if (event.kind === 'stopped') reject(new StoppedError(`the node has stopped: ${event.reason}`));

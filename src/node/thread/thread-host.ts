@@ -64,7 +64,8 @@ export class ThreadHost {
     this.#handle = handle;
     this.#node = node;
     serveSyncCalls(this.#ports.questions, this.#ports.memory.words, (syncRequest) => this.#answer(handle, syncRequest));
-    this.#queue.send({ kind: 'running', ...this.#readings(handle), dataDir: node.dataDir, nowMs: handle.now() });
+    const { dataDir, material } = node;
+    this.#queue.send({ kind: 'running', ...this.#readings(handle), dataDir, material, nowMs: handle.now() });
   }
 
   started(outcome: { readonly failure: unknown } | undefined): void {

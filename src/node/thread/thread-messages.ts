@@ -72,6 +72,7 @@ export type FromThread =
       readonly view: ViewDelta;
       readonly stats: NodeStats;
       readonly dataDir: string | undefined;
+      readonly material: TlsMaterial | undefined;
       /** The current monotonic time in the node's thread. */
       readonly nowMs: number;
     }

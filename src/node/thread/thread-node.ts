@@ -7,7 +7,7 @@ import { InvalidArgumentError } from '../../base/arguments.ts';
 import { unreachable } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
 import { ConfigError, type NodeConfig } from '../../config/node-config.ts';
-import { errorMessage } from '../../model/text/error-text.ts';
+import { errorMessage, errorText } from '../../model/text/error-text.ts';
 import { type NodeRunner, type NodeRunnerHooks, NodeThreadError, NotRunningError } from '../node-runner.ts';
 import type { ShardId } from '../../model/ids.ts';
 import type { ShardState } from '../../model/shard-map.ts';
@@ -60,6 +60,7 @@ export class ThreadNode implements NodeRunner {
   #syncCalls: SyncCalls | undefined;
   #handle: ThreadNodeHandle | undefined;
   #dataDir: string | undefined;
+  #material: TlsMaterial | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   #started: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
@@ -86,8 +87,11 @@ export class ThreadNode implements NodeRunner {
   }
 
   get material(): TlsMaterial | undefined {
-    const answer = this.#hasEnded ? undefined : this.#syncCalls?.ask({ kind: 'material' });
-    return answer?.kind === 'material' ? answer.material : undefined;
+    if (this.#hasEnded || this.#handle === undefined) return undefined;
+    const answer = this.#syncCalls?.ask({ kind: 'material' });
+    // Without a response, keep the last known material, because undefined would mean that the node is not secured.
+    if (answer?.kind === 'material') this.#material = answer.material;
+    return this.#material;
   }
 
   start(): Promise<void> {
@@ -246,6 +250,7 @@ export class ThreadNode implements NodeRunner {
     };
     this.#handle = new ThreadNodeHandle(link, notice, this.#hooks.ownerships);
     this.#dataDir = notice.dataDir;
+    this.#material = notice.material;
   }
 
   /**
@@ -262,7 +267,7 @@ export class ThreadNode implements NodeRunner {
     };
     call(controller.signal).then(
       (states) => end(undefined, states),
-      (error: unknown) => end(String(error)),
+      (error: unknown) => end(errorText(error)),
     );
   }
 
@@ -275,8 +280,12 @@ export class ThreadNode implements NodeRunner {
   }
 
   async #onEntityRequest({ id, name, request }: Extract<FromThread, { kind: 'entityRequest' }>): Promise<void> {
-    const entities = await this.#hooks.manageEntities?.(name, request, new AbortController().signal);
-    this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(entities && { entities }) });
+    try {
+      const entities = await this.#hooks.manageEntities?.(name, request, new AbortController().signal);
+      this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(entities && { entities }) });
+    } catch (error) {
+      this.#post({ kind: 'hookEnded', id, failure: errorText(error), states: [] });
+    }
   }
 
   async #onReloadRequested(id: number): Promise<void> {
@@ -284,7 +293,7 @@ export class ThreadNode implements NodeRunner {
       const report = await this.#hooks.onReloadRequested?.();
       this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(report && { report }) });
     } catch (error) {
-      this.#post({ kind: 'hookEnded', id, failure: String(error), states: [] });
+      this.#post({ kind: 'hookEnded', id, failure: errorText(error), states: [] });
     }
   }
 

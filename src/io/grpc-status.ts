@@ -1,0 +1,13 @@
+/** Reads the status of a failed `@grpc/grpc-js` call. */
+import { Metadata, status, type StatusObject } from '@grpc/grpc-js';
+import { errorMessage } from '../model/text/error-text.ts';
+
+/**
+ * Returns the status in a call's error. A stream also emits Node.js errors, such as ERR_STREAM_PUSH_AFTER_EOF if a
+ * message arrives after the deadline. They are treated like a lost connection, because the outcome is unknown.
+ */
+export function statusOf(error: unknown): StatusObject {
+  const { code, details, metadata = new Metadata() } = (error ?? {}) as Partial<StatusObject>;
+  if (typeof code === 'number' && typeof details === 'string') return { code, details, metadata };
+  return { code: status.UNAVAILABLE, details: errorMessage(error), metadata };
+}
