@@ -100,11 +100,12 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   /** Starts the call once its headers have arrived. `isEnd` is true if nothing follows them. */
   start(isEnd: boolean): void {
     const method = this.#method;
+    this.isInputClosed = isEnd;
     if (method.kind === 'stream') {
       this.#isStarted = true;
       this.#run(() => method.open(this));
     }
-    if (isEnd) this.receiveEnd();
+    if (isEnd && !this.isOver) this.#deliver();
   }
 
   /** Handles a DATA frame of `size` bytes, whose payload without padding extends from `from` to `to`. */
@@ -314,6 +315,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     while (reader !== undefined && !this.#isPaused && !this.isOver) {
       const message = reader.next();
       if (message === undefined) break;
+      this.#host.windows.release(this);
       if (this.#method.kind === 'stream') this.#run(() => this.onMessage?.(message));
       else if (this.#request === undefined) this.#request = message;
       else return this.#refuse('received more than one message for a unary method');

@@ -13,13 +13,14 @@ import {
   ERROR,
   FLAG,
   FRAME,
-  FRAME_BYTES_MAX,
   FRAME_HEADER_BYTES,
   Http2Fault,
   matchesPreface,
   PREFACE,
+  protocolError,
   SETTING,
   STREAM_ID_MAX,
+  unpadded,
   WINDOW_MAX,
   writeFrameHeader,
 } from './http2/protocol.ts';
@@ -93,6 +94,8 @@ export class Connection implements CallHost, FrameSink {
   #block: OpenBlock | undefined = undefined;
   /** The highest stream ID that the client has used. */
   #lastId = 0;
+  /** The stream ID in the last GOAWAY frame, which a later one must not exceed (RFC 9113 6.8). */
+  #goawayId: number = STREAM_ID_MAX;
   #idleSince: number;
   /** The number of recently closed calls. A client's cancellation can cross the end of each of them. */
   #closedCalls = 0;
@@ -206,6 +209,7 @@ export class Connection implements CallHost, FrameSink {
         throw protocolError('a client must not send PUSH_PROMISE');
       case FRAME.goaway:
         if (id !== 0) throw protocolError('GOAWAY with a nonzero stream id');
+        if (to - from < 8) throw new Http2Fault(ERROR.frameSize, 'invalid GOAWAY frame size');
         return;
       case FRAME.priority:
         if (id === 0) throw protocolError('PRIORITY with stream id 0');
@@ -295,7 +299,7 @@ export class Connection implements CallHost, FrameSink {
     this.#heads.skip(bytes, from, to);
     const call = this.#calls.get(id);
     if (call === undefined) return;
-    if (isEnd) call.receiveEnd();
+    if (isEnd || call.isInputClosed) call.receiveEnd();
     else this.resetCall(call, ERROR.protocol);
   }
 
@@ -341,8 +345,13 @@ export class Connection implements CallHost, FrameSink {
     this.#writeNumbers(FRAME.rstStream, id, errorCode);
   }
 
+  /** Even IDs belong to the server, which opens no streams. */
+  #isNeverOpened(id: number): boolean {
+    return id > this.#lastId || id % 2 === 0;
+  }
+
   #onData(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
-    if (id === 0 || id > this.#lastId) throw protocolError('DATA for a stream that is not open');
+    if (this.#isNeverOpened(id)) throw protocolError('DATA for a stream that is not open');
     const size = end - start;
     this.windows.receive(size);
     const [from, to] = unpadded(flags, bytes, start, end);
@@ -353,7 +362,7 @@ export class Connection implements CallHost, FrameSink {
 
   #onReset(id: number, size: number): void {
     if (size !== 4) throw new Http2Fault(ERROR.frameSize, 'invalid RST_STREAM frame size');
-    if (id === 0 || id > this.#lastId) throw protocolError('RST_STREAM for a stream that is not open');
+    if (this.#isNeverOpened(id)) throw protocolError('RST_STREAM for a stream that is not open');
     const call = this.#calls.get(id);
     if (call === undefined) {
       if (this.#closedCalls > 0) this.#closedCalls -= 1;
@@ -367,7 +376,7 @@ export class Connection implements CallHost, FrameSink {
 
   #onWindowUpdate(id: number, bytes: Buffer, from: number, to: number): void {
     if (to - from !== 4) throw new Http2Fault(ERROR.frameSize, 'invalid WINDOW_UPDATE frame size');
-    if (id > this.#lastId) throw protocolError('WINDOW_UPDATE for a stream that is not open');
+    if (id !== 0 && this.#isNeverOpened(id)) throw protocolError('WINDOW_UPDATE for a stream that is not open');
     const more = bytes.readUInt32BE(from) & WINDOW_MAX;
     const call = this.#calls.get(id);
     if (id === 0) {
@@ -382,23 +391,11 @@ export class Connection implements CallHost, FrameSink {
   #onSettings(flags: number, id: number, bytes: Buffer, from: number, to: number): void {
     const isAck = (flags & FLAG.ack) !== 0;
     if (id !== 0) throw protocolError('SETTINGS with a nonzero stream id');
-    if ((to - from) % 6 !== 0 || (isAck && to > from))
-      throw new Http2Fault(ERROR.frameSize, 'invalid SETTINGS frame size');
+    if (isAck && to > from) throw new Http2Fault(ERROR.frameSize, 'invalid SETTINGS frame size');
     this.#hasSettings = true;
     if (isAck) return;
     this.#countEmpty(1);
-    for (let at = from; at < to; at += 6) this.#onSetting(bytes.readUInt16BE(at), bytes.readUInt32BE(at + 2));
-    this.#write(FRAME.settings, FLAG.ack, 0, Buffer.alloc(0));
-  }
-
-  #onSetting(name: number, value: number): void {
-    if (name === SETTING.headerTableSize) this.sender.headers.limitTable(value);
-    if (name === SETTING.enablePush && value > 1) throw protocolError('ENABLE_PUSH is neither 0 nor 1');
-    if (name === SETTING.maxFrameSize && (value < FRAME_BYTES_MAX || value > 0xff_ffff))
-      throw protocolError('MAX_FRAME_SIZE is out of range');
-    if (name !== SETTING.initialWindowSize) return;
-    if (value > WINDOW_MAX) throw new Http2Fault(ERROR.flowControl, 'INITIAL_WINDOW_SIZE is out of range');
-    this.sender.setCallWindow(value, this.#calls.values());
+    this.sender.acceptSettings(bytes.subarray(from, to), [...this.#calls.values()]);
   }
 
   #onPing(flags: number, id: number, payload: Buffer): void {
@@ -441,7 +438,8 @@ export class Connection implements CallHost, FrameSink {
 
   #writeGoaway(lastId: number, errorCode: number, text: string): void {
     const numbers = Buffer.alloc(8);
-    numbers.writeUInt32BE(lastId, 0);
+    this.#goawayId = Math.min(this.#goawayId, lastId);
+    numbers.writeUInt32BE(this.#goawayId, 0);
     numbers.writeUInt32BE(errorCode, 4);
     this.#write(FRAME.goaway, 0, 0, Buffer.concat([numbers, Buffer.from(text, 'latin1')]));
   }
@@ -463,16 +461,4 @@ export class Connection implements CallHost, FrameSink {
     writeFrameHeader(output.bytes, at, { type, flags, id, length: payload.length });
     payload.copy(output.bytes, at + FRAME_HEADER_BYTES);
   }
-}
-
-/** Returns the start and end of the payload without its padding. */
-function unpadded(flags: number, bytes: Buffer, from: number, to: number): [from: number, to: number] {
-  if ((flags & FLAG.padded) === 0) return [from, to];
-  const padding = bytes[from] as number;
-  if (from === to || from + 1 + padding > to) throw protocolError('the padding is longer than the frame payload');
-  return [from + 1, to - padding];
-}
-
-function protocolError(message: string): Http2Fault {
-  return new Http2Fault(ERROR.protocol, message);
 }

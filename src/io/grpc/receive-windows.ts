@@ -50,10 +50,12 @@ export class ReceiveWindows {
    * is none.
    */
   refill(call: Incoming, missing: number): void {
-    if (missing === 0) this.release(call);
     if (missing <= this.#callWindow) {
       if (call.receiveWindow < Math.max(missing, this.#callWindow / 2))
         this.#grant(call, this.#callWindow - call.receiveWindow);
+    } else if (missing > call.receiveWindow && call.largeGrant > 0) {
+      // Padding has used up part of the grant. It takes no memory, so the call must not wait behind the others again.
+      this.#grant(call, missing - call.receiveWindow);
     } else if (missing > call.receiveWindow && !this.#waiting.has(call)) {
       this.#waiting.set(call, missing - call.receiveWindow);
       this.#grantLarge();

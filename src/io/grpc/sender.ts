@@ -1,6 +1,15 @@
 /** Sends a connection's replies, subject to the client's flow-control windows and the space in the socket's buffer. */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import { ERROR, FRAME, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Http2Fault } from './http2/protocol.ts';
+import {
+  ERROR,
+  FLAG,
+  FRAME,
+  readSettings,
+  SETTING,
+  FRAME_BYTES_MAX,
+  FRAME_HEADER_BYTES,
+  Http2Fault,
+} from './http2/protocol.ts';
 import { DEFAULT_WINDOW, WINDOW_MAX, writeFrameHeader } from './http2/protocol.ts';
 import { OutputBuffer } from './http2/output-buffer.ts';
 import { PREFIX_BYTES } from './message-reader.ts';
@@ -175,13 +184,18 @@ export class Sender {
     return true;
   }
 
-  /** Sets the initial window size, which also affects the calls that are already open. */
-  setCallWindow(bytes: number, open: Iterable<Outgoing>): void {
-    const more = bytes - this.#callWindow;
-    this.#callWindow = bytes;
-    for (const to of open)
-      if (!this.openCallWindow(to, more))
-        throw new Http2Fault(ERROR.flowControl, "a stream's flow-control window is too large");
+  /**
+   * Applies and acknowledges the payload of a SETTINGS frame. Sending resumes only after the acknowledgement, because
+   * the peer enforces the old values until then (RFC 9113 6.5.3).
+   */
+  acceptSettings(payload: Buffer, open: readonly Outgoing[]): void {
+    for (const [name, value] of readSettings(payload)) {
+      if (name === SETTING.headerTableSize) this.headers.limitTable(value);
+      if (name === SETTING.initialWindowSize) this.#setCallWindow(value, open);
+    }
+    const at = this.output.reserve(FRAME_HEADER_BYTES);
+    writeFrameHeader(this.output.bytes, at, { type: FRAME.settings, flags: FLAG.ack, id: 0, length: 0 });
+    this.pump();
   }
 
   /** Sends one frame per call in round-robin order, until there is no more space or no more data. */
@@ -191,6 +205,20 @@ export class Sender {
       if (this.#window <= 0 || this.#isSocketFull()) return;
       this.#ready.delete(to);
       this.#sendFrame(to, to.unsent as Unsent);
+    }
+  }
+
+  /** Also changes the windows of the open calls, which can make them negative (RFC 9113 6.9.2). */
+  #setCallWindow(bytes: number, open: readonly Outgoing[]): void {
+    const more = bytes - this.#callWindow;
+    this.#callWindow = bytes;
+    if (more === 0) return;
+    for (const to of open) {
+      to.sendWindow += more;
+      if (to.sendWindow > WINDOW_MAX)
+        throw new Http2Fault(ERROR.flowControl, "a stream's flow-control window is too large");
+      if (to.unsent !== undefined && to.sendWindow > 0) this.#ready.add(to);
+      else this.#ready.delete(to);
     }
   }
 

@@ -14,6 +14,8 @@ import {
   Http2Fault,
   PREFACE,
   SETTING,
+  SETTING_BYTES,
+  unpadded,
   WINDOW_MAX,
   writeFrameHeader,
 } from '../grpc/http2/protocol.ts';
@@ -22,7 +24,6 @@ import { readDirectly, writeDirectly } from '../grpc/socket-shortcuts.ts';
 import { type Unsent, writePrefix } from '../grpc/unsent.ts';
 
 const STREAM = 1;
-const SETTING_BYTES = 6;
 /** The size of gRPC's compression flag and message length. */
 const MESSAGE_PREFIX_BYTES = 5;
 /** `:method POST` and `:scheme http` from the HPACK static table (RFC 7541 appendix A). */
@@ -62,6 +63,8 @@ export class PeerStream implements FrameSink, Outgoing {
   readonly #marks: number[] = [];
   /** The number of marks that have returned in the current read. */
   #returned = 0;
+  /** The size of the responses since the receive windows were last reopened. */
+  #receivedBytes = 0;
   #isCombining = false;
   #isOver = false;
 
@@ -117,7 +120,7 @@ export class PeerStream implements FrameSink, Outgoing {
     const isEnd = (flags & FLAG.endStream) !== 0;
     switch (type) {
       case FRAME.data:
-        this.#events.answered(to - from > MESSAGE_PREFIX_BYTES ? bytes[to - 1] : undefined);
+        this.#onData(flags, bytes, from, to);
         if (isEnd) this.#end();
         return;
       case FRAME.headers:
@@ -128,7 +131,7 @@ export class PeerStream implements FrameSink, Outgoing {
         this.#end();
         return;
       case FRAME.settings:
-        if ((flags & FLAG.ack) === 0) this.#onSettings(bytes, from, to);
+        if ((flags & FLAG.ack) === 0) this.#sender.acceptSettings(bytes.subarray(from, to), [this]);
         return;
       case FRAME.ping:
         if ((flags & FLAG.ack) === 0) this.#write(FRAME.ping, FLAG.ack, bytes.subarray(from, to));
@@ -162,11 +165,14 @@ export class PeerStream implements FrameSink, Outgoing {
     this.#flush();
   }
 
-  #onSettings(bytes: Buffer, from: number, to: number): void {
-    for (let at = from; at + SETTING_BYTES <= to; at += SETTING_BYTES)
-      if (bytes.readUInt16BE(at) === SETTING.initialWindowSize)
-        this.#sender.setCallWindow(bytes.readUInt32BE(at + 2), [this]);
-    this.#write(FRAME.settings, FLAG.ack, Buffer.alloc(0));
+  #onData(flags: number, bytes: Buffer, start: number, end: number): void {
+    this.#receivedBytes += end - start;
+    if (this.#receivedBytes > WINDOW_MAX / 2) {
+      for (const id of [0, STREAM]) this.#write(FRAME.windowUpdate, 0, encodeNumber(this.#receivedBytes), id);
+      this.#receivedBytes = 0;
+    }
+    const [from, to] = unpadded(flags, bytes, start, end);
+    this.#events.answered(to - from > MESSAGE_PREFIX_BYTES ? bytes[to - 1] : undefined);
   }
 
   #onWindowUpdate(id: number, more: number): void {
@@ -174,13 +180,13 @@ export class PeerStream implements FrameSink, Outgoing {
     else if (!this.#sender.openCallWindow(this, more)) this.#end();
   }
 
-  #write(type: number, flags: number, payload: Uint8Array): void {
+  #write(type: number, flags: number, payload: Uint8Array, id = 0): void {
     const { output } = this.#sender;
     const at = output.reserve(FRAME_HEADER_BYTES + payload.length);
     writeFrameHeader(output.bytes, at, {
       type,
       flags,
-      id: 0,
+      id,
       length: payload.length,
     });
     output.bytes.set(payload, at + FRAME_HEADER_BYTES);
@@ -217,15 +223,13 @@ export class PeerStream implements FrameSink, Outgoing {
 
 /**
  * Encodes everything that precedes the call's first message. It grants the peer the largest window that the protocol
- * allows, so the window never needs to be updated.
+ * allows, so the window rarely needs to be updated.
  */
 function encodeCallStart({ path, authority }: PeerStreamOptions): Buffer {
   const setting = Buffer.alloc(2 * SETTING_BYTES);
   setting.writeUInt16BE(SETTING.enablePush, 0);
   setting.writeUInt16BE(SETTING.initialWindowSize, SETTING_BYTES);
   setting.writeUInt32BE(WINDOW_MAX, SETTING_BYTES + 2);
-  const more = Buffer.alloc(4);
-  more.writeUInt32BE(WINDOW_MAX - DEFAULT_WINDOW, 0);
   const block = Buffer.concat([
     POST_HTTP,
     field(':path', path),
@@ -236,9 +240,15 @@ function encodeCallStart({ path, authority }: PeerStreamOptions): Buffer {
   return Buffer.concat([
     PREFACE,
     frame(FRAME.settings, 0, 0, setting),
-    frame(FRAME.windowUpdate, 0, 0, more),
+    frame(FRAME.windowUpdate, 0, 0, encodeNumber(WINDOW_MAX - DEFAULT_WINDOW)),
     frame(FRAME.headers, FLAG.endHeaders, STREAM, block),
   ]);
+}
+
+function encodeNumber(value: number): Buffer {
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt32BE(value, 0);
+  return bytes;
 }
 
 function encodePrefix(message: Uint8Array): Buffer {

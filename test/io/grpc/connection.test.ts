@@ -8,10 +8,12 @@ import {
   type Frame,
   frame,
   FrameClient,
+  head,
   headers,
   HOLD,
   message,
   numbers,
+  paddedFrame,
   SAY,
   setting,
 } from './frame-client.ts';
@@ -49,6 +51,15 @@ describe('a gRPC connection', () => {
       assert.equal(client.connection.sender.output.size, 35 + 'three'.length);
       assert.deepEqual(client.send() && client.replies().get(5)?.messages, ['three']);
     }
+  });
+
+  it('does not reset a stream that both sides have ended', () => {
+    const client = FrameClient.open({}, [['/test.Test/End', { kind: 'stream', open: (one) => one.end() }]]);
+    const sent = client.send(frame('headers', FLAG.endHeaders | FLAG.endStream, 1, head('/test.Test/End')));
+    assert.deepEqual(
+      sent.map(({ type }) => type),
+      ['headers'],
+    );
   });
 
   it('streams in both directions simultaneously', () => {
@@ -149,6 +160,23 @@ describe('a gRPC connection', () => {
     assert.equal(client.connection.callCount, 2, 'and is not late: it could not send');
     client.wait(2_000);
     assert.equal(client.connection.callCount, 1);
+  });
+
+  it('reopens the window for large messages that share a frame, or whose frames are padded', () => {
+    for (const padding of [0, 256]) {
+      const client = FrameClient.open({ largeRequestBytes: 300_000 });
+      const bytes = Buffer.concat(Array<Buffer>(4).fill(message(Buffer.alloc(300_000))));
+      let [window, messages] = [65_535, 0];
+      client.send(headers(1, CHAT));
+      (client.held[0] ?? assert.fail()).onMessage = () => void (messages += 1);
+      for (let at = 0; at < bytes.length; at += 400) {
+        assert.ok(window >= 400 + padding, `the window is closed at byte ${at}, with ${padding} bytes of padding`);
+        window -= 400 + padding;
+        const next = paddedFrame('data', { flags: 0, id: 1, payload: bytes.subarray(at, at + 400) }, padding);
+        for (const { id, payload } of client.send(next)) if (id === 1) window += payload.readUInt32BE(0);
+      }
+      assert.equal(messages, 4);
+    }
   });
 
   it('keeps the window closed while a stream is paused, and delivers everything after it resumes', () => {

@@ -45,6 +45,21 @@ export function frame(
   return Buffer.concat([head, payload]);
 }
 
+/** `padding` includes the byte that holds its length. */
+export function paddedFrame(
+  type: 'data' | 'headers',
+  { flags, id, payload }: Omit<Frame, 'type'>,
+  padding: number,
+): Buffer {
+  if (padding === 0) return frame(type, flags, id, payload);
+  return frame(
+    type,
+    flags | FLAG.padded,
+    id,
+    Buffer.concat([Buffer.from([padding - 1]), payload, Buffer.alloc(padding - 1)]),
+  );
+}
+
 export function numbers(...values: readonly number[]): Buffer {
   const bytes = Buffer.alloc(values.length * 4);
   for (const [at, value] of values.entries()) bytes.writeUInt32BE(value, at * 4);

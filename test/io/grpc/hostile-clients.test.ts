@@ -123,6 +123,24 @@ describe('a connection', () => {
     assert.deepEqual([client.fault, client.connection.callCount], [undefined, 0]);
   });
 
+  it('is closed on frames for a stream that only the server could open, and on a short GOAWAY', () => {
+    for (const type of ['data', 'windowUpdate', 'rstStream'] as const)
+      assert.match(faultOf([call(3, HOLD, ''), frame(type, 0, 2, numbers(8))]) ?? '', /^protocol: /, type);
+    assert.match(faultOf([frame('goaway', 0, 0, numbers(0))]) ?? '', /^frameSize: /);
+  });
+
+  it('never gets a higher stream ID in a later GOAWAY, because it may have retried those calls', () => {
+    const client = FrameClient.open();
+    client.send(call(1, HOLD, ''));
+    client.connection.leave(client.now);
+    client.send(frame('ping', FLAG.ack, 0, Buffer.alloc(8)), call(3, SAY, ''), frame('ping', 0, 0));
+    const goaways = client.frames.filter(({ type }) => type === 'goaway');
+    assert.deepEqual(
+      goaways.map(({ payload }) => payload.readUInt32BE(0)),
+      [0x7fff_ffff, 1, 1],
+    );
+  });
+
   it('is closed on window overflows and other flow control violations', () => {
     const much = numbers(0x7fff_ffff);
     assert.match(faultOf([frame('windowUpdate', 0, 0, much)]) ?? '', /^flowControl: /);
@@ -226,6 +244,8 @@ describe('a call', () => {
     client.send(headers(5, CHAT), frame('headers', FLAG.endHeaders, 5, block({ trailer: '' })));
     assert.equal(client.endOf(5), `reset ${ERROR.protocol}`);
     assert.deepEqual(client.log, ['hold ', 'cancelled', 'hold ', 'cancelled', 'cancelled']);
+    client.send(call(7, HOLD, ''), frame('headers', FLAG.endHeaders, 7, block({ trailer: '' })));
+    assert.equal(client.endOf(7), `reset ${ERROR.streamClosed}`);
   });
 
   it('fails when the rest of its message does not arrive', () => {

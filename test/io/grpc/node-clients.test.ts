@@ -10,10 +10,11 @@ import { GrpcServer } from '../../../src/io/grpc/grpc-server.ts';
 import { PREFACE, SETTING } from '../../../src/io/grpc/http2/protocol.ts';
 import { until } from '../../support/until.ts';
 import { call, frame, headers, message, numbers, SAY, setting } from './frame-client.ts';
-import { CHAT, ECHO, TestServer } from './test-server.ts';
+import { CHAT, ECHO, POUR, TestServer } from './test-server.ts';
 import { failTest } from '../../fake-failures.ts';
 
 const WAIT_TIMEOUT_MS = 10_000;
+const MIB = 1_024 * 1_024;
 const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' } as const;
 
 async function ask(
@@ -67,6 +68,22 @@ describe('Node.js clients', () => {
     assert.equal(size, one.length * 100);
     session.close();
   });
+
+  for (const isTls of [false, true])
+    it(`can change their initial window size during a response (TLS: ${isTls})`, { timeout: 60_000 }, async (t) => {
+      await using server = await TestServer.start({ isTls });
+      const options = { settings: { initialWindowSize: 4 * MIB }, rejectUnauthorized: false };
+      const session = connectHttp2(`${isTls ? 'https' : 'http'}://${server.address}`, options);
+      t.after(() => session.destroy());
+      const stream = session.request({ ...HEADERS, ':path': POUR });
+      const pieces: Buffer[] = [];
+      const windows = [65_536, 4 * MIB, 1_000, 65_536];
+      for await (const piece of stream.end(message('800')))
+        if (pieces.push(piece as Buffer) % 20 === 1 && windows.length > 0)
+          session.settings({ initialWindowSize: windows.shift() });
+      const expected = Array.from({ length: 800 }, (_, at) => message(Buffer.alloc(10_000, 799 - at)));
+      assert.ok(Buffer.concat(pieces).equals(Buffer.concat(expected)));
+    });
 
   it('can use HTTP/1.1 with keep-alive on the same port, even when sending one byte at a time', async () => {
     await using server = await TestServer.start();

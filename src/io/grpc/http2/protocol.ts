@@ -49,6 +49,7 @@ export function matchesPreface(bytes: Buffer, offset = 0): boolean {
 }
 
 export const FRAME_HEADER_BYTES = 9;
+export const SETTING_BYTES = 6;
 /** The maximum frame payload size in both directions. Every HTTP/2 peer is required to accept frames of this size. */
 export const FRAME_BYTES_MAX = 16_384;
 /** The initial flow-control window size for streams and connections. */
@@ -84,4 +85,30 @@ export function writeFrameHeader(
   bytes[at + 6] = id >>> 16;
   bytes[at + 7] = id >>> 8;
   bytes[at + 8] = id;
+}
+
+/** Returns the settings in a SETTINGS frame, in order. Throws {@link Http2Fault} if one is invalid (RFC 9113 6.5.2). */
+export function readSettings(payload: Buffer): (readonly [name: number, value: number])[] {
+  if (payload.length % SETTING_BYTES !== 0) throw new Http2Fault(ERROR.frameSize, 'invalid SETTINGS frame size');
+  return Array.from({ length: payload.length / SETTING_BYTES }, (_, at) => {
+    const [name, value] = [payload.readUInt16BE(at * SETTING_BYTES), payload.readUInt32BE(at * SETTING_BYTES + 2)];
+    if (name === SETTING.enablePush && value > 1) throw protocolError('ENABLE_PUSH is neither 0 nor 1');
+    if (name === SETTING.maxFrameSize && (value < FRAME_BYTES_MAX || value > 0xff_ffff))
+      throw protocolError('MAX_FRAME_SIZE is out of range');
+    if (name === SETTING.initialWindowSize && value > WINDOW_MAX)
+      throw new Http2Fault(ERROR.flowControl, 'INITIAL_WINDOW_SIZE is out of range');
+    return [name, value];
+  });
+}
+
+/** Returns the start and end of the payload without its padding. */
+export function unpadded(flags: number, bytes: Buffer, from: number, to: number): [from: number, to: number] {
+  if ((flags & FLAG.padded) === 0) return [from, to];
+  const padding = bytes[from] as number;
+  if (from === to || from + 1 + padding > to) throw protocolError('the padding is longer than the frame payload');
+  return [from + 1, to - padding];
+}
+
+export function protocolError(message: string): Http2Fault {
+  return new Http2Fault(ERROR.protocol, message);
 }
