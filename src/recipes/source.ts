@@ -1,5 +1,6 @@
 /** Specifies where the store is and how to connect to it. */
 import {
+  callback,
   type Check,
   either,
   InvalidArgumentError,
@@ -65,6 +66,7 @@ const address: Check = optionFields({
   caFile: optional(text),
   certFile: optional(text),
   keyFile: optional(text),
+  onReloadFailed: optional(callback),
   user: optional(text),
   password: optional(text),
   credentials: optional(CREDENTIALS),

@@ -14,6 +14,7 @@ import { parseEndpoint } from '../model/endpoint.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { ResolvedSource } from './source.ts';
+import { callGuarded } from './failure-reports.ts';
 
 /**
  * How often to check whether the credential or the node's certificate has been renewed. The check runs only while
@@ -49,7 +50,8 @@ export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
 }
 
 async function fromFiles(source: ResolvedSource): Promise<StoreTls> {
-  const certificates = await EtcdCertificates.open(source, NO_LOG);
+  const onReloadFailed = (): void => callGuarded('onReloadFailed', () => source.onReloadFailed?.());
+  const certificates = await EtcdCertificates.open({ ...source, onReloadFailed }, NO_LOG);
   let { credentials } = certificates;
   certificates.onChange = (changed) => {
     credentials = changed;

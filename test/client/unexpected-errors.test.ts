@@ -3,7 +3,7 @@
  * runner fails a test in which an uncaught exception or an unhandled rejection occurs.
  */
 import assert from 'node:assert/strict';
-import { rmSync, symlinkSync } from 'node:fs';
+import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
@@ -23,7 +23,7 @@ import { writeCredential } from '../../src/io/tls/credential-file.ts';
 import { coordination } from '../../src/recipes.ts';
 import { EtcdStore } from '../../src/recipes/etcd-store.ts';
 import { reading } from '../../src/recipes/store.ts';
-import { NO_LOG } from '../../src/recipes/store-tls.ts';
+import { NO_LOG, openStoreTls } from '../../src/recipes/store-tls.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
 import { FakeEtcdMember } from '../io/transport/fake-etcd-member.ts';
@@ -150,7 +150,9 @@ describe('unusable credentials', () => {
     });
   });
 
-  it('do not replace the loaded ones if their file becomes unreadable', { skip: process.platform === 'win32' }, async () => {
+  it('do not replace the loaded ones if their file becomes unreadable', {
+    skip: process.platform === 'win32',
+  }, async () => {
     const path = join(tempDir('unexpected-errors'), 'shop.json');
     writeCredential({ ...root, clusterName: 'shop', user: 'root', endpoints: [node.address] }, path);
     using management = await connectManagement(node.address, { ...LONG_TIMEOUTS, credentials: readCredential(path) });
@@ -160,4 +162,18 @@ describe('unusable credentials', () => {
     await sleep(FILE_CHECK_INTERVAL_MS + 10);
     assert.equal((await management.status()).status.nodeId, 'n1');
   });
+});
+
+it('a failing onReloadFailed callback is reported as a warning', async (t) => {
+  const warned = t.mock.method(process, 'emitWarning', () => undefined);
+  const caFile = join(tempDir('unexpected-errors'), 'ca.pem');
+  writeFileSync(caFile, authority.authority.certificate);
+  const tls = await openStoreTls({
+    endpoints: ['https://127.0.0.1:1'],
+    caFile,
+    onReloadFailed: () => assert.fail('thrown'),
+  });
+  t.after(() => tls.close());
+  writeFileSync(caFile, 'damaged');
+  await until(() => warned.mock.calls.some((call) => call.arguments[0] === 'onReloadFailed: thrown'));
 });

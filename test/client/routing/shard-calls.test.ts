@@ -1,8 +1,9 @@
 /** Tests clients that call the shard owner directly, with real servers on loopback and a fake cluster. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { afterEach, describe, it } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { credentials, Metadata, status } from '@grpc/grpc-js';
+import { Channel, credentials, type InterceptingListener, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { ShardCalls, type ShardCallsOptions } from '../../../src/client/routing/shard-calls.ts';
 import { fakeShardMap } from '../../fake-node-handle.ts';
@@ -83,6 +84,23 @@ describe('calls to the owner of a shard', () => {
     assert.deepEqual(lastMetadata?.get('funknode-map'), ['40']);
     assert.deepEqual(lastMetadata?.get('funknode-redirect'), []);
     assert.deepEqual(at.calls.counts(), { calls: 10, retries: {}, refused: 0, waiting: 0, channels: 2 });
+  });
+
+  it('drop a message that grpc-js delivers after the status', async (t) => {
+    const at = await rig(['a']);
+    show(at, ['a']);
+    const created = t.mock.method(Channel.prototype, 'createCall');
+    const chat = at.client.chat(new Metadata());
+    const codes: unknown[] = [];
+    chat.on('error', (error: ServiceError) => codes.push(error.code));
+    chat.write('1 word');
+    await once(chat, 'data');
+    const { listener } = created.mock.calls[0]?.result as unknown as { readonly listener: InterceptingListener };
+    chat.once('status', () => listener.onReceiveMessage(Buffer.from('late')));
+    chat.cancel();
+    await until(() => codes.length > 0);
+    await nextTurn();
+    assert.deepEqual(codes, [status.CANCELLED]);
   });
 
   it('request a redirect if configured to', async () => {
