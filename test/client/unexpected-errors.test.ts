@@ -7,13 +7,7 @@ import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import {
-  Client,
-  type ClientDuplexStream,
-  type ClientReadableStream,
-  credentials,
-  type ServiceError,
-} from '@grpc/grpc-js';
+import { Client, type ClientDuplexStream, credentials, type ServiceError } from '@grpc/grpc-js';
 import { connectKv, connectManagement, readCredential } from '../../src/client.ts';
 import { FILE_CHECK_INTERVAL_MS } from '../../src/client/current-credentials.ts';
 import type { EtcdFailure } from '../../src/io/etcd-client/etcd-failures.ts';
@@ -78,7 +72,7 @@ describe('a stream error that is not a gRPC status', () => {
     const opened = t.mock.method(Client.prototype, 'makeServerStreamRequest');
     const next = management.watch().next();
     await until(() => opened.mock.callCount() === 1);
-    (opened.mock.calls[0]?.result as ClientReadableStream<unknown>).destroy(new Error('broken'));
+    opened.mock.calls[0]?.result?.destroy(new Error('broken'));
     await assert.rejects(next, { code: 'FUNK_UNREACHABLE', message: /was lost: broken$/ });
   });
 });

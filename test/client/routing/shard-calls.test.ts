@@ -95,7 +95,8 @@ describe('calls to the owner of a shard', () => {
     chat.on('error', (error: ServiceError) => codes.push(error.code));
     chat.write('1 word');
     await once(chat, 'data');
-    const { listener } = created.mock.calls[0]?.result as unknown as { readonly listener: InterceptingListener };
+    const inner: unknown = created.mock.calls[0]?.result;
+    const { listener } = inner as { readonly listener: InterceptingListener };
     chat.once('status', () => listener.onReceiveMessage(Buffer.from('late')));
     chat.cancel();
     await until(() => codes.length > 0);

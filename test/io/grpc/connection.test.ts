@@ -166,16 +166,17 @@ describe('a gRPC connection', () => {
     for (const padding of [0, 256]) {
       const client = FrameClient.open({ largeRequestBytes: 300_000 });
       const bytes = Buffer.concat(Array<Buffer>(4).fill(message(Buffer.alloc(300_000))));
-      let [window, messages] = [65_535, 0];
+      const sizes: number[] = [];
+      let window = 65_535;
       client.send(headers(1, CHAT));
-      (client.held[0] ?? assert.fail()).onMessage = () => void (messages += 1);
+      (client.held[0] ?? assert.fail()).onMessage = ({ length }) => void sizes.push(length);
       for (let at = 0; at < bytes.length; at += 400) {
         assert.ok(window >= 400 + padding, `the window is closed at byte ${at}, with ${padding} bytes of padding`);
         window -= 400 + padding;
         const next = paddedFrame('data', { flags: 0, id: 1, payload: bytes.subarray(at, at + 400) }, padding);
         for (const { id, payload } of client.send(next)) if (id === 1) window += payload.readUInt32BE(0);
       }
-      assert.equal(messages, 4);
+      assert.deepEqual(sizes, Array(4).fill(300_000));
     }
   });
 
