@@ -1,6 +1,6 @@
 /**
- * Pauses applications at random, with SIGSTOP and by blocking their event loop. None may end with an uncaught error, and
- * everything must work again afterwards. `FUNKNODE_PACKAGE` selects another build of funknode.
+ * Pauses applications at random, with SIGSTOP and by blocking their event loop. None may end with an uncaught error,
+ * and everything must work again afterwards. `FUNKNODE_PACKAGE` selects another build of funknode.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

@@ -34,7 +34,10 @@ describe('an embedded node', { timeout: 120_000 }, () => {
 
   it('emits a warning if onLost throws or rejects', async (t) => {
     const warned = t.mock.method(process, 'emitWarning', () => undefined);
-    const hooks = [(): never => assert.fail('thrown'), async (): Promise<never> => assert.fail('rejected')];
+    const hooks: (() => unknown)[] = [
+      (): never => assert.fail('thrown'),
+      async (): Promise<never> => assert.fail('rejected'),
+    ];
     const cluster = await startCluster({ setup: () => ({ onLost: hooks.shift() ?? (() => undefined) }) });
     t.after(() => cluster.stop());
     for (const node of cluster.nodes.slice(0, 2)) await cluster.partition(node);
