@@ -7,7 +7,7 @@ import { InvalidArgumentError } from '../../base/arguments.ts';
 import { unreachable } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
 import { ConfigError, type NodeConfig } from '../../config/node-config.ts';
-import { errorMessage } from '../../model/text/error-text.ts';
+import { errorMessage, errorText } from '../../model/text/error-text.ts';
 import { type NodeRunner, type NodeRunnerHooks, NodeThreadError, NotRunningError } from '../node-runner.ts';
 import type { ShardId } from '../../model/ids.ts';
 import type { ShardState } from '../../model/shard-map.ts';
@@ -272,7 +272,7 @@ export class ThreadNode implements NodeRunner {
     };
     call(controller.signal).then(
       (states) => end(undefined, states),
-      (error: unknown) => end(String(error)),
+      (error: unknown) => end(errorText(error)),
     );
   }
 
@@ -285,8 +285,12 @@ export class ThreadNode implements NodeRunner {
   }
 
   async #onEntityRequest({ id, name, request }: Extract<FromThread, { kind: 'entityRequest' }>): Promise<void> {
-    const entities = await this.#hooks.manageEntities?.(name, request, new AbortController().signal);
-    this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(entities && { entities }) });
+    try {
+      const entities = await this.#hooks.manageEntities?.(name, request, new AbortController().signal);
+      this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(entities && { entities }) });
+    } catch (error) {
+      this.#post({ kind: 'hookEnded', id, failure: errorText(error), states: [] });
+    }
   }
 
   async #onReloadRequested(id: number): Promise<void> {
@@ -294,7 +298,7 @@ export class ThreadNode implements NodeRunner {
       const report = await this.#hooks.onReloadRequested?.();
       this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(report && { report }) });
     } catch (error) {
-      this.#post({ kind: 'hookEnded', id, failure: String(error), states: [] });
+      this.#post({ kind: 'hookEnded', id, failure: errorText(error), states: [] });
     }
   }
 
