@@ -1,4 +1,5 @@
-/** The history that `programs/entity-client.ts` records, and the checker for it. */
+/** A history of calls to entities, such as the one that `programs/entity-client.ts` records, and its checker. */
+import type { CallOptions } from '../../src/entities.ts';
 
 /** An entry in a ledger: the ID of the call that appended it, and the fencing token and process that saved it. */
 export type Entry = readonly [id: string, token: number, process: number];
@@ -8,10 +9,31 @@ export type Operation = { readonly key: string; readonly start: number; readonly
   | { readonly kind: 'append'; readonly id: string; readonly length: number }
   | { readonly kind: 'read'; readonly length: number }
   | { readonly kind: 'failed'; readonly id: string; readonly code: string }
+  /** A method has started that appends `id` to this ledger by a nested call. Its caller may have given up. */
+  | { readonly kind: 'started'; readonly id: string }
   /** One run of the method that serves the call `id` has got this outcome from a nested call. */
   | { readonly kind: 'nested'; readonly id: string; readonly outcome: string }
-  | { readonly kind: 'armed' | 'rang' }
+  /** The key of a `reported` operation is the text that `onError` has received. */
+  | { readonly kind: 'armed' | 'rang' | 'reported' }
 );
+
+/** Returns the key of the entity that makes the nested calls for the call `id`, which has the form `PID.NUMBER`. */
+export function clerkOf(id: string): string {
+  return `clerk-${Number(id.split('.')[1]) % 20}`;
+}
+
+/** Returns options with which a third of the calls are aborted within `ms`, and a sixth time out that early. */
+export function impatientOptions(
+  random: () => number,
+  ms: number,
+  after: (callback: () => void, ms: number) => unknown = setTimeout,
+): CallOptions {
+  const [dice, delayMs] = [random(), 1 + Math.floor(random() * ms)];
+  if (dice >= 1 / 3) return dice < 1 / 2 ? { timeoutMs: delayMs } : {};
+  const controller = new AbortController();
+  after(() => controller.abort(), delayMs);
+  return { signal: controller.signal };
+}
 
 /** Returns the violations in a history, given the final entries of each ledger and the rings of each alarm. */
 export function checkHistory(
@@ -43,6 +65,7 @@ function* checkLedger(operations: readonly Operation[], entries: readonly Entry[
   for (const operation of operations) {
     if (operation.kind === 'append' && entries[operation.length - 1]?.[0] !== operation.id)
       yield `${operation.id} was acknowledged, but is lost`;
+    if (operation.kind === 'started' && !ids.has(operation.id)) yield `${operation.id} has started, but did not finish`;
     if (operation.kind === 'failed' && operation.code !== 'FUNK_OUTCOME_UNKNOWN' && ids.has(operation.id))
       yield `${operation.id} failed with ${operation.code}, but was applied`;
   }

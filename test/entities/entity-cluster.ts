@@ -4,6 +4,7 @@ import type { Entities, EntitiesOptions, EntityClass } from '../../src/entities.
 import { EntityRuntime } from '../../src/entities/runtime.ts';
 import type { Change, Store } from '../../src/entities/store.ts';
 import type { FunkNode } from '../../src/index.ts';
+import type { Timers } from '../../src/model/ports/timers.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';
 
 type Write = () => ReturnType<Store['write']>;
@@ -15,6 +16,10 @@ export interface EntityCluster {
   on(node: FunkNode | undefined): Entities;
   /** Returns a node that does not own the key. */
   awayFrom(key: string): FunkNode;
+  /** Sets how far the wall clock of a node's entities is ahead. */
+  skew(node: FunkNode, ms: number): void;
+  /** Waits on the cluster's clock. */
+  sleep(ms: number): Promise<void>;
   /** Lets `fault` perform the next write that contains state. */
   interceptSave(fault: (write: Write, changes: readonly Change[]) => ReturnType<Write>): void;
 }
@@ -38,17 +43,24 @@ export async function startEntities(
     },
   });
   const onError = (error: unknown, operation: string): void => void errors.push(`${operation}: ${error}`);
-  const cluster = await startCluster({
-    size,
-    nodeOptions: { shards: 63 },
-    setup: (node) => void apps.set(node, new EntityRuntime(node, classes, { onError, ...entitiesOptions }, wrap).app),
-  });
+  const skews = new Map<string, number>();
+  let timers: Timers;
+  const setup = (node: FunkNode): void => {
+    const runtime = new EntityRuntime(node, classes, { onError, ...entitiesOptions }, wrap);
+    const { wall } = runtime;
+    Object.assign(runtime, { wall: () => wall() + (skews.get(node.id) ?? 0) });
+    timers ??= runtime.timers;
+    apps.set(node, runtime.app);
+  };
+  const cluster = await startCluster({ size, nodeOptions: { shards: 63 }, setup });
   test.after(() => cluster.stop());
   return {
     cluster,
     errors,
     on: (node) => apps.get(node) as Entities,
     awayFrom: (key) => cluster.nodes.find((node) => node !== cluster.ownerOf(key)) as FunkNode,
+    skew: (node, ms) => void skews.set(node.id, ms),
+    sleep: (ms) => new Promise((resolve) => timers.after(ms, resolve)),
     interceptSave: (fault) => void faults.push(fault),
   };
 }

@@ -1,6 +1,7 @@
 /**
- * Runs three processes that call each other's entities through restarts, kills, pauses, partitions and late writes. It
- * runs in the bridge's namespace (network-namespaces.ts), takes a {@link Trial} as JSON, and prints a {@link Verdict}.
+ * Runs three processes that call each other's entities through restarts, kills, pauses, partitions and late writes.
+ * Their clocks differ, and they abort calls or let them time out. It runs in the bridge's namespace
+ * (network-namespaces.ts), takes a {@link Trial} as JSON, and prints a {@link Verdict}.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +12,7 @@ import { connectManagement, readCredential } from '../../../src/client.ts';
 import type { NodeOptions } from '../../../src/index.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
-import { checkHistory, type Operation } from '../entity-history.ts';
+import { checkHistory, clerkOf, type Operation } from '../entity-history.ts';
 import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
 import { testRandom } from '../test-random.ts';
 import type { Activity, ClientSettings, Command, FinalState } from './entity-client.ts';
@@ -34,12 +35,15 @@ export interface Verdict {
 
 const PROGRAM = fileURLToPath(new URL('entity-client.js', import.meta.url));
 const ALL = [1, 2, 3] as const;
-const WAIT_MS = 90_000;
+const WAIT_MS = 120_000;
+const SKEW_STEP_MS = 25_000;
 const trial = JSON.parse(process.argv[2] ?? '') as Trial;
 const random = testRandom('entities-under-faults');
 const folder = tempDir('entities');
 const children: Map<number, ChildProcess> = new Map();
 const ledgers: string[] = [];
+/** When each killed process died, by its ID. */
+const killedAt: Map<number | undefined, number> = new Map();
 let keys: readonly string[] = [];
 /** The node that runs the older version of the application when it next starts. */
 let oldNode: number | undefined;
@@ -74,7 +78,8 @@ function start(at: number): void {
     ...(trial.isSecured === true && security),
   };
   const { postgres, isUnfenced = false } = trial;
-  const settings: ClientSettings = { node, history: historyFile(at), postgres, isUnfenced, isOld: at === oldNode };
+  const [isOld, skewMs] = [at === oldNode, (at - 1) * SKEW_STEP_MS];
+  const settings: ClientSettings = { node, history: historyFile(at), postgres, isUnfenced, isOld, skewMs };
   const words = ['netns', 'exec', namespaceOf(trial.prefix, at), process.execPath, PROGRAM, JSON.stringify(settings)];
   const env = { ...process.env, XDG_CONFIG_HOME: folder };
   children.set(at, spawn('ip', words, { env, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] }));
@@ -111,6 +116,7 @@ async function hasThreeVoters(): Promise<true | string> {
 }
 
 async function restart(at: number, signal: NodeJS.Signals): Promise<void> {
+  if (signal === 'SIGKILL') killedAt.set(child(at).pid, now());
   child(at).kill(signal);
   await once(child(at), 'exit');
   await progressOn(ALL.filter((other) => other !== at));
@@ -170,6 +176,15 @@ async function recovery(): Promise<void> {
   await progressOn(ALL);
 }
 
+/** A method may stay unfinished if `onError` has been told, or if its caller was killed, perhaps with its owner. */
+function mayBeUnfinished(operation: Operation, reports: readonly Operation[]): boolean {
+  if (operation.kind !== 'started') return false;
+  const { id, start } = operation;
+  const isSoonAfter = (at = 0, ms = 25_000): boolean => at >= start && at < start + ms;
+  const isReported = reports.some(({ key, end }) => key.endsWith(`Clerk/${clerkOf(id)}`) && isSoonAfter(end));
+  return isReported || isSoonAfter(killedAt.get(Number.parseInt(id, 10)), 2_000);
+}
+
 async function judge(): Promise<Verdict> {
   const operations = ALL.flatMap(historyOf);
   const alarms = operations.filter(({ kind }) => kind === 'armed').map(({ key }) => key);
@@ -185,7 +200,10 @@ async function judge(): Promise<Verdict> {
   const final = await read();
   const counts: Record<string, number> = {};
   for (const { kind } of operations) counts[kind] = (counts[kind] ?? 0) + 1;
-  const calls = operations.filter(({ kind }) => trial.isUnfenced !== true || kind !== 'armed');
+  const reports = operations.filter(({ kind }) => kind === 'reported');
+  const calls = operations.filter(
+    (one) => !mayBeUnfinished(one, reports) && (trial.isUnfenced !== true || one.kind !== 'armed'),
+  );
   return {
     violations: [final.ledgers, final.stored]
       .flatMap((entries) => checkHistory(calls, new Map(entries), new Map(final.rings)))

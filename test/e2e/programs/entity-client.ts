@@ -10,7 +10,7 @@ import { EntityRuntime } from '../../../src/entities/runtime.ts';
 import type { Store } from '../../../src/entities/store.ts';
 import { decodeValue } from '../../../src/entities/values.ts';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
-import type { Entry, Operation } from '../entity-history.ts';
+import { clerkOf, type Entry, impatientOptions, type Operation } from '../entity-history.ts';
 import { testRandom } from '../test-random.ts';
 
 export interface ClientSettings {
@@ -21,6 +21,8 @@ export interface ClientSettings {
   readonly isUnfenced: boolean;
   /** Whether to run an older version of the application, whose bells have no alarms. */
   readonly isOld: boolean;
+  /** How far the wall clock of this process's entities is ahead. */
+  readonly skewMs: number;
 }
 
 export type Command =
@@ -76,6 +78,7 @@ class Clerk extends Entity {
     const ledger = this.entities.get(Ledger, key);
     const note = (step: string, outcome: unknown): void =>
       record({ kind: 'nested', key, id: `${id} (${step})`, outcome: String(outcome), start: now(), end: now() });
+    record({ kind: 'started', key, id, start: now(), end: now() });
     note('read', await ledger.length());
     await ledger.refuse().catch((error: unknown) => error instanceof RangeError && note('error', error));
     const length = await ledger.append(id);
@@ -129,26 +132,31 @@ const slowStore = (store: Store): Store => ({
 
 const node = new FunkNode(settings.node);
 const { postgres } = settings;
-const options = { ...(postgres !== undefined && { postgres }), onError: () => undefined };
-const { app, store }: EntityRuntime = new EntityRuntime(node, { Ledger, Clerk, Bell }, options, slowStore);
+const onError = (_error: unknown, key: string): void => record({ kind: 'reported', key, start: now(), end: now() });
+const options = { ...(postgres !== undefined && { postgres }), onError };
+const runtime: EntityRuntime = new EntityRuntime(node, { Ledger, Clerk, Bell }, options, slowStore);
+const { app, store } = Object.assign(runtime, { wall: () => Date.now() + settings.skewMs });
 let keys: readonly string[] = [];
 let calls = 0;
 
 async function callOnce(key: string): Promise<void> {
   const [id, start, dice] = [`${process.pid}.${calls++}`, now(), random.next()];
-  const ledger = app.get(Ledger, key);
+  const options = impatientOptions(() => random.next(), 150);
+  const ledger = app.get(Ledger, key, options);
   try {
     if (dice < 0.05) {
       await app.get(Bell, id).arm();
       record({ kind: 'armed', key: id, start, end: now() });
     } else if (dice < 0.3) record({ kind: 'read', key, start, length: await ledger.length(), end: now() });
     else {
-      const length = await (dice < 0.5 ? app.get(Clerk, `clerk-${calls % 20}`).append(key, id) : ledger.append(id));
+      const clerk = app.get(Clerk, clerkOf(id), options);
+      const length = await (dice < 0.5 ? clerk.append(key, id) : ledger.append(id));
       record({ kind: 'append', key, id, start, length, end: now() });
     }
   } catch (error) {
     // The nested call is not rolled back when the outer one fails.
-    const code = dice < 0.5 ? 'FUNK_OUTCOME_UNKNOWN' : String((error as { readonly code?: string }).code);
+    const isUnknown = dice < 0.5 || options.signal?.aborted === true;
+    const code = isUnknown ? 'FUNK_OUTCOME_UNKNOWN' : String((error as { readonly code?: string }).code);
     record({ kind: 'failed', key, id, start, code, end: now() });
   }
 }

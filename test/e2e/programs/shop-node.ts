@@ -6,6 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type * as entitiesLibrary from '../../../src/entities.ts';
 import type * as library from '../../../src/index.ts';
 import { importEntry, openBuild } from '../../compat/build.ts';
+import { impatientOptions } from '../entity-history.ts';
+import { testRandom } from '../test-random.ts';
 
 export interface ShopSettings {
   /** The directory of the funknode package. */
@@ -13,6 +15,8 @@ export interface ShopSettings {
   readonly node: library.NodeOptions;
   readonly version: 1 | 2;
   readonly postgres?: string | undefined;
+  /** How far this process's wall clock is ahead. */
+  readonly skewMs?: number;
 }
 
 export interface LoadReport {
@@ -25,6 +29,8 @@ export interface LoadReport {
 }
 
 const settings = JSON.parse(process.argv[2] ?? '') as ShopSettings;
+const trueNow = Date.now;
+Date.now = () => trueNow() + (settings.skewMs ?? 0);
 const build = openBuild(settings.root);
 const { FunkNode } = await importEntry<typeof library>(build, '.');
 const { Entity, entities } = await importEntry<typeof entitiesLibrary>(build, './entities');
@@ -175,6 +181,31 @@ const commands = {
     };
     await Promise.all(Array.from({ length: 200 }, addInTurn));
     return sum;
+  },
+  /** Places orders, of which half are aborted or get a short timeout. Resolves with the outcomes by name. */
+  async orderImpatiently(count: number): Promise<Record<string, number>> {
+    const [random, outcomes] = [testRandom(`orders of ${node.id}`), {} as Record<string, number>];
+    const orderInTurn = async (): Promise<void> => {
+      while (orders < count) {
+        const options = impatientOptions(() => random.next(), 60);
+        const order = app.get(classes.Order, `${node.id}-${orders}`, options);
+        const outcome = await order.pay(WALLETS[orders++ % WALLETS.length] as string).then(
+          (isPaid) => (isPaid ? 'paid' : 'declined'),
+          (error) => (options.timeoutMs !== undefined ? 'timedOut' : options.signal?.aborted ? 'aborted' : `${error}`),
+        );
+        outcomes[outcome] = (outcomes[outcome] ?? 0) + 1;
+        if (outcome === 'declined') await app.get(Wallet, WALLETS[orders % WALLETS.length] as string).add(-1);
+        if (outcome === 'declined') await app.get(Wallet, 'fees').add(1);
+      }
+    };
+    await Promise.all(Array.from({ length: 8 }, orderInTurn));
+    return outcomes;
+  },
+  /** Resolves with what the customers have spent, and with what the shop and the fees have received. */
+  async totals(): Promise<[spent: number, received: number]> {
+    const sum = async (keys: string[]): Promise<number> =>
+      (await Promise.all(keys.map((key) => app.get(Wallet, key).balance()))).reduce((all, one) => all + one);
+    return [-(await sum(WALLETS)), await sum(['shop', 'fees'])];
   },
   startLoad(): void {
     isLoading = true;
