@@ -6,7 +6,7 @@ import { type Entity, type EntityClass, invoke, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import type { Job } from './job.ts';
 import { Mailbox } from './mailbox.ts';
-import { type CallId, classOf, MOVED, OUT_OF_ORDER, PAYLOAD_BYTES_MAX, type Reply } from './messages.ts';
+import { type CallId, classOf, EXPIRED, MOVED, OUT_OF_ORDER, PAYLOAD_BYTES_MAX, type Reply } from './messages.ts';
 import { MethodRun } from './method-run.ts';
 import { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from './placement.ts';
@@ -191,6 +191,12 @@ export class Activation {
 
   /** Runs one method or hook, and passes its changes and its reply to the gate. Resolves with true if it succeeded. */
   async #step(step: Step, job: Job, gate: OutputGate, Class: EntityClass): Promise<boolean> {
+    // Loading the entity may have used up the time. An alarm is already marked as running.
+    if (job.isExpired && job.request.kind === 'call') {
+      job.reply(EXPIRED);
+      return false;
+    }
+    job.hasRun ||= step === 'call';
     const callId = step === 'activate' ? undefined : step === 'call' ? job.request : alarmId(this.entity, gate.alarm);
     const run = new MethodRun(this.#runtime, job, gate, callId);
     const mailbox = this.mailbox as Mailbox;
@@ -216,7 +222,7 @@ export class Activation {
       // The method may have failed because its signal was aborted, which is no reason to fail the call.
       if (!run.isPostponed && !run.tenure.mayFinish()) job.reply(MOVED);
       else if (run.isPostponed && gate.failure === undefined) mailbox.postpone(job);
-      else this.#fail(job, gate, error, job.round + 1);
+      else this.#fail(job, gate, error, job.round + 1, run.isAbandoned);
       return false;
     } finally {
       run.end();
@@ -241,8 +247,9 @@ export class Activation {
     const isSameAlarm = step !== 'alarm' && alarmAt === gate.alarm?.[0];
     if (stateDigest === this.#stateDigest && isSameAlarm) return false;
     if (!isDestroyed) checkState(run.instance as Entity, state, settings.stateBytesMax);
-    if (step === 'call') gate.receipts = withReceipt(gate.receipts, run.job.request, result, wall());
-    const number = Math.max((gate.alarm?.[1] ?? 0) + 1, Math.floor(wall()));
+    if (step === 'call') gate.receipts = withReceipt(gate.receipts, run.job.receiptId, result, wall());
+    // The clock matters only for a row that has been removed, or that version 0.4.0 has saved.
+    const number = Math.max(gate.stored.alarmNumber + 1, Math.floor(wall()));
     gate.commit(state, isSameAlarm ? gate.alarm : alarmAt === undefined ? undefined : [alarmAt, number]);
     gate.afterSave(result.length, (failure) => failure ?? counts.saves++);
     this.#stateDigest = stateDigest;
@@ -263,19 +270,19 @@ export class Activation {
     this.#runtime.classes.find(classOf(this.entity))?.alarmLateness.observe(Math.max(0, lateMs) / 1_000);
   }
 
-  #fail(job: Job, gate: OutputGate, error: unknown, nextRound?: number): void {
+  #fail(job: Job, gate: OutputGate, error: unknown, nextRound?: number, isReported = false): void {
     if (job.request.kind === 'alarm') {
       gate.attempts = afterFailure(gate.attempts, error, nextRound);
       gate.save();
     }
-    this.#reply(job, gate, { kind: 'error', payload: encodeError(error) });
+    this.#reply(job, gate, { kind: 'error', payload: encodeError(error) }, isReported);
   }
 
   /** Even a result that changes nothing, or an error, may depend on state that earlier calls have not saved yet. */
-  #reply(job: Job, gate: OutputGate, reply: Reply): void {
+  #reply(job: Job, gate: OutputGate, reply: Reply, isReported = false): void {
     const hasWritten = reply.isSaved === true || job.hasJournal || job.request.kind === 'alarm';
     gate.afterSave(0, (failure) => {
-      if (failure === undefined) return job.reply(reply);
+      if (failure === undefined) return job.reply(reply, isReported);
       const { error } = failure;
       if (hasWritten && isRefusal(error)) return job.reply({ kind: 'refused', payload: encodeError(error) });
       job.reply(storeFailure(error, hasWritten ? 'unknown' : 'retry'));

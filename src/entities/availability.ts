@@ -51,10 +51,10 @@ export function whenAvailable(
 async function describe({ links, timers }: EntityRuntime, owner: string): Promise<Manifest> {
   const text = await new Promise<string>((resolve) => {
     const timer = timers.after(REPLY_MS, () => {
-      cancel();
+      attempt.cancel();
       resolve('{}');
     });
-    const cancel = links.send(owner, controlRequest('describe'), ({ kind, payload }) => {
+    const attempt = links.send(owner, controlRequest('describe'), ({ kind, payload }) => {
       timer.cancel();
       resolve(kind === 'result' ? payload : '{}');
     });

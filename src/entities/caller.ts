@@ -7,15 +7,16 @@ import { RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import { Lane } from './lane.ts';
 import { CHAIN_LENGTH_MAX } from './mailbox.ts';
-import type { CallId, Reply, Request } from './messages.ts';
+import { type CallId, OVERRUN_MS, type Reply, type Request } from './messages.ts';
 import type { MethodRun } from './method-run.ts';
 import { OutgoingCall } from './outgoing-call.ts';
+import { CLOCK_SKEW_MS } from './receipts.ts';
 import type { EntityRuntime } from './runtime.ts';
 
 export interface CallOptions {
   /** The timeout for each call, including its retries, in milliseconds. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** Aborts calls, which then reject with the signal's reason. A call may still take effect. */
+  /** Aborts calls, which then reject with the signal's reason. A method that has started still runs to its end. */
   readonly signal?: AbortSignal;
 }
 
@@ -29,13 +30,15 @@ interface Nested {
 const TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 1_000;
 const PENDING_MAX = 100_000;
+/** With this deadline, the receipts of an alarm's nested calls last for two minutes even on a clock that is ahead. */
+const ALARM_DEADLINE_MS = CLOCK_SKEW_MS - OVERRUN_MS;
 const NO_CHAIN: readonly string[] = [];
 
 export class Caller {
   /** Identifies this caller in receipts. */
   readonly id: string = randomBytes(9).toString('base64url');
   readonly #runtime: EntityRuntime;
-  /** The unfinished calls by their number. */
+  /** The calls whose IDs are in use, by their number. */
   readonly #pending: InFlightMap<number, OutgoingCall> = new InFlightMap();
   readonly #freeSlots: string[] = [];
   readonly #lanes: InFlightMap<string, Lane> = new InFlightMap();
@@ -88,7 +91,7 @@ export class Caller {
   /** Fails the unfinished calls, and rejects later ones with `error`. */
   close(error: Error): void {
     this.#closed ??= error;
-    for (const call of [...this.#pending.values()]) call.giveUp('FUNK_STOPPED', `ended because ${error.message}`);
+    for (const call of [...this.#pending.values()]) call.stop(`ended because ${error.message}`);
   }
 
   async #probe(entity: string, chain: readonly string[], visited: readonly string[]): Promise<readonly string[]> {
@@ -102,6 +105,7 @@ export class Caller {
 
   #start(target: Target, options: CallOptions, chain: readonly string[], nested?: Nested): Promise<Reply> {
     const [{ signal }, run, inherited] = [options, nested?.run, nested?.id];
+    const { timers, wall, counts } = this.#runtime;
     // The owner adds to the timeout, and the sum must still fit in a timer.
     const timeoutMs = Math.min(options.timeoutMs ?? TIMEOUT_MS, TIMER_MS_MAX / 2);
     signal?.throwIfAborted();
@@ -109,32 +113,39 @@ export class Caller {
     if (this.#pending.size >= PENDING_MAX) throw new EntityError('FUNK_BUSY', `${PENDING_MAX} calls are unfinished`);
     const { kind, entity, method, payload } = target;
     const number = this.#nextSeq++;
-    const { caller, slot, seq, floor } = inherited ?? this.#takeId(number);
-    const until = Math.min(this.#runtime.timers.now() + timeoutMs, run?.job.until ?? Number.POSITIVE_INFINITY);
-    // A nested call's receipt must last as long as the outer call can be retried.
-    const deadline = run?.job.request.deadline ?? Math.ceil(this.#runtime.wall() + timeoutMs);
+    const { caller, slot, seq, floor, root } = inherited ?? this.#takeId(number);
+    // A method can make nested calls until it is abandoned, and their receipts must last as long as it can be retried.
+    const until = Math.min(timers.now() + timeoutMs, (run?.job.until ?? Number.POSITIVE_INFINITY) + OVERRUN_MS);
+    const deadline =
+      run === undefined
+        ? Math.ceil(wall() + (kind === 'alarm' ? ALARM_DEADLINE_MS : timeoutMs))
+        : run.job.request.deadline + OVERRUN_MS;
     // A method has its own lanes, because a shard that is being released accepts its calls but not those of others.
     const laneKey = kind !== 'call' && kind !== 'delete' ? String(number) : run ? `${run.id} ${entity}` : entity;
     const lane = this.#lanes.get(laneKey) ?? new Lane(this.#runtime, entity);
     this.#lanes.set(laneKey, lane);
     return new Promise((resolve, reject) => {
-      const onAbort = (): void => call.fail(signal?.reason);
+      const onAbort = (): void => call.abort(signal?.reason);
       const call = new OutgoingCall(this.#runtime, {
-        request: { kind, entity, method, payload, caller, slot, seq, floor, deadline, chain },
+        request: { kind, entity, method, payload, caller, slot, seq, floor, root, deadline, chain },
         until,
         lane,
         run,
         trace: kind === 'call' ? this.#trace(target, chain) : undefined,
-        onEnd: (outcome) => {
+        onOutcome: (outcome) => {
           signal?.removeEventListener('abort', onAbort);
-          this.#pending.delete(number);
-          lane.remove(call);
-          if (lane.size === 0) this.#lanes.delete(laneKey);
-          while (this.#floor < this.#nextSeq && !this.#pending.has(this.#floor)) this.#floor += 1;
-          if (inherited === undefined) this.#freeSlots.push(slot);
-          if (kind === 'call') this.#runtime.counts['payload' in outcome ? 'calls' : 'failedCalls'] += 1;
+          if (kind === 'call') counts['payload' in outcome ? 'calls' : 'failedCalls'] += 1;
           if ('payload' in outcome) resolve(outcome);
           else reject(outcome.error);
+        },
+        onEnd: () => {
+          lane.remove(call);
+          if (lane.size === 0) this.#lanes.delete(laneKey);
+        },
+        onIdFree: () => {
+          this.#pending.delete(number);
+          while (this.#floor < this.#nextSeq && !this.#pending.has(this.#floor)) this.#floor += 1;
+          if (inherited === undefined) this.#freeSlots.push(slot);
         },
       });
       this.#pending.set(number, call);
@@ -144,7 +155,8 @@ export class Caller {
   }
 
   #takeId(seq: number): CallId {
-    return { caller: this.id, slot: this.#freeSlots.pop() ?? (this.#slots++).toString(36), seq, floor: this.#floor };
+    const slot = this.#freeSlots.pop() ?? (this.#slots++).toString(36);
+    return { caller: this.id, slot, seq, floor: this.#floor, root: slot };
   }
 
   #trace({ entity, method }: Target, chain: readonly string[]): RequestTrace | undefined {

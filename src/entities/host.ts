@@ -82,7 +82,7 @@ export class Host {
   }
 
   #admit(job: Job): Activation | Reply {
-    const { kind, entity, method, deadline } = job.request;
+    const { kind, entity, method } = job.request;
     const { placement, classes } = this.#runtime;
     const tenure = placement.tenureFor(job.request);
     if ('kind' in tenure) return tenure;
@@ -95,7 +95,7 @@ export class Host {
       }
       job.durations = type.callDurations;
     }
-    if (this.#runtime.wall() > deadline + CLOCK_SKEW_MS)
+    if (this.#runtime.wall() > job.lastDeadline + CLOCK_SKEW_MS)
       return refuse('FUNK_CLOCK_SKEW', `the caller's clock is over a minute behind that of the owner of ${entity}`);
     const { mailboxMax, entitiesMax } = this.#runtime.settings;
     const busy = this.#busy.get(entity);

@@ -1,13 +1,16 @@
 /** A request on its owner's side, from its arrival until its reply, and the connection that it came from. */
 import type { Histogram } from '../base/histogram.ts';
-import type { Timers } from '../model/ports/timers.ts';
+import { EntityError } from './errors.ts';
 import type { Mailbox } from './mailbox.ts';
-import { EXPIRED, OUT_OF_ORDER, type Reply, type Request } from './messages.ts';
+import { type CallId, EXPIRED, OUT_OF_ORDER, OVERRUN_MS, type Reply, type Request, WITHDRAWN } from './messages.ts';
+import type { EntityRuntime } from './runtime.ts';
+import { decodeError } from './sent-errors.ts';
 
 /** A postponed call continues this long before its deadline, or after half of its time if that is later. */
 const WAIT_MARGIN_MS = 1_000;
 const BROKEN_LANES_MAX = 20_000;
 const POSTPONED: Reply = { kind: 'postponed', payload: '' };
+const STARTED: Reply = { kind: 'started', payload: '' };
 
 /** The lanes of one connection in which a call must be sent again, so that the later calls must not run (lane.ts). */
 export class BrokenLanes {
@@ -26,29 +29,45 @@ export class BrokenLanes {
 
 export class Job {
   readonly request: Request;
-  /** The deadline, and the time at which a postponed call continues, on the monotonic clock. */
+  /** The deadline on the monotonic clock. */
   readonly until: number;
+  /** The earliest deadline of this call and the calls that wait for it, and the time at which a long poll ends. */
+  readonly awaitedUntil: number;
   readonly waitUntil: number;
   /** See `Request.round`. */
   round: number;
+  /** Whether the method has been called. A run that is postponed without any effect does not count. */
+  hasRun = false;
   hasJournal = false;
+  /** Whether a nested call may have changed something. */
+  hasEffects = false;
+  /** See `Reply.busyMs`. */
+  busyUntil = 0;
   hasEnded = false;
-  isCanceled = false;
   mailbox: Mailbox | undefined;
   /** Lets the shard move. It is set from the start of the method until the reply. */
   endHold: (() => void) | undefined;
   /** Receives the time until the reply, unless the call is postponed or must be sent again. */
   durations: Histogram | undefined;
-  readonly #timers: Timers;
+  readonly #runtime: EntityRuntime;
   readonly #broken: BrokenLanes;
   readonly #send: (reply: Reply) => void;
+  /** A caller that has withdrawn the call still gets the reply, but its application does not. */
+  #caller: 'waiting' | 'withdrawn' | 'gone' = 'waiting';
+  #hasNestedCalls = false;
+  /** Whether the method has run in part, so that the call stays in the mailbox without a caller and past its deadline. */
+  #mustFinish: boolean;
 
-  constructor(request: Request, timers: Timers, broken: BrokenLanes, send: (reply: Reply) => void) {
+  constructor(request: Request, runtime: EntityRuntime, broken: BrokenLanes, send: (reply: Reply) => void) {
+    const { timeoutMs, waitMs = timeoutMs } = request;
+    const [now, awaitedMs] = [runtime.timers.now(), Math.max(0, Math.min(timeoutMs, waitMs))];
     this.request = request;
-    this.until = timers.now() + request.timeoutMs;
-    this.waitUntil = this.until - Math.min(WAIT_MARGIN_MS, request.timeoutMs / 2);
+    this.until = now + timeoutMs;
+    this.awaitedUntil = now + awaitedMs;
+    this.waitUntil = this.awaitedUntil - Math.min(WAIT_MARGIN_MS, awaitedMs / 2);
     this.round = request.round ?? 0;
-    this.#timers = timers;
+    this.#mustFinish = request.hasStarted === true;
+    this.#runtime = runtime;
     this.#broken = broken;
     this.#send = send;
   }
@@ -57,30 +76,81 @@ export class Job {
     return this.#broken.has(this.request.lane ?? 0);
   }
 
-  reply(reply: Reply): void {
+  /** Whether it is too late to call the method. */
+  get isExpired(): boolean {
+    return this.#runtime.timers.now() >= this.until + (this.#mustFinish ? OVERRUN_MS : 0);
+  }
+
+  /** Whether the call may leave the mailbox, because nobody waits for it. */
+  get isUnwanted(): boolean {
+    return this.#caller !== 'waiting' && !this.#mustFinish;
+  }
+
+  /** The time until which the call can be retried, on the same clock as `Request.deadline`. */
+  get lastDeadline(): number {
+    return this.request.deadline + (this.#hasNestedCalls || this.request.hasStarted === true ? OVERRUN_MS : 0);
+  }
+
+  get receiptId(): CallId & { readonly deadline: number } {
+    const { caller, slot, seq, floor, root } = this.request;
+    return { caller, slot, seq, floor, root, deadline: this.lastDeadline };
+  }
+
+  /** `isReported` says that `onError` already knows about the failure. */
+  reply(reply: Reply, isReported = false): void {
     if (this.hasEnded) return;
     this.hasEnded = true;
-    const { lane, timeoutMs } = this.request;
+    const [{ lane, timeoutMs }, now] = [this.request, this.#runtime.timers.now()];
     const isRetried = (reply.kind === 'retry' || reply.kind === 'unknown') && reply !== EXPIRED;
-    if (!isRetried) this.durations?.observe((this.#timers.now() - this.until + timeoutMs) / 1_000);
-    if (!this.isCanceled) this.#send(reply);
-    if (isRetried && !this.isCanceled && lane && !this.isOutOfOrder) {
+    if (!isRetried && reply !== WITHDRAWN) this.durations?.observe((now - this.until + timeoutMs) / 1_000);
+    const isUnheard = this.#isUnheardFailure(reply);
+    if (isUnheard && !isReported) this.#report(reply);
+    const sent = isUnheard && !isRetried ? WITHDRAWN : reply;
+    if (this.#caller !== 'gone')
+      this.#send(this.busyUntil > now ? { ...sent, busyMs: Math.ceil(this.busyUntil - now) } : sent);
+    if (isRetried && this.#caller !== 'gone' && lane && !this.isOutOfOrder) {
       this.#broken.add(lane);
       this.mailbox?.reject({ ...OUT_OF_ORDER, payload: reply.payload }, (job) => job.isOutOfOrder);
     }
     this.endHold?.();
   }
 
+  /** Called before each nested call. */
+  onNestedCall(): void {
+    if (this.#hasNestedCalls) return;
+    this.#hasNestedCalls = true;
+    if (this.request.hasStarted === false && this.#caller !== 'gone') this.#send(STARTED);
+  }
+
   onPostponed(): void {
     this.round += 1;
     this.durations = undefined;
+    this.#mustFinish ||= this.hasEffects;
+    this.hasRun = this.#mustFinish;
     this.endHold?.();
-    if (this.request.lastFailure === 'owner' && !this.isCanceled) this.#send(POSTPONED);
+    if (this.request.lastFailure === 'owner' && this.#caller !== 'gone') this.#send(POSTPONED);
   }
 
-  /** Called when nobody waits for the reply any longer. A method that has started still finishes. */
-  cancel(): void {
-    this.isCanceled = true;
-    if (!this.hasEnded) this.mailbox?.remove(this);
+  /** Called when the application no longer waits for the reply. A method that has started still finishes. */
+  cancel(caller: 'withdrawn' | 'gone'): void {
+    this.#caller = caller;
+    if (!this.hasEnded && this.isUnwanted && this.mailbox?.remove(this) === true) this.reply(WITHDRAWN);
+  }
+
+  #isUnheardFailure({ kind }: Reply): boolean {
+    if (!this.hasRun || this.#caller === 'waiting' || kind === 'result' || kind === 'withdrawn') return false;
+    if (kind === 'error' || kind === 'refused') return true;
+    // After a withdrawal, the caller retries only a method with nested calls. A caller that is gone may be retrying any
+    // call on another connection, so only a method that could stay half applied is worth a report.
+    return this.#hasNestedCalls === (this.#caller === 'gone');
+  }
+
+  #report({ kind, payload }: Reply): void {
+    const { method, entity } = this.request;
+    const error =
+      kind === 'error' || kind === 'refused'
+        ? decodeError(payload)
+        : new EntityError('FUNK_OUTCOME_UNKNOWN', `the method was interrupted, and may be incomplete: ${payload}`);
+    this.#runtime.report(error, `the call to ${method} of ${entity}`);
   }
 }

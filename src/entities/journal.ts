@@ -23,10 +23,10 @@ export class Journal {
   /** The round, followed by a line for each outcome. */
   #text: string;
 
-  constructor(run: MethodRun, { caller, slot, seq, floor }: CallId) {
+  constructor(run: MethodRun, { caller, slot, seq, floor, root }: CallId) {
     const { job, gate } = run;
     this.#run = run;
-    this.#call = { caller, slot, seq, floor, deadline: job.request.deadline };
+    this.#call = { caller, slot, seq, floor, root, deadline: job.lastDeadline };
     const saved = findJournal(gate.receipts, this.#call);
     const [round = '-1', ...lines] = saved?.split('\n') ?? [];
     const isCurrent = Number(round) >= job.round;

@@ -72,6 +72,7 @@ export class Lane {
     if (place === undefined || this.#calls.size === 0) return;
     if (place.epoch !== this.#place?.epoch || place.owner !== this.#place.owner) this.#moveTo(place);
     for (const call of this.#calls) {
+      if (!call.mayBeSent) continue;
       if (call.sentUnder === undefined) call.send(place, this.#number);
       else if (call.sentUnder !== this.#number) this.#isClear = false;
       if (!this.#isClear) return;

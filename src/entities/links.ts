@@ -10,10 +10,20 @@ import {
   decodeRequest,
   encodeReply,
   encodeRequest,
+  isFinal,
   type Reply,
   type Request,
+  WITHDRAWAL,
 } from './messages.ts';
 import type { EntityRuntime } from './runtime.ts';
+
+/** A request that has been sent. Both methods remove it from the mailbox, unless its method has started. */
+export interface Attempt {
+  /** No further reply is delivered. */
+  cancel(): void;
+  /** The replies are still delivered, unless the owner has a version before 0.5.0. */
+  withdraw(): void;
+}
 
 interface Link {
   readonly address: string;
@@ -41,29 +51,31 @@ export class Links {
     this.#runtime = runtime;
   }
 
-  /** Calls `onReply`, unless the returned function is called first. It may do so before it returns. */
-  send(owner: string, request: Request, onReply: (reply: Reply) => void): () => void {
+  /** Passes the replies to `onReply`, possibly before it returns. */
+  send(owner: string, request: Request, onReply: (reply: Reply) => void): Attempt {
     const { placement, host, timers } = this.#runtime;
     if (owner === placement.self) {
-      const job = new Job(request, timers, this.#ownBrokenLanes, onReply);
+      const job = new Job(request, this.#runtime, this.#ownBrokenLanes, onReply);
       host.receive(job, false);
-      return () => job.cancel();
+      return { cancel: () => job.cancel('gone'), withdraw: () => job.cancel('withdrawn') };
     }
     const link = this.#links.get(owner) ?? this.#connect(owner);
     if (link === undefined) {
       const advice = 'every node that owns shards must call entities(), and the others need --no-shards';
       onReply({ kind: 'retry', payload: `its owner ${owner} is down or does not host entities (${advice})` });
-      return () => undefined;
+      return { cancel: () => undefined, withdraw: () => undefined };
     }
     const id = ++this.#lastId;
     link.waiting.set(id, onReply);
     link.channel.send(encodeRequest(id, request));
     const sentAt = timers.now();
-    return () => {
-      const isSilent = timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS;
-      if (!link.waiting.delete(id)) return;
-      link.channel.send(encodeRequest(id, controlRequest('cancel')));
-      if (isSilent) this.#checkAlive(link);
+    const giveUp = (message: Request): void => {
+      link.channel.send(encodeRequest(id, message));
+      if (timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS) this.#checkAlive(link);
+    };
+    return {
+      cancel: () => link.waiting.delete(id) && giveUp(controlRequest('cancel')),
+      withdraw: () => link.waiting.has(id) && giveUp(WITHDRAWAL),
     };
   }
 
@@ -89,15 +101,16 @@ export class Links {
   }
 
   accept(channel: Channel): ChannelListener {
-    const { host, placement, timers } = this.#runtime;
+    const { host, placement } = this.#runtime;
     const [jobs, broken] = [new InFlightMap<number, Job>(), new BrokenLanes()];
     const receive = (id: number, request: Request): void => {
       if (request.kind === 'cancel') {
-        jobs.get(id)?.cancel();
+        if (request.method === WITHDRAWAL.method) return jobs.get(id)?.cancel('withdrawn');
+        jobs.get(id)?.cancel('gone');
         return void jobs.delete(id);
       }
-      const job = new Job(request, timers, broken, (reply) => {
-        if (reply.kind !== 'postponed') jobs.delete(id);
+      const job = new Job(request, this.#runtime, broken, (reply) => {
+        if (isFinal(reply)) jobs.delete(id);
         channel.send(encodeReply(id, reply));
       });
       jobs.set(id, job);
@@ -111,7 +124,7 @@ export class Links {
       },
       onClose: () => {
         this.#accepted.delete(channel);
-        for (const job of jobs.values()) job.cancel();
+        for (const job of jobs.values()) job.cancel('gone');
       },
     };
   }
@@ -136,7 +149,7 @@ export class Links {
         const [id, reply] = decodeReply(line);
         link.heardAt = this.#runtime.timers.now();
         const onReply = waiting.get(id);
-        if (reply.kind !== 'postponed') waiting.delete(id);
+        if (isFinal(reply)) waiting.delete(id);
         onReply?.(reply);
       },
       onClose: (reason, wasOpen) => {

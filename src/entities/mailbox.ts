@@ -2,7 +2,7 @@
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { EntityError } from './errors.ts';
 import type { Job } from './job.ts';
-import { EXPIRED, OUT_OF_ORDER, type Reply } from './messages.ts';
+import { EXPIRED, OUT_OF_ORDER, type Reply, WITHDRAWN } from './messages.ts';
 import type { MethodRun } from './method-run.ts';
 import { encodeError } from './sent-errors.ts';
 
@@ -58,7 +58,7 @@ export class Mailbox {
 
   postpone(job: Job): void {
     job.onPostponed();
-    if (job.isCanceled || job.isOutOfOrder) return job.reply(OUT_OF_ORDER);
+    if (job.isUnwanted || job.isOutOfOrder) return job.reply(job.isUnwanted ? WITHDRAWN : OUT_OF_ORDER);
     const resume = (): void => {
       this.#postponed?.delete(job);
       this.add(job);
@@ -127,7 +127,7 @@ export class Mailbox {
 
   #run(job: Job): Promise<void> | undefined {
     if (!this.remove(job)) return undefined;
-    return this.#timers.now() < job.until ? this.#handle(job) : void job.reply(EXPIRED);
+    return job.isExpired ? void job.reply(EXPIRED) : this.#handle(job);
   }
 
   #endIfEmpty(): void {

@@ -2,6 +2,8 @@
 
 /** The limit for the encoded arguments of a call, and for its result. */
 export const PAYLOAD_BYTES_MAX: number = 1024 * 1024;
+/** A method that has started has this long after its deadline to finish, on any owner. Then it is abandoned. */
+export const OVERRUN_MS = 10_000;
 
 /** Identifies a call across its retries. `receipts.ts` explains the fields. */
 export interface CallId {
@@ -9,13 +11,15 @@ export interface CallId {
   readonly slot: string;
   readonly seq: number;
   readonly floor: number;
+  /** The slot of the outermost call. Alarms and versions before 0.5.0 do not send it. */
+  readonly root?: string | undefined;
 }
 
 export interface Request extends CallId {
   /**
    * `alarm` runs the entity's alarm if it is due. `probe` asks whether the entity is waiting, directly or through other
-   * entities, for one of the runs in `chain`. `cancel` withdraws the request with the same ID, `describe` lists the
-   * node's classes, and `inspect` and `delete` come from operators.
+   * entities, for one of the runs in `chain`. `cancel` withdraws the request with the same ID, which then gets no reply
+   * (but see `WITHDRAWAL`). `describe` lists the node's classes, and `inspect` and `delete` come from operators.
    */
   readonly kind: 'call' | 'alarm' | 'probe' | 'cancel' | 'describe' | 'inspect' | 'delete';
   /** The entity's class name and key, separated by a slash. */
@@ -25,8 +29,9 @@ export interface Request extends CallId {
   readonly payload: string;
   /** The epoch of the entity's shard in the sender's map. No other ownership may execute the request. */
   readonly epoch: number;
+  /** This is negative if a method that has started is retried after its deadline. */
   readonly timeoutMs: number;
-  /** The deadline in Unix milliseconds, on the clock of the first caller. */
+  /** The deadline in Unix milliseconds, on the clock of the first caller. Each level of nesting adds `OVERRUN_MS`. */
   readonly deadline: number;
   /** The IDs of the method runs that are waiting for this call. */
   readonly chain: readonly string[];
@@ -40,6 +45,10 @@ export interface Request extends CallId {
   readonly round?: number | undefined;
   /** Set if an earlier attempt ended with a failed save, or with the loss of the connection to its owner. */
   readonly lastFailure?: 'save' | 'owner' | undefined;
+  /** Whether an earlier attempt got the reply `started`. Version 0.4.0 sends neither this nor the following field. */
+  readonly hasStarted?: boolean | undefined;
+  /** For a nested call, the time until an outer call's deadline. A long poll must end before that. */
+  readonly waitMs?: number | undefined;
 }
 
 export interface Reply {
@@ -49,20 +58,33 @@ export interface Reply {
    * - `retry` means that this attempt had no effect, and `unknown` that it may have. Their payload is the reason.
    * - `lost` is like `unknown`, but is never sent: the connection has closed.
    * - `postponed` is followed by another reply. It is sent only after the loss of an owner.
+   * - `started` is also followed by another reply. The method is about to make its first nested call, so it must run to
+   *   its end from now on. It is sent only if the request has the field `hasStarted`.
+   * - `withdrawn` responds to a `WITHDRAWAL`. The call has left the mailbox, or the owner has reported its failure.
    */
-  readonly kind: 'result' | 'error' | 'refused' | 'retry' | 'unknown' | 'lost' | 'postponed';
+  readonly kind: (typeof REPLY_KINDS)[number] | 'lost';
   readonly payload: string;
   /** Whether the owner has saved a receipt, so that a retry would get the same result. */
   readonly isSaved?: boolean;
+  /** How long nested calls that the method has given up may still be running under the call's ID. */
+  readonly busyMs?: number | undefined;
 }
 
 /** Callers recognize the first two by their text, which must stay as it is in version 0.3.0. */
 export const MOVED: Reply = { kind: 'retry', payload: 'the node that received the call does not serve the shard' };
 export const EXPIRED: Reply = { kind: 'retry', payload: 'the call waited for earlier calls to the entity' };
 export const OUT_OF_ORDER: Reply = { kind: 'retry', payload: 'an earlier call to the entity must be sent again' };
+export const WITHDRAWN: Reply = { kind: 'withdrawn', payload: '' };
+/** Like a plain `cancel`, but the request still gets its reply. Version 0.4.0 does not tell them apart. */
+export const WITHDRAWAL: Request = { ...controlRequest('cancel'), method: 'withdraw' };
 
 const REQUEST_KINDS: readonly unknown[] = ['call', 'alarm', 'probe', 'cancel', 'describe', 'inspect', 'delete'];
-const REPLY_KINDS: readonly unknown[] = ['result', 'error', 'refused', 'retry', 'unknown', 'postponed'];
+const REPLY_KINDS = ['result', 'error', 'refused', 'retry', 'unknown', 'postponed', 'started', 'withdrawn'] as const;
+
+/** Returns false if another reply to the same request follows. */
+export function isFinal({ kind }: Reply): boolean {
+  return kind !== 'postponed' && kind !== 'started';
+}
 
 /** Returns a request that concerns no entity. */
 export function controlRequest(kind: 'cancel' | 'describe'): Request {
@@ -74,8 +96,9 @@ export function encodeRequest(id: number, request: Request): string {
   const { kind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace } = request;
   // Version 0.3.0 closes the connection on an unknown kind, but responds to a probe with an empty list.
   const oldKind = kind === 'call' || kind === 'alarm' ? kind : 'probe';
-  const header = [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace];
+  const header: unknown[] = [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace];
   header.push(request.lane ?? 0, request.round ?? 0, request.lastFailure, kind);
+  header.push(request.root, request.hasStarted, request.waitMs);
   return `${JSON.stringify(header)}\t${request.payload}`;
 }
 
@@ -84,11 +107,12 @@ export function decodeRequest(line: string): [id: number, Request] {
   const [header, payload] = split(line);
   const [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace] = header;
   const { 13: lane = 0, 14: round = 0, 15: lastFailure, 16: kind = oldKind } = header;
+  const [root, hasStarted, waitMs] = [header[17] ?? undefined, header[18] ?? undefined, header[19] ?? undefined];
   const isValid =
     REQUEST_KINDS.includes(kind) &&
     Array.isArray(chain) &&
-    [entity, method, caller, slot].every((text) => typeof text === 'string') &&
-    [id, seq, floor, epoch, timeoutMs, deadline, lane, round].every(Number.isFinite);
+    [entity, method, caller, slot, root ?? ''].every((text) => typeof text === 'string') &&
+    [id, seq, floor, epoch, timeoutMs, deadline, lane, round, waitMs ?? 0].every(Number.isFinite);
   if (!isValid) throw new SyntaxError('malformed request');
   const request = {
     kind,
@@ -107,19 +131,22 @@ export function decodeRequest(line: string): [id: number, Request] {
     lane,
     round,
     lastFailure,
+    root,
+    hasStarted,
+    waitMs,
   };
   return [id as number, request as Request];
 }
 
-export function encodeReply(id: number, { kind, payload, isSaved }: Reply): string {
-  return `[${id},"${kind}"${isSaved === true ? ',1' : ''}]\t${payload.replaceAll('\n', ' ')}`;
+export function encodeReply(id: number, { kind, payload, isSaved, busyMs = 0 }: Reply): string {
+  return `[${id},"${kind}",${isSaved === true ? 1 : 0},${busyMs}]\t${payload.replaceAll('\n', ' ')}`;
 }
 
 /** Throws if the line is malformed. */
 export function decodeReply(line: string): [id: number, Reply] {
-  const [[id, kind, saved], payload] = split(line);
-  if (!REPLY_KINDS.includes(kind)) throw new SyntaxError('malformed reply');
-  return [id as number, { kind, payload, isSaved: saved === 1 } as Reply];
+  const [[id, kind, saved, busyMs = 0], payload] = split(line);
+  if (!REPLY_KINDS.includes(kind as never) || !Number.isFinite(busyMs)) throw new SyntaxError('malformed reply');
+  return [id as number, { kind, payload, isSaved: saved === 1, busyMs } as Reply];
 }
 
 function split(line: string): [header: unknown[], payload: string] {

@@ -6,7 +6,7 @@ import { type Entity, invoke, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import type { Job } from './job.ts';
 import { Journal } from './journal.ts';
-import { type CallId, keyOf, type Reply } from './messages.ts';
+import { type CallId, keyOf, OVERRUN_MS, type Reply } from './messages.ts';
 import type { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from './placement.ts';
 import type { EntityRuntime } from './runtime.ts';
@@ -19,8 +19,6 @@ export interface NestedCall {
   probe(chain: readonly string[], visited: readonly string[]): Promise<readonly string[]>;
 }
 
-/** A method that is still running this long after its deadline is abandoned, so that other calls can run. */
-const OVERRUN_MS = 10_000;
 /** How long a method holds its shard while it waits for an entity whose own move makes no progress. */
 const STALLED_MOVE_MS = 3_000;
 const POSTPONED = new Error('waitFor has postponed this call; do not catch this error');
@@ -95,9 +93,11 @@ export class MethodRun {
       }
     };
     return new Promise((resolve, reject) => {
-      this.#overrun = timers.after(Math.max(0, this.job.until - timers.now()) + OVERRUN_MS, () => {
+      this.#overrun = timers.after(Math.max(0, this.job.until + OVERRUN_MS - timers.now()), () => {
         const error = new EntityError('FUNK_TIMED_OUT', `${this.name} was abandoned because it overran its deadline`);
         this.isAbandoned = true;
+        // The methods that it has called reach their own deadline now.
+        if (this.nested.size > 0) this.job.busyUntil = Math.max(this.job.busyUntil, timers.now() + OVERRUN_MS);
         this.runtime.report(error, this.name);
         reject(error);
       });
@@ -108,6 +108,7 @@ export class MethodRun {
 
   /** Makes a nested call, and resolves with its encoded result. */
   track(id: CallId | undefined, send: () => Promise<Reply>, probe: NestedCall['probe']): Promise<string> {
+    if (this.#callId !== undefined) this.job.onNestedCall();
     this.#journal ??= this.#callId && new Journal(this, this.#callId);
     const result = (id && this.#journal?.outcomeOf(id.slot, send)) ?? send().then(({ payload }) => payload);
     const forget = (): void => {
@@ -168,10 +169,10 @@ export class MethodRun {
     this.#ordinals ??= new Map();
     const ordinal = this.#ordinals.get(target) ?? 0;
     this.#ordinals.set(target, ordinal + 1);
-    const { caller, slot, seq, floor } = this.#callId;
+    const { caller, slot, seq, floor, root } = this.#callId;
     // The path through the call tree must be unique, because two branches can lead to the same entity.
     const via = this.job.request.chain.length > 0 ? this.job.request.entity : '';
-    return { caller, seq, floor, slot: digest(`${slot} ${via} ${target} ${ordinal}`) };
+    return { caller, seq, floor, root, slot: digest(`${slot} ${via} ${target} ${ordinal}`) };
   }
 
   end(): void {

@@ -1,14 +1,23 @@
-/** One call on the caller's side. Its lane sends it to the entity's owner until it has an outcome. */
+/**
+ * One call on the caller's side. Its lane sends it to the entity's owner until it has an outcome.
+ *
+ * An abort or a timeout rejects the application's promise at once, but does not end the call. The method may be
+ * running, and its nested calls need the call's ID (receipts.ts). The call is therefore withdrawn, and ends with the
+ * owner's reply. If the method has made a nested call, it is also retried until it has run to its end.
+ */
 import type { RequestTrace } from '../api/routing/request-trace.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { NO_MAP_YET } from '../model/text/no-map-text.ts';
 import { EntityError } from './errors.ts';
 import type { Lane } from './lane.ts';
-import { EXPIRED, MOVED, type Reply, type Request } from './messages.ts';
+import type { Attempt } from './links.ts';
+import { EXPIRED, MOVED, OVERRUN_MS, type Reply, type Request } from './messages.ts';
 import type { MethodRun } from './method-run.ts';
 import type { Place } from './placement.ts';
 import type { EntityRuntime } from './runtime.ts';
 import { decodeError } from './sent-errors.ts';
+
+type Outcome = Reply | { readonly error: unknown };
 
 export interface CallSpec {
   readonly request: Omit<Request, 'epoch' | 'timeoutMs' | 'trace'>;
@@ -18,19 +27,32 @@ export interface CallSpec {
   /** The method that makes the call, if it is nested. */
   readonly run: MethodRun | undefined;
   readonly trace: RequestTrace | undefined;
-  readonly onEnd: (outcome: Reply | { readonly error: unknown }) => void;
+  /** These are called once each, in this order: for the application, for the lane, and when the ID can be reused. */
+  readonly onOutcome: (outcome: Outcome) => void;
+  readonly onEnd: () => void;
+  readonly onIdFree: () => void;
 }
 
 /** A call during which this many owners have died has probably killed them. */
 const DEAD_OWNERS_MAX = 2;
+/** The time that the request and the reply may spend in transit, for a method that ends at the last moment. */
+const LAST_REPLY_MS = 1_000;
 
 export class OutgoingCall {
   /** The lane number of the attempt whose reply is outstanding. */
   sentUnder: number | undefined;
   readonly #runtime: EntityRuntime;
   readonly #spec: CallSpec;
-  readonly #deadline: Timer;
-  #cancel: (() => void) | undefined;
+  #timer: Timer;
+  /** The attempt that the owner still has. */
+  #attempt: Attempt | undefined;
+  /** Whether the application has its outcome. */
+  #isSettled = false;
+  #hasEnded = false;
+  /** Whether an attempt got the reply `started`. */
+  #hasStarted = false;
+  /** See `Reply.busyMs`. */
+  #busyUntil = 0;
   /** Whether an attempt may have taken effect. */
   #isUncertain = false;
   #lastFailure: Request['lastFailure'];
@@ -41,7 +63,13 @@ export class OutgoingCall {
     this.#runtime = runtime;
     this.#spec = spec;
     const timeoutMs = Math.max(0, Math.ceil(spec.until - runtime.timers.now()));
-    this.#deadline = runtime.timers.after(timeoutMs, () => this.giveUp('FUNK_TIMED_OUT', 'timed out'));
+    const timeOut = (): void => this.abort(this.#qualify(this.#explain('FUNK_TIMED_OUT', 'timed out')));
+    this.#timer = runtime.timers.after(timeoutMs, timeOut);
+  }
+
+  /** Returns false if the call only waits for the reply to its withdrawal. */
+  get mayBeSent(): boolean {
+    return !this.#isSettled || this.#hasStarted;
   }
 
   send(place: Place, lane: number): void {
@@ -53,8 +81,8 @@ export class OutgoingCall {
     const headers: Record<string, string> | undefined = trace && {};
     trace?.recordAttempt(placement.endpoints.get(owner) ?? { host: owner, port: 0 }, place);
     trace?.writeTo((name, value) => Object.assign(headers ?? {}, { [name]: value }));
-    const { kind, entity, method, payload, caller, slot, seq, floor, deadline, chain } = request;
-    const attempt: Request = {
+    const { kind, entity, method, payload, caller, slot, seq, floor, root, deadline, chain } = request;
+    const message: Request = {
       kind,
       entity,
       method,
@@ -63,6 +91,7 @@ export class OutgoingCall {
       slot,
       seq,
       floor,
+      root,
       deadline,
       chain,
       epoch,
@@ -71,76 +100,164 @@ export class OutgoingCall {
       trace: headers,
       round: run?.job.round,
       lastFailure: this.#lastFailure,
+      // An alarm's row, not its caller, makes sure that it runs to its end.
+      hasStarted: this.#isMethod ? this.#hasStarted : undefined,
+      waitMs: run && Math.ceil(run.job.awaitedUntil - timers.now()),
     };
     this.sentUnder = lane;
-    this.#cancel = links.send(owner, attempt, (reply) => this.#onReply(reply, place, lane));
-  }
-
-  cancelAttempt(): void {
+    const attempt = links.send(owner, message, (reply) => this.#onReply(reply, place, lane));
     if (this.sentUnder === undefined) return;
-    this.sentUnder = undefined;
-    this.#isUncertain = true;
-    this.#cancel?.();
+    this.#attempt = attempt;
+    if (this.#isSettled) attempt.withdraw();
   }
 
-  giveUp(code: 'FUNK_TIMED_OUT' | 'FUNK_STOPPED', what: string): void {
-    const { lane, request } = this.#spec;
-    const { placement, admission } = this.#runtime;
-    const waiting = placement.stopReason ?? lane.reason ?? admission.problem ?? NO_MAP_YET;
-    const earlier = this.#lastFailure === 'save' ? `, and earlier ${lane.reason}` : '';
-    const reason = this.sentUnder === undefined ? waiting : `its owner has not responded${earlier}`;
-    this.refuse(new EntityError(code, `the call to ${request.method} of ${request.entity} ${what}: ${reason}`));
+  /** Forgets the attempt in flight, because the entity has moved. */
+  cancelAttempt(): void {
+    this.#dropAttempt();
+    if (!this.mayBeSent) this.#end();
+  }
+
+  abort(reason: unknown): void {
+    this.#settle({ error: reason });
+    if (!this.#isMethod || (this.#attempt === undefined && !this.#hasStarted)) return this.#end();
+    const { run } = this.#spec;
+    if (run !== undefined) run.job.busyUntil = Math.max(run.job.busyUntil, this.#limit);
+    this.#setTimer(this.#limit - this.#runtime.timers.now(), () => this.#fail(this.#explain('FUNK_TIMED_OUT', 'timed out')));
+    this.#attempt?.withdraw();
+  }
+
+  /** Ends the call at once, because this node is closing. */
+  stop(what: string): void {
+    // An owner that has the call finishes it, or reports its failure.
+    if (this.#isSettled && this.#attempt !== undefined) this.#end();
+    else this.refuse(this.#explain('FUNK_STOPPED', what));
+    this.#timer.cancel();
   }
 
   /** Fails the call with `error`, or with `FUNK_OUTCOME_UNKNOWN` if an attempt may have taken effect. */
   refuse(error: Error): void {
-    this.cancelAttempt();
-    const message = `${error.message}; the call may take effect`;
-    this.fail(this.#isUncertain ? new EntityError('FUNK_OUTCOME_UNKNOWN', message, { cause: error }) : error);
+    this.#fail(this.#isSettled ? error : this.#qualify(error));
   }
 
-  fail(error: unknown): void {
-    const { code, name } = (error ?? {}) as { readonly code?: unknown; readonly name?: unknown };
-    this.#end(String(code ?? name));
-    this.#spec.onEnd({ error });
+  get #isMethod(): boolean {
+    return this.#spec.request.kind === 'call';
+  }
+
+  /** The time after which no owner runs the method any longer. */
+  get #limit(): number {
+    return this.#spec.until + OVERRUN_MS + LAST_REPLY_MS;
+  }
+
+  #explain(code: 'FUNK_TIMED_OUT' | 'FUNK_STOPPED', what: string): EntityError {
+    const { lane } = this.#spec;
+    const { placement, admission } = this.#runtime;
+    const waiting = placement.stopReason ?? lane.reason ?? admission.problem ?? NO_MAP_YET;
+    const earlier = this.#lastFailure === 'save' ? `, and earlier ${lane.reason}` : '';
+    const reason = this.sentUnder === undefined ? waiting : `its owner has not responded${earlier}`;
+    return new EntityError(code, `${this.#name} ${what}: ${reason}`);
+  }
+
+  #qualify(error: Error): Error {
+    if (!this.#isUncertain && this.sentUnder === undefined) return error;
+    return new EntityError('FUNK_OUTCOME_UNKNOWN', `${error.message}; the call may take effect`, { cause: error });
+  }
+
+  get #name(): string {
+    const { method, entity } = this.#spec.request;
+    return `the call to ${method} of ${entity}`;
   }
 
   #onReply(reply: Reply, place: Place, lane: number): void {
-    const { kind, payload } = reply;
+    const [{ kind, payload, isSaved, busyMs }, { run }] = [reply, this.#spec];
+    if (run !== undefined && (isSaved === true || kind === 'started')) run.job.hasEffects = true;
+    this.#hasStarted ||= kind === 'started';
+    if (kind === 'started') return;
     // The method has run without harm. A long poll can outlast any number of owners.
     if (kind === 'postponed') return this.#lostOwners?.clear();
-    // The deadline's timer is about to fire.
-    if (kind === 'retry' && payload === EXPIRED.payload) return;
+    this.#attempt = undefined;
+    if (busyMs) this.#busyUntil = Math.max(this.#busyUntil, this.#runtime.timers.now() + busyMs);
+    // The timer is about to fire.
+    if (kind === 'retry' && payload === EXPIRED.payload && this.mayBeSent) return;
     this.sentUnder = undefined;
-    if (kind === 'result') {
-      this.#end(undefined);
-      return this.#spec.onEnd(reply);
+    if (kind === 'result' || kind === 'error') {
+      // Earlier attempts no longer matter, because this one has been through the whole method.
+      this.#isUncertain = false;
+      const outcome = kind === 'result' ? reply : { error: decodeError(payload) };
+      if (this.#isSettled && 'error' in outcome) this.#runtime.report(outcome.error, this.#name);
+      this.#settle(outcome);
     }
-    if (kind === 'error') return this.fail(decodeError(payload));
+    if (kind === 'result' || kind === 'error' || kind === 'withdrawn') return this.#end();
     if (kind === 'refused') return this.refuse(decodeError(payload));
     if (kind !== 'retry') {
       this.#isUncertain = true;
       this.#lastFailure = kind === 'lost' ? 'owner' : 'save';
     }
     if (kind === 'lost') this.#lostOwners = new Map(this.#lostOwners).set(place.epoch, place.owner);
-    if (payload === MOVED.payload) this.#spec.run?.onCalleeMoving();
+    if (payload === MOVED.payload) run?.onCalleeMoving();
     this.#spec.trace?.recordRefusal(payload, {});
-    this.#runtime.counts.retries += 1;
+    if (this.mayBeSent) this.#runtime.counts.retries += 1;
     this.#spec.lane.onRetry(lane, payload);
+    if (!this.mayBeSent) this.#end();
   }
 
   #quarantine(owners: ReadonlyMap<number, string>): void {
-    const { method, entity } = this.#spec.request;
-    const what = `the call to ${method} of ${entity}`;
-    const message = `${what} is not retried, because its owners ${[...owners.values()].join(' and ')} died during it`;
+    const names = [...owners.values()].join(' and ');
+    const message = `${this.#name} is not retried, because its owners ${names} died during it`;
     const error = new EntityError('FUNK_OUTCOME_UNKNOWN', message);
-    this.fail(error);
-    this.#runtime.report(error, what);
+    this.#settle({ error });
+    this.#end();
+    this.#runtime.report(error, this.#name);
   }
 
-  #end(error: string | undefined): void {
-    this.cancelAttempt();
-    this.#deadline.cancel();
-    this.#spec.trace?.ends({ error });
+  /** Ends the call without an outcome from its method. */
+  #fail(error: Error): void {
+    if (this.#hasEnded) return;
+    if (this.#isSettled && this.#hasStarted) {
+      const message = `the method has made nested calls, and may be incomplete: ${error.message}`;
+      this.#runtime.report(new EntityError('FUNK_OUTCOME_UNKNOWN', message, { cause: error }), this.#name);
+    }
+    this.#settle({ error });
+    this.#end();
   }
+
+  #settle(outcome: Outcome): void {
+    if (this.#isSettled) return;
+    this.#isSettled = true;
+    this.#spec.trace?.ends({ error: 'error' in outcome ? errorType(outcome.error) : undefined });
+    this.#spec.onOutcome(outcome);
+  }
+
+  #end(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#dropAttempt();
+    this.#timer.cancel();
+    const { run, onEnd, onIdFree } = this.#spec;
+    onEnd();
+    // An owner that has lost its connection may still be running the method.
+    const busyUntil = Math.max(this.#busyUntil, this.#isUncertain && this.#isMethod ? this.#limit : 0);
+    const busyMs = busyUntil - this.#runtime.timers.now();
+    if (busyMs <= 0) return onIdFree();
+    if (run !== undefined) run.job.busyUntil = Math.max(run.job.busyUntil, busyUntil);
+    this.#setTimer(busyMs, onIdFree);
+  }
+
+  #dropAttempt(): void {
+    this.#isUncertain ||= this.#attempt !== undefined;
+    this.#attempt?.cancel();
+    this.sentUnder = this.#attempt = undefined;
+  }
+
+  /** Replaces the deadline's timer with one that does not keep the process alive. */
+  #setTimer(ms: number, callback: () => void): void {
+    this.#timer.cancel();
+    this.#timer = this.#runtime.timers.after(Math.max(0, Math.ceil(ms)), callback);
+    this.#timer.keepAlive(false);
+  }
+}
+
+/** Names an error for a span. A method's error, or the reason for an abort, can be any value. */
+function errorType(error: unknown): string {
+  const { code, name } = (error ?? {}) as { readonly code?: unknown; readonly name?: unknown };
+  return String(code ?? name);
 }

@@ -65,6 +65,7 @@ export class OutputGate {
     if (alarm !== this.alarm) this.attempts = undefined;
     this.state = state;
     this.alarm = alarm;
+    this.stored.alarmNumber = alarm?.[1] ?? this.stored.alarmNumber;
     this.#mailbox.resumePostponed();
     this.save();
   }

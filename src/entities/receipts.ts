@@ -5,6 +5,9 @@
  * A caller numbers its calls (`seq`). Two rules limit the number of receipts. Each call reports the caller's oldest
  * unfinished call (`floor`), below which nothing is retried. Each call also occupies a `slot`, which the caller reuses
  * only once that call has ended, so one receipt per slot is enough even while a long call holds the floor down.
+ *
+ * Nested calls have the `seq` of the outermost call, and slots that are derived from its slot, their `root`. A call
+ * that its caller has given up therefore counts as unfinished for as long as its method can run (outgoing-call.ts).
  */
 import { EntityError } from './errors.ts';
 import type { CallId } from './messages.ts';
@@ -15,22 +18,28 @@ import type { CallId } from './messages.ts';
  */
 export const CLOCK_SKEW_MS = 60_000;
 const RECEIPTS_MAX = 2_000;
+/**
+ * Once an entity has this many receipts, a call also replaces the earlier ones with the same root. It does not do so
+ * sooner, because version 0.4.0 would not recognize a delayed copy of a call whose receipt has been replaced.
+ */
+const CROWDED = 200;
 /** Results are kept up to this total length. Beyond it, the oldest are dropped and only their IDs remain. */
 const RESULTS_LENGTH_MAX = 64 * 1024;
 /** A call's journal (journal.ts) is kept like a receipt, in a slot with this prefix, and within its own limit. */
 const JOURNAL = '?';
 export const JOURNALS_LENGTH_MAX: number = 128 * 1024;
 
-type Receipt = readonly [slot: string, seq: number, result: string | null];
+type Receipt = readonly [slot: string, seq: number, result: string | null, root?: string];
 type CallerReceipts = readonly [caller: string, floor: number, expiresAt: number, calls: readonly Receipt[]];
 /** The most recent caller comes first, as does each caller's most recent call. */
 export type Receipts = readonly CallerReceipts[];
 
 /** Returns the result of a call that has taken effect, or undefined for a new call. Throws if the result is gone. */
-export function findResult(receipts: Receipts, { caller, slot, seq }: CallId): string | undefined {
+export function findResult(receipts: Receipts, { caller, slot, seq, root }: CallId): string | undefined {
   const [, floor = 0, , calls = []] = receipts.find((one) => one[0] === caller) ?? [];
   const [, lastSeq = -1, result] = calls.find((one) => one[0] === slot) ?? [];
-  if (seq < floor || seq < lastSeq) throw new EntityError('FUNK_OUTCOME_UNKNOWN', 'the caller has stopped waiting');
+  const isRootReused = root !== undefined && calls.some((one) => one[1] > seq && (one[3] ?? one[0]) === root);
+  if (seq < floor || seq < lastSeq || isRootReused) throw new EntityError('FUNK_OUTCOME_UNKNOWN', 'the caller has stopped waiting');
   if (seq > lastSeq) return undefined;
   if (typeof result === 'string') return result;
   throw new EntityError('FUNK_REPLY_GONE', 'the call took effect, but its result was lost in a failover');
@@ -45,13 +54,17 @@ export function withReceipt(
   const [, oldFloor = 0, expiresAt = 0, calls = []] = receipts.find((one) => one[0] === call.caller) ?? [];
   const floor = Math.max(oldFloor, call.floor);
   const journal = JOURNAL + call.slot;
+  const { root = call.slot } = call;
+  const isCrowded = receipts.reduce((count, one) => count + one[3].length, 0) >= CROWDED;
+  const isReplaced = ([slot, seq, , itsRoot]: Receipt): boolean =>
+    slot === call.slot || slot === journal || (isCrowded && itsRoot === root && seq < call.seq);
   const own: CallerReceipts = [
     call.caller,
     floor,
     Math.max(expiresAt, call.deadline + 2 * CLOCK_SKEW_MS),
     [
-      [call.slot, call.seq, result],
-      ...calls.filter(([slot, seq]) => slot !== call.slot && slot !== journal && seq >= floor),
+      root === call.slot ? [call.slot, call.seq, result] : [call.slot, call.seq, result, root],
+      ...calls.filter((one) => one[1] >= floor && !isReplaced(one)),
     ],
   ];
   return withinLimits([own, ...unexpired(receipts, now).filter((one) => one[0] !== call.caller)]);
@@ -77,6 +90,10 @@ export function lastExpiry(receipts: Receipts): number {
   return Math.max(0, ...receipts.map((one) => one[2]));
 }
 
+function withText([slot, seq, , ...root]: Receipt, text: string | null): Receipt {
+  return [slot, seq, text, ...root];
+}
+
 function withinLimits(receipts: Receipts): Receipts {
   let count = 0;
   let [length, journalsLength] = [0, 0];
@@ -87,11 +104,9 @@ function withinLimits(receipts: Receipts): Receipts {
     if (receipt[0][0] === JOURNAL) {
       journalsLength += size;
       // Only the first line of a dropped journal remains.
-      return journalsLength > JOURNALS_LENGTH_MAX
-        ? [receipt[0], receipt[1], receipt[2]?.split('\n', 1)[0] ?? null]
-        : receipt;
+      return journalsLength > JOURNALS_LENGTH_MAX ? withText(receipt, receipt[2]?.split('\n', 1)[0] ?? null) : receipt;
     }
-    if (length + size > RESULTS_LENGTH_MAX) return [receipt[0], receipt[1], null];
+    if (length + size > RESULTS_LENGTH_MAX) return withText(receipt, null);
     length += size;
     return receipt;
   };

@@ -16,7 +16,7 @@ import type { EntityRuntime } from './runtime.ts';
 import { splitState } from './state.ts';
 import type { Change, Row } from './store.ts';
 
-/** The number distinguishes an alarm from the entity's earlier ones. */
+/** The number exceeds those of the entity's earlier alarms, because it is the `seq` of the alarm's nested calls. */
 export type Alarm = readonly [at: number, number: number];
 
 export interface Contents {
@@ -34,6 +34,8 @@ interface Extras {
   readonly shared?: string | undefined;
   /** The difference between the fencing token that methods see and the row's token. */
   readonly tokenBase?: number | undefined;
+  /** The number of the last alarm, if none is set. Version 0.4.0 drops it too. */
+  readonly alarmNumber?: number | undefined;
 }
 
 /** Returns undefined if the row is damaged. */
@@ -59,6 +61,8 @@ export class StoredEntity {
   version = 0;
   dueAt: number | undefined;
   alarm: Alarm | undefined;
+  /** The number of the latest alarm, which may have ended or may not be saved yet. */
+  alarmNumber = 0;
   attempts: AlarmAttempts | undefined;
   readonly tenure: ShardTenure;
   readonly #runtime: EntityRuntime;
@@ -96,6 +100,7 @@ export class StoredEntity {
     this.#tokenBase = Math.max(this.#tokenBase, (meta?.tokenBase ?? 0) + (isAhead ? row.token : 0));
     this.version = row.version;
     this.dueAt = row.dueAt;
+    this.alarmNumber = meta?.alarm?.[1] ?? meta?.alarmNumber ?? 0;
     const contents = meta ?? { ...EMPTY, state: 'null' };
     await this.#write(contents);
     return contents.state;
@@ -140,12 +145,12 @@ export class StoredEntity {
 
   async #write({ state: encoded, alarm, attempts, receipts }: Contents): Promise<void> {
     const [state, shared] = splitState(encoded);
-    const extras = JSON.stringify({ attempts, shared, tokenBase: this.#tokenBase || undefined } satisfies Extras);
+    const alarmNumber = alarm === undefined ? this.alarmNumber || undefined : undefined;
+    const tokenBase = this.#tokenBase || undefined;
+    const extras = JSON.stringify({ attempts, shared, tokenBase, alarmNumber } satisfies Extras);
     const { token, cluster } = this.tenure;
     const text = JSON.stringify(receipts);
-    // A row without state exists only for its receipts, and is due for removal when they expire.
-    const removeAt = state === '' ? lastExpiry(receipts) || this.#runtime.wall() + CLOCK_SKEW_MS : undefined;
-    const dueAt = alarm?.[0] ?? (removeAt === undefined ? undefined : Math.ceil(removeAt));
+    const dueAt = alarm?.[0] ?? (state === '' ? this.#removeAt(receipts) : undefined);
     await this.#change({
       token,
       dueAt,
@@ -156,6 +161,12 @@ export class StoredEntity {
     this.attempts = attempts;
     this.#receipts = text;
     this.reportDue();
+  }
+
+  /** A row without state is needed until its receipts have expired, and every clock has passed its alarm number. */
+  #removeAt(receipts: Receipts): number {
+    const expiresAt = lastExpiry(receipts) || this.#runtime.wall() + CLOCK_SKEW_MS;
+    return Math.ceil(Math.max(expiresAt, this.alarmNumber + CLOCK_SKEW_MS));
   }
 
   async #change(to: Change['to']): Promise<void> {

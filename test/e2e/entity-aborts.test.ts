@@ -31,10 +31,11 @@ describe('orders that are aborted or time out', () => {
           assert.deepEqual(failures, {});
           assert.ok(paid > 0 && aborted > 0 && timedOut > 0);
         }
-        await until('the money adds up', async () => {
+        const addsUp = async (): Promise<true | string> => {
           const [spent, received] = await shop.ask('n1', 'totals');
           return spent === received || `${spent} were spent, and ${received} received`;
-        });
+        };
+        await until('the money adds up', addsUp, 30_000);
         assert.doesNotMatch(shop.output, /onError/);
       });
 });

@@ -1,5 +1,6 @@
 /** Runs copies of `programs/shop-node.ts` on loopback. `FUNKNODE_PACKAGE` selects another build of funknode. */
 import assert from 'node:assert/strict';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../src/index.ts';
@@ -60,7 +61,7 @@ export class Shop implements AsyncDisposable {
     const spawned = new SpawnedProcess(process.execPath, [PROGRAM, JSON.stringify(all)], {
       name: id,
       ipc: true,
-      env: this.#env('root'),
+      env: { ...this.#env('root'), ...this.#skewClock(settings.skewMs) },
     });
     spawned.child.on('message', (reply: { id: number; value?: unknown }) => this.#requests.get(reply.id)?.(reply));
     this.processes.push(spawned);
@@ -96,6 +97,14 @@ export class Shop implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.processes.map((one) => one[Symbol.asyncDispose]()));
+  }
+
+  /** Returns the variables that set a process's wall clock ahead. Node.js also preloads the file in worker threads. */
+  #skewClock(ms: number | undefined): NodeJS.ProcessEnv {
+    if (ms === undefined) return {};
+    const file = join(this.folder, `skew-${ms}.cjs`);
+    if (!existsSync(file)) writeFileSync(file, `const { now } = Date; Date.now = () => now() + ${ms};`);
+    return { NODE_OPTIONS: `--require ${JSON.stringify(file)}` };
   }
 
   #env(user: string): NodeJS.ProcessEnv {

@@ -24,6 +24,15 @@ describe('receipts', () => {
     assert.equal(count(receipts), 3);
   });
 
+  it('stay few while a long call holds the floor down and each nested call has other arguments', () => {
+    const nested = (seq: number) => ({ ...call(seq, `digest ${seq}`), root: String(seq % 3) });
+    let receipts: Receipts = [];
+    for (let seq = 1; seq < 3_000; seq++) receipts = withReceipt(receipts, nested(seq), 'null', 0);
+    assert.ok(count(receipts) <= 200);
+    assert.equal(findResult(receipts, nested(2_997)), 'null');
+    assert.throws(() => findResult(receipts, nested(5)), { code: 'FUNK_OUTCOME_UNKNOWN' });
+  });
+
   it('outlast the deadline by twice the allowed clock skew', () => {
     const receipts = withReceipt([], call(1, 'x'), 'first', 0);
     const at = (now: number) => findResult(withReceipt(receipts, call(1, 'x', 0, 'b'), '', now), call(1, 'x'));

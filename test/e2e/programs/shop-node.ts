@@ -15,7 +15,7 @@ export interface ShopSettings {
   readonly node: library.NodeOptions;
   readonly version: 1 | 2;
   readonly postgres?: string | undefined;
-  /** How far this process's wall clock is ahead. */
+  /** How far the wall clock is ahead in all threads of this process. The parent arranges that. */
   readonly skewMs?: number;
 }
 
@@ -29,8 +29,6 @@ export interface LoadReport {
 }
 
 const settings = JSON.parse(process.argv[2] ?? '') as ShopSettings;
-const trueNow = Date.now;
-Date.now = () => trueNow() + (settings.skewMs ?? 0);
 const build = openBuild(settings.root);
 const { FunkNode } = await importEntry<typeof library>(build, '.');
 const { Entity, entities } = await importEntry<typeof entitiesLibrary>(build, './entities');
