@@ -52,10 +52,6 @@ const CREATE_IDENTITY = `INSERT INTO funknode_entities VALUES ('.applications', 
 const TAKE_OVER = `UPDATE funknode_entities
   SET token = token + CASE WHEN state IN ('', $2) THEN 0 ELSE ${2 ** 36} END, state = $2 WHERE ${IDENTITY} RETURNING token`;
 
-/** An error makes the pool replace the connection, which may lead to a server that is no longer the primary. */
-const CHECK = `DO $$ BEGIN
-  IF current_setting('transaction_read_only')::boolean THEN RAISE 'the database is read-only'; END IF;
-END $$`;
 const CHECK_MS = 2_000;
 
 type Columns = Readonly<Record<'entity' | 'version' | 'token' | 'meta' | 'state', string> & { due_at: string | null }>;
@@ -64,16 +60,16 @@ export class PostgresStore implements Store {
   readonly #queries: PostgresQueries;
   readonly #name: string;
   #created: Promise<unknown> | undefined;
-  #checking: Promise<readonly unknown[]> | undefined;
+  #checking: Promise<void> | undefined;
 
   constructor(database: string | PostgresPool, name: string) {
     this.#queries = new PostgresQueries(database);
     this.#name = name;
   }
 
-  /** Rejects unless the database responds and accepts writes. It does not touch the table, which may be locked. */
+  /** Rejects unless the database responds in time, and can save entities. */
   async check(): Promise<void> {
-    this.#checking ??= this.#queries.runNow(CHECK).finally(() => {
+    this.#checking ??= this.#queries.check().finally(() => {
       this.#checking = undefined;
     });
     await withTimeLimit(this.#checking, CHECK_MS, () => new Error('PostgreSQL: the database does not respond'));

@@ -1,4 +1,4 @@
-/** Passes the counters to the node once a second, so that it can export them as metrics. */
+/** Passes the counters to the node once a second, for its metrics, and the store's problem for `/readyz`. */
 import type { CumulativeBuckets } from '../base/histogram.ts';
 import type { EntityClassStats } from '../model/entity-counts.ts';
 import type { Timer } from '../model/ports/timers.ts';
@@ -22,9 +22,16 @@ export function startReports(runtime: EntityRuntime): () => void {
   const send = (): void => {
     const entities = runtime.app.stats();
     const entityClasses = readClasses(runtime);
-    const text = JSON.stringify([entities, entityClasses]);
+    const entityProblem = runtime.admission.problem;
+    const text = JSON.stringify([entities, entityClasses, entityProblem]);
     if (text !== reported)
-      runtime.node.handle.routed({ ...NO_ROUTING, service: runtime.settings.name, entities, entityClasses });
+      runtime.node.handle.routed({
+        ...NO_ROUTING,
+        service: runtime.settings.name,
+        entities,
+        entityClasses,
+        entityProblem,
+      });
     reported = text;
   };
   const repeat = (): void => {

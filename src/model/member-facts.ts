@@ -8,6 +8,7 @@ import {
   applicationState,
   TAG_CLUSTER_ID,
   TAG_DRAINED,
+  TAG_ENTITIES,
   TAG_EP_RAFT,
   TAG_HEALTH,
   TAG_HEALTH_PROBLEM,
@@ -32,6 +33,8 @@ export interface MemberFacts {
   readonly isDoubtful?: boolean;
   readonly isDrained?: boolean;
   readonly isApplicationDown?: boolean;
+  /** Whether the member's entities cannot use their database. */
+  readonly isDatabaseDown?: boolean;
   /** Whether the leader reports that this voter is not replicating the log. */
   readonly isStalled?: boolean;
   /** The problems that this member has observed. */
@@ -42,7 +45,7 @@ export interface MemberFacts {
 export function factsFromTags(
   tag: (name: string) => string | undefined,
   clusterId?: string,
-): Pick<MemberFacts, 'host' | 'room' | 'ailment' | 'isDrained' | 'isApplicationDown' | 'report'> {
+): Pick<MemberFacts, 'host' | 'room' | 'ailment' | 'isDrained' | 'isApplicationDown' | 'isDatabaseDown' | 'report'> {
   const isOurs = !clusterId || (tag(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
   const report = isOurs ? tag(TAG_HEALTH) : undefined;
   const host = parseEndpoint(tag(TAG_EP_RAFT) ?? '')?.host;
@@ -52,6 +55,7 @@ export function factsFromTags(
     ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
     ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
     ...(applicationState(tag) === 'down' && { isApplicationDown: true }),
+    ...(tag(TAG_ENTITIES) === 'down' && { isDatabaseDown: true }),
     ...(report !== undefined && { report: parseHealthReport(report) }),
   };
 }

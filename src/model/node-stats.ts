@@ -228,6 +228,8 @@ export interface RoutingStats {
     readonly service: string;
     readonly counts: EntityCounts;
     readonly classes?: readonly EntityClassStats[];
+    /** The reason why the entities cannot use their store, if they cannot. */
+    readonly problem?: string;
   }[];
   readonly requests: readonly {
     readonly service: string;

@@ -32,7 +32,16 @@ export function networkFindings(members: readonly MemberFacts[]): Finding[] {
 
 export function entityFindings(members: readonly MemberFacts[]): Finding[] {
   const found: Finding[] = [];
-  const missing = reportedNodes(members, 'noEntities');
+  const failing = reportedNodes(members, 'noEntities');
+  const cutOff = failing.filter((node) => members.some(({ name, isDatabaseDown }) => name === node && isDatabaseDown));
+  const missing = failing.filter((node) => !cutOff.includes(node));
+  if (cutOff.length > 0)
+    found.push({
+      severity: 'fault',
+      text: `Entity calls fail: the entities on ${list(cutOff)} cannot use their database.`,
+      advice:
+        "Check that the database is reachable and writable, and that its synchronous standbys are running. The node's /readyz page has the error.",
+    });
   if (missing.length > 0)
     found.push({
       severity: 'fault',

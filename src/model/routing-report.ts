@@ -24,6 +24,8 @@ export interface RoutingReport {
   /** The current totals, if the service consists of entities. */
   readonly entities?: EntityCounts;
   readonly entityClasses?: readonly EntityClassStats[];
+  /** The reason why the entities cannot use their store, if they cannot. */
+  readonly entityProblem?: string | undefined;
 }
 
 /**

@@ -19,7 +19,8 @@ export class RoutingTally {
   readonly #refusals: Map<string, Counted<{ service: string; reason: string }>> = new Map();
   readonly #waitCounts: number[] = ROUTING_WAIT_BOUNDS.map(() => 0);
   readonly #troubles: DestinationTroubles = new DestinationTroubles();
-  readonly #entities: Map<string, { counts: EntityCounts; classes: readonly EntityClassStats[] }> = new Map();
+  readonly #entities: Map<string, { counts: EntityCounts; classes: readonly EntityClassStats[]; problem?: string }> =
+    new Map();
   #waitSum = 0;
   #waitCount = 0;
   #retries = 0;
@@ -42,7 +43,11 @@ export class RoutingTally {
       });
     for (const trouble of report.troubles ?? []) this.#troubles.add(trouble);
     if (report.entities !== undefined && (this.#entities.size < ROWS_MAX || this.#entities.has(service)))
-      this.#entities.set(service, { counts: report.entities, classes: report.entityClasses?.slice(0, ROWS_MAX) ?? [] });
+      this.#entities.set(service, {
+        counts: report.entities,
+        classes: report.entityClasses?.slice(0, ROWS_MAX) ?? [],
+        ...(report.entityProblem !== undefined && { problem: report.entityProblem }),
+      });
     this.#retries += report.retries;
     this.#waiting += report.waiting;
     this.#connections += report.connections;

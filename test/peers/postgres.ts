@@ -29,13 +29,18 @@ export interface Postgres {
   stop(): Promise<void>;
 }
 
-export async function startPostgres(): Promise<Postgres> {
+/** Starts a new server, or a standby for `primary` that has the application name `standby`. */
+export async function startPostgres(primary?: Postgres): Promise<Postgres> {
   const folder = tempDir('postgres');
   chmodSync(folder, 0o777);
   const program = (name: string): string => join(binaries() ?? '', name);
   const options = { ...USER, cwd: folder };
   const data = join(folder, 'data');
-  execFileSync(program('initdb'), ['-D', data, '-U', 'test', '-A', 'trust', '-E', 'UTF8', '--locale=C', '-N'], options);
+  const [command, ...args] =
+    primary === undefined
+      ? ['initdb', '-U', 'test', '-A', 'trust', '-E', 'UTF8', '--locale=C']
+      : ['pg_basebackup', '-d', `${primary.url}?application_name=standby`, '-R', '-c', 'fast'];
+  execFileSync(program(command as string), ['-D', data, '-N', ...args], options);
   let stop = async (): Promise<void> => undefined;
   const start = async (): Promise<void> => {
     const server = spawn(program('postgres'), ['-D', data, '-k', folder, '-h', ''], {
@@ -54,7 +59,7 @@ export async function startPostgres(): Promise<Postgres> {
       quit();
       await exited;
     };
-    await until('PostgreSQL is ready', () => log.includes('ready to accept connections') || log, 60_000);
+    await until('PostgreSQL is ready', () => /ready to accept (read.only )?connections/.test(log) || log, 60_000);
   };
   await start();
   return { url: `postgres://test@${encodeURIComponent(folder)}/postgres`, start, stop: () => stop() };

@@ -3,6 +3,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemClock } from '../../io/system-clock.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
+import { TAG_ENTITIES } from '../../model/tags.ts';
 import type { LeaseWatch } from './lease-watch.ts';
 import type { LoopWatch } from './loop-watch.ts';
 import type { MetricsFormat, MetricsSource } from './metrics-source.ts';
@@ -111,9 +112,14 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const view = handle.view();
   const certificate = identity && certificateTime(identity.material, new SystemClock().wall());
   const { state, role, waiting } = view;
+  const entities = view.members.find(({ name }) => name === view.id)?.tags.get(TAG_ENTITIES);
+  const hasFailedEntities = entities === 'down' || entities === 'refused';
+  const isEntitiesAdvice = hasFailedEntities && (waiting === undefined || waiting.reason === 'shards');
+  const advice = isEntitiesAdvice ? entitiesAdvice(handle) : waiting?.advice;
   const answer = {
     // A node with a stalled disk is not ready, because every operation that writes to disk is blocked (raft.md 12.4).
-    ready: state === 'Operational' && view.ailment !== 'disk',
+    // If the entities' database is down for all nodes, they keep their shards, but cannot serve them.
+    ready: state === 'Operational' && view.ailment !== 'disk' && !hasFailedEntities,
     node: view.id,
     state,
     role,
@@ -122,12 +128,17 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
     reason: waiting?.reason ?? null,
     waitingFor: waiting?.nodes ?? [],
     waitingSeconds: waiting === undefined ? 0 : seconds(handle.now() - waiting.since),
-    advice: waiting?.advice ?? (certificate?.isOverdue === true ? RENEWAL_FAILS : null),
+    advice: advice ?? (certificate?.isOverdue === true ? RENEWAL_FAILS : null),
     certificateEndsInSeconds: certificate === undefined ? null : Math.round(certificate.leftMs / 1_000),
     diskRoom: view.room,
     ailment: view.ailment ?? null,
   };
   return { status: answer.ready ? 200 : 503, contentType: JSON_TYPE, body: `${JSON.stringify(answer)}\n` };
+}
+
+function entitiesAdvice(handle: NodeHandle): string {
+  const problem = handle.stats().routing.entities?.find((one) => one.problem !== undefined)?.problem;
+  return `this node's entities cannot use their store${problem === undefined ? '' : `: ${problem}`}`;
 }
 
 function statusJson(handle: NodeHandle): Page {

@@ -2,6 +2,7 @@
  * An order-and-wallet service in two versions, with some deliberately bad entities. Its argument is a
  * {@link ShopSettings} as JSON. It executes the {@link ShopCommands} that its parent sends.
  */
+import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type * as entitiesLibrary from '../../../src/entities.ts';
 import type * as library from '../../../src/index.ts';
@@ -15,6 +16,8 @@ export interface ShopSettings {
   readonly node: library.NodeOptions;
   readonly version: 1 | 2;
   readonly postgres?: string | undefined;
+  /** The options for a `pg.Pool` of the application's own, which has no error listener. */
+  readonly pool?: object;
   /** How far the wall clock is ahead in all threads of this process. The parent arranges that. */
   readonly skewMs?: number;
 }
@@ -107,8 +110,10 @@ class Trouble extends Entity {
 
 const classes = { Wallet, Trouble, Order: settings.version === 1 ? Order : NewOrder };
 const node = new FunkNode(settings.node);
+const createPool = (): entitiesLibrary.PostgresPool =>
+  new (createRequire(import.meta.url)('pg').Pool)({ connectionString: settings.postgres, ...settings.pool });
 const app = entities(node, classes, {
-  ...(settings.postgres !== undefined && { postgres: settings.postgres }),
+  ...(settings.postgres !== undefined && { postgres: settings.pool ? createPool() : settings.postgres }),
   onError: (error, operation) => console.log(`onError: ${operation}: ${error}`),
 });
 const report = { failures: [] as string[], paid: 0, declined: 0, reminders: [] as string[], idleMsMax: 0 };
