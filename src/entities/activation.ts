@@ -191,9 +191,9 @@ export class Activation {
 
   /** Runs one method or hook, and passes its changes and its reply to the gate. Resolves with true if it succeeded. */
   async #step(step: Step, job: Job, gate: OutputGate, Class: EntityClass): Promise<boolean> {
-    // Loading the entity may have used up the time. An alarm is already marked as running.
-    if (job.isExpired && job.request.kind === 'call') {
-      job.reply(EXPIRED);
+    // Loading the entity can take long. An alarm is already marked as running, so it ignores its deadline.
+    if (this.#runtime.isClosed || (job.isExpired && job.request.kind === 'call')) {
+      job.reply(this.#runtime.isClosed ? MOVED : EXPIRED);
       return false;
     }
     job.hasRun ||= step === 'call';
@@ -220,7 +220,7 @@ export class Activation {
     } catch (error) {
       if (step === 'activate' || run.isAbandoned || this.#hasChanged()) this.#discardInstance();
       // The method may have failed because its signal was aborted, which is no reason to fail the call.
-      if (!run.isPostponed && !run.tenure.mayFinish()) job.reply(MOVED);
+      if (run.isPostponed ? this.#runtime.isClosed : !run.tenure.mayFinish()) job.reply(MOVED);
       else if (run.isPostponed && gate.failure === undefined) mailbox.postpone(job);
       else this.#fail(job, gate, error, job.round + 1, run.isAbandoned);
       return false;

@@ -51,7 +51,7 @@ export function whenAvailable(
 async function describe({ links, timers }: EntityRuntime, owner: string): Promise<Manifest> {
   const text = await new Promise<string>((resolve) => {
     const timer = timers.after(REPLY_MS, () => {
-      attempt.cancel();
+      attempt.cancel('gone');
       resolve('{}');
     });
     const attempt = links.send(owner, controlRequest('describe'), ({ kind, payload }) => {

@@ -2,7 +2,16 @@
 import type { Histogram } from '../base/histogram.ts';
 import { EntityError } from './errors.ts';
 import type { Mailbox } from './mailbox.ts';
-import { type CallId, EXPIRED, OUT_OF_ORDER, OVERRUN_MS, type Reply, type Request, WITHDRAWN } from './messages.ts';
+import {
+  type CallId,
+  type CancelReason,
+  EXPIRED,
+  OUT_OF_ORDER,
+  OVERRUN_MS,
+  type Reply,
+  type Request,
+  WITHDRAWN,
+} from './messages.ts';
 import type { EntityRuntime } from './runtime.ts';
 import { decodeError } from './sent-errors.ts';
 
@@ -52,8 +61,7 @@ export class Job {
   readonly #runtime: EntityRuntime;
   readonly #broken: BrokenLanes;
   readonly #send: (reply: Reply) => void;
-  /** A caller that has withdrawn the call still gets the reply, but its application does not. */
-  #caller: 'waiting' | 'withdrawn' | 'gone' = 'waiting';
+  #caller: 'waiting' | CancelReason = 'waiting';
   #hasNestedCalls = false;
   /** Whether the method has run in part, so that the call stays in the mailbox without a caller and past its deadline. */
   #mustFinish: boolean;
@@ -106,9 +114,9 @@ export class Job {
     const isUnheard = this.#isUnheardFailure(reply);
     if (isUnheard && !isReported) this.#report(reply);
     const sent = isUnheard && !isRetried ? WITHDRAWN : reply;
-    if (this.#caller !== 'gone')
+    if (this.#isConnected)
       this.#send(this.busyUntil > now ? { ...sent, busyMs: Math.ceil(this.busyUntil - now) } : sent);
-    if (isRetried && this.#caller !== 'gone' && lane && !this.isOutOfOrder) {
+    if (isRetried && this.#isConnected && lane && !this.isOutOfOrder) {
       this.#broken.add(lane);
       this.mailbox?.reject({ ...OUT_OF_ORDER, payload: reply.payload }, (job) => job.isOutOfOrder);
     }
@@ -119,7 +127,7 @@ export class Job {
   onNestedCall(): void {
     if (this.#hasNestedCalls) return;
     this.#hasNestedCalls = true;
-    if (this.request.hasStarted === false && this.#caller !== 'gone') this.#send(STARTED);
+    if (this.request.hasStarted === false && this.#isConnected) this.#send(STARTED);
   }
 
   onPostponed(): void {
@@ -128,17 +136,22 @@ export class Job {
     this.#mustFinish ||= this.hasEffects;
     this.hasRun = this.#mustFinish;
     this.endHold?.();
-    if (this.request.lastFailure === 'owner' && this.#caller !== 'gone') this.#send(POSTPONED);
+    if (this.request.lastFailure === 'owner' && this.#isConnected) this.#send(POSTPONED);
   }
 
   /** Called when the application no longer waits for the reply. A method that has started still finishes. */
-  cancel(caller: 'withdrawn' | 'gone'): void {
+  cancel(caller: CancelReason): void {
     this.#caller = caller;
     if (!this.hasEnded && this.isUnwanted && this.mailbox?.remove(this) === true) this.reply(WITHDRAWN);
   }
 
+  get #isConnected(): boolean {
+    return this.#caller === 'waiting' || this.#caller === 'withdrawn';
+  }
+
   #isUnheardFailure({ kind }: Reply): boolean {
-    if (!this.hasRun || this.#caller === 'waiting' || kind === 'result' || kind === 'withdrawn') return false;
+    if (this.#caller === 'waiting' || this.#caller === 'retrying') return false;
+    if (!this.hasRun || kind === 'result' || kind === 'withdrawn') return false;
     if (kind === 'error' || kind === 'refused') return true;
     // After a withdrawal, the caller retries only a method with nested calls. A caller that is gone may be retrying any
     // call on another connection, so only a method that could stay half applied is worth a report.
@@ -150,7 +163,10 @@ export class Job {
     const error =
       kind === 'error' || kind === 'refused'
         ? decodeError(payload)
-        : new EntityError('FUNK_OUTCOME_UNKNOWN', `the method was interrupted, and may be incomplete: ${payload}`);
+        : new EntityError(
+            'FUNK_OUTCOME_UNKNOWN',
+            `the method was interrupted, and is incomplete unless its caller retries: ${payload}`,
+          );
     this.#runtime.report(error, `the call to ${method} of ${entity}`);
   }
 }

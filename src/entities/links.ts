@@ -1,10 +1,12 @@
 /** Sends requests to other nodes over one connection each, and passes the requests that arrive to the host. */
 import { InFlightMap } from '../base/in-flight-map.ts';
-import { formatEndpoint } from '../model/endpoint.ts';
+import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 import type { Channel, ChannelListener } from './environment.ts';
 import { BrokenLanes, Job } from './job.ts';
 import { LAST_REPLIES_MS } from './lane.ts';
 import {
+  type CancelReason,
   controlRequest,
   decodeReply,
   decodeRequest,
@@ -13,16 +15,13 @@ import {
   isFinal,
   type Reply,
   type Request,
-  WITHDRAWAL,
 } from './messages.ts';
 import type { EntityRuntime } from './runtime.ts';
 
-/** A request that has been sent. Both methods remove it from the mailbox, unless its method has started. */
+/** A request that has been sent. */
 export interface Attempt {
-  /** No further reply is delivered. */
-  cancel(): void;
-  /** The replies are still delivered, unless the owner has a version before 0.5.0. */
-  withdraw(): void;
+  /** Removes it from the mailbox, unless its method has started. Only a withdrawn request gets further replies. */
+  cancel(reason: CancelReason): void;
 }
 
 interface Link {
@@ -57,26 +56,24 @@ export class Links {
     if (owner === placement.self) {
       const job = new Job(request, this.#runtime, this.#ownBrokenLanes, onReply);
       host.receive(job, false);
-      return { cancel: () => job.cancel('gone'), withdraw: () => job.cancel('withdrawn') };
+      return job;
     }
-    const link = this.#links.get(owner) ?? this.#connect(owner);
-    if (link === undefined) {
-      const advice = 'every node that owns shards must call entities(), and the others need --no-shards';
-      onReply({ kind: 'retry', payload: `its owner ${owner} is down or does not host entities (${advice})` });
-      return { cancel: () => undefined, withdraw: () => undefined };
+    const link = this.#linkTo(owner);
+    if (typeof link === 'string') {
+      onReply({ kind: 'retry', payload: link });
+      return { cancel: () => undefined };
     }
     const id = ++this.#lastId;
     link.waiting.set(id, onReply);
     link.channel.send(encodeRequest(id, request));
     const sentAt = timers.now();
-    const giveUp = (message: Request): void => {
-      link.channel.send(encodeRequest(id, message));
+    const cancel = (reason: CancelReason): void => {
+      if (!link.waiting.has(id)) return;
+      if (reason !== 'withdrawn') link.waiting.delete(id);
+      link.channel.send(encodeRequest(id, { ...controlRequest('cancel'), method: reason }));
       if (timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS) this.#checkAlive(link);
     };
-    return {
-      cancel: () => link.waiting.delete(id) && giveUp(controlRequest('cancel')),
-      withdraw: () => link.waiting.has(id) && giveUp(WITHDRAWAL),
-    };
+    return { cancel };
   }
 
   /** A connection that carries only long polls is silent too, so it gets a request that is answered at once. */
@@ -105,9 +102,10 @@ export class Links {
     const [jobs, broken] = [new InFlightMap<number, Job>(), new BrokenLanes()];
     const receive = (id: number, request: Request): void => {
       if (request.kind === 'cancel') {
-        if (request.method === WITHDRAWAL.method) return jobs.get(id)?.cancel('withdrawn');
-        jobs.get(id)?.cancel('gone');
-        return void jobs.delete(id);
+        const reason = request.method === 'withdrawn' || request.method === 'retrying' ? request.method : 'gone';
+        jobs.get(id)?.cancel(reason);
+        if (reason !== 'withdrawn') jobs.delete(id);
+        return;
       }
       const job = new Job(request, this.#runtime, broken, (reply) => {
         if (isFinal(reply)) jobs.delete(id);
@@ -139,9 +137,21 @@ export class Links {
     return JSON.stringify(['funknode-entities', 1, settings.name, placement.cluster, receiver]);
   }
 
-  #connect(owner: string): Link | undefined {
+  /** Returns the connection to an owner, or the reason why there is none. */
+  #linkTo(owner: string): Link | string {
+    const known = this.#links.get(owner);
+    if (known !== undefined) return known;
     const endpoint = this.#runtime.placement.endpoints.get(owner);
-    if (endpoint === undefined) return undefined;
+    const advice = 'every node that owns shards must call entities(), and the others need --no-shards';
+    if (endpoint === undefined) return `its owner ${owner} is down or does not host entities (${advice})`;
+    try {
+      return this.#connect(owner, endpoint);
+    } catch (error) {
+      return `cannot reach its owner ${owner} at ${formatEndpoint(endpoint)}: ${errorMessage(error)}`;
+    }
+  }
+
+  #connect(owner: string, endpoint: Endpoint): Link {
     const address = formatEndpoint(endpoint);
     const waiting: Link['waiting'] = new InFlightMap();
     const channel = this.#runtime.network.connect(endpoint, {

@@ -18,8 +18,8 @@ export interface CallId {
 export interface Request extends CallId {
   /**
    * `alarm` runs the entity's alarm if it is due. `probe` asks whether the entity is waiting, directly or through other
-   * entities, for one of the runs in `chain`. `cancel` withdraws the request with the same ID, which then gets no reply
-   * (but see `WITHDRAWAL`). `describe` lists the node's classes, and `inspect` and `delete` come from operators.
+   * entities, for one of the runs in `chain`. `cancel` withdraws the request with the same ID (see `CancelReason`),
+   * `describe` lists the node's classes, and `inspect` and `delete` come from operators.
    */
   readonly kind: 'call' | 'alarm' | 'probe' | 'cancel' | 'describe' | 'inspect' | 'delete';
   /** The entity's class name and key, separated by a slash. */
@@ -60,7 +60,7 @@ export interface Reply {
    * - `postponed` is followed by another reply. It is sent only after the loss of an owner.
    * - `started` is also followed by another reply. The method is about to make its first nested call, so it must run to
    *   its end from now on. It is sent only if the request has the field `hasStarted`.
-   * - `withdrawn` responds to a `WITHDRAWAL`. The call has left the mailbox, or the owner has reported its failure.
+   * - `withdrawn` responds to a withdrawal. The call has left the mailbox, or the owner has reported its failure.
    */
   readonly kind: (typeof REPLY_KINDS)[number] | 'lost';
   readonly payload: string;
@@ -75,8 +75,15 @@ export const MOVED: Reply = { kind: 'retry', payload: 'the node that received th
 export const EXPIRED: Reply = { kind: 'retry', payload: 'the call waited for earlier calls to the entity' };
 export const OUT_OF_ORDER: Reply = { kind: 'retry', payload: 'an earlier call to the entity must be sent again' };
 export const WITHDRAWN: Reply = { kind: 'withdrawn', payload: '' };
-/** Like a plain `cancel`, but the request still gets its reply. Version 0.4.0 does not tell them apart. */
-export const WITHDRAWAL: Request = { ...controlRequest('cancel'), method: 'withdraw' };
+
+/**
+ * What the caller does after a `cancel`, which carries this in its `method`. Version 0.4.0 knows only `gone`.
+ *
+ * - `withdrawn`: its application no longer waits, but the caller still wants the reply.
+ * - `retrying`: it sends the call to the next owner.
+ * - `gone`: nothing is known, as when the connection has closed.
+ */
+export type CancelReason = 'withdrawn' | 'retrying' | 'gone';
 
 const REQUEST_KINDS: readonly unknown[] = ['call', 'alarm', 'probe', 'cancel', 'describe', 'inspect', 'delete'];
 const REPLY_KINDS = ['result', 'error', 'refused', 'retry', 'unknown', 'postponed', 'started', 'withdrawn'] as const;
@@ -96,7 +103,21 @@ export function encodeRequest(id: number, request: Request): string {
   const { kind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace } = request;
   // Version 0.3.0 closes the connection on an unknown kind, but responds to a probe with an empty list.
   const oldKind = kind === 'call' || kind === 'alarm' ? kind : 'probe';
-  const header: unknown[] = [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace];
+  const header: unknown[] = [
+    id,
+    oldKind,
+    entity,
+    method,
+    caller,
+    slot,
+    seq,
+    floor,
+    epoch,
+    timeoutMs,
+    deadline,
+    chain,
+    trace,
+  ];
   header.push(request.lane ?? 0, request.round ?? 0, request.lastFailure, kind);
   header.push(request.root, request.hasStarted, request.waitMs);
   return `${JSON.stringify(header)}\t${request.payload}`;

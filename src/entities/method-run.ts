@@ -144,10 +144,12 @@ export class MethodRun {
     const controller = new AbortController();
     const [{ timers }, { until }, { ownership }] = [this.runtime, this.job, this.tenure];
     this.#controller = controller;
-    const timeOut = (): void => controller.abort(new EntityError('FUNK_TIMED_OUT', 'the deadline has passed'));
+    // The listeners are the method's code, so their errors must be contained like its other errors (containment.ts).
+    const abort = (reason: unknown): void => RUNS.run(this, () => controller.abort(reason));
+    this.#onLost = () => abort(ownership.signal.reason);
+    const timeOut = (): void => abort(new EntityError('FUNK_TIMED_OUT', 'the deadline has passed'));
     if (until <= timers.now()) timeOut();
     else this.#deadline = timers.after(until - timers.now(), timeOut);
-    this.#onLost = () => controller.abort(ownership.signal.reason);
     if (ownership.signal.aborted) this.#onLost();
     else ownership.signal.addEventListener('abort', this.#onLost);
     return controller.signal;

@@ -11,7 +11,7 @@ import { NO_MAP_YET } from '../model/text/no-map-text.ts';
 import { EntityError } from './errors.ts';
 import type { Lane } from './lane.ts';
 import type { Attempt } from './links.ts';
-import { EXPIRED, MOVED, OVERRUN_MS, type Reply, type Request } from './messages.ts';
+import { type CancelReason, EXPIRED, MOVED, OVERRUN_MS, type Reply, type Request } from './messages.ts';
 import type { MethodRun } from './method-run.ts';
 import type { Place } from './placement.ts';
 import type { EntityRuntime } from './runtime.ts';
@@ -79,8 +79,10 @@ export class OutgoingCall {
     const lost = this.#lostOwners;
     if (lost !== undefined && lost.size >= DEAD_OWNERS_MAX && !lost.has(epoch)) return this.#quarantine(lost);
     const headers: Record<string, string> | undefined = trace && {};
-    trace?.recordAttempt(placement.endpoints.get(owner) ?? { host: owner, port: 0 }, place);
-    trace?.writeTo((name, value) => Object.assign(headers ?? {}, { [name]: value }));
+    this.#trace((span) => {
+      span.recordAttempt(placement.endpoints.get(owner) ?? { host: owner, port: 0 }, place);
+      span.writeTo((name, value) => Object.assign(headers ?? {}, { [name]: value }));
+    });
     const { kind, entity, method, payload, caller, slot, seq, floor, root, deadline, chain } = request;
     const message: Request = {
       kind,
@@ -108,12 +110,12 @@ export class OutgoingCall {
     const attempt = links.send(owner, message, (reply) => this.#onReply(reply, place, lane));
     if (this.sentUnder === undefined) return;
     this.#attempt = attempt;
-    if (this.#isSettled) attempt.withdraw();
+    if (this.#isSettled) attempt.cancel('withdrawn');
   }
 
   /** Forgets the attempt in flight, because the entity has moved. */
   cancelAttempt(): void {
-    this.#dropAttempt();
+    this.#dropAttempt(this.mayBeSent ? 'retrying' : 'gone');
     if (!this.mayBeSent) this.#end();
   }
 
@@ -122,8 +124,10 @@ export class OutgoingCall {
     if (!this.#isMethod || (this.#attempt === undefined && !this.#hasStarted)) return this.#end();
     const { run } = this.#spec;
     if (run !== undefined) run.job.busyUntil = Math.max(run.job.busyUntil, this.#limit);
-    this.#setTimer(this.#limit - this.#runtime.timers.now(), () => this.#fail(this.#explain('FUNK_TIMED_OUT', 'timed out')));
-    this.#attempt?.withdraw();
+    this.#setTimer(this.#limit - this.#runtime.timers.now(), () =>
+      this.#fail(this.#explain('FUNK_TIMED_OUT', 'timed out')),
+    );
+    this.#attempt?.cancel('withdrawn');
   }
 
   /** Ends the call at once, because this node is closing. */
@@ -194,7 +198,7 @@ export class OutgoingCall {
     }
     if (kind === 'lost') this.#lostOwners = new Map(this.#lostOwners).set(place.epoch, place.owner);
     if (payload === MOVED.payload) run?.onCalleeMoving();
-    this.#spec.trace?.recordRefusal(payload, {});
+    this.#trace((span) => span.recordRefusal(payload, {}));
     if (this.mayBeSent) this.#runtime.counts.retries += 1;
     this.#spec.lane.onRetry(lane, payload);
     if (!this.mayBeSent) this.#end();
@@ -223,14 +227,14 @@ export class OutgoingCall {
   #settle(outcome: Outcome): void {
     if (this.#isSettled) return;
     this.#isSettled = true;
-    this.#spec.trace?.ends({ error: 'error' in outcome ? errorType(outcome.error) : undefined });
+    this.#trace((span) => span.ends({ error: 'error' in outcome ? errorType(outcome.error) : undefined }));
     this.#spec.onOutcome(outcome);
   }
 
   #end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#dropAttempt();
+    this.#dropAttempt('gone');
     this.#timer.cancel();
     const { run, onEnd, onIdFree } = this.#spec;
     onEnd();
@@ -242,9 +246,18 @@ export class OutgoingCall {
     this.#setTimer(busyMs, onIdFree);
   }
 
-  #dropAttempt(): void {
+  /** The tracer is the application's code, and mostly runs in the library's timers and socket handlers. */
+  #trace(record: (trace: RequestTrace) => void): void {
+    try {
+      if (this.#spec.trace !== undefined) record(this.#spec.trace);
+    } catch (error) {
+      this.#runtime.report(error, `tracing ${this.#name}`);
+    }
+  }
+
+  #dropAttempt(reason: CancelReason): void {
     this.#isUncertain ||= this.#attempt !== undefined;
-    this.#attempt?.cancel();
+    this.#attempt?.cancel(reason);
     this.sentUnder = this.#attempt = undefined;
   }
 
@@ -258,6 +271,10 @@ export class OutgoingCall {
 
 /** Names an error for a span. A method's error, or the reason for an abort, can be any value. */
 function errorType(error: unknown): string {
-  const { code, name } = (error ?? {}) as { readonly code?: unknown; readonly name?: unknown };
-  return String(code ?? name);
+  try {
+    const { code, name } = (error ?? {}) as { readonly code?: unknown; readonly name?: unknown };
+    return String(code ?? name);
+  } catch {
+    return 'Error';
+  }
 }

@@ -39,7 +39,8 @@ export function findResult(receipts: Receipts, { caller, slot, seq, root }: Call
   const [, floor = 0, , calls = []] = receipts.find((one) => one[0] === caller) ?? [];
   const [, lastSeq = -1, result] = calls.find((one) => one[0] === slot) ?? [];
   const isRootReused = root !== undefined && calls.some((one) => one[1] > seq && (one[3] ?? one[0]) === root);
-  if (seq < floor || seq < lastSeq || isRootReused) throw new EntityError('FUNK_OUTCOME_UNKNOWN', 'the caller has stopped waiting');
+  if (seq < floor || seq < lastSeq || isRootReused)
+    throw new EntityError('FUNK_OUTCOME_UNKNOWN', 'the caller has stopped waiting');
   if (seq > lastSeq) return undefined;
   if (typeof result === 'string') return result;
   throw new EntityError('FUNK_REPLY_GONE', 'the call took effect, but its result was lost in a failover');

@@ -136,7 +136,7 @@ export class EntityRuntime implements EntityService {
     try {
       return { records: await operate(this, request) };
     } catch (error) {
-      return { problem: errorMessage(error), code: String((error as { readonly code?: unknown }).code) };
+      return { problem: errorMessage(error), code: String((error as { readonly code?: unknown } | undefined)?.code) };
     }
   }
 

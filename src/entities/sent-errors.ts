@@ -10,6 +10,15 @@ type SentError = [name: string, message: string, stack: string, properties: [nam
 
 /** Encodes an error with its name, message and stack, and those of its own properties that can be encoded. */
 export function encodeError(error: unknown): string {
+  try {
+    return encodeFields(error);
+  } catch {
+    // Any value can be thrown, including one whose fields throw when they are read.
+    return encodeFields(errorMessage(error));
+  }
+}
+
+function encodeFields(error: unknown): string {
   const isError = error instanceof Error;
   const properties: SentError[3] = [];
   for (const name of isError ? Object.keys(error).slice(0, 64) : []) {

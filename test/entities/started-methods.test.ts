@@ -278,5 +278,6 @@ async function runShop(t: TestContext, seed: number, hasFailovers: boolean): Pro
 
 describe('orders that are aborted or time out while the clocks jump by 50 s', () => {
   for (let seed = 0; seed < SEEDS; seed++)
-    it(`lose no money${seed % 2 === 1 ? ' when an owner dies' : ''} (seed ${seed})`, (t) => runShop(t, seed, seed % 2 === 1));
+    it(`lose no money${seed % 2 === 1 ? ' when an owner dies' : ''} (seed ${seed})`, (t) =>
+      runShop(t, seed, seed % 2 === 1));
 });
