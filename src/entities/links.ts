@@ -22,6 +22,8 @@ import type { EntityRuntime } from './runtime.ts';
 export interface Attempt {
   /** Removes it from the mailbox, unless its method has started. Only a withdrawn request gets further replies. */
   cancel(reason: CancelReason): void;
+  /** Whether the owner is another process that responds even to a withdrawal, as versions since 0.5.0 do. */
+  owesReply?(): boolean;
 }
 
 interface Link {
@@ -30,6 +32,8 @@ interface Link {
   readonly waiting: InFlightMap<number, (reply: Reply) => void>;
   /** When the last reply arrived, on the monotonic clock. */
   heardAt: number;
+  /** Whether the replies come from a version before 0.5.0. */
+  isOld?: boolean;
 }
 
 /**
@@ -73,7 +77,7 @@ export class Links {
       link.channel.send(encodeRequest(id, { ...controlRequest('cancel'), method: reason }));
       if (timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS) this.#checkAlive(link);
     };
-    return { cancel };
+    return { cancel, owesReply: () => link.isOld !== true };
   }
 
   /** A connection that carries only long polls is silent too, so it gets a request that is answered at once. */
@@ -158,6 +162,7 @@ export class Links {
       onLine: (line) => {
         const [id, reply] = decodeReply(line);
         link.heardAt = this.#runtime.timers.now();
+        link.isOld = reply.busyMs === undefined;
         const onReply = waiting.get(id);
         if (isFinal(reply)) waiting.delete(id);
         onReply?.(reply);

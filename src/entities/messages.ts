@@ -66,7 +66,10 @@ export interface Reply {
   readonly payload: string;
   /** Whether the owner has saved a receipt, so that a retry would get the same result. */
   readonly isSaved?: boolean;
-  /** How long nested calls that the method has given up may still be running under the call's ID. */
+  /**
+   * How long nested calls that the method has given up may still be running under the call's ID. Since version 0.5.0,
+   * every reply on a connection has this field.
+   */
   readonly busyMs?: number | undefined;
 }
 
@@ -165,8 +168,8 @@ export function encodeReply(id: number, { kind, payload, isSaved, busyMs = 0 }: 
 
 /** Throws if the line is malformed. */
 export function decodeReply(line: string): [id: number, Reply] {
-  const [[id, kind, saved, busyMs = 0], payload] = split(line);
-  if (!REPLY_KINDS.includes(kind as never) || !Number.isFinite(busyMs)) throw new SyntaxError('malformed reply');
+  const [[id, kind, saved, busyMs], payload] = split(line);
+  if (!REPLY_KINDS.includes(kind as never) || !Number.isFinite(busyMs ?? 0)) throw new SyntaxError('malformed reply');
   return [id as number, { kind, payload, isSaved: saved === 1, busyMs } as Reply];
 }
 

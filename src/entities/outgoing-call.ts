@@ -48,7 +48,10 @@ export class OutgoingCall {
   #attempt: Attempt | undefined;
   /** Whether the application has its outcome. */
   #isSettled = false;
+  #isAborted = false;
   #hasEnded = false;
+  /** Whether an attempt has gone unanswered, so that the method may have started without this process knowing. */
+  #mayHaveStarted = false;
   /** Whether an attempt got the reply `started`. */
   #hasStarted = false;
   /** See `Reply.busyMs`. */
@@ -115,18 +118,21 @@ export class OutgoingCall {
 
   /** Forgets the attempt in flight, because the entity has moved. */
   cancelAttempt(): void {
+    this.#onUnanswered();
     this.#dropAttempt(this.mayBeSent ? 'retrying' : 'gone');
     if (!this.mayBeSent) this.#end();
   }
 
   abort(reason: unknown): void {
+    this.#isAborted = true;
     this.#settle({ error: reason });
     if (!this.#isMethod || (this.#attempt === undefined && !this.#hasStarted)) return this.#end();
     const { run } = this.#spec;
     if (run !== undefined) run.job.busyUntil = Math.max(run.job.busyUntil, this.#limit);
-    this.#setTimer(this.#limit - this.#runtime.timers.now(), () =>
-      this.#fail(this.#explain('FUNK_TIMED_OUT', 'timed out')),
-    );
+    this.#setTimer(this.#limit - this.#runtime.timers.now(), () => {
+      this.#onUnanswered();
+      this.#fail(this.#explain('FUNK_TIMED_OUT', 'timed out'));
+    });
     this.#attempt?.cancel('withdrawn');
   }
 
@@ -175,6 +181,8 @@ export class OutgoingCall {
     const [{ kind, payload, isSaved, busyMs }, { run }] = [reply, this.#spec];
     if (run !== undefined && (isSaved === true || kind === 'started')) run.job.hasEffects = true;
     this.#hasStarted ||= kind === 'started';
+    if (kind === 'lost') this.#onUnanswered();
+    else if (kind === 'result' || kind === 'error' || kind === 'postponed') this.#mayHaveStarted = false;
     if (kind === 'started') return;
     // The method has run without harm. A long poll can outlast any number of owners.
     if (kind === 'postponed') return this.#lostOwners?.clear();
@@ -204,6 +212,10 @@ export class OutgoingCall {
     if (!this.mayBeSent) this.#end();
   }
 
+  #onUnanswered(): void {
+    this.#mayHaveStarted ||= this.#isMethod && this.#attempt?.owesReply?.() === true;
+  }
+
   #quarantine(owners: ReadonlyMap<number, string>): void {
     const names = [...owners.values()].join(' and ');
     const message = `${this.#name} is not retried, because its owners ${names} died during it`;
@@ -216,12 +228,14 @@ export class OutgoingCall {
   /** Ends the call without an outcome from its method. */
   #fail(error: Error): void {
     if (this.#hasEnded) return;
-    if (this.#isSettled && this.#hasStarted) {
-      const message = `the method has made nested calls, and may be incomplete: ${error.message}`;
-      this.#runtime.report(new EntityError('FUNK_OUTCOME_UNKNOWN', message, { cause: error }), this.#name);
-    }
+    if (this.#isAborted && this.#hasStarted)
+      this.#reportIncomplete(`the method has made nested calls, and may be incomplete: ${error.message}`);
     this.#settle({ error });
     this.#end();
+  }
+
+  #reportIncomplete(message: string): void {
+    this.#runtime.report(new EntityError('FUNK_OUTCOME_UNKNOWN', message), this.#name);
   }
 
   #settle(outcome: Outcome): void {
@@ -238,6 +252,10 @@ export class OutgoingCall {
     this.#timer.cancel();
     const { run, onEnd, onIdFree } = this.#spec;
     onEnd();
+    if (this.#isAborted && this.#mayHaveStarted && !this.#hasStarted)
+      this.#reportIncomplete(
+        'the call was given up and its owner was lost, so its method may be incomplete if it started',
+      );
     // An owner that has lost its connection may still be running the method.
     const busyUntil = Math.max(this.#busyUntil, this.#isUncertain && this.#isMethod ? this.#limit : 0);
     const busyMs = busyUntil - this.#runtime.timers.now();

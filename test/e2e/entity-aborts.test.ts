@@ -38,7 +38,7 @@ describe('orders that are aborted or time out', () => {
           return spent === received || `${spent} were spent, and ${received} received`;
         };
         await until('the money adds up', addsUp, 30_000);
-        // On a busy machine, an owner can lose its lease and its caller at once, and cannot know that the call is retried.
-        assert.doesNotMatch(shop.output, /onError: the call(?!.*unless its caller retries)/);
+        // On a busy machine, an owner can lose its lease, and then neither side may know what became of a call.
+        assert.doesNotMatch(shop.output, /onError: the call(?!.*(?:unless its caller retries|its owner was lost))/);
       });
 });

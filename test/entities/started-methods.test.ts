@@ -156,6 +156,19 @@ describe('a method that has started', () => {
     assert.match(bank.errors.join('\n'), /the call to run of Transfer\/.*may be incomplete/);
   });
 
+  it('is reported by its caller if it may have started on an owner that was cut off', async (t) => {
+    const bank = await startBank(t);
+    const controller = new AbortController();
+    await bank.transfer().credit(1);
+    const call = assert.rejects(bank.transfer(controller).run(30), { name: 'AbortError' });
+    // The request is on its way, and no reply comes back.
+    const cutOff = bank.cluster.partition(bank.owner);
+    controller.abort();
+    await Promise.all([call, cutOff]);
+    await bank.finish(3_000);
+    assert.match(bank.errors.join('\n'), /the call to run of Transfer\/.*may be incomplete/);
+  });
+
   it('makes the nested calls of an alarm after the clock has been set back', async (t) => {
     class Subscription extends Entity {
       renew(): void {

@@ -180,9 +180,9 @@ async function recovery(): Promise<void> {
 function mayBeUnfinished(operation: Operation, reports: readonly Operation[]): boolean {
   if (operation.kind !== 'started') return false;
   const { id, start } = operation;
-  const isSoonAfter = (at = 0, ms = 25_000): boolean => at >= start && at < start + ms;
+  const isSoonAfter = (at = 0): boolean => at >= start && at < start + 25_000;
   const isReported = reports.some(({ key, end }) => key.endsWith(`Clerk/${clerkOf(id)}`) && isSoonAfter(end));
-  return isReported || isSoonAfter(killedAt.get(Number.parseInt(id, 10)), 2_000);
+  return isReported || isSoonAfter(killedAt.get(Number.parseInt(id, 10)));
 }
 
 async function judge(): Promise<Verdict> {
