@@ -63,7 +63,7 @@ export class Job {
   readonly #send: (reply: Reply) => void;
   #caller: 'waiting' | CancelReason = 'waiting';
   #hasNestedCalls = false;
-  /** Whether the method has run in part, so that the call stays in the mailbox without a caller and past its deadline. */
+  /** Whether the method has run in part, so that neither a cancellation nor the deadline removes the call. */
   #mustFinish: boolean;
 
   constructor(request: Request, runtime: EntityRuntime, broken: BrokenLanes, send: (reply: Reply) => void) {

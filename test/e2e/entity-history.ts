@@ -13,14 +13,9 @@ export type Operation = { readonly key: string; readonly start: number; readonly
   | { readonly kind: 'started'; readonly id: string }
   /** One run of the method that serves the call `id` has got this outcome from a nested call. */
   | { readonly kind: 'nested'; readonly id: string; readonly outcome: string }
-  /** The key of a `reported` operation is the text that `onError` has received. */
+  /** The key of a `reported` operation is the operation whose failure the application has been told about. */
   | { readonly kind: 'armed' | 'rang' | 'reported' }
 );
-
-/** Returns the key of the entity that makes the nested calls for the call `id`, which has the form `PID.NUMBER`. */
-export function clerkOf(id: string): string {
-  return `clerk-${Number(id.split('.')[1]) % 20}`;
-}
 
 /** Returns options with which a third of the calls are aborted within `ms`, and a sixth time out that early. */
 export function impatientOptions(

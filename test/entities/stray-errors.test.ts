@@ -76,7 +76,7 @@ describe('entities', () => {
         if (++rings < 3) throw Object.create(null);
       }
     }
-    const onError = (): Promise<never> => (rings === 1 ? fail() : Promise.reject(revoked.proxy));
+    const onError = (): unknown => (rings === 1 ? fail() : Promise.reject(revoked.proxy));
     t.mock.method(process, 'emitWarning', () => undefined);
     const { cluster, on } = await startEntities(t, { Bell }, { size: 1, onError });
     await on(cluster.leader).get(Bell, 'a').arm();

@@ -12,7 +12,7 @@ import { connectManagement, readCredential } from '../../../src/client.ts';
 import type { NodeOptions } from '../../../src/index.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { until } from '../../support/until.ts';
-import { checkHistory, clerkOf, type Operation } from '../entity-history.ts';
+import { checkHistory, type Operation } from '../entity-history.ts';
 import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
 import { testRandom } from '../test-random.ts';
 import type { Activity, ClientSettings, Command, FinalState } from './entity-client.ts';
@@ -36,6 +36,8 @@ export interface Verdict {
 const PROGRAM = fileURLToPath(new URL('entity-client.js', import.meta.url));
 const ALL = [1, 2, 3] as const;
 const WAIT_MS = 120_000;
+/** A call ends within its timeout and the time that its method may overrun it. */
+const CALL_MS_MAX = 25_000;
 const SKEW_STEP_MS = 25_000;
 const trial = JSON.parse(process.argv[2] ?? '') as Trial;
 const random = testRandom('entities-under-faults');
@@ -176,13 +178,12 @@ async function recovery(): Promise<void> {
   await progressOn(ALL);
 }
 
-/** A method may stay unfinished if `onError` has been told, or if its caller was killed, perhaps with its owner. */
+/** A method may stay unfinished if that was reported, or if its caller was killed, perhaps with its owner. */
 function mayBeUnfinished(operation: Operation, reports: readonly Operation[]): boolean {
   if (operation.kind !== 'started') return false;
   const { id, start } = operation;
-  const isSoonAfter = (at = 0): boolean => at >= start && at < start + 25_000;
-  const isReported = reports.some(({ key, end }) => key.endsWith(`Clerk/${clerkOf(id)}`) && isSoonAfter(end));
-  return isReported || isSoonAfter(killedAt.get(Number.parseInt(id, 10)));
+  const callerKilledAt = killedAt.get(Number.parseInt(id, 10)) ?? Number.POSITIVE_INFINITY;
+  return callerKilledAt < start + CALL_MS_MAX || reports.some(({ key }) => key.endsWith(`Clerk/${id}`));
 }
 
 async function judge(): Promise<Verdict> {

@@ -10,7 +10,7 @@ import { EntityRuntime } from '../../../src/entities/runtime.ts';
 import type { Store } from '../../../src/entities/store.ts';
 import { decodeValue } from '../../../src/entities/values.ts';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
-import { clerkOf, type Entry, impatientOptions, type Operation } from '../entity-history.ts';
+import { type Entry, impatientOptions, type Operation } from '../entity-history.ts';
 import { testRandom } from '../test-random.ts';
 
 export interface ClientSettings {
@@ -142,6 +142,7 @@ let calls = 0;
 async function callOnce(key: string): Promise<void> {
   const [id, start, dice] = [`${process.pid}.${calls++}`, now(), random.next()];
   const options = impatientOptions(() => random.next(), 150);
+  const isPatient = Object.keys(options).length === 0;
   const ledger = app.get(Ledger, key, options);
   try {
     if (dice < 0.05) {
@@ -149,11 +150,13 @@ async function callOnce(key: string): Promise<void> {
       record({ kind: 'armed', key: id, start, end: now() });
     } else if (dice < 0.3) record({ kind: 'read', key, start, length: await ledger.length(), end: now() });
     else {
-      const clerk = app.get(Clerk, clerkOf(id), options);
+      // A call that may be given up has its own clerk, so that a report to `onError` identifies it.
+      const clerk = app.get(Clerk, isPatient ? `clerk-${calls % 20}` : id, options);
       const length = await (dice < 0.5 ? clerk.append(key, id) : ledger.append(id));
       record({ kind: 'append', key, id, start, length, end: now() });
     }
   } catch (error) {
+    if (isPatient) onError(error, `Clerk/${id}`);
     // The nested call is not rolled back when the outer one fails.
     const isUnknown = dice < 0.5 || options.signal?.aborted === true;
     const code = isUnknown ? 'FUNK_OUTCOME_UNKNOWN' : String((error as { readonly code?: string }).code);

@@ -35,6 +35,7 @@ const settings = JSON.parse(process.argv[2] ?? '') as ShopSettings;
 const build = openBuild(settings.root);
 const { FunkNode } = await importEntry<typeof library>(build, '.');
 const { Entity, entities } = await importEntry<typeof entitiesLibrary>(build, './entities');
+const PATIENT = { timeoutMs: 60_000 };
 const WALLETS = Array.from({ length: 20 }, (_, at) => `customer-${at}`);
 
 class Wallet extends Entity {
@@ -194,11 +195,12 @@ const commands = {
         const order = app.get(classes.Order, `${node.id}-${orders}`, options);
         const outcome = await order.pay(WALLETS[orders++ % WALLETS.length] as string).then(
           (isPaid) => (isPaid ? 'paid' : 'declined'),
-          (error) => (options.timeoutMs !== undefined ? 'timedOut' : options.signal?.aborted ? 'aborted' : `${error}`),
+          (error) => (/timed out/.test(error) ? 'timedOut' : options.signal?.aborted ? 'aborted' : `${error}`),
         );
         outcomes[outcome] = (outcomes[outcome] ?? 0) + 1;
-        if (outcome === 'declined') await app.get(Wallet, WALLETS[orders % WALLETS.length] as string).add(-1);
-        if (outcome === 'declined') await app.get(Wallet, 'fees').add(1);
+        if (outcome !== 'declined') continue;
+        await app.get(Wallet, WALLETS[orders % WALLETS.length] as string, PATIENT).add(-1);
+        await app.get(Wallet, 'fees', PATIENT).add(1);
       }
     };
     await Promise.all(Array.from({ length: 8 }, orderInTurn));
@@ -207,7 +209,7 @@ const commands = {
   /** Resolves with what the customers have spent, and with what the shop and the fees have received. */
   async totals(): Promise<[spent: number, received: number]> {
     const sum = async (keys: string[]): Promise<number> =>
-      (await Promise.all(keys.map((key) => app.get(Wallet, key).balance()))).reduce((all, one) => all + one);
+      (await Promise.all(keys.map((key) => app.get(Wallet, key, PATIENT).balance()))).reduce((all, one) => all + one);
     return [-(await sum(WALLETS)), await sum(['shop', 'fees'])];
   },
   startLoad(): void {
