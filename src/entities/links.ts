@@ -32,7 +32,7 @@ interface Link {
   readonly waiting: InFlightMap<number, (reply: Reply) => void>;
   /** When the last reply arrived, on the monotonic clock. */
   heardAt: number;
-  /** Whether the replies come from a version before 0.5.0. */
+  /** Whether all replies so far look like those of a version before 0.5.0. */
   isOld?: boolean;
 }
 
@@ -113,7 +113,7 @@ export class Links {
       }
       const job = new Job(request, this.#runtime, broken, (reply) => {
         if (isFinal(reply)) jobs.delete(id);
-        channel.send(encodeReply(id, reply));
+        channel.send(encodeReply(id, request.hasStarted === undefined ? reply : { busyMs: 0, ...reply }));
       });
       jobs.set(id, job);
       host.receive(job, channel.isLimited === true);
@@ -162,7 +162,7 @@ export class Links {
       onLine: (line) => {
         const [id, reply] = decodeReply(line);
         link.heardAt = this.#runtime.timers.now();
-        link.isOld = reply.busyMs === undefined;
+        link.isOld = reply.busyMs === undefined && link.isOld !== false;
         const onReply = waiting.get(id);
         if (isFinal(reply)) waiting.delete(id);
         onReply?.(reply);

@@ -68,7 +68,7 @@ export interface Reply {
   readonly isSaved?: boolean;
   /**
    * How long nested calls that the method has given up may still be running under the call's ID. Since version 0.5.0,
-   * every reply on a connection has this field.
+   * every reply to a request with `hasStarted` has this field.
    */
   readonly busyMs?: number | undefined;
 }
@@ -162,8 +162,9 @@ export function decodeRequest(line: string): [id: number, Request] {
   return [id as number, request as Request];
 }
 
-export function encodeReply(id: number, { kind, payload, isSaved, busyMs = 0 }: Reply): string {
-  return `[${id},"${kind}",${isSaved === true ? 1 : 0},${busyMs}]\t${payload.replaceAll('\n', ' ')}`;
+export function encodeReply(id: number, { kind, payload, isSaved, busyMs }: Reply): string {
+  const extras = busyMs !== undefined ? `,${isSaved === true ? 1 : 0},${busyMs}` : isSaved === true ? ',1' : '';
+  return `[${id},"${kind}"${extras}]\t${payload.replaceAll('\n', ' ')}`;
 }
 
 /** Throws if the line is malformed. */
