@@ -1,19 +1,30 @@
 /** Sends requests to other nodes over one connection each, and passes the requests that arrive to the host. */
 import { InFlightMap } from '../base/in-flight-map.ts';
-import { formatEndpoint } from '../model/endpoint.ts';
+import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
+import { errorMessage } from '../model/text/error-text.ts';
 import type { Channel, ChannelListener } from './environment.ts';
 import { BrokenLanes, Job } from './job.ts';
 import { LAST_REPLIES_MS } from './lane.ts';
 import {
+  type CancelReason,
   controlRequest,
   decodeReply,
   decodeRequest,
   encodeReply,
   encodeRequest,
+  isFinal,
   type Reply,
   type Request,
 } from './messages.ts';
 import type { EntityRuntime } from './runtime.ts';
+
+/** A request that has been sent. */
+export interface Attempt {
+  /** Removes it from the mailbox, unless its method has started. Only a withdrawn request gets further replies. */
+  cancel(reason: CancelReason): void;
+  /** Whether the owner is another process that responds even to a withdrawal, as versions since 0.5.0 do. */
+  owesReply?(): boolean;
+}
 
 interface Link {
   readonly address: string;
@@ -21,6 +32,8 @@ interface Link {
   readonly waiting: InFlightMap<number, (reply: Reply) => void>;
   /** When the last reply arrived, on the monotonic clock. */
   heardAt: number;
+  /** Whether all replies so far look like those of a version before 0.5.0. */
+  isOld?: boolean;
 }
 
 /**
@@ -41,30 +54,30 @@ export class Links {
     this.#runtime = runtime;
   }
 
-  /** Calls `onReply`, unless the returned function is called first. It may do so before it returns. */
-  send(owner: string, request: Request, onReply: (reply: Reply) => void): () => void {
+  /** Passes the replies to `onReply`, possibly before it returns. */
+  send(owner: string, request: Request, onReply: (reply: Reply) => void): Attempt {
     const { placement, host, timers } = this.#runtime;
     if (owner === placement.self) {
-      const job = new Job(request, timers, this.#ownBrokenLanes, onReply);
+      const job = new Job(request, this.#runtime, this.#ownBrokenLanes, onReply);
       host.receive(job, false);
-      return () => job.cancel();
+      return job;
     }
-    const link = this.#links.get(owner) ?? this.#connect(owner);
-    if (link === undefined) {
-      const advice = 'every node that owns shards must call entities(), and the others need --no-shards';
-      onReply({ kind: 'retry', payload: `its owner ${owner} is down or does not host entities (${advice})` });
-      return () => undefined;
+    const link = this.#linkTo(owner);
+    if (typeof link === 'string') {
+      onReply({ kind: 'retry', payload: link });
+      return { cancel: () => undefined };
     }
     const id = ++this.#lastId;
     link.waiting.set(id, onReply);
     link.channel.send(encodeRequest(id, request));
     const sentAt = timers.now();
-    return () => {
-      const isSilent = timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS;
-      if (!link.waiting.delete(id)) return;
-      link.channel.send(encodeRequest(id, controlRequest('cancel')));
-      if (isSilent) this.#checkAlive(link);
+    const cancel = (reason: CancelReason): void => {
+      if (!link.waiting.has(id)) return;
+      if (reason !== 'withdrawn') link.waiting.delete(id);
+      link.channel.send(encodeRequest(id, { ...controlRequest('cancel'), method: reason }));
+      if (timers.now() - Math.max(sentAt, link.heardAt) >= SILENCE_MS) this.#checkAlive(link);
     };
+    return { cancel, owesReply: () => link.isOld !== true };
   }
 
   /** A connection that carries only long polls is silent too, so it gets a request that is answered at once. */
@@ -89,16 +102,18 @@ export class Links {
   }
 
   accept(channel: Channel): ChannelListener {
-    const { host, placement, timers } = this.#runtime;
+    const { host, placement } = this.#runtime;
     const [jobs, broken] = [new InFlightMap<number, Job>(), new BrokenLanes()];
     const receive = (id: number, request: Request): void => {
       if (request.kind === 'cancel') {
-        jobs.get(id)?.cancel();
-        return void jobs.delete(id);
+        const reason = request.method === 'withdrawn' || request.method === 'retrying' ? request.method : 'gone';
+        jobs.get(id)?.cancel(reason);
+        if (reason !== 'withdrawn') jobs.delete(id);
+        return;
       }
-      const job = new Job(request, timers, broken, (reply) => {
-        if (reply.kind !== 'postponed') jobs.delete(id);
-        channel.send(encodeReply(id, reply));
+      const job = new Job(request, this.#runtime, broken, (reply) => {
+        if (isFinal(reply)) jobs.delete(id);
+        channel.send(encodeReply(id, request.hasStarted === undefined ? reply : { busyMs: 0, ...reply }));
       });
       jobs.set(id, job);
       host.receive(job, channel.isLimited === true);
@@ -111,7 +126,7 @@ export class Links {
       },
       onClose: () => {
         this.#accepted.delete(channel);
-        for (const job of jobs.values()) job.cancel();
+        for (const job of jobs.values()) job.cancel('gone');
       },
     };
   }
@@ -126,17 +141,30 @@ export class Links {
     return JSON.stringify(['funknode-entities', 1, settings.name, placement.cluster, receiver]);
   }
 
-  #connect(owner: string): Link | undefined {
+  /** Returns the connection to an owner, or the reason why there is none. */
+  #linkTo(owner: string): Link | string {
+    const known = this.#links.get(owner);
+    if (known !== undefined) return known;
     const endpoint = this.#runtime.placement.endpoints.get(owner);
-    if (endpoint === undefined) return undefined;
+    const advice = 'every node that owns shards must call entities(), and the others need --no-shards';
+    if (endpoint === undefined) return `its owner ${owner} is down or does not host entities (${advice})`;
+    try {
+      return this.#connect(owner, endpoint);
+    } catch (error) {
+      return `cannot reach its owner ${owner} at ${formatEndpoint(endpoint)}: ${errorMessage(error)}`;
+    }
+  }
+
+  #connect(owner: string, endpoint: Endpoint): Link {
     const address = formatEndpoint(endpoint);
     const waiting: Link['waiting'] = new InFlightMap();
     const channel = this.#runtime.network.connect(endpoint, {
       onLine: (line) => {
         const [id, reply] = decodeReply(line);
         link.heardAt = this.#runtime.timers.now();
+        link.isOld = reply.busyMs === undefined && link.isOld !== false;
         const onReply = waiting.get(id);
-        if (reply.kind !== 'postponed') waiting.delete(id);
+        if (isFinal(reply)) waiting.delete(id);
         onReply?.(reply);
       },
       onClose: (reason, wasOpen) => {

@@ -2,10 +2,13 @@
  * An order-and-wallet service in two versions, with some deliberately bad entities. Its argument is a
  * {@link ShopSettings} as JSON. It executes the {@link ShopCommands} that its parent sends.
  */
+import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type * as entitiesLibrary from '../../../src/entities.ts';
 import type * as library from '../../../src/index.ts';
 import { importEntry, openBuild } from '../../compat/build.ts';
+import { impatientOptions } from '../entity-history.ts';
+import { testRandom } from '../test-random.ts';
 
 export interface ShopSettings {
   /** The directory of the funknode package. */
@@ -13,6 +16,10 @@ export interface ShopSettings {
   readonly node: library.NodeOptions;
   readonly version: 1 | 2;
   readonly postgres?: string | undefined;
+  /** The options for a `pg.Pool` of the application's own, which has no error listener. */
+  readonly pool?: object;
+  /** How far the wall clock is ahead in all threads of this process. The parent arranges that. */
+  readonly skewMs?: number;
 }
 
 export interface LoadReport {
@@ -28,6 +35,7 @@ const settings = JSON.parse(process.argv[2] ?? '') as ShopSettings;
 const build = openBuild(settings.root);
 const { FunkNode } = await importEntry<typeof library>(build, '.');
 const { Entity, entities } = await importEntry<typeof entitiesLibrary>(build, './entities');
+const PATIENT = { timeoutMs: 60_000 };
 const WALLETS = Array.from({ length: 20 }, (_, at) => `customer-${at}`);
 
 class Wallet extends Entity {
@@ -103,8 +111,10 @@ class Trouble extends Entity {
 
 const classes = { Wallet, Trouble, Order: settings.version === 1 ? Order : NewOrder };
 const node = new FunkNode(settings.node);
+const createPool = (): entitiesLibrary.PostgresPool =>
+  new (createRequire(import.meta.url)('pg').Pool)({ connectionString: settings.postgres, ...settings.pool });
 const app = entities(node, classes, {
-  ...(settings.postgres !== undefined && { postgres: settings.postgres }),
+  ...(settings.postgres !== undefined && { postgres: settings.pool ? createPool() : settings.postgres }),
   onError: (error, operation) => console.log(`onError: ${operation}: ${error}`),
 });
 const report = { failures: [] as string[], paid: 0, declined: 0, reminders: [] as string[], idleMsMax: 0 };
@@ -175,6 +185,32 @@ const commands = {
     };
     await Promise.all(Array.from({ length: 200 }, addInTurn));
     return sum;
+  },
+  /** Places orders, of which half are aborted or get a short timeout. Resolves with the outcomes by name. */
+  async orderImpatiently(count: number): Promise<Record<string, number>> {
+    const [random, outcomes] = [testRandom(`orders of ${node.id}`), {} as Record<string, number>];
+    const orderInTurn = async (): Promise<void> => {
+      while (orders < count) {
+        const options = impatientOptions(() => random.next(), 60);
+        const order = app.get(classes.Order, `${node.id}-${orders}`, options);
+        const outcome = await order.pay(WALLETS[orders++ % WALLETS.length] as string).then(
+          (isPaid) => (isPaid ? 'paid' : 'declined'),
+          (error) => (/timed out/.test(error) ? 'timedOut' : options.signal?.aborted ? 'aborted' : `${error}`),
+        );
+        outcomes[outcome] = (outcomes[outcome] ?? 0) + 1;
+        if (outcome !== 'declined') continue;
+        await app.get(Wallet, WALLETS[orders % WALLETS.length] as string, PATIENT).add(-1);
+        await app.get(Wallet, 'fees', PATIENT).add(1);
+      }
+    };
+    await Promise.all(Array.from({ length: 8 }, orderInTurn));
+    return outcomes;
+  },
+  /** Resolves with what the customers have spent, and with what the shop and the fees have received. */
+  async totals(): Promise<[spent: number, received: number]> {
+    const sum = async (keys: string[]): Promise<number> =>
+      (await Promise.all(keys.map((key) => app.get(Wallet, key, PATIENT).balance()))).reduce((all, one) => all + one);
+    return [-(await sum(WALLETS)), await sum(['shop', 'fees'])];
   },
   startLoad(): void {
     isLoading = true;
