@@ -54,7 +54,9 @@ const CALLERS: readonly Caller[] = [
   },
   removedNode('a node that was removed through the etcd API', 'by-etcd', async (cluster, n1, { id }) => {
     await n1.handle.addNode(id);
-    await etcdCall(n1, cluster.root, '/v3/cluster/member/remove', { ID: etcdIdOf(id) });
+    // On a busy machine, the second voter can become the leader.
+    const remove = (): Promise<void> => etcdCall(n1, cluster.root, '/v3/cluster/member/remove', { ID: etcdIdOf(id) });
+    await until('the member is removed', () => remove().then(() => true, String));
   }),
   removedNode('a node that was removed through the library and has stopped', 'stopped', async (_cluster, n1, node) => {
     await n1.handle.removeNode(node.id);
@@ -105,7 +107,7 @@ describe('all listeners agree on who a caller is', { skip: skipWithout('openssl'
     it(`with ${kind}`, async (t) => {
       await using cluster = new SecuredCluster(kind);
       // The only voter stays the leader, so it knows of each change when the change is acknowledged.
-      const n1 = await cluster.create({ autoJoin: false });
+      const n1 = await cluster.create({ autoJoin: false, raftProfile: 'steady', leaderPriority: 1 });
       await until(() => n1.endpoints('entities').has('n1'));
       // With `--client-cert-auth`, every certificate is a user with full access until authentication is enabled.
       const enableAuthentication = async (): Promise<void> => {
