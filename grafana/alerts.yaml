@@ -83,8 +83,9 @@ groups:
           summary: Node {{ $labels.peer }} of {{ $labels.cluster }} owns shards but runs no entities
           description: Calls to the entities in its shards fail. Check its database, call `entities()` on it, or start it with `--no-shards`.
 
+      # `/sd` sets `node_needed="false"` on a failed member that has no vote and no shards, and is not part of the declared size.
       - alert: FunknodeNodeDown
-        expr: up{node_kind!=""} == 0
+        expr: up{node_kind!="", node_needed!="false"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -6,8 +6,10 @@ import { type Finding as HealthFinding, list } from '../../src/model/finding.ts'
 import {
   applyReports,
   factsFromTags,
+  isMissing,
   isReplicating,
   isServing,
+  markDispensable,
   type MemberFacts,
 } from '../../src/model/member-facts.ts';
 import { entityFindings, networkFindings, storeFindings } from '../../src/model/reported-findings.ts';
@@ -60,7 +62,8 @@ export interface Finding {
 
 export function runChecks(reading: ClusterReading, thresholds: Thresholds): readonly Finding[] {
   const nodes = [...reading.nodes.values()];
-  const members = memberFacts(reading);
+  const owned = reading.owners.map(({ nodeId, shardCount }) => [nodeId, shardCount] as const);
+  const members = markDispensable(memberFacts(reading), owned, leaderOf(nodes));
   return [
     checkVoters(nodes, members, thresholds.spareVoters),
     checkShards(reading, members, thresholds.unserved),
@@ -217,13 +220,14 @@ function checkNodes({ members, nodes }: ClusterReading, facts: readonly MemberFa
     )
     .map(({ name }) => name);
   const unanswered = silent.length === 0 ? [] : [`${list(silent)} did not respond to funkctl.`];
+  const responding = nodes.size === 1 ? '1 node responds' : `${nodes.size} nodes respond`;
+  const dispensable = facts.filter(({ isDispensable }) => isDispensable).length;
+  const note = `, and ${dispensable} failed ${dispensable === 1 ? 'member is' : 'members are'} no longer needed`;
   return {
     name: 'nodes',
     grade: silent.length > 0 ? 'warning' : gradeFor(failed),
-    text:
-      joinSentences([...failed, ...unanswered]) ||
-      (nodes.size === 1 ? '1 node responds' : `${nodes.size} nodes respond`),
-    value: facts.filter(({ status }) => status === 'failed').length + silent.length,
+    text: joinSentences([...failed, ...unanswered]) || `${responding}${dispensable === 0 ? '' : note}`,
+    value: facts.filter(isMissing).length + silent.length,
   };
 }
 

@@ -4,7 +4,7 @@ import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts
 import type { MemberStatus } from '../../src/model/member.ts';
 import { TAG_ZONE } from '../../src/model/tags.ts';
 import type { Severity } from '../../src/model/finding.ts';
-import { applyReports, countUnserved, factsFromTags } from '../../src/model/member-facts.ts';
+import { applyReports, countUnserved, factsFromTags, markDispensable } from '../../src/model/member-facts.ts';
 import { type ClusterFacts, FAILURE_CONFIRMATION_MS, diagnoseCluster, spareVoters } from '../../src/model/verdict.ts';
 import { colors } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
@@ -107,7 +107,8 @@ export class TopState {
           isDoubtful: true,
         }),
     }));
-    const members = applyReports(gossiped, status.nodeId, status.leaderId);
+    const reported = applyReports(gossiped, status.nodeId, status.leaderId);
+    const members = markDispensable(reported, this.#shards, status.leaderId);
     const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, waiting } = status;
     return {
       node: status.nodeId,

@@ -11,6 +11,8 @@ import {
   TAG_EP_RAFT,
   TAG_HEALTH,
   TAG_HEALTH_PROBLEM,
+  TAG_MIN_VOTERS,
+  TAG_ROLE,
   TAG_STORAGE,
 } from './tags.ts';
 
@@ -19,6 +21,12 @@ export interface MemberFacts {
   /** The gossip status. It is empty for a voter that is unknown to gossip. */
   readonly status: MemberStatus | '';
   readonly isVoter: boolean;
+  /** Whether the member has the `voter` role, even if it currently has no vote. */
+  readonly mayVote?: boolean;
+  /** The minimum number of voters that the member's options declare. */
+  readonly votersMin?: number;
+  /** Whether the member has failed, and the cluster does not need it to return. See {@link markDispensable}. */
+  readonly isDispensable?: boolean;
   /** The host at which the member was last seen. */
   readonly host?: string;
   /** The value of the `fn.storage` tag: `low`, `full` or empty. */
@@ -42,11 +50,17 @@ export interface MemberFacts {
 export function factsFromTags(
   tag: (name: string) => string | undefined,
   clusterId?: string,
-): Pick<MemberFacts, 'host' | 'room' | 'ailment' | 'isDrained' | 'isApplicationDown' | 'report'> {
+): Pick<
+  MemberFacts,
+  'mayVote' | 'votersMin' | 'host' | 'room' | 'ailment' | 'isDrained' | 'isApplicationDown' | 'report'
+> {
   const isOurs = !clusterId || (tag(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
   const report = isOurs ? tag(TAG_HEALTH) : undefined;
   const host = parseEndpoint(tag(TAG_EP_RAFT) ?? '')?.host;
+  const votersMin = Number(tag(TAG_MIN_VOTERS));
   return {
+    ...(isOurs && tag(TAG_ROLE) === 'voter' && { mayVote: true }),
+    ...(votersMin > 0 && { votersMin }),
     ...(host !== undefined && { host }),
     room: tag(TAG_STORAGE) ?? '',
     ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
@@ -77,6 +91,37 @@ export function applyReports(members: readonly MemberFacts[], node: string, lead
   });
 }
 
+/**
+ * Marks the failed members that nobody has to restart or remove: those that have no vote, own no shards, and are not
+ * needed to reach the cluster's declared size. `owned` has the number of shards for each owner.
+ */
+export function markDispensable(
+  members: readonly MemberFacts[],
+  owned: Iterable<readonly [string, number]>,
+  leader: string,
+): MemberFacts[] {
+  const owners = new Set([...owned].flatMap(([node, shards]) => (shards > 0 ? [node] : [])));
+  const eligible = members.filter((member) => member.mayVote === true && isRunning(member)).length;
+  // A node that does not follow the log cannot tell which of the eligible nodes vote.
+  const areVotersKnown = leader !== '' || members.some(({ isVoter }) => isVoter);
+  const isNeeded = ({ name, isVoter, mayVote, votersMin = 0 }: MemberFacts): boolean =>
+    isVoter || owners.has(name) || (mayVote === true && (!areVotersKnown || eligible < votersMin));
+  return members.map((member) =>
+    member.status === 'failed' && !isNeeded(member) ? { ...member, isDispensable: true } : member,
+  );
+}
+
+/** Returns the number of shards that each owner has in the active map. */
+export function shardCountsOf({ shardMap }: NodeView): [node: string, shards: number][] {
+  const { owners = [], ownerOf = [] } = shardMap ?? {};
+  const owned = owners.map(({ node }): [string, number] => [node, 0]);
+  for (let shard = 0; shard < ownerOf.length; shard++) {
+    const owner = owned[ownerOf[shard] as number];
+    if (owner !== undefined) owner[1] += 1;
+  }
+  return owned;
+}
+
 export function memberFactsOf({ id, leader, clusterId, members, configuration }: NodeView): MemberFacts[] {
   const unseenVoters = new Set<string>([...configuration.voters, ...configuration.votersOutgoing].map(nodeIdOf));
   const facts: MemberFacts[] = members.map(({ name, status, tags }) => ({
@@ -88,6 +133,11 @@ export function memberFactsOf({ id, leader, clusterId, members, configuration }:
   for (const name of unseenVoters)
     facts.push({ name, status: name === id ? 'alive' : '', isVoter: true, room: '', ailment: '' });
   return applyReports(facts, id, leader ?? '');
+}
+
+/** Returns true if the member has failed, and someone has to restart or remove it. */
+export function isMissing({ status, isDispensable }: MemberFacts): boolean {
+  return status === 'failed' && isDispensable !== true;
 }
 
 export function isRunning({ status }: Pick<MemberFacts, 'status'>): boolean {

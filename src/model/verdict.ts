@@ -3,7 +3,7 @@
  * the result.
  */
 import { type Finding, list, type Severity } from './finding.ts';
-import { isReplicating, isRunning, type MemberFacts } from './member-facts.ts';
+import { isMissing, isReplicating, isRunning, type MemberFacts } from './member-facts.ts';
 import { entityFindings, networkFindings, storeFindings } from './reported-findings.ts';
 import { formatDuration } from './text/durations.ts';
 import { shellOperand } from './text/printed-text.ts';
@@ -217,11 +217,11 @@ function memberFindings({ members }: ClusterFacts): Finding[] {
 }
 
 export function failedMemberFindings(members: readonly MemberFacts[]): Finding[] {
-  const failed = members.filter(({ status }) => status === 'failed').map(({ name }) => name);
+  const failed = members.filter(isMissing).map(({ name }) => name);
   if (failed.length === 0) return [];
   const text = `${failed.length === 1 ? 'A member is' : `${failed.length} members are`} not responding: ${list(failed)}.`;
   const advice =
-    'Other nodes have taken over the shards. To remove a member that will not ' +
+    `Restart or replace ${failed.length === 1 ? 'it' : 'them'}. To remove a member that will not ` +
     `return: funkctl force-leave ${shellOperand(failed[0] ?? '')}`;
   return [{ severity: 'warning', text, advice }];
 }

@@ -9,7 +9,8 @@ import type { Finding } from '../../src/model/finding.ts';
 import { diagnoseCluster } from '../../src/model/verdict.ts';
 import { toClusterFacts } from '../../src/servers/console/view/cluster-state.ts';
 import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
-import { type FakeMember, fakeShardMap, fakeView } from '../fake-node-handle.ts';
+import { ScrapeList } from '../../src/servers/metrics/scrape-list.ts';
+import { type FakeMember, FakeNodeHandle, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { pictureOf } from '../servers/console/view/pictures.ts';
 
 const DAY_MS = 86_400_000;
@@ -26,8 +27,8 @@ function statusOf(view: NodeView): NodeStatus {
   return { ...statusMessage(view, 0), certificateEndsInMs: 0, loopDelayMs: 0 } as unknown as NodeStatus;
 }
 
-function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[]) {
-  const given = [{ name: 'n1' }, { name: 'n2' }, { name: 'n3', ...n3 }];
+function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[], more: readonly FakeMember[] = []) {
+  const given = [{ name: 'n1' }, { name: 'n2' }, { name: 'n3', ...n3 }, ...more];
   const shardMap = fakeShardMap(owners);
   const viewAt = (id: string): NodeView => ({ ...fakeView({ id, leader: 'n1', members: given }), shardMap });
   const view = viewAt('n1');
@@ -49,6 +50,7 @@ function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[]) {
     });
   const reading = { members, nodes: new Map(readings), owners: map.owners } as Parameters<typeof runChecks>[0];
   return {
+    view,
     check: runChecks(reading, DEFAULTS),
     top: diagnoseCluster(top.facts(0) ?? assert.fail()),
     page: diagnoseCluster(toClusterFacts(pictureOf(view))),
@@ -75,7 +77,6 @@ describe('check, top and the console', () => {
     ['a malformed report', 'well', { tags: { 'fn.health': 'store=x raft=n2,:1,n2:x future=n2 = stalled' } }],
     ['the stale report of a failed voter', 'warning', { status: 'failed', tags: { 'fn.health': 'store=full' } }],
     ['a failed voter', 'warning', { status: 'failed' }],
-    ['a failed member without a vote', 'warning', { status: 'failed', raft: '' }],
     ['shards of a failed owner', 'fault', { status: 'failed' }, ['n1', 'n2', 'n3']],
   ];
   for (const [name, severity, n3, owners = ['n1', 'n2']] of cases)
@@ -88,5 +89,39 @@ describe('check, top and the console', () => {
         const same = check.find(({ text }) => text.includes(finding.text.slice(0, -1)));
         assert.equal(same?.grade, GRADES[finding.severity], finding.text);
       }
+    });
+});
+
+describe('check, top, the console and the targets for alerts', () => {
+  const nonVoter = { 'fn.role': 'non-voter' };
+  const cases: readonly [string, isNeeded: boolean, tags: Record<string, string>, owners?: string[]][] = [
+    ['a non-voter whose shards have moved', false, nonVoter],
+    ['a non-voter that still owns shards', true, nonVoter, ['n1', 'n4']],
+    ['a voter that has been replaced', false, { 'fn.role': 'voter', 'fn.min': '3' }],
+    ['a node that is part of the declared size', true, { 'fn.role': 'voter', 'fn.min': '4' }],
+    ['a Serf agent', false, {}],
+  ];
+  for (const [name, isNeeded, tags, owners = ['n1', 'n2']] of cases)
+    it(`${isNeeded ? 'warn' : 'do not warn'} about the death of ${name}`, async () => {
+      const n4: FakeMember = { name: 'n4', status: 'failed', raft: '', tags: { ...tags, 'ep.http': '10.0.0.4:7950' } };
+      const { view, check, top, page } = judge({}, owners, [n4]);
+      assert.deepEqual(top, page);
+      assert.equal(
+        top.some(({ text }) => text === 'A member is not responding: n4.'),
+        isNeeded,
+      );
+      assert.equal(top[0].severity === 'well', !isNeeded);
+      assert.equal(worstGrade(check) === 'ok', !isNeeded);
+      assert.deepEqual(
+        check.find((finding) => finding.name === 'nodes'),
+        isNeeded
+          ? { name: 'nodes', grade: 'warning', text: 'A member is not responding: n4', value: 1 }
+          : { name: 'nodes', grade: 'ok', text: '3 nodes respond, and 1 failed member is no longer needed', value: 0 },
+      );
+      const targets = (await ScrapeList.open(new FakeNodeHandle(view), undefined)).targets();
+      assert.deepEqual(
+        targets.map(({ labels }) => [labels['node'], labels['node_needed']]),
+        [['n4', isNeeded ? undefined : 'false']],
+      );
     });
 });

@@ -1,6 +1,6 @@
 /** Metrics for what works in the cluster. They use the same observations as `funkctl check`. */
 import { type HealthReport, parseHealthReport, SERVICES } from '../../model/health-report.ts';
-import { countUnserved, isReplicating, memberFactsOf } from '../../model/member-facts.ts';
+import { countUnserved, isReplicating, memberFactsOf, shardCountsOf } from '../../model/member-facts.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { storeProblem } from '../../model/store-problem.ts';
 import { TAG_HEALTH } from '../../model/tags.ts';
@@ -18,7 +18,7 @@ export function registerHealth(families: Families): void {
   families.gauge(
     'funknode_health_shards_unserved',
     'Shards whose owner is down or has no lease. Only on the leader.',
-    ({ view }) => (view.role === 'Leader' ? unservedShards(view) : undefined),
+    ({ view }) => (view.role === 'Leader' ? countUnserved(memberFactsOf(view), shardCountsOf(view)) : undefined),
   );
   families.gauge(
     'funknode_health_store_used_ratio',
@@ -56,14 +56,4 @@ export function registerHealth(families: Families): void {
 
 function ownReport({ id, members }: NodeView): HealthReport {
   return parseHealthReport(members.find(({ name }) => name === id)?.tags.get(TAG_HEALTH) ?? '');
-}
-
-function unservedShards(view: NodeView): number {
-  const { owners = [], ownerOf = [] } = view.shardMap ?? {};
-  const owned = owners.map(({ node }): [string, number] => [node, 0]);
-  for (let shard = 0; shard < ownerOf.length; shard++) {
-    const owner = owned[ownerOf[shard] as number];
-    if (owner !== undefined) owner[1] += 1;
-  }
-  return countUnserved(memberFactsOf(view), owned);
 }

@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { writeDurably } from '../../io/storage/durable-files.ts';
-import { isGone, type ScrapeTarget, scrapeTargets } from './service-discovery.ts';
+import { isGone, labelDispensable, type ScrapeTarget, scrapeTargets } from './service-discovery.ts';
 
 const SAVE_EVERY_MS = 5_000;
 /** How long a target is remembered. This matches how long gossip remembers failed members by default. */
@@ -70,7 +70,7 @@ export class ScrapeList {
       ([name, { target }]) => !present.has(name) && !target.targets.some((address) => addresses.has(address)),
     );
     const all = [...known, ...remembered.map(([, { target }]) => target)];
-    return all.sort((a, b) => (nodeOf(a) < nodeOf(b) ? -1 : 1));
+    return labelDispensable(all, view).sort((a, b) => (nodeOf(a) < nodeOf(b) ? -1 : 1));
   }
 
   async close(): Promise<void> {

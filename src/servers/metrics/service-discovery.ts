@@ -3,6 +3,7 @@
  * so Prometheus needs only one address.
  */
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
+import { markDispensable, type MemberFacts, memberFactsOf, shardCountsOf } from '../../model/member-facts.ts';
 import type { MemberStatus } from '../../model/member.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import { ENDPOINT_ALIASES, TAG_ROLE } from '../../model/tags.ts';
@@ -38,6 +39,29 @@ export function scrapeTargets(view: NodeView): ScrapeTarget[] {
       },
     ];
   });
+}
+
+/**
+ * Adds the label `node_needed="false"` to the targets that `funkctl check` does not warn about, so that alerts can
+ * ignore them too. A remembered target that gossip does not know counts as a failed member.
+ */
+export function labelDispensable(targets: readonly ScrapeTarget[], view: NodeView): ScrapeTarget[] {
+  const members = memberFactsOf(view);
+  const known = new Set(members.map(({ name }) => name));
+  const remembered = targets.flatMap(({ labels: { node: name = '', node_kind: kind } }): MemberFacts[] =>
+    known.has(name)
+      ? []
+      : [{ name, status: 'failed', isVoter: false, mayVote: kind === 'voter', room: '', ailment: '' }],
+  );
+  // Until a restarted node has rejoined its cluster, it does not know which of these are running.
+  const all = view.leader === undefined && view.kind !== 'non-member' ? members : [...members, ...remembered];
+  const marked = markDispensable(all, shardCountsOf(view), view.leader ?? '');
+  const dispensable = new Set(marked.flatMap(({ name, isDispensable }) => (isDispensable ? [name] : [])));
+  return targets.map((target) =>
+    dispensable.has(target.labels['node'] ?? '')
+      ? { ...target, labels: { ...target.labels, node_needed: 'false' } }
+      : target,
+  );
 }
 
 /** Returns whether the member has left. */

@@ -106,6 +106,17 @@ tests:
           - { labels: '{alertname="FunknodeStoreNearlyFull"}', value: 1 }
           - { labels: '{alertname="FunknodeWaiting"}', value: 1 }
 
+  - name: a non-voter is killed, and its shards move
+    interval: 15s
+    input_series:
+      - { series: 'up{cluster="c", node="a", instance="a", node_kind="voter"}', values: '1x40' }
+      - { series: 'up{cluster="c", node="w", instance="w", node_kind="non-voter"}', values: '1x3 0 0 stale' }
+      - { series: 'up{cluster="c", node="w", instance="w", node_kind="non-voter", node_needed="false"}', values: '_x6 0x34' }
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 9m
+        exp_samples: []
+
   - name: all nodes are dead
     interval: 15s
     input_series:

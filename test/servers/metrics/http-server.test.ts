@@ -219,9 +219,17 @@ describe('http: Prometheus service discovery', () => {
 
     const self = { name: 'n1', tags: { 'ep.http': '10.0.0.1:7950' } };
     const alone = (members: readonly FakeMember[]): NodeView => fakeView({ id: 'n1', members });
-    const handle = new FakeNodeHandle(alone([self]));
+    const { configuration } = alone([self, { name: 'n2' }, { name: 'n4' }]);
+    const handle = new FakeNodeHandle({ ...alone([self]), configuration });
     const after = await ScrapeList.open(handle, memory);
     assert.deepEqual(named(after), ['n1', 'n2', 'n3', 'n4', 'n6']);
+    assert.ok(after.targets().every(({ labels }) => labels['node_needed'] === undefined));
+    handle.change({ leader: handle.view().id });
+    const unneeded = after.targets().filter(({ labels }) => labels['node_needed'] === 'false');
+    assert.deepEqual(
+      unneeded.map(({ labels }) => labels['node']),
+      ['n3', 'n6'],
+    );
     const elsewhere = { name: 'n3', tags: { 'ep.http': '10.0.0.33:7950' } };
     handle.change({ members: alone([self, { name: 'n2', status: 'left' }, elsewhere]).members });
     assert.deepEqual(

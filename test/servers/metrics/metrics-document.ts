@@ -43,6 +43,7 @@ Units are seconds, bytes and plain counts. Label values come from small fixed se
 Prometheus needs only one address: \`/sd\` on any node lists every member that publishes \`ep.metrics\` or \`ep.http\`, with the
 labels \`cluster\`, \`node\` and \`node_kind\`. A failed member stays in the list, so that \`up == 0\` reports it, until it is marked as
 left (\`serf force-leave\`) or gossip reaps it. After a restart, a node also lists previously known members.
+A failed member that the cluster [no longer needs](health.md#dead-members) also has the label \`node_needed="false"\`.
 
 \`\`\`yaml
 scrape_configs:

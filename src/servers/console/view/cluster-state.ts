@@ -2,7 +2,7 @@
  * A snapshot of the cluster state as seen by the page. It is immutable, because the page keeps earlier snapshots as
  * history.
  */
-import { applyReports, countUnserved, factsFromTags } from '../../../model/member-facts.ts';
+import { applyReports, countUnserved, factsFromTags, markDispensable } from '../../../model/member-facts.ts';
 import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/verdict.ts';
 import { NO_STANDBY } from '../../../model/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
@@ -147,8 +147,8 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
     })),
     ...unknownVoters.map((name) => ({ name, status: '' as const, isVoter: true, room: '', ailment: '' })),
   ];
-  const facts = applyReports(gossiped, node.id, node.leader);
   const owned = map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0] as const) ?? [];
+  const facts = markDispensable(applyReports(gossiped, node.id, node.leader), owned, node.leader);
   const { waiting, certificate } = node;
   return {
     node: node.id,
