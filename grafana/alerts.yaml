@@ -67,6 +67,14 @@ groups:
           summary: Node {{ $labels.node }} of {{ $labels.cluster }} cannot reach {{ $labels.peer }} on {{ $labels.protocol }} port {{ $labels.port }} ({{ $labels.purpose }})
           description: Check the firewalls and routes between these nodes, and the addresses that they advertise.
 
+      - alert: FunknodeDiscoveredUnreachable
+        expr: funknode_health_discovered_unreachable == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.node }} of {{ $labels.cluster }} discovered {{ $labels.peer }} at {{ $labels.address }}, but cannot reach it
+          description: Nodes that cannot reach each other form separate clusters. Allow that port for TCP and UDP in the firewalls, and check that the nodes share a network.
+
       - alert: FunknodeEntitiesUnreachable
         expr: funknode_health_port_unreachable{purpose="entities"} == 1
         for: 30s

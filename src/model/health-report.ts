@@ -24,6 +24,13 @@ export interface NodePort {
   readonly port: number;
 }
 
+/** A node that mDNS advertises with this cluster's name. */
+export interface DiscoveredNode {
+  readonly node: string;
+  /** Its gossip address, as `host:port`. */
+  readonly address: string;
+}
+
 /** How well a node's own protocols work with a peer. */
 export interface PeerContact {
   /** Whether this node is the leader, and the peer responds to its heartbeats. */
@@ -41,6 +48,8 @@ const NODE_LISTS = ['stalled', 'responsive', 'small', 'noEntities', 'noLease'] a
 
 export interface HealthReport {
   readonly unreachable: readonly NodePort[];
+  /** The nodes that respond to mDNS queries, but that this node cannot join. */
+  readonly discovered: readonly DiscoveredNode[];
   /** From the leader: the voters that do not respond to it, or that lack entries committed several seconds ago. */
   readonly stalled: readonly string[];
   /** From the leader: the nodes that respond to it, although gossip considers them failed. */
@@ -68,6 +77,10 @@ export function formatHealthReport(report: HealthReport): string | undefined {
     ...field('store', report.store === undefined ? [] : [report.store]),
     ...NODE_LISTS.flatMap((name) => field(name, report[name])),
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
+    ...field(
+      'discovered',
+      report.discovered.filter(isWellFormed).map(({ node, address }) => `${node}@${address}`),
+    ),
   ];
   return fields.length === 0 ? undefined : fields.join(' ');
 }
@@ -84,6 +97,10 @@ export function parseHealthReport(text: string): HealthReport {
         return isNodeId(node) ? [{ node, service, port: Number(port) }] : [];
       }),
     ),
+    discovered: items('discovered')
+      .map((item) => item.split('@'))
+      .map(([node = '', address = '']) => ({ node, address }))
+      .filter(isWellFormed),
     stalled: nodes('stalled'),
     responsive: nodes('responsive'),
     small: nodes('small'),
@@ -91,4 +108,9 @@ export function parseHealthReport(text: string): HealthReport {
     noLease: nodes('noLease'),
     store: STORE_PROBLEMS.find((problem) => problem === fields.get('store')),
   };
+}
+
+/** Anyone on the link can advertise any name and host. */
+function isWellFormed({ node, address }: DiscoveredNode): boolean {
+  return isNodeId(node) && /^[\w.:[\]-]{1,255}:\d{1,5}$/.test(address);
 }

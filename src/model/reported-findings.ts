@@ -1,11 +1,14 @@
 /** Describes the problems in the members' health reports. */
 import { type Finding, list } from './finding.ts';
-import { type NodePort, SERVICES, type StoreProblem } from './health-report.ts';
+import { type HealthReport, type NodePort, SERVICES, type StoreProblem } from './health-report.ts';
 import { isRunning, type MemberFacts } from './member-facts.ts';
 
 /** The maximum number of sentences about unreachable ports, because a partition affects many pairs of nodes. */
 const SENTENCES_MAX = 6;
 const NETWORK_ADVICE = 'Check the firewalls and routes between these nodes, and the addresses that they advertise.';
+const DISCOVERED_ADVICE =
+  'Nodes that cannot reach each other form separate clusters. Allow that port for TCP and UDP in the firewalls, and ' +
+  'check that the nodes share a network. If they are meant to be separate, give them different cluster names.';
 
 const STORE_FINDINGS: Readonly<Record<StoreProblem, Finding>> = {
   low: {
@@ -27,7 +30,10 @@ const STORE_FINDINGS: Readonly<Record<StoreProblem, Finding>> = {
 
 export function networkFindings(members: readonly MemberFacts[]): Finding[] {
   const text = unreachableText(members, ({ service }) => service !== 'entities');
-  return text === '' ? [] : [{ severity: 'warning', text, advice: NETWORK_ADVICE }];
+  const found: Finding[] = text === '' ? [] : [{ severity: 'warning', text, advice: NETWORK_ADVICE }];
+  const discovered = discoveredText(members);
+  if (discovered !== '') found.push({ severity: 'warning', text: discovered, advice: DISCOVERED_ADVICE });
+  return found;
 }
 
 export function entityFindings(members: readonly MemberFacts[]): Finding[] {
@@ -67,18 +73,30 @@ function reportedNodes(members: readonly MemberFacts[], field: 'small' | 'noEnti
 
 /** Returns sentences such as `n1, n2 cannot reach n3 on TCP port 7947 (Raft).` */
 function unreachableText(members: readonly MemberFacts[], matches: (port: NodePort) => boolean): string {
-  const reporters = new Map<string, string[]>();
-  for (const { name, report } of members) {
-    const ports = report?.unreachable.filter(matches) ?? [];
-    for (const target of new Set(ports.map(({ node }) => node))) {
+  return groupByReporters(members, ({ unreachable }) => {
+    const ports = unreachable.filter(matches);
+    return [...new Set(ports.map(({ node }) => node))].map((target) => {
       const texts = ports.filter(({ node }) => node === target).map(portText);
-      const what = `${target} on ${texts.join(', ')}`;
+      return `cannot reach ${target} on ${texts.join(', ')}`;
+    });
+  });
+}
+
+function discoveredText(members: readonly MemberFacts[]): string {
+  return groupByReporters(members, ({ discovered }) =>
+    discovered.map(({ node, address }) => `discovered ${node} at ${address} through mDNS, but cannot reach it`),
+  );
+}
+
+/** Returns one sentence for each predicate, whose subject is the members that report it. */
+function groupByReporters(members: readonly MemberFacts[], predicatesOf: (report: HealthReport) => string[]): string {
+  const reporters = new Map<string, string[]>();
+  for (const { name, report } of members)
+    for (const what of report === undefined ? [] : predicatesOf(report))
       reporters.set(what, [...(reporters.get(what) ?? []), name]);
-    }
-  }
   const sentences = [...reporters]
     .sort(([, a], [, b]) => b.length - a.length)
-    .map(([what, names]) => `${list(names)} cannot reach ${what}.`);
+    .map(([what, names]) => `${list(names)} ${what}.`);
   const more = sentences.length > SENTENCES_MAX ? ['Other nodes are also affected.'] : [];
   return [...sentences.slice(0, SENTENCES_MAX), ...more].join(' ');
 }

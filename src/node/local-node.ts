@@ -28,7 +28,7 @@ import { idPrefixOf } from '../config/service-node.ts';
 import { loadLargeSnapshot } from './load-snapshot.ts';
 import { checkForEtcdData, defaultEtcdDataProblem } from './etcd-data.ts';
 import { createCore } from './create-core.ts';
-import { createNodeDiscovery } from './node-discovery.ts';
+import { allowedPeers, createNodeDiscovery } from './node-discovery.ts';
 import { announced, NodeEndpoints } from './node-endpoints.ts';
 import { type NodeSockets, openSockets } from './node-sockets.ts';
 import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from './node-runner.ts';
@@ -292,6 +292,10 @@ export class LocalNode implements NodeRunner {
     this.#health = new HealthMonitor({
       handle,
       contactWith: (node) => cluster.contactWith(node),
+      discovery: {
+        peers: () => allowedPeers(this.#discovery?.peers() ?? [], this.#config),
+        confirm: (peers) => this.#discovery?.confirm(peers),
+      },
       logger: this.#logger('health'),
       reportFailure: this.#failures.reporter('other'),
     });

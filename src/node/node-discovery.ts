@@ -10,7 +10,8 @@ import type { Endpoint } from '../model/endpoint.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { Discovery } from '../servers/discovery/discovery.ts';
-import { strandedText, type StrandedNode } from '../servers/discovery/other-networks.ts';
+import { type DiscoveredPeer, strandedText, type StrandedNode } from '../servers/discovery/other-networks.ts';
+import { isHostIn } from '../wire/memberlist/network.ts';
 
 /**
  * The time to wait before warning about a node that mDNS advertises but that is unreachable. If that node does not have
@@ -63,6 +64,11 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
     onNote: (text) => logger.log('info', 'mdns', { text }),
     onWarning: (text) => logger.log('warn', 'mdns', { text }),
   });
+}
+
+/** Omits the peers that `--cidrs-allowed` excludes, because the operator does not want this node to reach them. */
+export function allowedPeers(peers: readonly DiscoveredPeer[], { networksAllowed }: NodeConfig): DiscoveredPeer[] {
+  return peers.filter(({ endpoint }) => networksAllowed.length === 0 || isHostIn(endpoint.host, networksAllowed));
 }
 
 /** Failed and remembered members count as peers, so that a node does not leave their network during a partition. */

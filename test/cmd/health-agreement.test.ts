@@ -68,6 +68,7 @@ describe('check, top and the console', () => {
     ['a failing application', 'warning', { tags: { 'fn.app': 'down' } }],
     ['a voter that is cut off', 'warning', { tags: { 'fn.health': 'stalled=n2 raft=n2:7947' } }],
     ['blocked UDP', 'warning', { tags: { 'fn.health': 'ping=n1:7946 liveness=n1:7949' } }],
+    ['an unreachable discovered node', 'warning', { tags: { 'fn.health': 'discovered=n9@10.0.0.9:7946' } }],
     ['a nearly full store', 'warning', { tags: { 'fn.health': 'store=low' } }],
     ['a full store', 'fault', { tags: { 'fn.health': 'store=full' } }],
     ['an etcd alarm', 'fault', { tags: { 'fn.health': 'store=alarm' } }],

@@ -105,6 +105,26 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
+  it('gets a new response from a peer that it asks to confirm its records', async () => {
+    const [one, two] = [new Watched('one'), new Watched('t.wo')];
+    await using _one = one.discovery;
+    await using _two = two.discovery;
+    two.discovery.announce(at(4151));
+    await Promise.all([one.discovery.start(), two.discovery.start()]);
+    const silentMs = (): number => one.discovery.peers()[0]?.silentMs ?? 0;
+    // Routine queries list the peer as a known answer, so it does not respond to them.
+    await one.until('the announcements are over', () => silentMs() > 2_000);
+    const peers = one.discovery.peers();
+    assert.deepEqual(
+      peers.map(({ nodeId, endpoint, isStranded }) => [nodeId, endpoint.port, isStranded]),
+      [['t.wo', 4151, false]],
+    );
+    await askUntil(
+      () => silentMs() < 2_000,
+      () => one.discovery.confirm(peers),
+    );
+  });
+
   it('detects a port change immediately and a goodbye within a second, and keeps clusters separate', async () => {
     const [one, two, other] = [new Watched('one'), new Watched('two'), new Watched('one', `${CLUSTER}_serf`)];
     const all = [one, two, other];

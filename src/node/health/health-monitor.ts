@@ -9,6 +9,7 @@ import type { NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_HEALTH } from '../../model/tags.ts';
 import { observedFindings } from '../../model/verdict.ts';
+import type { PeerDiscovery } from './discovered-peers.ts';
 import { HealthObserver, type HealthSample } from './health-observer.ts';
 import { PortChecks } from './port-checks.ts';
 
@@ -21,6 +22,7 @@ const LOG_AFTER_MS = 5_000;
 export interface HealthMonitorOptions {
   readonly handle: Pick<NodeHandle, 'view' | 'stats' | 'now' | 'setTags'>;
   readonly contactWith: HealthSample['contactWith'];
+  readonly discovery: PeerDiscovery;
   readonly logger: Logger;
   readonly reportFailure: ReportFailure;
 }
@@ -29,7 +31,7 @@ export class HealthMonitor implements Disposable {
   readonly #options: HealthMonitorOptions;
   readonly #stop: AbortController = new AbortController();
   readonly #ports: PortChecks = new PortChecks((to) => probeTcp(to, this.#stop.signal));
-  readonly #observer: HealthObserver = new HealthObserver(this.#ports);
+  readonly #observer: HealthObserver;
   #timer: NodeJS.Timeout | undefined;
   #intervalMs = 0;
   #published: string | undefined;
@@ -39,6 +41,7 @@ export class HealthMonitor implements Disposable {
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
+    this.#observer = new HealthObserver(this.#ports, options.discovery);
     setMaxListeners(0, this.#stop.signal);
     this.#sampleEvery(HEALTHY_SAMPLE_MS);
   }

@@ -8,6 +8,7 @@ import type { NodeStats } from '../../model/node-stats.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import { storeProblem } from '../../model/store-problem.ts';
 import { TAG_CAPACITY, TAG_CLUSTER_ID, TAG_ENTITIES, TAG_EP_LIVENESS } from '../../model/tags.ts';
+import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
 import type { PortChecks } from './port-checks.ts';
 import { ownsShards, tcpPortsOf, watchedPeers } from './watched-peers.ts';
 
@@ -37,19 +38,21 @@ export interface HealthSample {
 
 export class HealthObserver {
   readonly #ports: PortChecks;
+  readonly #discovered: DiscoveredPeers | undefined;
   /** When each current condition was first observed. */
   #since: Map<string, number> = new Map();
   #previousSince: Map<string, number> = new Map();
   /** The commit index at recent samples, oldest first. */
   readonly #commits: { readonly at: number; readonly index: number }[] = [];
 
-  constructor(ports: PortChecks) {
+  constructor(ports: PortChecks, discovery?: PeerDiscovery) {
     this.#ports = ports;
+    this.#discovered = discovery && new DiscoveredPeers(ports, discovery);
   }
 
   /** Whether the last sample showed a condition that is reported if it persists. */
   get hasConditions(): boolean {
-    return this.#since.size > 0;
+    return this.#since.size > 0 || this.#discovered?.hasSuspicions === true;
   }
 
   observe(sample: HealthSample): HealthReport {
@@ -72,6 +75,7 @@ export class HealthObserver {
         ...peers.flatMap((peer) => this.#unreachablePorts(peer, sample, entityTags, peers.length)),
         ...responsive.map(({ name, address }): NodePort => ({ node: name, service: 'ping', port: address.port })),
       ],
+      discovered: this.#discovered?.unreachable(view, now) ?? [],
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),
       small: isLeader ? smallNodes(sample) : [],

@@ -28,7 +28,12 @@ export class PortChecks {
   }
 
   /** Returns a port's check, and starts a test if the last one is older than `ageMsMax` allows. */
-  refresh(peer: MemberView, to: Endpoint, now: number, ageMsMax: (state: PortState | undefined) => number): PortCheck {
+  refresh(
+    peer: Pick<MemberView, 'name' | 'knownSince'>,
+    to: Endpoint,
+    now: number,
+    ageMsMax: (state: PortState | undefined) => number,
+  ): PortCheck {
     // A result from before the peer returned is not about its current process.
     const key = `${peer.name} ${peer.knownSince} ${formatEndpoint(to)}`;
     const known = this.#current.get(key) ?? this.#previous.get(key);

@@ -20,7 +20,7 @@ import { RateLimit } from './rate-limit.ts';
 import { type DnsRecord, keyOfRecord, labelOf, parseInstanceLabel, SERVICE_TYPE, type ServiceKind } from './records.ts';
 import { Schedule } from './schedule.ts';
 import { chooseNetwork } from './network-choice.ts';
-import { OtherNetworks, type StrandedNode } from './other-networks.ts';
+import { type DiscoveredPeer, OtherNetworks, type StrandedNode } from './other-networks.ts';
 import { type FoundService, ServiceTable, type TableChanges } from './service-table.ts';
 
 export interface FoundNode {
@@ -80,7 +80,7 @@ const KNOWN_IN_SEARCH_MAX = 10;
  * beyond this limit, which is harmless.
  */
 const KNOWN_ANSWERS_MAX = 400;
-/** The maximum number of instances whose missing SRV record is requested in a single query. */
+/** The maximum number of instances whose SRV record is requested in a single query. */
 const UNRESOLVED_MAX = 8;
 /** The maximum number of packets handled per second. A higher rate indicates an attack. */
 const PACKETS_PER_SECOND_MAX = 1000;
@@ -184,6 +184,19 @@ export class Discovery implements AsyncDisposable {
   /** Returns the other nodes that were found with the same cluster name. */
   nodes(): FoundNode[] {
     return [...this.#nodes.values()];
+  }
+
+  /** Returns the gossip addresses of the other nodes with the same cluster name, including those on other networks. */
+  peers(): DiscoveredPeer[] {
+    return this.#others.peers(this.#table, (service) => this.#endpointOf(service), performance.now());
+  }
+
+  /** Queries the peers' records again, to find out whether they are still running (RFC 6762 §10.4). */
+  confirm(peers: readonly DiscoveredPeer[]): void {
+    if (this.#isStopping()) return;
+    const questions = peers.map(({ instance }) => ({ name: `${instance}.${SERVICE_TYPE}`, type: 'SRV' }));
+    for (let at = 0; at < questions.length; at += UNRESOLVED_MAX)
+      this.#links?.query(questions.slice(at, at + UNRESOLVED_MAX), []);
   }
 
   stats(): DiscoveryStats {

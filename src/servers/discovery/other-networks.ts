@@ -3,7 +3,7 @@
  * another IP version, and those that offer to move.
  */
 import { isIPv6Address } from '../../base/ip-family.ts';
-import { formatEndpoint, isRoutable } from '../../model/endpoint.ts';
+import { type Endpoint, formatEndpoint, isRoutable } from '../../model/endpoint.ts';
 import { addressTowards, isOwnAddress, machineInterfaces, type MdnsInterface, type MdnsLink } from './links.ts';
 import type { ReceivedQuery } from './mdns-socket.ts';
 import type { Sighting } from './network-choice.ts';
@@ -18,6 +18,18 @@ export interface StrandedNode {
   readonly on: string;
   /** A local address that can reach the node, if there is one. */
   readonly reachedFrom: string | undefined;
+}
+
+/** Another node with this cluster's name, on any network. */
+export interface DiscoveredPeer {
+  readonly nodeId: string;
+  readonly instance: string;
+  /** Its gossip address. */
+  readonly endpoint: Endpoint;
+  /** The time since its last announcement or response. */
+  readonly silentMs: number;
+  /** Whether it is on another interface or uses another IP version, so that this node does not try to join it. */
+  readonly isStranded: boolean;
 }
 
 /** Formats the warning about an unreachable node. `own` is the address that this node uses. */
@@ -115,6 +127,33 @@ export class OtherNetworks {
         sight(nodeId, from, link.isOurs ? on.name : link.name, false),
       ),
     ];
+  }
+
+  /**
+   * Lists each peer once. `home` has the services on the node's own interface, and `endpointOf` returns the address at
+   * which one of them can be joined.
+   */
+  peers(
+    home: ServiceTable,
+    endpointOf: (service: FoundService) => Endpoint | undefined,
+    now: number,
+  ): DiscoveredPeer[] {
+    const peers = new Map<string, DiscoveredPeer>();
+    for (const table of this.#foreignTables.values()) table.expire(now);
+    for (const table of [home, ...this.#foreignTables.values()])
+      for (const service of table.found()) {
+        const nodeId = this.#peerOf(service);
+        if (nodeId === undefined || peers.has(nodeId)) continue;
+        const joinable = table === home ? endpointOf(service) : undefined;
+        peers.set(nodeId, {
+          nodeId,
+          instance: service.instance,
+          endpoint: joinable ?? service.endpoint,
+          silentMs: now - table.heardAt(service),
+          isStranded: joinable === undefined,
+        });
+      }
+    return [...peers.values()];
   }
 
   /** Returns the nodes found since the last call. Each combination of node and interface is returned only once. */

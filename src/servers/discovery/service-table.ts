@@ -54,6 +54,8 @@ interface Instance {
   pointerUntil: number;
   pointerTtlMs: number;
   service: { readonly target: string; readonly port: number; readonly until: number } | undefined;
+  /** The time at which the SRV record was last received. */
+  heardAt: number;
   text: readonly string[];
   shown: FoundService | undefined;
 }
@@ -75,6 +77,11 @@ export class ServiceTable {
   /** Returns all resolved services. */
   found(): FoundService[] {
     return [...this.#instances.values()].flatMap(({ shown }) => (shown === undefined ? [] : [shown]));
+  }
+
+  /** Returns the time at which a resolved service last announced itself or responded to a query. */
+  heardAt({ instance }: FoundService): number {
+    return this.#instances.get(instance)?.heardAt ?? 0;
   }
 
   /**
@@ -113,7 +120,7 @@ export class ServiceTable {
       if (record.type === 'PTR') this.#takePointer(record, untilOf(record), now);
     }
     for (const record of records) {
-      if (record.type === 'SRV' || record.type === 'TXT') this.#takeInstance(record, untilOf(record));
+      if (record.type === 'SRV' || record.type === 'TXT') this.#takeInstance(record, untilOf(record), now);
       else if (record.type !== 'PTR') this.#takeAddress(record, untilOf(record), now);
     }
     return this.#settle(now);
@@ -144,7 +151,7 @@ export class ServiceTable {
     if (ttl > 0) held.pointerTtlMs = until - now;
   }
 
-  #takeInstance(record: ServiceRecord | TextRecord, until: number): void {
+  #takeInstance(record: ServiceRecord | TextRecord, until: number, now: number): void {
     const label = labelOf(record.name);
     const held = label === undefined ? undefined : this.#instance(label, false);
     if (held === undefined) return;
@@ -153,7 +160,10 @@ export class ServiceTable {
       if (record.type === 'SRV' && service !== undefined)
         held.service = { ...service, until: Math.min(service.until, until) };
     } else if (record.type === 'TXT') held.text = record.data;
-    else held.service = { target: record.data.target, port: record.data.port, until };
+    else {
+      held.service = { target: record.data.target, port: record.data.port, until };
+      held.heardAt = now;
+    }
   }
 
   #takeAddress(record: AddressRecord, until: number, now: number): void {
@@ -196,7 +206,14 @@ export class ServiceTable {
       this.refused++;
       return undefined;
     }
-    const fresh: Instance = { pointerUntil: 0, pointerTtlMs: 0, service: undefined, text: [], shown: undefined };
+    const fresh: Instance = {
+      pointerUntil: 0,
+      pointerTtlMs: 0,
+      service: undefined,
+      heardAt: 0,
+      text: [],
+      shown: undefined,
+    };
     this.#instances.set(label, fresh);
     return fresh;
   }

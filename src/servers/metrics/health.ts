@@ -41,6 +41,12 @@ export function registerHealth(families: Families): void {
       }),
   );
   families.gauges(
+    'funknode_health_discovered_unreachable',
+    'A node that responds to mDNS queries, but whose gossip address this node cannot reach; always 1.',
+    ['peer', 'address'],
+    ({ view }) => ownReport(view).discovered.map(({ node, address }) => [node, address, 1]),
+  );
+  families.gauges(
     'funknode_health_owner_without_entities',
     'A shard owner that does not run the entities that this node runs; always 1.',
     ['peer'],

@@ -117,6 +117,22 @@ tests:
         eval_time: 9m
         exp_samples: []
 
+  - name: a firewall blocks a discovered node for five minutes
+    interval: 15s
+    input_series:
+      - { series: 'funknode_health_discovered_unreachable{cluster="c", node="a", peer="b", address="10.0.0.2:7946"}', values: '1x20 stale' }
+    alert_rule_test:
+      - alertname: FunknodeDiscoveredUnreachable
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: c, node: a, peer: b, address: '10.0.0.2:7946' }
+            exp_annotations:
+              summary: Node a of c discovered b at 10.0.0.2:7946, but cannot reach it
+              description: Nodes that cannot reach each other form separate clusters. Allow that port for TCP and UDP in the firewalls, and check that the nodes share a network.
+      - alertname: FunknodeDiscoveredUnreachable
+        eval_time: 6m
+        exp_alerts: []
+
   - name: all nodes are dead
     interval: 15s
     input_series:
