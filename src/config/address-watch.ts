@@ -4,6 +4,8 @@
  * An address given with `--interface` is never replaced. Any other address is kept for as long as the machine has it,
  * with these exceptions:
  * - If loopback was chosen as a last resort, the node switches as soon as another address appears.
+ * - It leaves a link-local or temporary address as soon as its interface has a permanent one.
+ * - It returns to the interface, the IP version and the address that it has lost.
  * - During the first minute, and whenever the node is not on its original interface, it switches to a better address if
  *   there is one (IPv4 over IPv6, a physical interface over a tunnel).
  * - A node moves to the interface where mDNS discovers its peers.
@@ -11,11 +13,18 @@
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
 import { networkInterfaces } from 'node:os';
-import { isZoned } from '../model/endpoint.ts';
+import { isSelfAssigned, isZoned } from '../model/endpoint.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { NodeConfig } from './node-config.ts';
-import { usableAddresses } from './peer-network.ts';
-import { chooseInterface, type Host, type HostInterface, isOnMachine, thisHost } from './host-interface.ts';
+import { followsPeers, usableAddresses } from './peer-network.ts';
+import {
+  addressOrder,
+  chooseInterface,
+  type Host,
+  type HostInterface,
+  isOnMachine,
+  thisHost,
+} from './host-interface.ts';
 
 const POLL_INTERVAL_MS = 1_000;
 /**
@@ -23,8 +32,18 @@ const POLL_INTERVAL_MS = 1_000;
  * time.
  */
 const SETTLING_MS = 60_000;
-/** How long to wait for an interface to regain an address before switching to another interface. */
-const SWITCH_INTERFACE_AFTER_MS = 10_000;
+/**
+ * How long to wait for an interface to regain an address before switching to another interface, another IP version or
+ * a link-local address.
+ */
+const FALL_BACK_AFTER_MS = 10_000;
+/**
+ * How long the choice is reevaluated after the addresses have changed. A new address is listed before it has passed
+ * duplicate address detection, and before its routes exist.
+ */
+const RECHECK_MS = 10_000;
+/** The number of lost addresses that the node would return to. */
+const LOST_MAX = 8;
 
 export interface AddressWatchHost {
   /** Moves the node. If this rejects, the watch retries. */
@@ -35,6 +54,8 @@ export interface AddressWatchHost {
   readonly tell: (text: string) => void;
   readonly now: () => number;
   readonly host?: () => Host;
+  /** Lists the machine's addresses, which is cheaper than `host`. */
+  readonly listed?: () => Host['interfaces'];
 }
 
 export class AddressWatch implements AsyncDisposable {
@@ -42,8 +63,13 @@ export class AddressWatch implements AsyncDisposable {
   readonly #host: AddressWatchHost;
   readonly #startedAt: number;
   readonly #timer: NodeJS.Timeout;
-  /** The interface to return to. This is either the original one or the one where the cluster was discovered. */
-  #homeInterface: string | undefined;
+  /**
+   * The interface and IP version to return to. These are either the original ones or those with which the cluster was
+   * discovered.
+   */
+  #home: HostInterface;
+  /** The addresses that the node had to give up, oldest first. */
+  #lost: readonly string[] = [];
   /** Whether the node has moved to its cluster's interface, after which it stops switching to better addresses. */
   #isSettled: boolean;
   #current: HostInterface;
@@ -51,6 +77,7 @@ export class AddressWatch implements AsyncDisposable {
   #lostAt: number | undefined;
   #isLossReported = false;
   #seen = '';
+  #changedAt = 0;
   #pendingCheck: Promise<void> | undefined;
   #failure = '';
 
@@ -59,7 +86,7 @@ export class AddressWatch implements AsyncDisposable {
     this.#host = host;
     this.#startedAt = host.now();
     this.#current = config.interface;
-    this.#homeInterface = config.interface.name;
+    this.#home = config.interface;
     this.#isSettled = config.interface.defaultAddress !== undefined;
     this.#timer = setInterval(() => void this.look(), POLL_INTERVAL_MS).unref();
   }
@@ -75,7 +102,8 @@ export class AddressWatch implements AsyncDisposable {
     const found = usable.find((candidate) => candidate.address === address);
     if (found === undefined) return false;
     this.#isSettled = true;
-    this.#homeInterface = found.name;
+    this.#home = found;
+    this.#lost = [];
     const moving = this.#moveTo(
       { ...found, defaultAddress: this.#current.defaultAddress ?? this.#current.address },
       `the cluster was discovered on ${found.name}, where this machine has the address ${address}`,
@@ -109,16 +137,18 @@ export class AddressWatch implements AsyncDisposable {
   }
 
   /**
-   * Reevaluates the node's address. It does nothing unless the machine's addresses have changed, the node is waiting
-   * for an address, or a failed move must be retried.
+   * Reevaluates the node's address. It does nothing unless the machine's addresses have changed recently, the node
+   * is waiting for an address, or a failed move must be retried.
    */
   async #checkAddresses(): Promise<void> {
-    const seen = this.#host.host === undefined ? JSON.stringify(networkInterfaces()) : '';
-    const isSettling = !this.#isSettled && this.#host.now() - this.#startedAt < SETTLING_MS;
-    if (seen !== '' && seen === this.#seen && !isSettling && this.#lostAt === undefined && this.#failure === '') return;
+    const { host, listed = host === undefined ? networkInterfaces : () => host().interfaces } = this.#host;
+    const [seen, now] = [JSON.stringify(listed()), this.#host.now()];
+    if (seen !== this.#seen) this.#changedAt = now;
     this.#seen = seen;
+    const isSettling = !this.#isSettled && now - this.#startedAt < SETTLING_MS;
+    if (now - this.#changedAt > RECHECK_MS && !isSettling && this.#lostAt === undefined && this.#failure === '') return;
     try {
-      await this.#decide((this.#host.host ?? thisHost)(), isSettling);
+      await this.#decide((host ?? thisHost)(), isSettling);
       this.#failure = '';
     } catch (error) {
       const text = errorMessage(error);
@@ -133,7 +163,9 @@ export class AddressWatch implements AsyncDisposable {
     if (isOnMachine(address, host)) {
       if (this.#lostAt !== undefined) this.#onReturn();
       const better = this.#findBetter(host, isSettling);
-      if (better !== undefined) await this.#moveTo(better, `${better.name} has the address ${better.address}`);
+      if (better === undefined) return;
+      await this.#moveTo(better, `${better.name} has the address ${better.address}`);
+      if (isSettling && better.name === this.#home.name) this.#home = better;
       return;
     }
     const now = this.#host.now();
@@ -142,6 +174,7 @@ export class AddressWatch implements AsyncDisposable {
     if (next !== undefined) {
       const where = next.name === name ? address : `${address} of ${name}`;
       await this.#moveTo(next, `${next.name} has the address ${next.address} instead of ${where}`);
+      this.#lost = [...this.#lost, address].slice(-LOST_MAX);
     } else if (!this.#isLossReported && now > this.#lostAt) {
       // The address may disappear briefly while a DHCP lease is being renewed.
       this.#isLossReported = true;
@@ -165,7 +198,9 @@ export class AddressWatch implements AsyncDisposable {
     const { name, address, chosenBy, defaultAddress = this.#current.defaultAddress } = to;
     const next: HostInterface = { name, address, chosenBy, ...(defaultAddress !== undefined && { defaultAddress }) };
     await this.#host.move(next);
-    if (this.#current.chosenBy === 'loopback') this.#homeInterface = name;
+    const isUpgrade = isSameDevice(name, this.#home.name) && isSelfAssigned(this.#home.address);
+    if (this.#current.chosenBy === 'loopback' || isUpgrade) this.#home = next;
+    if (this.#lost.includes(address)) this.#lost = this.#lost.slice(0, this.#lost.indexOf(address));
     this.#current = next;
     this.#lostAt = undefined;
     this.#isLossReported = false;
@@ -177,8 +212,8 @@ export class AddressWatch implements AsyncDisposable {
     const { wantedInterface: option } = this.#config;
     const { name, address } = this.#current;
     const usable = option === undefined ? usableAddresses(this.#config, host) : namedAddress(option, host);
-    const same = usable.find((found) => found.name === name && isIPv6Address(found.address) === isIPv6Address(address));
-    return same ?? (lostMs >= SWITCH_INTERFACE_AFTER_MS ? usable[0] : undefined);
+    const same = usable.find((found) => found.name === name && isSubstitute(found.address, address));
+    return same ?? (lostMs >= FALL_BACK_AFTER_MS ? usable[0] : undefined);
   }
 
   #findBetter(host: Host, isSettling: boolean): HostInterface | undefined {
@@ -186,17 +221,55 @@ export class AddressWatch implements AsyncDisposable {
     const { wantedInterface: option } = this.#config;
     if (option !== undefined) {
       const [named] = namedAddress(option, host);
-      return named !== undefined && isIPv6Address(address) && !isIPv6Address(named.address) ? named : undefined;
+      if (named === undefined) return undefined;
+      if (addressOrder(named.address) < addressOrder(address)) return named;
+      const all = host.interfaces[option] ?? [];
+      return this.#betterOnInterface(
+        all.map((entry) => ({ ...named, address: entry.address })),
+        host,
+      );
     }
-    const isAway = name !== this.#homeInterface;
-    if (!isSettling && !isAway && chosenBy !== 'loopback') return undefined;
     const usable = usableAddresses(this.#config, host);
+    const onInterface = this.#betterOnInterface(
+      usable.filter((found) => isSameDevice(found.name, name)),
+      host,
+    );
+    if (onInterface !== undefined) return onInterface;
+    const isAway = name !== this.#home.name;
+    const atHome = usable.filter((found) => found.name === this.#home.name);
+    const substitute = atHome.find((found) => isSubstitute(found.address, this.#home.address));
+    if (!isAway && !isSettling && substitute !== undefined && !isSubstitute(address, this.#home.address))
+      return substitute;
+    // With discovery, the peers may be on the link-local network. If they are not, discovery moves the node.
+    const isLastResort = chosenBy === 'loopback' || (isSelfAssigned(address) && !followsPeers(this.#config));
+    if (!isSettling && !isAway && !isLastResort) return undefined;
     const rank = usable.find((found) => found.address === address)?.rank ?? Number.POSITIVE_INFINITY;
-    const home = isAway ? usable.find((found) => found.name === this.#homeInterface) : undefined;
+    const home = isAway ? (substitute ?? atHome.find((found) => !isSelfAssigned(found.address))) : undefined;
     if (home !== undefined && (this.#isSettled || Math.floor(home.rank) <= Math.floor(rank))) return home;
     const [best] = usable;
     return best !== undefined && Math.floor(best.rank) < Math.floor(rank) ? best : undefined;
   }
+
+  /** Returns an address of the same interface and IP version that the node has lost, or that is valid for longer. */
+  #betterOnInterface(addresses: readonly HostInterface[], host: Host): HostInterface | undefined {
+    const { address } = this.#current;
+    const isTransient = (one: string): boolean => isSelfAssigned(one) || host.temporary?.includes(one) === true;
+    const permanent = addresses.filter(
+      (found) => found.address !== address && isSubstitute(found.address, address) && !isTransient(found.address),
+    );
+    const [returned] = this.#lost.flatMap((lost) => permanent.filter((found) => found.address === lost));
+    return returned ?? (isTransient(address) ? permanent[0] : undefined);
+  }
+}
+
+/** Treats an alias as its interface. avahi-autoipd puts the link-local address on an alias such as `eth0:avahi`. */
+function isSameDevice(a: string | undefined, b: string | undefined): boolean {
+  return a?.split(':')[0] === b?.split(':')[0];
+}
+
+/** Returns true if the peers that can reach `original` can probably also reach `address` on the same interface. */
+function isSubstitute(address: string, original: string): boolean {
+  return isIPv6Address(address) === isIPv6Address(original) && addressOrder(address) <= addressOrder(original);
 }
 
 /**

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { isZoned } from '../model/endpoint.ts';
+import { isSelfAssigned, isZoned } from '../model/endpoint.ts';
 import { type InterfaceKind, interfaceKinds, kindOfName } from './interface-kinds.ts';
 import { defaultRouteAddresses } from '../io/platform/default-route.ts';
 import { stateDirectory } from '../io/platform/user.ts';
@@ -11,6 +11,8 @@ import { stateDirectory } from '../io/platform/user.ts';
 /** The machine properties that default settings depend on. */
 export interface Host {
   readonly interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
+  /** The temporary IPv6 addresses (RFC 8981), which the system replaces regularly. They are known only on Linux. */
+  readonly temporary?: readonly string[];
   /** The Linux IPv4 routing table in the format of `/proc/net/route`, or an empty string if it is unavailable. */
   readonly routes: string;
   /** The Linux IPv6 routing table in the format of `/proc/net/ipv6_route`. */
@@ -46,10 +48,16 @@ export interface Candidate extends HostInterface {
 
 const RANK = { routed: 0, routed6: 1, card: 2, card6: 3, tunnel: 4, linkLocal: 5, loopback: 6 } as const;
 
+/** The flags of an IPv6 address on Linux. */
+const [TEMPORARY, DUPLICATE, DEPRECATED, TENTATIVE] = [0x01, 0x08, 0x20, 0x40];
+
 export function thisHost(): Host {
   const routes = readTextOrEmpty('/proc/net/route');
+  const inet6 = readTextOrEmpty('/proc/net/if_inet6');
+  const interfaces = settledAddresses(networkInterfaces(), inet6);
   return {
-    interfaces: settledAddresses(networkInterfaces(), readTextOrEmpty('/proc/net/if_inet6')),
+    interfaces,
+    temporary: temporaryAddresses(interfaces, inet6),
     routes,
     routes6: readTextOrEmpty('/proc/net/ipv6_route'),
     routedAddresses: routes === '' ? defaultRouteAddresses() : [],
@@ -89,7 +97,7 @@ export function candidates(host: Host): readonly Candidate[] {
     const [routedRank, physicalRank] = isV6 ? [RANK.routed6, RANK.card6] : [RANK.routed, RANK.card];
     let rank: number = routeIndex === -1 ? physicalRank : routedRank;
     if (kind === 'tunnel') rank = RANK.tunnel;
-    if (entry.address.startsWith('169.254.')) rank = RANK.linkLocal;
+    if (isSelfAssigned(entry.address)) rank = RANK.linkLocal;
     return [{ name, address: entry.address, chosenBy, rank: rank + (routeIndex === -1 ? 0.5 : routeIndex / 1_000) }];
   });
   const loopback = addressesOf(host).find(({ entry }) => entry.internal);
@@ -178,8 +186,9 @@ function addressesOf(host: Host): Address[] {
 
 function namedInterface(option: string, host: Host): HostInterface | string {
   const addresses = addressesOf(host);
-  // Prefer IPv4, and use link-local IPv6 only as a last resort.
-  const onName = addresses.filter(({ name }) => name === option).sort((a, b) => orderOf(a) - orderOf(b));
+  const onName = addresses
+    .filter(({ name }) => name === option)
+    .sort((a, b) => addressOrder(a.entry.address) - addressOrder(b.entry.address));
   const found = addresses.find(({ entry }) => entry.address === option) ?? onName[0];
   if (found !== undefined) return { name: found.name, address: found.entry.address, chosenBy: 'option' };
   // The kernel lists only one address in 127.0.0.0/8, but all of them are usable.
@@ -193,9 +202,11 @@ function namedInterface(option: string, host: Host): HostInterface | string {
   return `this machine has ${known.join(', ') || 'no interface'}`;
 }
 
-function orderOf({ entry }: Address): number {
-  if (isZoned(entry.address)) return 2;
-  return isIPv6Address(entry.address) ? 1 : 0;
+/** Orders the addresses of one interface: IPv4 is best, and link-local addresses are a last resort. */
+export function addressOrder(address: string): number {
+  if (isZoned(address)) return 3;
+  if (isSelfAssigned(address)) return 2;
+  return isIPv6Address(address) ? 1 : 0;
 }
 
 /** Returns the interface's kind. An alias such as `eth0:1` has the kind of `eth0`. */
@@ -212,15 +223,7 @@ export function settledAddresses(
   interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>,
   inet6: string,
 ): Record<string, readonly NetworkInterfaceInfo[]> {
-  const [TEMPORARY, DUPLICATE, DEPRECATED, TENTATIVE] = [0x01, 0x08, 0x20, 0x40];
-  const flags = new Map(
-    inet6.split('\n').map((line) => {
-      const [address, , , , set] = line.trim().split(/\s+/);
-      return [address, Number.parseInt(set ?? '0', 16)] as const;
-    }),
-  );
-  const flagsOf = ({ address }: NetworkInterfaceInfo): number =>
-    isIPv6Address(address) ? (flags.get(toHexAddress(address)) ?? 0) : 0;
+  const flagsOf = parseAddressFlags(inet6);
   const isUsable = (entry: NetworkInterfaceInfo): boolean => (flagsOf(entry) & (TENTATIVE | DUPLICATE)) === 0;
   const transientRank = (entry: NetworkInterfaceInfo): number =>
     (flagsOf(entry) & (TEMPORARY | DEPRECATED)) === 0 ? 0 : 1;
@@ -230,6 +233,23 @@ export function settledAddresses(
       (list ?? []).filter(isUsable).sort((a, b) => transientRank(a) - transientRank(b)),
     ]),
   );
+}
+
+export function temporaryAddresses(interfaces: Host['interfaces'], inet6: string): string[] {
+  const flagsOf = parseAddressFlags(inet6);
+  const entries = Object.values(interfaces).flatMap((list) => list ?? []);
+  return entries.filter((entry) => (flagsOf(entry) & TEMPORARY) !== 0).map(({ address }) => address);
+}
+
+/** Parses `/proc/net/if_inet6`, and returns a function that looks up an address's flags. */
+function parseAddressFlags(inet6: string): (entry: NetworkInterfaceInfo) => number {
+  const flags = new Map(
+    inet6.split('\n').map((line) => {
+      const [address, , , , set] = line.trim().split(/\s+/);
+      return [address, Number.parseInt(set ?? '0', 16)] as const;
+    }),
+  );
+  return ({ address }) => (isIPv6Address(address) ? (flags.get(toHexAddress(address)) ?? 0) : 0);
 }
 
 /** Formats an IPv6 address as 32 hex digits, as in `/proc/net/if_inet6`. */

@@ -90,6 +90,11 @@ export function isZoned(address: string): boolean {
   return /^fe[89ab][0-9a-f]:/i.test(address);
 }
 
+/** Returns true for a link-local IPv4 address (RFC 3927), which a host assigns to itself when DHCP does not respond. */
+export function isSelfAssigned(address: string): boolean {
+  return address.startsWith('169.254.');
+}
+
 /** Returns whether an address advertised by another machine can be dialed directly. */
 export function isRoutable(address: string): boolean {
   return !isLoopback(address) && !isZoned(address);

@@ -18,9 +18,11 @@ async function live(
   refusals = 0,
 ): Promise<{ readonly moves: readonly string[]; readonly told: readonly string[]; readonly cuts: readonly string[] }> {
   let [host, second] = [fakeHost((phases[0] as Phase)[0]), 0];
+  let listed = host.interfaces;
   const [moves, told, cuts]: [string[], string[], string[]] = [[], [], []];
   await using watch = new AddressWatch(resolveNodeConfig(options, { host }), {
     host: () => host,
+    listed: () => listed,
     now: () => second * 1_000,
     cutOff: (why) => cuts.push(why === undefined ? 'over' : 'cut off'),
     tell: (text) => told.push(text),
@@ -31,6 +33,7 @@ async function live(
   });
   for (const [machine, seconds] of phases) {
     host = fakeHost(machine);
+    listed = fakeHost({ ...machine, tentative: [] }).interfaces;
     for (const end = second + seconds; second < end; second++) await watch.look();
   }
   return { moves, told, cuts };
@@ -131,6 +134,122 @@ const CASES: readonly (readonly [
     ],
     ['180: 10.0.0.9'],
     { cidrsAllowed: '10.0.0.0/8' },
+  ],
+  [
+    'stays during a short DHCP gap that leaves a link-local address',
+    [
+      [eth0('10.0.0.5'), 90],
+      [eth0('169.254.7.7'), 3],
+      [eth0('169.254.7.7', '10.0.0.5'), 90],
+    ],
+    [],
+  ],
+  [
+    'uses a link-local address during a long DHCP gap, and returns',
+    [
+      [eth0('10.0.0.5'), 90],
+      [eth0('169.254.7.7'), 30],
+      [eth0('169.254.7.7', '10.0.0.9'), 90],
+    ],
+    ['100: 169.254.7.7', '120: 10.0.0.9'],
+  ],
+  [
+    'does the same on the interface that was asked for',
+    [
+      [eth0('169.254.7.7', '10.0.0.5'), 90],
+      [eth0('169.254.7.7'), 30],
+      [eth0('169.254.7.7', '10.0.0.5'), 90],
+    ],
+    ['100: 169.254.7.7', '120: 10.0.0.5'],
+    { interface: 'eth0' },
+  ],
+  [
+    'leaves the link-local address that it started with, however late DHCP responds',
+    [
+      [eth0('169.254.7.7'), HOUR_S],
+      [eth0('169.254.7.7', '10.0.0.5'), 90],
+    ],
+    ['3600: 10.0.0.5'],
+    { zeroconf: true },
+  ],
+  [
+    'does the same if the link-local address is on an alias',
+    [
+      [{ has: { 'eth0:avahi': ['169.254.7.7'] } }, 90],
+      [{ has: { 'eth0:avahi': ['169.254.7.7'], eth0: ['10.0.0.5'] } }, 90],
+    ],
+    ['90: 10.0.0.5'],
+    { zeroconf: true },
+  ],
+  [
+    'leaves a link-local address for another interface if discovery cannot move it',
+    [
+      [{ has: { eth0: ['169.254.7.7'] } }, 90],
+      [{ has: { eth0: ['169.254.7.7'], eth1: ['10.0.0.5'] } }, 90],
+    ],
+    ['90: 10.0.0.5'],
+  ],
+  [
+    'stays on a link-local network when another interface appears, if discovery can move it',
+    [
+      [{ has: { eth0: ['169.254.7.7'] } }, 90],
+      [{ has: { eth0: ['169.254.7.7'], eth1: ['10.0.0.5'] } }, 90],
+    ],
+    [],
+    { zeroconf: true },
+  ],
+  [
+    'returns to IPv4 after it has fallen back to IPv6',
+    [
+      [eth0('fd00::5', '10.0.0.5'), 90],
+      [eth0('fd00::5'), 30],
+      [eth0('fd00::5', '10.0.0.9'), 90],
+    ],
+    ['100: fd00::5', '120: 10.0.0.9'],
+  ],
+  [
+    'returns to IPv6 after it has fallen back to IPv4',
+    [
+      [eth0('fd00::5'), 90],
+      [eth0('10.0.0.5'), 30],
+      [eth0('fd00::5', '10.0.0.5'), 90],
+    ],
+    ['100: 10.0.0.5', '120: fd00::5'],
+  ],
+  [
+    'returns from a second address of its interface',
+    [
+      [eth0('10.0.0.5', '192.168.9.5'), 90],
+      [eth0('192.168.9.5'), 3],
+      [eth0('192.168.9.5', '10.0.0.5'), 90],
+    ],
+    ['90: 192.168.9.5', '93: 10.0.0.5'],
+  ],
+  [
+    'does not exchange IPv6 for a link-local address on the interface that was asked for',
+    [
+      [eth0('fd00::5'), 90],
+      [eth0('169.254.7.7', 'fd00::5'), 90],
+    ],
+    [],
+    { interface: 'eth0' },
+  ],
+  [
+    'leaves a temporary address for a permanent one',
+    [
+      [{ ...eth0('fd00::a1'), temporary: ['fd00::a1'] }, 90],
+      [{ ...eth0('fd00::5', 'fd00::a1'), temporary: ['fd00::a1'] }, 90],
+    ],
+    ['90: fd00::5'],
+  ],
+  [
+    'notices when a new address passes duplicate address detection',
+    [
+      [{ has: {} }, 90],
+      [{ ...eth0('fd00::5'), tentative: ['fd00::5'] }, 2],
+      [eth0('fd00::5'), 9],
+    ],
+    ['92: fd00::5'],
   ],
 ];
 

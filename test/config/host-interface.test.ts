@@ -12,6 +12,7 @@ import {
   defaultRouteInterface,
   type Host,
   settledAddresses,
+  temporaryAddresses,
 } from '../../src/config/host-interface.ts';
 import { interfaceKinds } from '../../src/config/interface-kinds.ts';
 import { tempDir } from '../support/temp-dir.ts';
@@ -63,7 +64,13 @@ describe('the network interface', () => {
   }
 
   it('can be selected by name (IPv4 first, link-local last), by address, or by any loopback address', () => {
-    const host = fakeHost({ has: { docker0, eth0: ['fe80::5', 'fd00::5', '10.0.0.5'], eth1: ['fe80::6', 'fd00::6'] } });
+    const host = fakeHost({
+      has: {
+        docker0,
+        eth0: ['fe80::5', '169.254.0.5', 'fd00::5', '10.0.0.5'],
+        eth1: ['fe80::6', '169.254.0.6', 'fd00::6'],
+      },
+    });
     const chosen = (option: string): unknown => {
       const found = chooseInterface(option, host);
       return typeof found === 'string' ? found : [found.name, found.address];
@@ -87,6 +94,7 @@ fd0000000000000000000000000000a3 04 40 00 80 eth0`;
       settled['eth0']?.map(({ address }) => address),
       ['fd00::a3', 'fd00::a1'],
     );
+    assert.deepEqual(temporaryAddresses(settled, flags), ['fd00::a1']);
   });
 
   it("is classified from the kernel's information", () => {

@@ -14,6 +14,9 @@ export interface Machine {
   /** The interfaces that have a default route, lowest metric first. */
   readonly routes?: readonly string[];
   readonly routes6?: readonly string[];
+  readonly temporary?: readonly string[];
+  /** Addresses that are listed, but have not passed duplicate address detection yet. */
+  readonly tentative?: readonly string[];
   /** Interfaces that are not listed are physical. */
   readonly kinds?: Host['kinds'];
 }
@@ -23,11 +26,17 @@ export function addressEntry(address: string): NetworkInterfaceInfo {
   return isIPv6(address) ? { ...shared, family: 'IPv6', scopeid: 0 } : { ...shared, family: 'IPv4' };
 }
 
-export function fakeHost({ has, routes = [], routes6 = [], kinds }: Machine): Host {
+export function fakeHost({ has, routes = [], routes6 = [], kinds, temporary = [], tentative = [] }: Machine): Host {
   const all = { lo: ['127.0.0.1', '::1'], ...has };
   const zeros = '0'.repeat(32);
   return {
-    interfaces: Object.fromEntries(Object.entries(all).map(([name, list]) => [name, list.map(addressEntry)])),
+    interfaces: Object.fromEntries(
+      Object.entries(all).map(([name, list]) => [
+        name,
+        list.filter((address) => !tentative.includes(address)).map(addressEntry),
+      ]),
+    ),
+    temporary,
     routes:
       ROUTES_HEAD + routes.map((name, at) => `${name} 00000000 010200C0 0003 0 0 ${at} 00000000 0 0 0\n`).join(''),
     routes6: [

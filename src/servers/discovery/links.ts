@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { BlockList } from 'node:net';
 import { isIPv6Address } from '../../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { isLoopback, isZoned } from '../../model/endpoint.ts';
+import { isLoopback, isSelfAssigned, isZoned } from '../../model/endpoint.ts';
 
 /** A node's address, and the interface that it belongs to. */
 export interface MdnsInterface {
@@ -83,10 +83,21 @@ export function findMdnsLinks(on: MdnsInterface, machine: MachineInterfaces, rea
   return [...links.filter(({ isOurs }) => isOurs), ...foreign.slice(0, FOREIGN_LINKS_MAX)];
 }
 
-/** Returns a local address on the named interface that has the same IP version as `peer`. */
-export function addressTowards(peer: string, name: string, { interfaces }: MachineInterfaces): string | undefined {
+/**
+ * Returns a local address on the named interface that has the same IP version as `peer`. It prefers one in the peer's
+ * subnet, and uses a link-local address only if there is no other.
+ */
+export function addressTowards(
+  peer: string,
+  name: string,
+  { interfaces, unsettled }: MachineInterfaces,
+): string | undefined {
   const family = isIPv6Address(peer) ? 'IPv6' : 'IPv4';
-  return interfaces[name]?.find((entry) => entry.family === family && !isZoned(entry.address))?.address;
+  const usable = (interfaces[name] ?? []).filter(
+    (entry) => entry.family === family && !isZoned(entry.address) && !unsettled.has(entry.address),
+  );
+  const assigned = usable.filter(({ address }) => !isSelfAssigned(address));
+  return (assigned.find((entry) => contains(toSubnetList([entry]), peer)) ?? assigned[0] ?? usable[0])?.address;
 }
 
 export function isOwnAddress(address: string, { interfaces }: MachineInterfaces): boolean {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
 import {
+  addressTowards,
   contains,
   findMdnsLinks,
   type MachineInterfaces,
@@ -72,6 +73,18 @@ describe('mDNS', () => {
     const unsettled = parseTentativeAddresses(table.join('\n'));
     assert.deepEqual([...unsettled], ['fd00::5', 'fe80::5']);
     assert.deepEqual(describeLinks('10.0.0.5', 'own interface', { ...LAPTOP, unsettled }), ['eth0 IPv4']);
+  });
+
+  it("meets a peer at an address in the peer's subnet, and at a link-local one only if there is no other", () => {
+    const eth1 = ['169.254.7.7/16', '10.1.0.5/24', '10.2.0.5/24', 'fd00::6/64', 'fd00::5/64'].map((cidr) =>
+      entry(cidr),
+    );
+    const machine = { interfaces: { eth1, eth2: [entry('169.254.8.8/16')] }, unsettled: new Set(['fd00::6']) };
+    assert.deepEqual(
+      ['10.2.0.9', '10.3.0.9', 'fd00::9'].map((peer) => addressTowards(peer, 'eth1', machine)),
+      ['10.2.0.5', '10.1.0.5', 'fd00::5'],
+    );
+    assert.equal(addressTowards('169.254.1.1', 'eth2', machine), '169.254.8.8');
   });
 
   it('communicates only with hosts on the same link', () => {
