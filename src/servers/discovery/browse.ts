@@ -73,7 +73,7 @@ async function queryUntil(
     const schedule = scheduleNow();
     if (schedule.takeQuery(performance.now())) {
       const details = table.unresolved().map((label) => ({ name: `${label}.${SERVICE_TYPE}`, type: 'SRV' }));
-      links.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...details.slice(0, 8)], [], offer);
+      links.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...details.slice(0, 8)], undefined, offer);
     }
     schedule.takeSearched(performance.now());
     // Wake up at least once a second to pick up new links.

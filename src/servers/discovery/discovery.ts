@@ -196,7 +196,7 @@ export class Discovery implements AsyncDisposable {
     if (this.#isStopping()) return;
     const questions = peers.map(({ instance }) => ({ name: `${instance}.${SERVICE_TYPE}`, type: 'SRV' }));
     for (let at = 0; at < questions.length; at += UNRESOLVED_MAX)
-      this.#links?.query(questions.slice(at, at + UNRESOLVED_MAX), []);
+      this.#links?.query(questions.slice(at, at + UNRESOLVED_MAX));
   }
 
   stats(): DiscoveryStats {
@@ -307,10 +307,10 @@ export class Discovery implements AsyncDisposable {
   #sendQuery(now: number): void {
     // Leave this node's own names out of the known answers, so that any other process that uses the same names will
     // respond.
-    const known = this.#table
-      .knownPointers(now)
-      .filter(({ data }) => typeof data !== 'string' || !this.#isOwnName(labelOf(data) ?? ''))
-      .slice(0, this.#searched ? KNOWN_ANSWERS_MAX : KNOWN_IN_SEARCH_MAX);
+    const knownOn = (link: MdnsLink): DnsRecord[] =>
+      (link.isOurs ? this.#table.knownPointers(now, keyOfLink(link)) : this.#others.knownPointers(link, now))
+        .filter(({ data }) => typeof data !== 'string' || !this.#isOwnName(labelOf(data) ?? ''))
+        .slice(0, this.#searched ? KNOWN_ANSWERS_MAX : KNOWN_IN_SEARCH_MAX);
     const details = this.#table.unresolved().slice(0, UNRESOLVED_MAX);
     const questions = details.flatMap((label) => [{ name: `${label}.${SERVICE_TYPE}`, type: 'SRV' }]);
     const { clusterName, nodeId } = this.#options;
@@ -319,7 +319,7 @@ export class Discovery implements AsyncDisposable {
     const offer = this.#isOffering
       ? { clusterName, nodeId, addresses: [this.#on.address, ...alternatives] }
       : undefined;
-    this.#links?.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...questions], known, offer);
+    this.#links?.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...questions], knownOn, offer);
     if (this.#isOffering && this.#searched) this.#chooseAt = Math.min(this.#chooseAt, now + CHOICE_DELAY_MS);
   }
 
@@ -395,7 +395,7 @@ export class Discovery implements AsyncDisposable {
     // Another process has withdrawn our records, so all caches will drop them within a second (RFC 6762 §10.1).
     // Announce them again.
     if (this.#withdrawsOurRecords(records) && this.#reannouncements.take(now)) this.#schedule.announce(now);
-    this.#apply(this.#table.take(records, now), link);
+    this.#apply(this.#table.take(records, now, keyOfLink(link)), link);
     this.#sleep();
   }
 

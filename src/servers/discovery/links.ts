@@ -32,14 +32,21 @@ export interface MdnsLink {
   readonly isOurs: boolean;
   /** A value that changes when the interface is recreated, even with the same name and address. */
   readonly identity: string;
-  /** The subnets from which packets on this link can originate. */
+  /** The interface's subnets. */
   readonly neighbours: BlockList;
+  /**
+   * The subnets of all interfaces, if this link also accepts multicast packets from hosts that are in none of them. See
+   * {@link isFromOtherSubnet}.
+   */
+  readonly machineSubnets?: BlockList;
 }
 
 export interface MachineInterfaces {
   readonly interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
   /** Tentative IPv6 addresses. A new address cannot be used as a source address for the first second or two. */
   readonly unsettled: ReadonlySet<string>;
+  /** The interfaces on which any program has joined the IPv4 mDNS group. They are known only on Linux. */
+  readonly inGroup?: readonly string[];
 }
 
 /** The name of the loopback link. */
@@ -52,7 +59,11 @@ export const LOOPBACK = 'loopback';
 const FOREIGN_LINKS_MAX = 16;
 
 export function machineInterfaces(): MachineInterfaces {
-  return { interfaces: networkInterfaces(), unsettled: parseTentativeAddresses(readTextOrEmpty('/proc/net/if_inet6')) };
+  return {
+    interfaces: networkInterfaces(),
+    unsettled: parseTentativeAddresses(readTextOrEmpty('/proc/net/if_inet6')),
+    inGroup: parseGroupInterfaces(readTextOrEmpty('/proc/net/igmp')),
+  };
 }
 
 export function keyOfLink({ name, family }: MdnsLink): string {
@@ -80,7 +91,39 @@ export function findMdnsLinks(on: MdnsInterface, machine: MachineInterfaces, rea
       return (['IPv4', 'IPv6'] as const).flatMap((family) => linkOf(name, family, entries, { on, isOurs }));
     });
   const foreign = links.filter(({ isOurs }) => !isOurs);
-  return [...links.filter(({ isOurs }) => isOurs), ...foreign.slice(0, FOREIGN_LINKS_MAX)];
+  const ours = links.filter(({ isOurs }) => isOurs).map((link) => withOtherSubnets(link, machine, reach));
+  return [...ours, ...foreign.slice(0, FOREIGN_LINKS_MAX)];
+}
+
+/**
+ * Returns whether a multicast packet from this address comes from another subnet on the link. Such packets are valid,
+ * because routers do not forward them (RFC 6762 §11).
+ */
+export function isFromOtherSubnet({ machineSubnets }: MdnsLink, address: string): boolean {
+  return machineSubnets !== undefined && !contains(machineSubnets, address);
+}
+
+/**
+ * Linux delivers multicast packets from every interface on which any program has joined the group, and Node.js does not
+ * report the interface. A packet from an unknown subnet is attributed to the node's own link, unless that could admit
+ * packets from an interface that the operator has excluded. IPv6 packets identify their link by the sender's zone.
+ */
+function withOtherSubnets(link: MdnsLink, machine: MachineInterfaces, reach: InterfaceScope): MdnsLink {
+  const { interfaces, inGroup = [] } = machine;
+  const isExcluded = (name: string): boolean => name !== link.name.split(':')[0] && name !== 'lo';
+  if (link.family === 'IPv6' || (reach === 'own interface' && inGroup.some(isExcluded))) return link;
+  return { ...link, machineSubnets: toSubnetList(Object.values(interfaces).flatMap((list) => list ?? [])) };
+}
+
+/**
+ * Parses `/proc/net/igmp` and returns the interfaces that are in the group 224.0.0.251. Each interface has a line with
+ * its index and name, followed by an indented line for each group, which is in hexadecimal and in host byte order.
+ */
+export function parseGroupInterfaces(table: string): string[] {
+  return table
+    .split(/^(?=\d)/m)
+    .filter((section) => /^\s+(?:FB0000E0|E00000FB)\s/m.test(section))
+    .flatMap((section) => /^\d+\s+([^\s:]+)/.exec(section)?.[1] ?? []);
 }
 
 /**

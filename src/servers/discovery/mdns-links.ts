@@ -93,9 +93,11 @@ export class MdnsLinks implements AsyncDisposable {
     return [...this.#sockets.values()].some(({ link }) => this.#isHome(link));
   }
 
-  query(questions: readonly Question[], known: readonly DnsRecord[], offer?: MoveOffer): void {
+  /** Sends a query on all links. `knownOn` returns the answers that were received on a link. */
+  query(questions: readonly Question[], knownOn?: (link: MdnsLink) => readonly DnsRecord[], offer?: MoveOffer): void {
     for (const socket of this.#sockets.values()) {
       const isOffered = offer?.addresses.some((address) => contains(socket.link.neighbours, address)) === true;
+      const known = knownOn?.(socket.link) ?? [];
       socket.query(isOffered ? [...questions, { name: offerName(offer), type: 'TXT' }] : questions, known);
     }
   }

@@ -4,12 +4,13 @@
  */
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
+import { once } from 'node:events';
 import { isIP } from 'node:net';
 import makeMdns from 'multicast-dns';
 import { FunkError } from '../../base/errors.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { Question, Reply } from './announcement.ts';
-import { contains, type MdnsLink } from './links.ts';
+import { contains, isFromOtherSubnet, LOOPBACK, type MdnsLink } from './links.ts';
 import { type DnsRecord, labelOf, SERVICE_TYPE } from './records.ts';
 
 const MDNS_PORT = 5353;
@@ -75,6 +76,15 @@ export class MdnsSocket implements AsyncDisposable {
   readonly #group: { readonly port: number; readonly address: string };
   /** A queue with one entry per outgoing packet, listing the instance labels in that packet that contain dots. */
   readonly #dotted: (readonly string[])[] = [];
+  /**
+   * A second socket, which is bound to the group's address and so receives only multicast packets. Node.js does not
+   * report a packet's destination, so the main socket cannot tell them from routed unicast packets.
+   */
+  #groupSocket: Socket | undefined;
+  /** The senders of the packets that the second socket has passed on. */
+  readonly #multicastSenders: WeakSet<RemoteInfo> = new WeakSet();
+  /** The number of those packets whose copy the main socket has yet to drop. */
+  #copiesDue = 0;
   #link: MdnsLink;
   /**
    * Whether we have sent packets to the group without receiving anything since, not even our own looped-back packets.
@@ -138,6 +148,7 @@ export class MdnsSocket implements AsyncDisposable {
       throw new DiscoveryError(`mDNS on ${nameOf(link)}: ${errorMessage(error)}`, { cause: error });
     }
     fail = warn;
+    await opened.#listenToOtherSubnets();
     return opened;
   }
 
@@ -218,6 +229,7 @@ export class MdnsSocket implements AsyncDisposable {
 
   close(): Promise<void> {
     this.#isClosed = true;
+    this.#closeGroupSocket();
     return new Promise((resolve) => this.#mdns.destroy(() => resolve()));
   }
 
@@ -234,6 +246,34 @@ export class MdnsSocket implements AsyncDisposable {
     } catch (error) {
       this.#listener.onWarning(`mDNS on ${nameOf(this.#link)}: ${errorMessage(error)}`);
     }
+  }
+
+  async #listenToOtherSubnets(): Promise<void> {
+    const { family, isOurs, name } = this.#link;
+    if (this.#side === 'own' || family === 'IPv6' || !isOurs || name === LOOPBACK) return;
+    const socket = createSocket({ type: 'udp4', reuseAddr: true });
+    this.#groupSocket = socket;
+    socket.on('error', () => this.#closeGroupSocket());
+    socket.on('message', (packet, from) => {
+      if (!isFromOtherSubnet(this.#link, from.address)) return;
+      this.#multicastSenders.add(from);
+      this.#copiesDue += 1;
+      this.#socket.emit('message', packet, from);
+    });
+    try {
+      const listening = once(socket, 'listening');
+      socket.bind({ ...this.#group, exclusive: true });
+      await listening;
+      socket.addMembership(this.#group.address, this.#link.interface);
+    } catch {
+      // Windows cannot bind a socket to a multicast address. Discovery still works within the interface's subnets.
+      this.#closeGroupSocket();
+    }
+  }
+
+  #closeGroupSocket(): void {
+    this.#groupSocket?.close();
+    this.#groupSocket = undefined;
   }
 
   #expectEcho(): void {
@@ -287,13 +327,14 @@ export class MdnsSocket implements AsyncDisposable {
    * packets from every interface on which any program has joined the group, and anyone can send unicast packets.
    */
   #isFromLink(from: RemoteInfo): boolean {
-    if (!this.#isClosed && isFrom(this.#link, from.address)) {
+    if (!this.#isClosed && (this.#multicastSenders.has(from) || isFrom(this.#link, from.address))) {
       this.#isEchoDue = false;
       this.#checksWithoutEcho = 0;
       this.#hasHeard = true;
       return true;
     }
-    this.#drops.offLink++;
+    if (this.#copiesDue > 0) this.#copiesDue -= 1;
+    else this.#drops.offLink++;
     return false;
   }
 

@@ -4,7 +4,14 @@
  */
 import { isIPv6Address } from '../../base/ip-family.ts';
 import { type Endpoint, formatEndpoint, isRoutable } from '../../model/endpoint.ts';
-import { addressTowards, isOwnAddress, machineInterfaces, type MdnsInterface, type MdnsLink } from './links.ts';
+import {
+  addressTowards,
+  isOwnAddress,
+  keyOfLink,
+  machineInterfaces,
+  type MdnsInterface,
+  type MdnsLink,
+} from './links.ts';
 import type { ReceivedQuery } from './mdns-socket.ts';
 import type { Sighting } from './network-choice.ts';
 import { type DnsRecord, type Identity, parseInstanceLabel, parseOffer, type ServiceKind } from './records.ts';
@@ -74,12 +81,18 @@ export class OtherNetworks {
   }
 
   /** Processes records from a link that does not have our address. Returns whether they show a new node. */
-  hear(records: readonly DnsRecord[], { name }: MdnsLink, now: number): boolean {
+  hear(records: readonly DnsRecord[], link: MdnsLink, now: number): boolean {
+    const { name } = link;
     const table = this.#foreignTables.get(name) ?? new ServiceTable(isRoutable);
     this.#foreignTables.set(name, table);
-    const { found } = table.take(records, now);
+    const { found } = table.take(records, now, keyOfLink(link));
     for (const service of found) this.add(service, name);
     return found.some((service) => this.#peerOf(service) !== undefined);
+  }
+
+  /** Returns the known answers for a query on a link that does not have our address. */
+  knownPointers(link: MdnsLink, now: number): DnsRecord[] {
+    return this.#foreignTables.get(link.name)?.knownPointers(now, keyOfLink(link)) ?? [];
   }
 
   /** Records the offer in a query, if it has one. Returns whether the offer is new. */

@@ -36,6 +36,7 @@ export interface TableChanges {
 const INSTANCES_MAX = 4096;
 const HOSTS_MAX = 4096;
 const ADDRESSES_PER_HOST_MAX = 8;
+const LINKS_PER_INSTANCE_MAX = 8;
 /** The maximum TTL, regardless of the value in the record. */
 const TTL_MAX_S = 86_400;
 
@@ -53,6 +54,8 @@ interface HostAddress {
 interface Instance {
   pointerUntil: number;
   pointerTtlMs: number;
+  /** The links on which the PTR record was received. */
+  readonly links: Set<string>;
   service: { readonly target: string; readonly port: number; readonly until: number } | undefined;
   /** The time at which the SRV record was last received. */
   heardAt: number;
@@ -96,10 +99,11 @@ export class ServiceTable {
 
   /**
    * Returns the known answers for our next query, which are the records with more than half of their TTL left (RFC 6762
-   * §7.1).
+   * §7.1). With `link`, it returns only those that were received on that link.
    */
-  knownPointers(now: number): DnsRecord[] {
+  knownPointers(now: number, link?: string): DnsRecord[] {
     return [...this.#instances]
+      .filter(([, held]) => link === undefined || held.links.has(link))
       .filter(
         ([, held]) =>
           (held.shown !== undefined || this.#hasAllRecords(held)) && held.pointerUntil - now > held.pointerTtlMs / 2,
@@ -113,11 +117,11 @@ export class ServiceTable {
       }));
   }
 
-  take(records: readonly DnsRecord[], now: number): TableChanges {
+  take(records: readonly DnsRecord[], now: number, link = ''): TableChanges {
     const untilOf = ({ ttl }: DnsRecord): number => now + (ttl === 0 ? GRACE_MS : Math.min(ttl, TTL_MAX_S) * 1000);
     // Process PTR records first, because an instance's other records are accepted only after its PTR record.
     for (const record of records) {
-      if (record.type === 'PTR') this.#takePointer(record, untilOf(record), now);
+      if (record.type === 'PTR') this.#takePointer(record, untilOf(record), now, link);
     }
     for (const record of records) {
       if (record.type === 'SRV' || record.type === 'TXT') this.#takeInstance(record, untilOf(record), now);
@@ -142,13 +146,15 @@ export class ServiceTable {
     return next;
   }
 
-  #takePointer({ name, data, ttl }: PointerRecord, until: number, now: number): void {
+  #takePointer({ name, data, ttl }: PointerRecord, until: number, now: number, link: string): void {
     const label = name.toLowerCase() === SERVICE_TYPE ? labelOf(data) : undefined;
     if (label === undefined) return;
     const held = this.#instance(label, ttl > 0);
     if (held === undefined) return;
     held.pointerUntil = ttl > 0 ? until : Math.min(held.pointerUntil, until);
-    if (ttl > 0) held.pointerTtlMs = until - now;
+    if (ttl === 0) return;
+    held.pointerTtlMs = until - now;
+    if (held.links.size < LINKS_PER_INSTANCE_MAX) held.links.add(link);
   }
 
   #takeInstance(record: ServiceRecord | TextRecord, until: number, now: number): void {
@@ -209,6 +215,7 @@ export class ServiceTable {
     const fresh: Instance = {
       pointerUntil: 0,
       pointerTtlMs: 0,
+      links: new Set(),
       service: undefined,
       heardAt: 0,
       text: [],

@@ -6,6 +6,8 @@ import {
   addressTowards,
   contains,
   findMdnsLinks,
+  isFromOtherSubnet,
+  parseGroupInterfaces,
   type MachineInterfaces,
   type InterfaceScope,
   parseTentativeAddresses,
@@ -87,7 +89,24 @@ describe('mDNS', () => {
     assert.equal(addressTowards('169.254.1.1', 'eth2', machine), '169.254.8.8');
   });
 
-  it('communicates only with hosts on the same link', () => {
+  it('accepts multicast from an unknown subnet, unless it may have arrived on an excluded interface', () => {
+    const header = 'Idx\tDevice    : Count Querier\tGroup    Users Timer\tReporter\n';
+    const section = (name: string, group: string): string =>
+      `2\t${name.padEnd(10)}:     1      V3\n\t\t\t\t${group}     1 0:00000000\t\t0\n`;
+    const accepting = (from: string, reach: InterfaceScope, joined: readonly string[]): string[] => {
+      const table = header + section('vpn0', '010000E0') + joined.map((name) => section(name, 'FB0000E0')).join('');
+      const inGroup = parseGroupInterfaces(table);
+      assert.deepEqual(inGroup, joined);
+      const links = findMdnsLinks({ address: '10.0.0.5', name: 'eth0' }, { ...LAPTOP, inGroup }, reach);
+      return links.filter((link) => isFromOtherSubnet(link, from)).map(({ name }) => name);
+    };
+    assert.deepEqual(accepting('10.5.0.9', 'own interface', ['lo', 'eth0']), ['eth0']);
+    assert.deepEqual(accepting('10.5.0.9', 'own interface', ['eth0', 'wlx0123456789ab']), []);
+    assert.deepEqual(accepting('10.5.0.9', 'every interface', ['eth0', 'docker0']), ['eth0', 'wlan0']);
+    for (const from of ['172.17.0.3', '127.0.0.1']) assert.deepEqual(accepting(from, 'every interface', ['eth0']), []);
+  });
+
+  it('otherwise communicates only with hosts in the subnets of the link', () => {
     const [v4, v6] = findMdnsLinks({ address: '10.0.0.5', name: 'eth0' }, LAPTOP, 'own interface');
     assert.ok(v4 !== undefined && v6 !== undefined);
     assert.deepEqual(
