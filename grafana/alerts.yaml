@@ -67,6 +67,14 @@ groups:
           summary: Node {{ $labels.node }} of {{ $labels.cluster }} cannot reach {{ $labels.peer }} on {{ $labels.protocol }} port {{ $labels.port }} ({{ $labels.purpose }})
           description: Check the firewalls and routes between these nodes, and the addresses that they advertise.
 
+      - alert: FunknodeDiscoveredUnreachable
+        expr: funknode_health_discovered_unreachable == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.node }} of {{ $labels.cluster }} discovered {{ $labels.peer }} at {{ $labels.address }}, but cannot reach it
+          description: Nodes that cannot reach each other form separate clusters. Allow that port for TCP and UDP in the firewalls, and check that the nodes share a network.
+
       - alert: FunknodeEntitiesUnreachable
         expr: funknode_health_port_unreachable{purpose="entities"} == 1
         for: 30s
@@ -83,8 +91,9 @@ groups:
           summary: Node {{ $labels.peer }} of {{ $labels.cluster }} owns shards but runs no entities
           description: Calls to the entities in its shards fail. Check its database, call `entities()` on it, or start it with `--no-shards`.
 
+      # `/sd` sets `node_needed="false"` on a failed member that has no vote and no shards, and is not part of the declared size.
       - alert: FunknodeNodeDown
-        expr: up{node_kind!=""} == 0
+        expr: up{node_kind!="", node_needed!="false"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:

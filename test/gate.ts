@@ -93,6 +93,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/in-place-of-etcd',
   'io/tls/node-certificates',
   'e2e/exit-codes',
+  'e2e/mdns-links',
   'e2e/grpc-client',
   'e2e/metrics',
   'recipes/real-stores',

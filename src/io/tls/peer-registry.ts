@@ -84,7 +84,7 @@ export class PeerRegistry {
   setMembers(members: readonly AnnouncingMember[], clusterId?: string): boolean {
     const isOwnCa = this.#material.domain === undefined;
     const announcements = members.flatMap(({ name: node, status, tags, raft, memberId: member, isRemoved }) => {
-      // A running member that is excluded counts until it is revoked, because `force-new-cluster` also excludes members.
+      // An excluded member counts until it is revoked, because `force-new-cluster` also excludes members.
       const isRunning = status === 'alive' || status === 'leaving' || isRemoved === true;
       if (!tags.has(TAG_PLAIN) || (status === 'left' && raft === '' && !isRunning)) return [];
       const { name, id, validAt } = announcedCertificate(tags);

@@ -20,7 +20,7 @@ import { RateLimit } from './rate-limit.ts';
 import { type DnsRecord, keyOfRecord, labelOf, parseInstanceLabel, SERVICE_TYPE, type ServiceKind } from './records.ts';
 import { Schedule } from './schedule.ts';
 import { chooseNetwork } from './network-choice.ts';
-import { OtherNetworks, type StrandedNode } from './other-networks.ts';
+import { type DiscoveredPeer, OtherNetworks, type StrandedNode } from './other-networks.ts';
 import { type FoundService, ServiceTable, type TableChanges } from './service-table.ts';
 
 export interface FoundNode {
@@ -80,7 +80,7 @@ const KNOWN_IN_SEARCH_MAX = 10;
  * beyond this limit, which is harmless.
  */
 const KNOWN_ANSWERS_MAX = 400;
-/** The maximum number of instances whose missing SRV record is requested in a single query. */
+/** The maximum number of instances whose SRV record is requested in a single query. */
 const UNRESOLVED_MAX = 8;
 /** The maximum number of packets handled per second. A higher rate indicates an attack. */
 const PACKETS_PER_SECOND_MAX = 1000;
@@ -184,6 +184,19 @@ export class Discovery implements AsyncDisposable {
   /** Returns the other nodes that were found with the same cluster name. */
   nodes(): FoundNode[] {
     return [...this.#nodes.values()];
+  }
+
+  /** Returns the gossip addresses of the other nodes with the same cluster name, including those on other networks. */
+  peers(): DiscoveredPeer[] {
+    return this.#others.peers(this.#table, (service) => this.#endpointOf(service), performance.now());
+  }
+
+  /** Queries the peers' records again, to find out whether they are still running (RFC 6762 §10.4). */
+  confirm(peers: readonly DiscoveredPeer[]): void {
+    if (this.#isStopping()) return;
+    const questions = peers.map(({ instance }) => ({ name: `${instance}.${SERVICE_TYPE}`, type: 'SRV' }));
+    for (let at = 0; at < questions.length; at += UNRESOLVED_MAX)
+      this.#links?.query(questions.slice(at, at + UNRESOLVED_MAX));
   }
 
   stats(): DiscoveryStats {
@@ -294,10 +307,10 @@ export class Discovery implements AsyncDisposable {
   #sendQuery(now: number): void {
     // Leave this node's own names out of the known answers, so that any other process that uses the same names will
     // respond.
-    const known = this.#table
-      .knownPointers(now)
-      .filter(({ data }) => typeof data !== 'string' || !this.#isOwnName(labelOf(data) ?? ''))
-      .slice(0, this.#searched ? KNOWN_ANSWERS_MAX : KNOWN_IN_SEARCH_MAX);
+    const knownOn = (link: MdnsLink): DnsRecord[] =>
+      (link.isOurs ? this.#table.knownPointers(now, keyOfLink(link)) : this.#others.knownPointers(link, now))
+        .filter(({ data }) => typeof data !== 'string' || !this.#isOwnName(labelOf(data) ?? ''))
+        .slice(0, this.#searched ? KNOWN_ANSWERS_MAX : KNOWN_IN_SEARCH_MAX);
     const details = this.#table.unresolved().slice(0, UNRESOLVED_MAX);
     const questions = details.flatMap((label) => [{ name: `${label}.${SERVICE_TYPE}`, type: 'SRV' }]);
     const { clusterName, nodeId } = this.#options;
@@ -306,7 +319,7 @@ export class Discovery implements AsyncDisposable {
     const offer = this.#isOffering
       ? { clusterName, nodeId, addresses: [this.#on.address, ...alternatives] }
       : undefined;
-    this.#links?.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...questions], known, offer);
+    this.#links?.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...questions], knownOn, offer);
     if (this.#isOffering && this.#searched) this.#chooseAt = Math.min(this.#chooseAt, now + CHOICE_DELAY_MS);
   }
 
@@ -382,7 +395,7 @@ export class Discovery implements AsyncDisposable {
     // Another process has withdrawn our records, so all caches will drop them within a second (RFC 6762 §10.1).
     // Announce them again.
     if (this.#withdrawsOurRecords(records) && this.#reannouncements.take(now)) this.#schedule.announce(now);
-    this.#apply(this.#table.take(records, now), link);
+    this.#apply(this.#table.take(records, now, keyOfLink(link)), link);
     this.#sleep();
   }
 

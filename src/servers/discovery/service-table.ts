@@ -36,6 +36,7 @@ export interface TableChanges {
 const INSTANCES_MAX = 4096;
 const HOSTS_MAX = 4096;
 const ADDRESSES_PER_HOST_MAX = 8;
+const LINKS_PER_INSTANCE_MAX = 8;
 /** The maximum TTL, regardless of the value in the record. */
 const TTL_MAX_S = 86_400;
 
@@ -53,7 +54,11 @@ interface HostAddress {
 interface Instance {
   pointerUntil: number;
   pointerTtlMs: number;
+  /** The links on which the PTR record was received. */
+  readonly links: Set<string>;
   service: { readonly target: string; readonly port: number; readonly until: number } | undefined;
+  /** The time at which the SRV record was last received. */
+  heardAt: number;
   text: readonly string[];
   shown: FoundService | undefined;
 }
@@ -77,6 +82,11 @@ export class ServiceTable {
     return [...this.#instances.values()].flatMap(({ shown }) => (shown === undefined ? [] : [shown]));
   }
 
+  /** Returns the time at which a resolved service last announced itself or responded to a query. */
+  heardAt({ instance }: FoundService): number {
+    return this.#instances.get(instance)?.heardAt ?? 0;
+  }
+
   /**
    * Returns the instances whose SRV or address records are missing. An address record is not considered missing just
    * because the address is unusable.
@@ -89,10 +99,11 @@ export class ServiceTable {
 
   /**
    * Returns the known answers for our next query, which are the records with more than half of their TTL left (RFC 6762
-   * §7.1).
+   * §7.1). With `link`, it returns only those that were received on that link.
    */
-  knownPointers(now: number): DnsRecord[] {
+  knownPointers(now: number, link?: string): DnsRecord[] {
     return [...this.#instances]
+      .filter(([, held]) => link === undefined || held.links.has(link))
       .filter(
         ([, held]) =>
           (held.shown !== undefined || this.#hasAllRecords(held)) && held.pointerUntil - now > held.pointerTtlMs / 2,
@@ -106,14 +117,14 @@ export class ServiceTable {
       }));
   }
 
-  take(records: readonly DnsRecord[], now: number): TableChanges {
+  take(records: readonly DnsRecord[], now: number, link = ''): TableChanges {
     const untilOf = ({ ttl }: DnsRecord): number => now + (ttl === 0 ? GRACE_MS : Math.min(ttl, TTL_MAX_S) * 1000);
     // Process PTR records first, because an instance's other records are accepted only after its PTR record.
     for (const record of records) {
-      if (record.type === 'PTR') this.#takePointer(record, untilOf(record), now);
+      if (record.type === 'PTR') this.#takePointer(record, untilOf(record), now, link);
     }
     for (const record of records) {
-      if (record.type === 'SRV' || record.type === 'TXT') this.#takeInstance(record, untilOf(record));
+      if (record.type === 'SRV' || record.type === 'TXT') this.#takeInstance(record, untilOf(record), now);
       else if (record.type !== 'PTR') this.#takeAddress(record, untilOf(record), now);
     }
     return this.#settle(now);
@@ -135,16 +146,18 @@ export class ServiceTable {
     return next;
   }
 
-  #takePointer({ name, data, ttl }: PointerRecord, until: number, now: number): void {
+  #takePointer({ name, data, ttl }: PointerRecord, until: number, now: number, link: string): void {
     const label = name.toLowerCase() === SERVICE_TYPE ? labelOf(data) : undefined;
     if (label === undefined) return;
     const held = this.#instance(label, ttl > 0);
     if (held === undefined) return;
     held.pointerUntil = ttl > 0 ? until : Math.min(held.pointerUntil, until);
-    if (ttl > 0) held.pointerTtlMs = until - now;
+    if (ttl === 0) return;
+    held.pointerTtlMs = until - now;
+    if (held.links.size < LINKS_PER_INSTANCE_MAX) held.links.add(link);
   }
 
-  #takeInstance(record: ServiceRecord | TextRecord, until: number): void {
+  #takeInstance(record: ServiceRecord | TextRecord, until: number, now: number): void {
     const label = labelOf(record.name);
     const held = label === undefined ? undefined : this.#instance(label, false);
     if (held === undefined) return;
@@ -153,7 +166,10 @@ export class ServiceTable {
       if (record.type === 'SRV' && service !== undefined)
         held.service = { ...service, until: Math.min(service.until, until) };
     } else if (record.type === 'TXT') held.text = record.data;
-    else held.service = { target: record.data.target, port: record.data.port, until };
+    else {
+      held.service = { target: record.data.target, port: record.data.port, until };
+      held.heardAt = now;
+    }
   }
 
   #takeAddress(record: AddressRecord, until: number, now: number): void {
@@ -196,7 +212,15 @@ export class ServiceTable {
       this.refused++;
       return undefined;
     }
-    const fresh: Instance = { pointerUntil: 0, pointerTtlMs: 0, service: undefined, text: [], shown: undefined };
+    const fresh: Instance = {
+      pointerUntil: 0,
+      pointerTtlMs: 0,
+      links: new Set(),
+      service: undefined,
+      heardAt: 0,
+      text: [],
+      shown: undefined,
+    };
     this.#instances.set(label, fresh);
     return fresh;
   }

@@ -3,8 +3,11 @@ import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
 import {
+  addressTowards,
   contains,
   findMdnsLinks,
+  isFromOtherSubnet,
+  parseGroupInterfaces,
   type MachineInterfaces,
   type InterfaceScope,
   parseTentativeAddresses,
@@ -74,7 +77,36 @@ describe('mDNS', () => {
     assert.deepEqual(describeLinks('10.0.0.5', 'own interface', { ...LAPTOP, unsettled }), ['eth0 IPv4']);
   });
 
-  it('communicates only with hosts on the same link', () => {
+  it("meets a peer at an address in the peer's subnet, and at a link-local one only if there is no other", () => {
+    const eth1 = ['169.254.7.7/16', '10.1.0.5/24', '10.2.0.5/24', 'fd00::6/64', 'fd00::5/64'].map((cidr) =>
+      entry(cidr),
+    );
+    const machine = { interfaces: { eth1, eth2: [entry('169.254.8.8/16')] }, unsettled: new Set(['fd00::6']) };
+    assert.deepEqual(
+      ['10.2.0.9', '10.3.0.9', 'fd00::9'].map((peer) => addressTowards(peer, 'eth1', machine)),
+      ['10.2.0.5', '10.1.0.5', 'fd00::5'],
+    );
+    assert.equal(addressTowards('169.254.1.1', 'eth2', machine), '169.254.8.8');
+  });
+
+  it('accepts multicast from an unknown subnet, unless it may have arrived on an excluded interface', () => {
+    const header = 'Idx\tDevice    : Count Querier\tGroup    Users Timer\tReporter\n';
+    const section = (name: string, group: string): string =>
+      `2\t${name.padEnd(10)}:     1      V3\n\t\t\t\t${group}     1 0:00000000\t\t0\n`;
+    const accepting = (from: string, reach: InterfaceScope, joined: readonly string[]): string[] => {
+      const table = header + section('vpn0', '010000E0') + joined.map((name) => section(name, 'FB0000E0')).join('');
+      const inGroup = parseGroupInterfaces(table);
+      assert.deepEqual(inGroup, joined);
+      const links = findMdnsLinks({ address: '10.0.0.5', name: 'eth0' }, { ...LAPTOP, inGroup }, reach);
+      return links.filter((link) => isFromOtherSubnet(link, from)).map(({ name }) => name);
+    };
+    assert.deepEqual(accepting('10.5.0.9', 'own interface', ['lo', 'eth0']), ['eth0']);
+    assert.deepEqual(accepting('10.5.0.9', 'own interface', ['eth0', 'wlx0123456789ab']), []);
+    assert.deepEqual(accepting('10.5.0.9', 'every interface', ['eth0', 'docker0']), ['eth0', 'wlan0']);
+    for (const from of ['172.17.0.3', '127.0.0.1']) assert.deepEqual(accepting(from, 'every interface', ['eth0']), []);
+  });
+
+  it('otherwise communicates only with hosts in the subnets of the link', () => {
     const [v4, v6] = findMdnsLinks({ address: '10.0.0.5', name: 'eth0' }, LAPTOP, 'own interface');
     assert.ok(v4 !== undefined && v6 !== undefined);
     assert.deepEqual(
