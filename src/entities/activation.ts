@@ -1,7 +1,8 @@
 /** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
 import { errorMessage } from '../model/text/error-text.ts';
 import { afterFailure, afterInterruption, NO_ATTEMPTS, nextAttemptAt } from './alarm-attempts.ts';
-import { digest, fingerprint } from './digest.ts';
+import { AlarmIds } from './alarm-ids.ts';
+import { fingerprint } from './digest.ts';
 import { type Entity, type EntityClass, invoke, RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
 import type { Job } from './job.ts';
@@ -10,12 +11,12 @@ import { type CallId, classOf, EXPIRED, MOVED, OUT_OF_ORDER, PAYLOAD_BYTES_MAX, 
 import { MethodRun } from './method-run.ts';
 import { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from './placement.ts';
-import { findResult, type Receipts, withReceipt } from './receipts.ts';
+import { findResult, type Receipts, wasBusy, withReceipt } from './receipts.ts';
 import type { EntityRuntime } from './runtime.ts';
 import { encodeError } from './sent-errors.ts';
 import { checkState, decodeState, encodeState } from './state.ts';
 import { isRefusal } from './store.ts';
-import { type Alarm, FencedError, StoredEntity } from './stored-entity.ts';
+import { FencedError, StoredEntity } from './stored-entity.ts';
 import { encodeValue } from './values.ts';
 
 type Step = 'activate' | 'call' | 'alarm';
@@ -74,9 +75,11 @@ export class Activation {
   /** Resolves when the next job may run, which is usually before this one has been saved. It never rejects. */
   async #handle(job: Job): Promise<void> {
     const { request } = job;
-    const tenure = this.#runtime.placement.tenureFor(request);
+    const tenure = job.isOrphan && this.tenure?.mayFinish() ? this.tenure : this.#runtime.placement.tenureFor(request);
     if ('kind' in tenure) return job.reply(tenure);
+    const { endHold } = job;
     job.endHold = tenure.ownership.hold();
+    endHold?.();
     try {
       const earlier = this.#gate;
       if (earlier !== undefined && (earlier.isFull || this.tenure !== tenure)) await earlier.settled();
@@ -116,6 +119,8 @@ export class Activation {
     if (known === undefined)
       return job.request.kind === 'delete' ? this.#delete(job, gate) : this.#run('call', job, gate);
     this.#runtime.counts.duplicates += 1;
+    // The caller may have missed that nested calls are using the ID.
+    if (wasBusy(gate.receipts, job.request)) job.onNestedCall();
     this.#reply(job, gate, known);
     return undefined;
   }
@@ -197,7 +202,7 @@ export class Activation {
       return false;
     }
     job.hasRun ||= step === 'call';
-    const callId = step === 'activate' ? undefined : step === 'call' ? job.request : alarmId(this.entity, gate.alarm);
+    const callId = step === 'activate' ? undefined : step === 'call' ? job.request : this.#alarmId(job, gate);
     const run = new MethodRun(this.#runtime, job, gate, callId);
     const mailbox = this.mailbox as Mailbox;
     const lateMs = step === 'alarm' ? this.#runtime.wall() - (gate.alarm?.[0] ?? 0) : 0;
@@ -221,13 +226,24 @@ export class Activation {
       if (step === 'activate' || run.isAbandoned || this.#hasChanged()) this.#discardInstance();
       // The method may have failed because its signal was aborted, which is no reason to fail the call.
       if (run.isPostponed ? this.#runtime.isClosed : !run.tenure.mayFinish()) job.reply(MOVED);
-      else if (run.isPostponed && gate.failure === undefined) mailbox.postpone(job);
+      else if (run.isPostponed && gate.failure === undefined) this.#postpone(run);
       else this.#fail(job, gate, error, job.round + 1, run.isAbandoned);
       return false;
     } finally {
       run.end();
       mailbox.current = undefined;
     }
+  }
+
+  #postpone({ job, tenure }: MethodRun): void {
+    // A method with effects keeps its hold, so that it can finish before a move if its caller is gone by then.
+    if (!job.hasEffects || !tenure.isValid()) job.endHold?.();
+    this.mailbox?.postpone(job);
+  }
+
+  #alarmId(job: Job, { stored, alarm }: OutputGate): CallId {
+    stored.alarmIds ??= new AlarmIds(this.#runtime.wall);
+    return stored.alarmIds.take(job, alarm?.[1] ?? 0);
   }
 
   #instantiate(Class: EntityClass, state: string): Entity {
@@ -302,10 +318,4 @@ function findReply(receipts: Receipts, call: CallId): Reply | undefined {
   } catch (error) {
     return { kind: 'error', payload: encodeError(error) };
   }
-}
-
-/** Identifies one alarm, so that the calls that `onAlarm` makes take effect once even if it runs again. */
-function alarmId(entity: string, alarm: Alarm | undefined): CallId {
-  const seq = alarm?.[1] ?? 0;
-  return { caller: digest(entity), slot: '', seq, floor: seq };
 }

@@ -5,13 +5,13 @@
  */
 import { backoffMs } from '../base/backoff.ts';
 import type { Timer } from '../model/ports/timers.ts';
+import { ALARM_TIMEOUT_MS } from './alarm-ids.ts';
 import { RUNS } from './entity.ts';
 import type { EntityRuntime } from './runtime.ts';
 import type { Due } from './store.ts';
 
 const SCAN_INTERVAL_MS = 10_000;
 const HORIZON_MS = 2 * SCAN_INTERVAL_MS;
-const TIMEOUT_MS = 30_000;
 const PAGE_SIZE = 1_000;
 const SCHEDULED_MAX = 100_000;
 const RUNNING_MAX = 256;
@@ -118,7 +118,7 @@ export class Alarms {
     try {
       // The alarm's timer may have inherited the context of the method that set it.
       const target = { kind: 'alarm', entity, method: 'onAlarm', payload: '[]' } as const;
-      await RUNS.run(undefined, () => caller.call(target, { timeoutMs: TIMEOUT_MS }));
+      await RUNS.run(undefined, () => caller.call(target, { timeoutMs: ALARM_TIMEOUT_MS }));
       this.#failures.delete(entity);
     } catch (error) {
       if (this.#scan === 'closed') return;

@@ -114,8 +114,8 @@ export class Caller {
     const { kind, entity, method, payload } = target;
     const number = this.#nextSeq++;
     const { caller, slot, seq, floor, root } = inherited ?? this.#takeId(number);
-    // A method can make nested calls until it is abandoned, and their receipts must last as long as it can be retried.
-    const until = Math.min(timers.now() + timeoutMs, (run?.job.until ?? Number.POSITIVE_INFINITY) + OVERRUN_MS);
+    const until = Math.min(timers.now() + timeoutMs, run?.job.nestedUntil ?? Number.POSITIVE_INFINITY);
+    // The receipts of nested calls must last as long as their method can be retried.
     const deadline =
       run === undefined
         ? Math.ceil(wall() + (kind === 'alarm' ? ALARM_DEADLINE_MS : timeoutMs))
@@ -124,6 +124,9 @@ export class Caller {
     const laneKey = kind !== 'call' && kind !== 'delete' ? String(number) : run ? `${run.id} ${entity}` : entity;
     const lane = this.#lanes.get(laneKey) ?? new Lane(this.#runtime, entity);
     this.#lanes.set(laneKey, lane);
+    // The calls of `onActivate` have their own IDs, and are not part of the call that has triggered it.
+    const parent = inherited && run?.job;
+    parent?.onNestedIdTaken();
     return new Promise((resolve, reject) => {
       const onAbort = (): void => call.abort(signal?.reason);
       const call = new OutgoingCall(this.#runtime, {
@@ -131,6 +134,7 @@ export class Caller {
         until,
         lane,
         run,
+        parent,
         trace: kind === 'call' ? this.#trace(target, chain) : undefined,
         onOutcome: (outcome) => {
           signal?.removeEventListener('abort', onAbort);
@@ -146,6 +150,7 @@ export class Caller {
           this.#pending.delete(number);
           while (this.#floor < this.#nextSeq && !this.#pending.has(this.#floor)) this.#floor += 1;
           if (inherited === undefined) this.#freeSlots.push(slot);
+          parent?.onNestedIdFree();
         },
       });
       this.#pending.set(number, call);

@@ -71,7 +71,10 @@ export class Host {
       return validity.get(tenure) === false;
     };
     for (const activation of this.#idle.values()) if (isLost(activation)) this.#evict(activation);
-    for (const activation of [...this.#busy.values()]) if (isLost(activation)) activation.mailbox?.reject(MOVED);
+    for (const { mailbox, tenure } of [...this.#busy.values()].filter(isLost)) {
+      mailbox?.reject(MOVED, (job) => !(job.isOrphan && tenure?.mayFinish()));
+      mailbox?.resumePostponed();
+    }
   }
 
   close(): void {

@@ -32,7 +32,7 @@ interface Link {
   readonly waiting: InFlightMap<number, (reply: Reply) => void>;
   /** When the last reply arrived, on the monotonic clock. */
   heardAt: number;
-  /** Whether all replies so far look like those of a version before 0.5.0. */
+  /** Whether the owner has responded like a version before 0.5.0. */
   isOld?: boolean;
 }
 
@@ -104,7 +104,7 @@ export class Links {
   accept(channel: Channel): ChannelListener {
     const { host, placement } = this.#runtime;
     const [jobs, broken] = [new InFlightMap<number, Job>(), new BrokenLanes()];
-    const receive = (id: number, request: Request): void => {
+    const receive = (id: number, request: Request, isOld: boolean): void => {
       if (request.kind === 'cancel') {
         const reason = request.method === 'withdrawn' || request.method === 'retrying' ? request.method : 'gone';
         jobs.get(id)?.cancel(reason);
@@ -113,7 +113,7 @@ export class Links {
       }
       const job = new Job(request, this.#runtime, broken, (reply) => {
         if (isFinal(reply)) jobs.delete(id);
-        channel.send(encodeReply(id, request.hasStarted === undefined ? reply : { busyMs: 0, ...reply }));
+        channel.send(encodeReply(id, reply, isOld));
       });
       jobs.set(id, job);
       host.receive(job, channel.isLimited === true);
@@ -160,9 +160,9 @@ export class Links {
     const waiting: Link['waiting'] = new InFlightMap();
     const channel = this.#runtime.network.connect(endpoint, {
       onLine: (line) => {
-        const [id, reply] = decodeReply(line);
+        const [id, reply, isOld] = decodeReply(line);
         link.heardAt = this.#runtime.timers.now();
-        link.isOld = reply.busyMs === undefined && link.isOld !== false;
+        link.isOld = isOld;
         const onReply = waiting.get(id);
         if (isFinal(reply)) waiting.delete(id);
         onReply?.(reply);

@@ -4,6 +4,10 @@
 export const PAYLOAD_BYTES_MAX: number = 1024 * 1024;
 /** A method that has started has this long after its deadline to finish, on any owner. Then it is abandoned. */
 export const OVERRUN_MS = 10_000;
+/** The calls that a call leads to, at any depth, time out no later than this long after its deadline. */
+export const NESTED_OVERRUN_MS: number = 3 * OVERRUN_MS;
+/** No method runs under a call's ID this long after its deadline. One second is for the messages in transit. */
+export const ID_LIFETIME_MS: number = NESTED_OVERRUN_MS + OVERRUN_MS + 1_000;
 
 /** Identifies a call across its retries. `receipts.ts` explains the fields. */
 export interface CallId {
@@ -11,7 +15,7 @@ export interface CallId {
   readonly slot: string;
   readonly seq: number;
   readonly floor: number;
-  /** The slot of the outermost call. Alarms and versions before 0.5.0 do not send it. */
+  /** The slot of the outermost call. Versions before 0.5.0 do not send it. */
   readonly root?: string | undefined;
 }
 
@@ -45,10 +49,12 @@ export interface Request extends CallId {
   readonly round?: number | undefined;
   /** Set if an earlier attempt ended with a failed save, or with the loss of the connection to its owner. */
   readonly lastFailure?: 'save' | 'owner' | undefined;
-  /** Whether an earlier attempt got the reply `started`. Version 0.4.0 sends neither this nor the following field. */
+  /** Whether the reply `started` is in force. Version 0.4.0 sends neither this nor the following fields. */
   readonly hasStarted?: boolean | undefined;
-  /** For a nested call, the time until an outer call's deadline. A long poll must end before that. */
+  /** For a nested call, the time until the earliest deadline of the outer calls. A long poll must end before that. */
   readonly waitMs?: number | undefined;
+  /** Whether an earlier reply had `hasEffects`. */
+  readonly hasEffects?: boolean | undefined;
 }
 
 export interface Reply {
@@ -57,20 +63,21 @@ export interface Reply {
    * - `refused` is an error for this attempt only. An earlier attempt may still have taken effect.
    * - `retry` means that this attempt had no effect, and `unknown` that it may have. Their payload is the reason.
    * - `lost` is like `unknown`, but is never sent: the connection has closed.
-   * - `postponed` is followed by another reply. It is sent only after the loss of an owner.
-   * - `started` is also followed by another reply. The method is about to make its first nested call, so it must run to
-   *   its end from now on. It is sent only if the request has the field `hasStarted`.
+   * - `started` is followed by another reply. The method is about to make its first nested call, so it must run to its
+   *   end from now on. It is sent only if the request has the field `hasStarted`.
+   * - `postponed` is also followed by another reply. Without `hasEffects`, it revokes `started`. It is sent only after
+   *   `started` or the loss of an owner.
+   * - `finished` follows a reply with `isBusy`, once nothing runs under the call's ID any longer.
    * - `withdrawn` responds to a withdrawal. The call has left the mailbox, or the owner has reported its failure.
    */
   readonly kind: (typeof REPLY_KINDS)[number] | 'lost';
   readonly payload: string;
   /** Whether the owner has saved a receipt, so that a retry would get the same result. */
   readonly isSaved?: boolean;
-  /**
-   * How long nested calls that the method has given up may still be running under the call's ID. Since version 0.5.0,
-   * every reply to a request with `hasStarted` has this field.
-   */
-  readonly busyMs?: number | undefined;
+  /** Whether a nested call may have changed something. Versions before 0.5.0 send neither this nor `isBusy`. */
+  readonly hasEffects?: boolean | undefined;
+  /** Whether nested calls that the method has given up may still be running under the call's ID. */
+  readonly isBusy?: boolean | undefined;
 }
 
 /** Callers recognize the first two by their text, which must stay as it is in version 0.3.0. */
@@ -89,11 +96,21 @@ export const WITHDRAWN: Reply = { kind: 'withdrawn', payload: '' };
 export type CancelReason = 'withdrawn' | 'retrying' | 'gone';
 
 const REQUEST_KINDS: readonly unknown[] = ['call', 'alarm', 'probe', 'cancel', 'describe', 'inspect', 'delete'];
-const REPLY_KINDS = ['result', 'error', 'refused', 'retry', 'unknown', 'postponed', 'started', 'withdrawn'] as const;
+const REPLY_KINDS = [
+  'result',
+  'error',
+  'refused',
+  'retry',
+  'unknown',
+  'postponed',
+  'started',
+  'withdrawn',
+  'finished',
+] as const;
 
 /** Returns false if another reply to the same request follows. */
-export function isFinal({ kind }: Reply): boolean {
-  return kind !== 'postponed' && kind !== 'started';
+export function isFinal({ kind, isBusy }: Reply): boolean {
+  return kind !== 'postponed' && kind !== 'started' && isBusy !== true;
 }
 
 /** Returns a request that concerns no entity. */
@@ -122,12 +139,12 @@ export function encodeRequest(id: number, request: Request): string {
     trace,
   ];
   header.push(request.lane ?? 0, request.round ?? 0, request.lastFailure, kind);
-  header.push(request.root, request.hasStarted, request.waitMs);
+  header.push(request.root, request.hasStarted, request.waitMs, request.hasEffects);
   return `${JSON.stringify(header)}\t${request.payload}`;
 }
 
-/** Throws if the line is malformed. */
-export function decodeRequest(line: string): [id: number, Request] {
+/** Throws if the line is malformed. `isOld` says that it comes from a version before 0.5.0. */
+export function decodeRequest(line: string): [id: number, request: Request, isOld: boolean] {
   const [header, payload] = split(line);
   const [id, oldKind, entity, method, caller, slot, seq, floor, epoch, timeoutMs, deadline, chain, trace] = header;
   const { 13: lane = 0, 14: round = 0, 15: lastFailure, 16: kind = oldKind } = header;
@@ -158,20 +175,24 @@ export function decodeRequest(line: string): [id: number, Request] {
     root,
     hasStarted,
     waitMs,
+    hasEffects: header[20] === true,
   };
-  return [id as number, request as Request];
+  return [id as number, request as Request, header.length <= 17];
 }
 
-export function encodeReply(id: number, { kind, payload, isSaved, busyMs }: Reply): string {
-  const extras = busyMs !== undefined ? `,${isSaved === true ? 1 : 0},${busyMs}` : isSaved === true ? ',1' : '';
-  return `[${id},"${kind}"${extras}]\t${payload.replaceAll('\n', ' ')}`;
+/** `isOld` says that the request came from a version before 0.5.0, which gets the header that it knows. */
+export function encodeReply(id: number, { kind, payload, isSaved, hasEffects, isBusy }: Reply, isOld: boolean): string {
+  const saved = isSaved === true ? ',1' : isOld ? '' : ',0';
+  const extras = isOld ? '' : `,${hasEffects === true ? 1 : 0},${isBusy === true ? 1 : 0}`;
+  return `[${id},"${kind}"${saved}${extras}]\t${payload.replaceAll('\n', ' ')}`;
 }
 
-/** Throws if the line is malformed. */
-export function decodeReply(line: string): [id: number, Reply] {
-  const [[id, kind, saved, busyMs], payload] = split(line);
-  if (!REPLY_KINDS.includes(kind as never) || !Number.isFinite(busyMs ?? 0)) throw new SyntaxError('malformed reply');
-  return [id as number, { kind, payload, isSaved: saved === 1, busyMs } as Reply];
+/** Throws if the line is malformed. `isOld` says that it comes from a version before 0.5.0. */
+export function decodeReply(line: string): [id: number, reply: Reply, isOld: boolean] {
+  const [[id, kind, saved, effects, busy], payload] = split(line);
+  if (!REPLY_KINDS.includes(kind as never)) throw new SyntaxError('malformed reply');
+  const reply = { kind, payload, isSaved: saved === 1, hasEffects: effects === 1, isBusy: busy === 1 };
+  return [id as number, reply as Reply, busy === undefined];
 }
 
 function split(line: string): [header: unknown[], payload: string] {

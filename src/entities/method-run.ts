@@ -96,8 +96,6 @@ export class MethodRun {
       this.#overrun = timers.after(Math.max(0, this.job.until + OVERRUN_MS - timers.now()), () => {
         const error = new EntityError('FUNK_TIMED_OUT', `${this.name} was abandoned because it overran its deadline`);
         this.isAbandoned = true;
-        // The methods that it has called reach their own deadline now.
-        if (this.nested.size > 0) this.job.busyUntil = Math.max(this.job.busyUntil, timers.now() + OVERRUN_MS);
         this.runtime.report(error, this.name);
         reject(error);
       });
@@ -156,7 +154,7 @@ export class MethodRun {
   }
 
   postpone(): void {
-    if (this.runtime.timers.now() >= this.job.waitUntil) return;
+    if (this.runtime.timers.now() >= this.job.waitUntil || (this.job.isOrphan && !this.tenure.isValid())) return;
     this.isPostponed = true;
     throw POSTPONED;
   }

@@ -4,14 +4,18 @@
  * An abort or a timeout rejects the application's promise at once, but does not end the call. The method may be
  * running, and its nested calls need the call's ID (receipts.ts). The call is therefore withdrawn, and ends with the
  * owner's reply. If the method has made a nested call, it is also retried until it has run to its end.
+ *
+ * The ID stays in use until the owners have reported that nothing runs under it. If such a report has been lost, it
+ * stays in use for as long as any nested call can last.
  */
 import type { RequestTrace } from '../api/routing/request-trace.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { NO_MAP_YET } from '../model/text/no-map-text.ts';
 import { EntityError } from './errors.ts';
+import type { Job } from './job.ts';
 import type { Lane } from './lane.ts';
 import type { Attempt } from './links.ts';
-import { type CancelReason, EXPIRED, MOVED, OVERRUN_MS, type Reply, type Request } from './messages.ts';
+import { type CancelReason, EXPIRED, ID_LIFETIME_MS, MOVED, OVERRUN_MS, type Reply, type Request } from './messages.ts';
 import type { MethodRun } from './method-run.ts';
 import type { Place } from './placement.ts';
 import type { EntityRuntime } from './runtime.ts';
@@ -26,6 +30,8 @@ export interface CallSpec {
   readonly lane: Lane;
   /** The method that makes the call, if it is nested. */
   readonly run: MethodRun | undefined;
+  /** The call from whose ID this one's is derived. */
+  readonly parent: Job | undefined;
   readonly trace: RequestTrace | undefined;
   /** These are called once each, in this order: for the application, for the lane, and when the ID can be reused. */
   readonly onOutcome: (outcome: Outcome) => void;
@@ -52,10 +58,16 @@ export class OutgoingCall {
   #hasEnded = false;
   /** Whether an attempt has gone unanswered, so that the method may have started without this process knowing. */
   #mayHaveStarted = false;
-  /** Whether an attempt got the reply `started`. */
+  /** Whether the reply `started` is in force, and whether it has ever arrived. */
   #hasStarted = false;
-  /** See `Reply.busyMs`. */
-  #busyUntil = 0;
+  #hasNestedCalls = false;
+  /** See `Reply.hasEffects`. */
+  #hasEffects = false;
+  /** The number of attempts whose reply `finished` is outstanding. */
+  #busyAttempts = 0;
+  /** Whether an attempt has ended without a reply. */
+  #hasLostAttempt = false;
+  #isIdFree = false;
   /** Whether an attempt may have taken effect. */
   #isUncertain = false;
   #lastFailure: Request['lastFailure'];
@@ -107,10 +119,17 @@ export class OutgoingCall {
       lastFailure: this.#lastFailure,
       // An alarm's row, not its caller, makes sure that it runs to its end.
       hasStarted: this.#isMethod ? this.#hasStarted : undefined,
+      hasEffects: this.#hasEffects,
       waitMs: run && Math.ceil(run.job.awaitedUntil - timers.now()),
     };
     this.sentUnder = lane;
-    const attempt = links.send(owner, message, (reply) => this.#onReply(reply, place, lane));
+    let isBusy = false;
+    const attempt = links.send(owner, message, (reply) => {
+      if (isBusy) return reply.kind === 'finished' ? this.#onFinished() : undefined;
+      isBusy = reply.isBusy === true;
+      if (isBusy) this.#busyAttempts += 1;
+      this.#onReply(reply, place, lane);
+    });
     if (this.sentUnder === undefined) return;
     this.#attempt = attempt;
     if (this.#isSettled) attempt.cancel('withdrawn');
@@ -125,10 +144,9 @@ export class OutgoingCall {
 
   abort(reason: unknown): void {
     this.#isAborted = true;
+    if (this.#hasStarted) this.#markParent();
     this.#settle({ error: reason });
     if (!this.#isMethod || (this.#attempt === undefined && !this.#hasStarted)) return this.#end();
-    const { run } = this.#spec;
-    if (run !== undefined) run.job.busyUntil = Math.max(run.job.busyUntil, this.#limit);
     this.#setTimer(this.#limit - this.#runtime.timers.now(), () => {
       this.#onUnanswered();
       this.#fail(this.#explain('FUNK_TIMED_OUT', 'timed out'));
@@ -168,7 +186,7 @@ export class OutgoingCall {
   }
 
   #qualify(error: Error): Error {
-    if (!this.#isUncertain && this.sentUnder === undefined) return error;
+    if (!this.#isUncertain && !this.#hasStarted && this.sentUnder === undefined) return error;
     return new EntityError('FUNK_OUTCOME_UNKNOWN', `${error.message}; the call may take effect`, { cause: error });
   }
 
@@ -178,16 +196,17 @@ export class OutgoingCall {
   }
 
   #onReply(reply: Reply, place: Place, lane: number): void {
-    const [{ kind, payload, isSaved, busyMs }, { run }] = [reply, this.#spec];
-    if (run !== undefined && (isSaved === true || kind === 'started')) run.job.hasEffects = true;
-    this.#hasStarted ||= kind === 'started';
+    const [{ kind, payload, isSaved, hasEffects }, { run }] = [reply, this.#spec];
+    this.#hasEffects ||= hasEffects === true;
+    if (kind === 'started') this.#hasStarted = this.#hasNestedCalls = true;
+    else if (kind === 'postponed') this.#hasStarted = this.#hasEffects;
+    if (isSaved === true || this.#hasEffects || (kind === 'started' && this.#isSettled)) this.#markParent();
     if (kind === 'lost') this.#onUnanswered();
     else if (kind === 'result' || kind === 'error' || kind === 'postponed') this.#mayHaveStarted = false;
     if (kind === 'started') return;
     // The method has run without harm. A long poll can outlast any number of owners.
     if (kind === 'postponed') return this.#lostOwners?.clear();
     this.#attempt = undefined;
-    if (busyMs) this.#busyUntil = Math.max(this.#busyUntil, this.#runtime.timers.now() + busyMs);
     // The timer is about to fire.
     if (kind === 'retry' && payload === EXPIRED.payload && this.mayBeSent) return;
     this.sentUnder = undefined;
@@ -212,7 +231,32 @@ export class OutgoingCall {
     if (!this.mayBeSent) this.#end();
   }
 
+  #markParent(): void {
+    if (this.#spec.parent !== undefined) this.#spec.parent.hasEffects = true;
+  }
+
+  #onFinished(): void {
+    this.#busyAttempts -= 1;
+    if (this.#hasEnded && !this.#isIdInUse) this.#freeId();
+  }
+
+  /** An owner that has lost its connection may still be running the method, and the methods that it has called too. */
+  get #isIdInUse(): boolean {
+    const mayBeRunning = this.#hasNestedCalls || (this.#isUncertain && this.#isMethod);
+    return this.#busyAttempts > 0 || (this.#hasLostAttempt && mayBeRunning);
+  }
+
+  #freeId(): void {
+    if (this.#isIdFree) return;
+    this.#isIdFree = true;
+    this.#timer.cancel();
+    this.#spec.onIdFree();
+  }
+
   #onUnanswered(): void {
+    this.#hasLostAttempt ||= this.sentUnder !== undefined;
+    // The next owner can only tell what its own run has done.
+    this.#hasEffects ||= this.#hasStarted;
     this.#mayHaveStarted ||= this.#isMethod && this.#attempt?.owesReply?.() === true;
   }
 
@@ -250,18 +294,13 @@ export class OutgoingCall {
     this.#hasEnded = true;
     this.#dropAttempt('gone');
     this.#timer.cancel();
-    const { run, onEnd, onIdFree } = this.#spec;
-    onEnd();
+    this.#spec.onEnd();
     if (this.#isAborted && this.#mayHaveStarted && !this.#hasStarted)
       this.#reportIncomplete(
         'the call was given up and its owner was lost, so its method may be incomplete if it started',
       );
-    // An owner that has lost its connection may still be running the method.
-    const busyUntil = Math.max(this.#busyUntil, this.#isUncertain && this.#isMethod ? this.#limit : 0);
-    const busyMs = busyUntil - this.#runtime.timers.now();
-    if (busyMs <= 0) return onIdFree();
-    if (run !== undefined) run.job.busyUntil = Math.max(run.job.busyUntil, busyUntil);
-    this.#setTimer(busyMs, onIdFree);
+    if (!this.#isIdInUse) return this.#freeId();
+    this.#setTimer(this.#spec.until + ID_LIFETIME_MS - this.#runtime.timers.now(), () => this.#freeId());
   }
 
   /** The tracer is the application's code, and mostly runs in the library's timers and socket handlers. */
@@ -274,7 +313,7 @@ export class OutgoingCall {
   }
 
   #dropAttempt(reason: CancelReason): void {
-    this.#isUncertain ||= this.#attempt !== undefined;
+    if (this.#attempt !== undefined) this.#isUncertain = this.#hasLostAttempt = true;
     this.#attempt?.cancel(reason);
     this.sentUnder = this.#attempt = undefined;
   }

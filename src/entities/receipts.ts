@@ -7,7 +7,8 @@
  * only once that call has ended, so one receipt per slot is enough even while a long call holds the floor down.
  *
  * Nested calls have the `seq` of the outermost call, and slots that are derived from its slot, their `root`. A call
- * that its caller has given up therefore counts as unfinished for as long as its method can run (outgoing-call.ts).
+ * that its caller has given up therefore counts as unfinished for as long as any method runs under its ID
+ * (outgoing-call.ts), and so does an alarm (alarm-ids.ts).
  */
 import { EntityError } from './errors.ts';
 import type { CallId } from './messages.ts';
@@ -29,10 +30,13 @@ const RESULTS_LENGTH_MAX = 64 * 1024;
 const JOURNAL = '?';
 export const JOURNALS_LENGTH_MAX: number = 128 * 1024;
 
-type Receipt = readonly [slot: string, seq: number, result: string | null, root?: string];
+type Receipt = readonly [slot: string, seq: number, result: string | null, root?: string, wasBusy?: 1];
 type CallerReceipts = readonly [caller: string, floor: number, expiresAt: number, calls: readonly Receipt[]];
 /** The most recent caller comes first, as does each caller's most recent call. */
 export type Receipts = readonly CallerReceipts[];
+
+/** `isBusy` is as in `Reply`. */
+export type FinishedCall = CallId & { readonly deadline: number; readonly isBusy?: boolean };
 
 /** Returns the result of a call that has taken effect, or undefined for a new call. Throws if the result is gone. */
 export function findResult(receipts: Receipts, { caller, slot, seq, root }: CallId): string | undefined {
@@ -46,12 +50,12 @@ export function findResult(receipts: Receipts, { caller, slot, seq, root }: Call
   throw new EntityError('FUNK_REPLY_GONE', 'the call took effect, but its result was lost in a failover');
 }
 
-export function withReceipt(
-  receipts: Receipts,
-  call: CallId & { readonly deadline: number },
-  result: string,
-  now: number,
-): Receipts {
+/** Returns true if nested calls were still running when the call's result was saved. */
+export function wasBusy(receipts: Receipts, { caller, slot }: CallId): boolean {
+  return receipts.find((one) => one[0] === caller)?.[3].find((one) => one[0] === slot)?.[4] === 1;
+}
+
+export function withReceipt(receipts: Receipts, call: FinishedCall, result: string, now: number): Receipts {
   const [, oldFloor = 0, expiresAt = 0, calls = []] = receipts.find((one) => one[0] === call.caller) ?? [];
   const floor = Math.max(oldFloor, call.floor);
   const journal = JOURNAL + call.slot;
@@ -59,14 +63,12 @@ export function withReceipt(
   const isCrowded = receipts.reduce((count, one) => count + one[3].length, 0) >= CROWDED;
   const isReplaced = ([slot, seq, , itsRoot]: Receipt): boolean =>
     slot === call.slot || slot === journal || (isCrowded && itsRoot === root && seq < call.seq);
+  const extras: [root?: string, wasBusy?: 1] = call.isBusy === true ? [root, 1] : root === call.slot ? [] : [root];
   const own: CallerReceipts = [
     call.caller,
     floor,
     Math.max(expiresAt, call.deadline + 2 * CLOCK_SKEW_MS),
-    [
-      root === call.slot ? [call.slot, call.seq, result] : [call.slot, call.seq, result, root],
-      ...calls.filter((one) => one[1] >= floor && !isReplaced(one)),
-    ],
+    [[call.slot, call.seq, result, ...extras], ...calls.filter((one) => one[1] >= floor && !isReplaced(one))],
   ];
   return withinLimits([own, ...unexpired(receipts, now).filter((one) => one[0] !== call.caller)]);
 }
@@ -91,8 +93,8 @@ export function lastExpiry(receipts: Receipts): number {
   return Math.max(0, ...receipts.map((one) => one[2]));
 }
 
-function withText([slot, seq, , ...root]: Receipt, text: string | null): Receipt {
-  return [slot, seq, text, ...root];
+function withText([slot, seq, , ...extras]: Receipt, text: string | null): Receipt {
+  return [slot, seq, text, ...extras];
 }
 
 function withinLimits(receipts: Receipts): Receipts {

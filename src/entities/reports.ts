@@ -1,4 +1,4 @@
-/** Passes the counters to the node once a second, for its metrics, and the store's problem for `/readyz`. */
+/** Passes the counters to the node once a second, for its metrics, and the admission's problem for `/readyz`. */
 import type { CumulativeBuckets } from '../base/histogram.ts';
 import type { EntityClassStats } from '../model/entity-counts.ts';
 import type { Timer } from '../model/ports/timers.ts';

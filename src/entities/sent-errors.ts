@@ -32,13 +32,28 @@ function encodeFields(error: unknown): string {
   return JSON.stringify([...texts.map((text) => String(text ?? '').slice(0, TEXT_MAX)), properties]);
 }
 
+/** Never throws, because it runs in socket handlers and timers. */
 export function decodeError(text: string): Error {
+  try {
+    return decodeFields(text);
+  } catch {
+    return new Error(`the call failed with an error that cannot be decoded: ${text.slice(0, TEXT_MAX)}`);
+  }
+}
+
+function decodeFields(text: string): Error {
   const [name, message, stack, properties] = JSON.parse(text) as SentError;
   const Class = BUILT_IN.find((one) => one.name === name) ?? Error;
   const error = name === 'EntityError' ? new EntityError('FUNK_STOPPED', message) : new Class(message);
   const define = (key: string, value: unknown, enumerable: boolean): Error =>
     Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
-  for (const [key, value] of properties) define(key, decodeValue(value), true);
+  for (const [key, value] of properties) {
+    try {
+      define(key, decodeValue(value), true);
+    } catch {
+      // An instance of the application's own class named `Map`, for example, is left out.
+    }
+  }
   if (stack !== '') define('stack', stack, false);
   return define('name', name, false);
 }

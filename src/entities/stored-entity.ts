@@ -9,6 +9,7 @@
  * A missing row is claimed only when there is something to save, so reading an unknown key writes nothing.
  */
 import type { AlarmAttempts } from './alarm-attempts.ts';
+import { AlarmIds, type BusyAlarm } from './alarm-ids.ts';
 import { EntityError } from './errors.ts';
 import type { ShardTenure } from './placement.ts';
 import { CLOCK_SKEW_MS, lastExpiry, type Receipts } from './receipts.ts';
@@ -34,8 +35,9 @@ interface Extras {
   readonly shared?: string | undefined;
   /** The difference between the fencing token that methods see and the row's token. */
   readonly tokenBase?: number | undefined;
-  /** The number of the last alarm, if none is set. Version 0.4.0 drops it too. */
+  /** The number of the last alarm, if none is set. Version 0.4.0 drops this and the following field too. */
   readonly alarmNumber?: number | undefined;
+  readonly busyAlarms?: readonly BusyAlarm[] | undefined;
 }
 
 /** Returns undefined if the row is damaged. */
@@ -63,6 +65,8 @@ export class StoredEntity {
   alarm: Alarm | undefined;
   /** The number of the latest alarm, which may have ended or may not be saved yet. */
   alarmNumber = 0;
+  /** This is created on first use, because most entities have no alarm. */
+  alarmIds: AlarmIds | undefined;
   attempts: AlarmAttempts | undefined;
   readonly tenure: ShardTenure;
   readonly #runtime: EntityRuntime;
@@ -101,6 +105,10 @@ export class StoredEntity {
     this.version = row.version;
     this.dueAt = row.dueAt;
     this.alarmNumber = meta?.alarm?.[1] ?? meta?.alarmNumber ?? 0;
+    const isInterrupted = meta?.attempts?.runner !== undefined;
+    if (isInterrupted || meta?.busyAlarms !== undefined)
+      this.alarmIds = new AlarmIds(this.#runtime.wall, meta?.busyAlarms);
+    if (isInterrupted) this.alarmIds?.addInterrupted(this.alarmNumber);
     const contents = meta ?? { ...EMPTY, state: 'null' };
     await this.#write(contents);
     return contents.state;
@@ -147,10 +155,12 @@ export class StoredEntity {
     const [state, shared] = splitState(encoded);
     const alarmNumber = alarm === undefined ? this.alarmNumber || undefined : undefined;
     const tokenBase = this.#tokenBase || undefined;
-    const extras = JSON.stringify({ attempts, shared, tokenBase, alarmNumber } satisfies Extras);
+    const busy = this.alarmIds?.busy() ?? [];
+    const busyAlarms = busy.length > 0 ? busy : undefined;
+    const extras = JSON.stringify({ attempts, shared, tokenBase, alarmNumber, busyAlarms } satisfies Extras);
     const { token, cluster } = this.tenure;
     const text = JSON.stringify(receipts);
-    const dueAt = alarm?.[0] ?? (state === '' ? this.#removeAt(receipts) : undefined);
+    const dueAt = alarm?.[0] ?? (state === '' ? this.#removeAt(receipts, busy) : undefined);
     await this.#change({
       token,
       dueAt,
@@ -163,10 +173,10 @@ export class StoredEntity {
     this.reportDue();
   }
 
-  /** A row without state is needed until its receipts have expired, and every clock has passed its alarm number. */
-  #removeAt(receipts: Receipts): number {
+  /** A row without state is needed until its receipts and alarms have expired, and every clock is past its alarm number. */
+  #removeAt(receipts: Receipts, busy: readonly BusyAlarm[]): number {
     const expiresAt = lastExpiry(receipts) || this.#runtime.wall() + CLOCK_SKEW_MS;
-    return Math.ceil(Math.max(expiresAt, this.alarmNumber + CLOCK_SKEW_MS));
+    return Math.ceil(Math.max(expiresAt, this.alarmNumber + CLOCK_SKEW_MS, ...busy.map(([, until]) => until)));
   }
 
   async #change(to: Change['to']): Promise<void> {

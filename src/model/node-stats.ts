@@ -228,7 +228,7 @@ export interface RoutingStats {
     readonly service: string;
     readonly counts: EntityCounts;
     readonly classes?: readonly EntityClassStats[];
-    /** The reason why the entities cannot use their store, if they cannot. */
+    /** The reason why the entities cannot use their store or are refused, if there is one. */
     readonly problem?: string;
   }[];
   readonly requests: readonly {

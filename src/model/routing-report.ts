@@ -24,7 +24,7 @@ export interface RoutingReport {
   /** The current totals, if the service consists of entities. */
   readonly entities?: EntityCounts;
   readonly entityClasses?: readonly EntityClassStats[];
-  /** The reason why the entities cannot use their store, if they cannot. */
+  /** The reason why the entities cannot use their store or are refused, if there is one. */
   readonly entityProblem?: string | undefined;
 }
 

@@ -65,4 +65,11 @@ describe('the encoding of entity values', () => {
     assert.ok(busy instanceof EntityError && busy.code === 'FUNK_BUSY');
     assert.equal(decodeError(encodeError('plain text')).message, 'plain text');
   });
+
+  it('decodes an error without the properties that cannot be restored, and never throws', () => {
+    const { Map: Board } = { Map: class extends Set<number> {} };
+    const error = decodeError(encodeError(Object.assign(new Error('lost'), { board: new Board([1]), code: 7 })));
+    assert.deepEqual([error.message, { ...error }], ['lost', { code: 7 }]);
+    assert.match(decodeError('not JSON').message, /cannot be decoded: not JSON/);
+  });
 });

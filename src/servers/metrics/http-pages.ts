@@ -115,7 +115,7 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const entities = view.members.find(({ name }) => name === view.id)?.tags.get(TAG_ENTITIES);
   const hasFailedEntities = entities === 'down' || entities === 'refused';
   const isEntitiesAdvice = hasFailedEntities && (waiting === undefined || waiting.reason === 'shards');
-  const advice = isEntitiesAdvice ? entitiesAdvice(handle) : waiting?.advice;
+  const advice = isEntitiesAdvice ? entitiesAdvice(handle, entities) : waiting?.advice;
   const answer = {
     // A node with a stalled disk is not ready, because every operation that writes to disk is blocked (raft.md 12.4).
     // If the entities' database is down for all nodes, they keep their shards, but cannot serve them.
@@ -136,9 +136,11 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   return { status: answer.ready ? 200 : 503, contentType: JSON_TYPE, body: `${JSON.stringify(answer)}\n` };
 }
 
-function entitiesAdvice(handle: NodeHandle): string {
+function entitiesAdvice(handle: NodeHandle, state: 'down' | 'refused'): string {
   const problem = handle.stats().routing.entities?.find((one) => one.problem !== undefined)?.problem;
-  return `this node's entities cannot use their store${problem === undefined ? '' : `: ${problem}`}`;
+  // A node is refused for another store or application, or for a database that it has never reached.
+  const summary = state === 'down' ? 'cannot use their store' : 'have not been admitted';
+  return `this node's entities ${summary}${problem === undefined ? '' : `: ${problem}`}`;
 }
 
 function statusJson(handle: NodeHandle): Page {

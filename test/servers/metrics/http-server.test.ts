@@ -16,6 +16,7 @@ import { ScrapeList } from '../../../src/servers/metrics/scrape-list.ts';
 import { scrapeTargets } from '../../../src/servers/metrics/service-discovery.ts';
 import type { NodeState } from '../../../src/model/node-state.ts';
 import type { NodeView } from '../../../src/model/node-view.ts';
+import { TAG_ENTITIES } from '../../../src/model/tags.ts';
 import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { peerOrSkip } from '../../peers/peer.ts';
@@ -118,6 +119,18 @@ describe('http: pages', () => {
     handle.enter('Operational');
     assert.equal((await fetch(`${base}/readyz`)).status, 200);
     await server.close();
+  });
+
+  it('/readyz blames the store only for entities that are down', async () => {
+    const adviceFor = async (state: string): Promise<string> => {
+      const handle = sampleNode();
+      const tags = new Map([[TAG_ENTITIES, state]]);
+      handle.change({ members: handle.view().members.map((one) => ({ ...one, tags })) });
+      const { body } = await renderPage('/readyz', '', { handle } as unknown as PageSources);
+      return (JSON.parse(body) as { advice: string }).advice;
+    };
+    assert.match(await adviceFor('down'), /entities cannot use their store/);
+    assert.match(await adviceFor('refused'), /entities have not been admitted/);
   });
 
   it('/readyz reports a certificate that is overdue for renewal', async () => {
