@@ -173,7 +173,7 @@ export class StoredEntity {
     this.reportDue();
   }
 
-  /** A row without state is needed until its receipts and alarms have expired, and every clock is past its alarm number. */
+  /** A row without state is needed until its receipts and alarms expire, and every clock is past its alarm number. */
   #removeAt(receipts: Receipts, busy: readonly BusyAlarm[]): number {
     const expiresAt = lastExpiry(receipts) || this.#runtime.wall() + CLOCK_SKEW_MS;
     return Math.ceil(Math.max(expiresAt, this.alarmNumber + CLOCK_SKEW_MS, ...busy.map(([, until]) => until)));

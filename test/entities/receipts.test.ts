@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { CLOCK_SKEW_MS, findResult, type Receipts, withReceipt } from '../../src/entities/receipts.ts';
+import { CLOCK_SKEW_MS, findResult, type Receipts, wasBusy, withReceipt } from '../../src/entities/receipts.ts';
 
 const call = (seq: number, slot: string, floor = 0, caller = 'a') => ({ caller, slot, seq, floor, deadline: 1_000 });
 const count = (receipts: Receipts): number => receipts.flatMap((one) => one[3]).length;
@@ -31,6 +31,12 @@ describe('receipts', () => {
     assert.ok(count(receipts) <= 200);
     assert.equal(findResult(receipts, nested(2_997)), 'null');
     assert.throws(() => findResult(receipts, nested(5)), { code: 'FUNK_OUTCOME_UNKNOWN' });
+  });
+
+  it('remember that nested calls were still running, even without the result', () => {
+    const receipts = withReceipt([], { ...call(1, 'x'), isBusy: true }, 'r'.repeat(70_000), 0);
+    assert.equal(wasBusy(receipts, call(1, 'x')), true);
+    assert.equal(wasBusy(withReceipt(receipts, call(2, 'x'), '', 0), call(2, 'x')), false);
   });
 
   it('outlast the deadline by twice the allowed clock skew', () => {
