@@ -17,6 +17,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'core/sharding/model',
   'entities/calls',
   'entities/started-methods',
+  'entities/given-up-calls',
   'core/cluster/kv/lease-clock',
   'core/cluster/kv/kv-service',
   'node/security/secured-node',
