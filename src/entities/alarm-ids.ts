@@ -28,6 +28,14 @@ export class AlarmIds {
   /** Returns the ID under which `job` runs the alarm with the number `seq`. */
   take(job: Job, seq: number): CallId {
     const earlier = this.busy().flatMap(([number]) => (number < seq ? number : []));
+    // After `waitFor`, the same job runs the alarm again.
+    if (![...this.#alarms].some(([[number], known]) => known === job && number === seq)) this.#add(job, seq);
+    // The alarms since the last busy one share a root, so that their receipts replace each other despite the floor.
+    const root = earlier.length === 0 ? undefined : `@${Math.max(...earlier)}`;
+    return { caller: digest(job.request.entity), slot: '', seq, floor: Math.min(seq, ...earlier), root };
+  }
+
+  #add(job: Job, seq: number): void {
     const alarm: BusyAlarm = [seq, Math.ceil(this.#wall()) + LIFETIME_MS];
     this.#alarms.set(alarm, job);
     const { onFinished } = job;
@@ -35,9 +43,6 @@ export class AlarmIds {
       this.#alarms.delete(alarm);
       onFinished?.();
     };
-    // The alarms since the last busy one share a root, so that their receipts replace each other despite the floor.
-    const root = earlier.length === 0 ? undefined : `@${Math.max(...earlier)}`;
-    return { caller: digest(job.request.entity), slot: '', seq, floor: Math.min(seq, ...earlier), root };
   }
 
   addInterrupted(number: number): void {

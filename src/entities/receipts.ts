@@ -18,7 +18,8 @@ import type { CallId } from './messages.ts';
  * once as long as the owners' clocks differ by less than this.
  */
 export const CLOCK_SKEW_MS = 60_000;
-const RECEIPTS_MAX = 2_000;
+/** It leaves space for the IDs that stay in use after a failover (outgoing-call.ts). */
+const RECEIPTS_MAX = 4_000;
 /**
  * Once an entity has this many receipts, a call also replaces the earlier ones with the same root. It does not do so
  * sooner, because version 0.4.0 would not recognize a delayed copy of a call whose receipt has been replaced.

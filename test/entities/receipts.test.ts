@@ -49,7 +49,7 @@ describe('receipts', () => {
   it('drop large results but remember the call, and refuse a call that they could not remember', () => {
     let receipts = withReceipt([], call(1, 'x'), 'r'.repeat(70_000), 0);
     assert.throws(() => findResult(receipts, call(1, 'x')), { code: 'FUNK_REPLY_GONE' });
-    receipts = Array.from({ length: 2_000 }, (_, at) => [`c${at}`, 0, 5, [['x', 1, '']]]);
+    receipts = Array.from({ length: 4_000 }, (_, at) => [`c${at}`, 0, 5, [['x', 1, '']]]);
     assert.throws(() => withReceipt(receipts, call(1, 'x'), '', 0), { code: 'FUNK_BUSY' });
   });
 });
