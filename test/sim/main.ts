@@ -5,6 +5,7 @@
  * - `--seed 42 --story` shows one run in full, and `--trace` adds every packet.
  * - `--seed 42 --shrink` minimizes a failing run, and prints how to replay the result.
  * - `--to file.json` saves the run as a schedule, which `--schedule file.json` replays.
+ * - `--progress` checks progress while faults remain, instead of recovery after they have ended.
  * - `--marks` lists the code blocks in the cores that no seed reached.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -29,6 +30,7 @@ const OPTIONS = {
   /** The factor by which the amount of fault injection in each seed is multiplied. */
   longer: { type: 'string', default: '1' },
   seed: { type: 'string' },
+  progress: { type: 'boolean', default: false },
   trace: { type: 'boolean', default: false },
   story: { type: 'boolean', default: false },
   shrink: { type: 'boolean', default: false },
@@ -67,14 +69,16 @@ export function readSchedule(path: string): Schedule {
 interface Replay {
   readonly longer: string;
   readonly with: string;
+  readonly progress?: boolean;
   readonly schedule?: string | undefined;
 }
 
 /** Returns the command that reproduces a run. */
-export function replayCommand(seed: number, { longer, with: given, schedule }: Replay): string {
+export function replayCommand(seed: number, { longer, with: given, progress, schedule }: Replay): string {
   if (schedule !== undefined) return `npm run sim -- --schedule ${schedule} --story`;
   const longerText = longer === '1' ? '' : ` --longer ${longer}`;
-  return `npm run sim -- --seed ${seed} --story${longerText}${given === '{}' ? '' : ` --with '${given}'`}`;
+  const mode = progress === true ? ' --progress' : '';
+  return `npm run sim -- --seed ${seed}${mode} --story${longerText}${given === '{}' ? '' : ` --with '${given}'`}`;
 }
 
 interface Smaller {
@@ -124,7 +128,11 @@ async function run(args: readonly string[], print: (text: string) => void): Prom
   const { values } = parseArgs({ args: [...args], options: OPTIONS });
   const schedule = values.schedule === undefined ? undefined : readSchedule(values.schedule);
   const written = JSON.parse(values.with) as Partial<SimulationOptions>;
-  const given = { ...(schedule && toOverrides(schedule)), ...written };
+  const given = {
+    ...(schedule && toOverrides(schedule)),
+    ...(values.progress && { checksProgress: true }),
+    ...written,
+  };
   const isTold = values.trace || values.story;
   const seed = schedule?.options.seed ?? (values.seed === undefined ? undefined : Number(values.seed));
   const from = seed ?? firstSeed(values.from);

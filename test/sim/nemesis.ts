@@ -90,6 +90,13 @@ export class Nemesis {
     this.#readmitAll();
   }
 
+  /** Stops injecting faults, and cancels all repairs and restarts, so that the current faults become permanent. */
+  freeze(): void {
+    this.#isOver = true;
+    this.close();
+    this.#simulation.note('the faults are frozen');
+  }
+
   /** Cancels all remaining planned actions. Call it once every node is back. */
   close(): void {
     this.#isClosed = true;

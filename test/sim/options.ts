@@ -121,6 +121,8 @@ export interface SimulationOptions {
   readonly isCreationDisturbed: boolean;
   /** The number of entries between snapshots, and the number retained before a snapshot. */
   readonly snapshots: { readonly entries: number; readonly trailing: number } | undefined;
+  /** Whether the faults become permanent instead of ending, and progress is checked (progress.ts). */
+  readonly checksProgress: boolean;
   /** The maximum delay of a loop turn. */
   readonly turnDelayMs: number;
   /** The numbers of the seed's faults to omit, which is used to shrink a failing seed (shrink.ts). */
@@ -166,6 +168,7 @@ export function quietOptions(seed: number, overrides: Partial<SimulationOptions>
     faultsForMs: 0,
     isCreationDisturbed: false,
     snapshots: undefined,
+    checksProgress: false,
     turnDelayMs: 0.3,
     faultsLeftOut: [],
     schedule: undefined,

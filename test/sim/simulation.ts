@@ -77,6 +77,8 @@ export interface Machine {
   hasLeft: boolean;
   /** The extra mean latency of the disk, in milliseconds. */
   slowness: number;
+  /** The time that every disk operation takes on top of its random latency, in milliseconds. */
+  syncMs: number;
   /** The lease option for the next start. */
   ownLeaseMs: number;
   /** The highest log feature that the software version of the next start can read (model/features.ts). */
@@ -174,6 +176,7 @@ export class Simulation implements ProcessHost {
       process: undefined,
       hasLeft: false,
       slowness: 0,
+      syncMs: 0,
       ownLeaseMs: this.options.leaseMs,
       reads: LAST_FEATURE,
       votersMin: this.options.votersMin,
@@ -181,7 +184,7 @@ export class Simulation implements ProcessHost {
       directory: new Kept({
         nodeId,
         after: (delayMs, act) => this.at(this.now + delayMs, act),
-        latencyMs: () => 0.05 + chance.exponential(this.options.diskMs + machine.slowness),
+        latencyMs: () => 0.05 + machine.syncMs + chance.exponential(this.options.diskMs + machine.slowness),
         chance,
         isInMemory: kind !== 'voter',
       }),

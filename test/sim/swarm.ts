@@ -11,6 +11,8 @@ import { missing, missingVoters, machineStatusLines, votersOnDisk } from './heal
 import { type LogClientStats, LogClients, NO_LOG_CLIENTS } from './log-clients.ts';
 import { type FaultDone, Nemesis } from './nemesis.ts';
 import { drawOptions, type PlannedFault, type SimulationOptions } from './options.ts';
+import { ProgressCheck } from './progress.ts';
+import { progressOptions } from './progress-plan.ts';
 import { type Machine, Simulation } from './simulation.ts';
 import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
@@ -78,7 +80,8 @@ export interface RunSettings {
 }
 
 export function runSeed(seed: number, settings: RunSettings = {}): RunReport {
-  const options = { ...drawOptions(seed), ...settings.overrides };
+  const { overrides } = settings;
+  const options = { ...drawOptions(seed), ...(overrides?.checksProgress && progressOptions(seed)), ...overrides };
   const cpuBefore = process.cpuUsage().user;
   const trace = new Trace(settings.print, settings.isVerbose);
   const simulation = new Simulation(options, trace);
@@ -137,9 +140,13 @@ function live(simulation: Simulation, progress: Progress): void {
   const { options } = simulation;
   for (let i = 0; i < options.voters; i++) simulation.addMachine('voter');
   for (let i = 0; i < options.nonVoters; i++) simulation.addMachine('non-voter');
-  for (const machine of simulation.machines) simulation.start(machine);
   const nemesis = new Nemesis(simulation);
   progress.nemesis = nemesis;
+  if (options.checksProgress) {
+    progress.healedMs = new ProgressCheck(simulation).run(nemesis);
+    return;
+  }
+  for (const machine of simulation.machines) simulation.start(machine);
   if (!options.isCreationDisturbed)
     progress.formedMs = mustBecome(simulation, 'creation', () => missing(simulation), FORMED_MS);
   const clients = new Clients(simulation);
