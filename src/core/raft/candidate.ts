@@ -27,7 +27,7 @@ export function startPreVote(state: RaftState): void {
   const nextTerm = (state.term + 1) as Term;
   const request = { kind: 'preVoteReq', term: state.term, nextTerm, lastLog: state.log.lastLog } as const;
   const voters = otherVoters(state);
-  state.setRole({ kind: 'preCandidate', request, votes, mayAskAgain: new Set(voters) });
+  state.setRole({ kind: 'preCandidate', request, votes, mayAskAgain: new Set(voters), campaign: openCampaign(state) });
   for (const voter of voters) state.send(voter, request);
   tallyVotes(state);
 }
@@ -66,12 +66,21 @@ export function onPreVoteResp(
 
 /**
  * Counts a vote. The caller has checked that the terms match, so a response to an earlier campaign is never counted
- * (P-5).
+ * (P-5). A pre-vote does not change the term, so votes still count after the candidate has timed out (raft.md 4.8).
  */
 export function onVote(state: RaftState, from: MemberId, granted: boolean): void {
-  if (state.role.kind !== 'candidate') return state.drop();
-  state.role.votes.set(from, granted);
-  tallyVotes(state);
+  const campaign = openCampaign(state);
+  if (campaign === undefined) return state.drop();
+  campaign.votes.set(from, granted);
+  if (state.role.kind === 'candidate') return tallyVotes(state);
+  if (voteOutcome(state.configuration, campaign.votes) !== 'won') return;
+  state.setRole({ ...campaign, kind: 'candidate' });
+  // The voters may take as long to respond to the first heartbeat, which is no reason to step down.
+  becomeLeader(state, state.config.electionMs);
+}
+
+function openCampaign({ role }: RaftState): Ballot | undefined {
+  return role.kind === 'candidate' ? role : role.kind === 'preCandidate' ? role.campaign : undefined;
 }
 
 function tallyVotes(state: RaftState): void {

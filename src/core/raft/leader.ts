@@ -49,10 +49,13 @@ interface Proposal {
   readonly last: LogIndex;
 }
 
-/** Makes this node the leader. It is called in the same step that counts the deciding vote. */
-export function becomeLeader(state: RaftState): void {
+/**
+ * Makes this node the leader. It is called in the same step that counts the deciding vote. `graceMs` is the extra time
+ * that CheckQuorum gives the voters for their first responses.
+ */
+export function becomeLeader(state: RaftState, graceMs = 0): void {
   const priorLeaseHolder = previousLeaseHolder(state, state.log.lastLog.term);
-  const leadership = new Leadership(state);
+  const leadership = new Leadership(state, graceMs);
   state.setRole(leadership);
   state.counters.electionsWon += 1;
   state.notify({
@@ -74,6 +77,8 @@ export class Leadership {
   readonly #state: RaftState;
   readonly #reads: ReadBarriers;
   readonly #stall: CommitStall;
+  /** The time from which CheckQuorum applies, as measured by `HealthyClock`. */
+  readonly #checksQuorumFrom: number;
   /** The peers, sorted by ID so that the order of effects does not depend on the order in which they were added. */
   #peers: Progress[] = [];
   #byId: ReadonlyMap<MemberId, Progress> = new Map();
@@ -90,8 +95,9 @@ export class Leadership {
   /** The time at which entries that are being batched for a peer are sent, or Infinity if there are none. */
   #batchedUntil: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(state: RaftState) {
+  constructor(state: RaftState, graceMs: number) {
     this.#state = state;
+    this.#checksQuorumFrom = state.clock.healthyMs + (graceMs > 0 ? state.config.electionMs + graceMs : 0);
     this.transfer = new Transfer(state, this);
     this.#reads = new ReadBarriers(state);
     this.#stall = new CommitStall(state, this);
@@ -290,6 +296,7 @@ export class Leadership {
     const { now, healthyMs } = state.clock;
     if (now < this.#nextHeartbeatAt()) return;
     this.#heartbeatAt = now;
+    if (healthyMs < this.#checksQuorumFrom) return this.#beginRound();
     if (!this.#hearsQuorum()) {
       // CheckQuorum, which tracks the last contact with each peer separately (raft.md 4.5).
       return becomeFollower(state, {

@@ -18,6 +18,7 @@ export type Held =
 interface Batch {
   readonly batchSeq: number;
   readonly underTerm: Term;
+  readonly hasHardState: boolean;
   /** The last log index that this batch makes durable. Truncating the batch's entries lowers it (P-9). */
   lastIndex: LogIndex;
   readonly held: Held[];
@@ -71,6 +72,11 @@ export class Outbox {
     return this.#hardStateChanged || this.#truncateFrom !== undefined || this.#submitted < this.#log.lastIndex;
   }
 
+  /** Whether the current term and vote are on disk. */
+  get isHardStateDurable(): boolean {
+    return !this.#hardStateChanged && !this.#inFlight.some((batch) => batch.hasHardState);
+  }
+
   markHardState(): void {
     this.#hardStateChanged = true;
   }
@@ -111,6 +117,7 @@ export class Outbox {
     this.#inFlight.push({
       batchSeq: this.#nextSeq,
       underTerm: input.hardState.term,
+      hasHardState: this.#hardStateChanged,
       lastIndex,
       held: this.#held,
       since: input.now,

@@ -111,6 +111,16 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     return this.#state.outbox.oldestPendingSince;
   }
 
+  /** The duration of the last sync of the log, or of the current one if that has taken longer. */
+  get latestSyncMs(): number {
+    return this.#state.syncs.latestMs(this.#state.clock.healthyMs);
+  }
+
+  /** The shortest duration of the last few syncs of the log. */
+  get sustainedSyncMs(): number {
+    return this.#state.syncs.sustainedMs;
+  }
+
   /** Whether this leader's `noop` for the current term has been committed and emitted in a `commit` effect. */
   get isReady(): boolean {
     const { role } = this.#state;
@@ -445,6 +455,11 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   #onPersisted(batchSeq: number): void {
     const state = this.#state;
     const { underTerm, held } = state.outbox.persisted(batchSeq);
+    state.syncs.onPersisted(state.clock.healthyMs, state.outbox.batchesInFlight > 0);
+    if (state.voteUnsyncedSince !== undefined && state.outbox.isHardStateDurable) {
+      if (state.isVoteDelayed) state.restartTimer();
+      state.voteUnsyncedSince = undefined;
+    }
     this.#release(held);
     // Count only writes from the current term, because an older term may have had a different entry at the same index
     // (P-9).
@@ -484,6 +499,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     if (state.role.kind === 'leader') return state.role.tick();
     if (state.timerLeftMs > TIMER_GRAIN_MS || !state.mayCampaign) return;
     if (this.#isTornWriteGuardActive() && !state.isOnlyVoter) return;
+    if (state.isVoteDelayed) return state.restartTimer();
     this.#withLeaderChangeCheck(() => startPreVote(state));
   }
 
@@ -509,7 +525,9 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     const hardState = { term: state.term, vote: state.vote };
     const input = { hardState, commitHint: state.commitIndex, now: state.clock.now };
     const batch = state.outbox.takeBatch(input, state.config.batchesInFlightMax);
-    if (batch !== undefined) state.effects.push({ kind: 'persist', batch });
+    if (batch === undefined) return;
+    state.syncs.onSubmitted(state.clock.healthyMs);
+    state.effects.push({ kind: 'persist', batch });
   }
 
   #emitCommitted(): void {

@@ -25,6 +25,7 @@ import type {
 import type { Held } from './outbox.ts';
 import { Outbox } from './outbox.ts';
 import { isVoter } from './quorum.ts';
+import { SyncTimes } from './sync-times.ts';
 import type { Handover } from './transfer.ts';
 
 /**
@@ -32,6 +33,9 @@ import type { Handover } from './transfer.ts';
  * first.
  */
 const LOW_SPACE_FACTOR = 4;
+
+/** A term or vote that is not durable after this long is waiting for a slow disk (raft.md 4.8). */
+const SLOW_VOTE_MS = 50;
 
 /** One round of pre-votes or votes. */
 export interface Ballot {
@@ -43,7 +47,8 @@ export interface Ballot {
 
 export type Role =
   | { readonly kind: 'follower'; readonly leader: MemberId | undefined }
-  | ({ readonly kind: 'preCandidate' } & Ballot)
+  /** `campaign` is this node's undecided campaign in the current term, which late votes can still win. */
+  | ({ readonly kind: 'preCandidate'; readonly campaign: Ballot | undefined } & Ballot)
   | ({ readonly kind: 'candidate' } & Ballot)
   | Leadership;
 
@@ -68,6 +73,7 @@ export class RaftState {
   readonly timing: LogTiming;
   readonly outbox: Outbox;
   readonly clock: HealthyClock;
+  readonly syncs: SyncTimes = new SyncTimes();
   readonly counters: Counters = {
     electionsStarted: 0,
     electionsWon: 0,
@@ -95,6 +101,8 @@ export class RaftState {
    */
   heardAt = 0;
   timerStartedAt = 0;
+  /** The time since which the term or the vote has not been durable, as measured by `HealthyClock`. */
+  voteUnsyncedSince: number | undefined;
   timeoutMs: number;
   /** The factor that extends the election timeout while the event loop lags, as in Lifeguard (raft.md 12.3). */
   timeoutFactor = 1;
@@ -191,6 +199,14 @@ export class RaftState {
     this.timerStartedAt = this.clock.healthyMs;
   }
 
+  /**
+   * Whether a slow disk is holding back this node's part in an election. The election has not failed in that case, so
+   * this node neither starts nor supports another one (raft.md 4.8).
+   */
+  get isVoteDelayed(): boolean {
+    return this.voteUnsyncedSince !== undefined && this.clock.healthyMs - this.voteUnsyncedSince >= SLOW_VOTE_MS;
+  }
+
   /** The number of milliseconds until the election timer fires, as measured by `HealthyClock`. */
   get timerLeftMs(): number {
     const factor = this.timeoutFactor * (this.diskSpace === 'low' ? LOW_SPACE_FACTOR : 1);
@@ -257,6 +273,7 @@ export class RaftState {
     this.term = term;
     this.vote = vote;
     this.outbox.markHardState();
+    this.voteUnsyncedSince ??= this.clock.healthyMs;
   }
 
   /** Changes the role and reports it. */

@@ -37,7 +37,7 @@ export function onPreVoteReq(
   const refusal =
     message.nextTerm <= state.term
       ? 'the term is not newer'
-      : (logRefusal(state, message.lastLog, tornWriteGuard) ?? stickinessRefusal(state));
+      : (logRefusal(state, message.lastLog, tornWriteGuard) ?? stickinessRefusal(state) ?? delayRefusal(state));
   state.sendDurably(from, {
     kind: 'preVoteResp',
     // A granted pre-vote carries the term of the upcoming election. Otherwise, a candidate with a higher term than this
@@ -95,6 +95,10 @@ function voteRefusal(
 
 function stickinessRefusal(state: RaftState): string | undefined {
   return state.isBoundToLeader ? 'recently heard from a leader' : undefined;
+}
+
+function delayRefusal(state: RaftState): string | undefined {
+  return state.isVoteDelayed ? 'an election is waiting for this disk' : undefined;
 }
 
 function logRefusal(state: RaftState, lastLog: LogId, tornWriteGuard: TornWriteGuard | undefined): string | undefined {

@@ -43,7 +43,7 @@ describe('the Raft core in small scopes', () => {
   after(removePlanted);
 
   const scopes: readonly (readonly [string, Partial<Scope>, 'to its end' | 'as far as it goes'])[] = [
-    ['one election, one crash, slow disks', { crashes: 1, hasSlowDisks: true }, 'to its end'],
+    ['one election, one crash, slow disks', { crashes: 1, hasSlowDisks: true, statesMax: 200_000 }, 'to its end'],
     ['one election and one command', { proposals: 1, statesMax: 200_000 }, 'to its end'],
     ['two elections and one command', { timeouts: 2, proposals: 1 }, 'as far as it goes'],
     ['two elections, one crash, slow disks', { timeouts: 2, crashes: 1, hasSlowDisks: true }, 'as far as it goes'],

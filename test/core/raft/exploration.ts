@@ -155,7 +155,9 @@ class Exploration {
     for (const [node, { role, queue }] of lives.entries()) {
       const isLeader = role === 'leader';
       if (queue.length > 0) this.#do(world, node, { kind: 'sync' }, {}, next);
-      if (!isLeader && left.timeouts > 0 && (node === 0 || left.timeouts < this.#scope.timeouts))
+      // The election timer does not fire while the term or the vote is waiting for the disk (raft.md 4.8).
+      const hasTimer = !isLeader && queue.every(({ hardState }) => hardState === undefined);
+      if (hasTimer && left.timeouts > 0 && (node === 0 || left.timeouts < this.#scope.timeouts))
         this.#do(world, node, { kind: 'timer' }, { left: { ...left, timeouts: left.timeouts - 1 } }, next);
       if (isLeader && left.heartbeats > 0)
         this.#do(world, node, { kind: 'heartbeat' }, { left: { ...left, heartbeats: left.heartbeats - 1 } }, next);

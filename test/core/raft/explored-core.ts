@@ -214,8 +214,8 @@ export function nameOf({ term, kind, data }: { term: Term; kind: string; data: U
   return `${term}.${kind}.${crc32c(data)}`;
 }
 
-/** The counters, the most recent effect list and a time that is only reported do not influence the core's behavior. */
-const IGNORED_FIELDS: ReadonlySet<string> = new Set(['ledAt', 'counters', 'effects']);
+/** The counters, the most recent effect list and times that are only reported do not influence the core's behavior. */
+const IGNORED_FIELDS: ReadonlySet<string> = new Set(['ledAt', 'syncs', 'counters', 'effects']);
 
 function fingerprintOf(parts: readonly unknown[]): string {
   const seen: Map<object, number> = new Map();

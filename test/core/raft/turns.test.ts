@@ -39,13 +39,12 @@ describe('slow writes', () => {
   it("P-4, P-25: a candidate's own vote from an earlier term does not count in the next term", () => {
     const core = new SingleCore(logOf(THREE, []));
     core.hasFastDisk = false;
-    const campaign = (term: number): void => {
-      core.pass(700);
-      core.receive(N2, { kind: 'preVoteResp', term: term as Term, nextTerm: term as Term, granted: true, reason: '' });
-      assert.deepEqual([core.raft.role, core.raft.term], ['candidate', term]);
-    };
-    campaign(2);
-    campaign(3);
+    core.pass(700);
+    core.receive(N2, { kind: 'preVoteResp', term: 2 as Term, nextTerm: 2 as Term, granted: true, reason: '' });
+    // Only a transfer starts a campaign while the previous one is waiting for the disk.
+    core.heartbeat(N2, 2);
+    core.receive(N2, { kind: 'timeoutNow', term: 2 as Term, transferSeq: 1 });
+    assert.deepEqual([core.raft.role, core.raft.term], ['candidate', 3]);
     core.receive(N2, { kind: 'voteResp', term: 3 as Term, granted: true, reason: '' });
     core.syncOne();
     assert.equal(core.raft.role, 'candidate', 'term 3 is not on its disk yet');

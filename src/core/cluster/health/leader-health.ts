@@ -9,8 +9,9 @@ import type { HealthProblem } from '../../../model/health-problem.ts';
 import { type MemberId, nodeIdOf, type Term } from '../../../model/ids.ts';
 import { TAG_HEALTH_PROBLEM } from '../../../model/tags.ts';
 import type { ClusterContext } from '../context.ts';
-import { notify } from '../effects.ts';
+import { notify, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import { slowDiskAdvice, SlowDiskWarning } from './slow-disk.ts';
 
 /** The disk is considered stalled if a write is still not durable after this time (raft.md 12.4). */
 const DISK_STALL_MS = 5_000;
@@ -48,6 +49,7 @@ interface Preference {
 
 export class LeaderHealth {
   readonly #context: ClusterContext;
+  readonly #slowDisk: SlowDiskWarning = new SlowDiskWarning();
   #isLoopDelayed = false;
   #problem: HealthProblem | undefined;
   /** The earliest time to transfer leadership, or undefined if no transfer is needed. */
@@ -84,6 +86,8 @@ export class LeaderHealth {
   /** Called after every input once the node has started, until it begins to stop. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
+    const syncMs = replica.raft?.sustainedSyncMs ?? 0;
+    if (this.#slowDisk.isDue(syncMs, now)) warn(slowDiskAdvice(syncMs, this.#context.config.dataDir), effects);
     const since = replica.raft?.unsyncedSince;
     const isStalled = since !== undefined && now - since >= DISK_STALL_MS;
     this.#setProblem(isStalled ? 'disk' : this.#isLoopDelayed ? 'loop' : undefined, now, effects);

@@ -78,6 +78,8 @@ export interface NodeStateInput {
   readonly leaderLostAt: MonotonicMs;
   /** The cluster's election timeout. */
   readonly electionMs?: number;
+  /** How long the latest sync of this node's log took, or has taken so far. */
+  readonly syncMs?: number | undefined;
   readonly startedAt: MonotonicMs;
   readonly stateSince: MonotonicMs;
   /** The value of `--bootstrap-expect`, or 0 if it is not set. */
@@ -144,6 +146,7 @@ export function buildNodeStateInput(
     dataDir: config.dataDir,
     leaderLostAt: nodeState.leaderChangedAt,
     electionMs: ownMember.timing.current.electionMs,
+    syncMs: replica.raft?.latestSyncMs,
     stateSince: nodeState.stateSince,
     startedAt: config.startedAt,
     expect: clusterCreation.expect,

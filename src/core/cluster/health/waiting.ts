@@ -6,6 +6,7 @@ import type { Waiting } from '../../../model/node-view.ts';
 import { removedText } from '../../../model/removal.ts';
 import { conflictAdvice } from '../identity/conflict-advice.ts';
 import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';
+import { SLOW_SYNC_MS, slowDiskAdvice } from './slow-disk.ts';
 import { waitingForData } from './waiting-for-data.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
@@ -16,6 +17,8 @@ const QUORUM_TIMEOUT_MS = 1_000;
  * or two.
  */
 const SHARDS_TIMEOUT_MS = 5_000;
+/** A slow disk does not explain an election that has taken as long as this many syncs. */
+const ELECTION_SYNCS_MAX = 30;
 /** The maximum number of causes listed in an advice message. The rest are shown as a count. */
 const CAUSES_MAX = 4;
 
@@ -63,11 +66,19 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
 
 /**
  * Handles the case where gossip reports enough live voters but there is no leader, which suggests that their Raft
- * messages are blocked.
+ * messages are blocked, unless the election is waiting for a disk.
  */
-function waitingForElection({ configuration, leaderLostAt: since }: NodeStateInput, missing: number): Waiting {
+function waitingForElection(input: NodeStateInput, missing: number): Waiting {
+  const { configuration, leaderLostAt: since, syncMs = 0, dataDir } = input;
   const { voters } = configuration;
   const nodes = voters.map(nodeIdOf);
+  if (syncMs >= SLOW_SYNC_MS && input.now - since < ELECTION_SYNCS_MAX * syncMs)
+    return {
+      reason: 'leader',
+      nodes,
+      since,
+      advice: `no leader has been elected yet; ${slowDiskAdvice(syncMs, dataDir)}`,
+    };
   if (nodes.length === 1) {
     const advice =
       `${nodes[0]}, the only voter, is alive but is not the leader; if this lasts over 10 ` +
@@ -77,7 +88,7 @@ function waitingForElection({ configuration, leaderLostAt: since }: NodeStateInp
   const alive = missing === 0 ? 'all voters' : `${voters.length - missing} of ${voters.length} voters`;
   const advice =
     `${alive} are alive, but no leader has been elected; if this lasts over 10 ` +
-    's, open the Raft port (TCP, 7947 by default) between them';
+    's, open the Raft port (TCP, 7947 by default) between them, and check their logs for a slow disk';
   return { reason: 'leader', nodes, since, advice };
 }
 

@@ -10,6 +10,9 @@ export type ConsensusEffect = RaftEffect | EtcdLogEffect;
 export interface Consensus extends RaftStatusView {
   readonly isConfigurationDurable: boolean;
   readonly unsyncedSince: MonotonicMs | undefined;
+  /** The durations of the log's recent syncs. Backends without a local log omit them. */
+  readonly latestSyncMs?: number;
+  readonly sustainedSyncMs?: number;
   readonly compactFloor: number;
   readonly stats: RaftStats;
   /**

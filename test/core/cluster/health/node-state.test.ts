@@ -174,6 +174,16 @@ describe('the waiting status', () => {
     assert.equal(deriveWaiting(nodeState({ ...leftOut, ownsShards: false, now: 10_000, stateSince: 0 })), undefined);
   });
 
+  it('blames the disk instead of the Raft port if an election is pending and syncs are slow', () => {
+    const slow = { leader: undefined, syncMs: 712, dataDir: '/data', leaderLostAt: 0 };
+    const adviceAt = (now: number): string => deriveWaiting(nodeState({ ...slow, now }))?.advice ?? '';
+    assert.match(adviceAt(30_000), /open the Raft port/);
+    assert.match(
+      adviceAt(5_000),
+      /^no leader has been elected yet; this node's disk is slow: .* in \/data takes about 700ms/,
+    );
+  });
+
   it('reports a pending election if all voters are alive', () => {
     const waiting = deriveWaiting(nodeState({ leader: undefined }));
     assert.equal(waiting?.reason, 'leader');
