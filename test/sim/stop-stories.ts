@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { nodeIdOf } from '../../src/model/ids.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { missing, missingVoters } from './health.ts';
+import { cutOff } from './healthy-set.ts';
 import type { SimulationOptions } from './options.ts';
 import { followerOf, form, leaderOf, leaveTogether, type Scenario, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
@@ -189,6 +190,34 @@ export const STOP_STORIES: readonly Scenario[] = [
       assert.deepEqual(voterNames(simulation), names(simulation.machines.filter((machine) => machine !== stuck)));
     },
   ),
+  story(
+    'a spare node that was caught up and is now stuck does not keep another from replacing a voter',
+    { voters: 3, votersWanted: 3, votersMin: 3 },
+    (simulation) => {
+      const [stuck, healthy] = [simulation.addMachine('voter'), simulation.addMachine('voter')];
+      for (const spare of [stuck, healthy]) {
+        simulation.start(spare);
+        simulation.run(3_000);
+      }
+      cutOff(simulation, stuck, ['peer']);
+      const followers = simulation.machines.slice(0, 3).filter((machine) => machine !== leaderOf(simulation));
+      simulation.run(2_000);
+      for (const follower of followers) leaveTogether(simulation, [follower]);
+      simulation.run(2_000);
+      assert.ok(voterNames(simulation).includes(healthy.nodeId));
+    },
+  ),
+  story('four stuck learners make room for a healthy spare node', { voters: 1, votersWanted: 7 }, (simulation) => {
+    const spares = Array.from({ length: 6 }, () => simulation.addMachine('voter'));
+    for (const stuck of spares.slice(0, 4)) {
+      cutOff(simulation, stuck, ['peer']);
+      simulation.start(stuck);
+    }
+    simulation.run(5_000);
+    for (const healthy of spares.slice(4)) simulation.start(healthy);
+    simulation.run(10_000);
+    assert.deepEqual(voterNames(simulation), names([leaderOf(simulation), ...spares.slice(4)]));
+  }),
   story('an undeclared cluster of 3 survives two nodes that stop at once', { voters: 3 }, (simulation) => {
     leaveTogether(simulation, simulation.chance.shuffled(simulation.machines).slice(1));
     serves(simulation, 'the last one');

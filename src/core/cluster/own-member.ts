@@ -159,7 +159,7 @@ export class OwnMember {
       this.autopilot.onRoleChanged(event.kind === 'becameLeader', now, effects);
       this.permits.onRoleChanged(event.kind === 'becameLeader', now, effects);
       this.#context.shardHolds.onRoleChanged();
-    } else if (event.kind === 'learnerCaughtUp') this.autopilot.onLearnerCaughtUp(event.member, now);
+    } else if (event.kind === 'learnerCaughtUp') this.autopilot.evaluateSoon(now);
     else if (event.kind === 'commitStalled') warn(`this node is stepping down as leader: ${event.reason}`, effects);
     else if (event.kind === 'dataLost')
       effects.push({ kind: 'stop', reason: `${event.reason}: ${DATA_LOST}`, exitCode: 65 });

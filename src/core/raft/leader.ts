@@ -193,7 +193,7 @@ export class Leadership {
     const plan = planChange(latest.configuration, change, {
       leader: state.self,
       learnersMax: state.config.learnersMax,
-      isCaughtUp: (learner) => this.#isCaughtUp(learner),
+      isCaughtUp: (learner) => this.isCaughtUp(learner),
     });
     if (plan.kind === 'refused') return state.refuse(requestId, plan.code, plan.reason);
     if (plan.kind === 'none') return state.reply(requestId, { kind: 'changed', configuration: latest.configuration });
@@ -507,11 +507,13 @@ export class Leadership {
     });
   }
 
-  #isCaughtUp(learner: MemberId): boolean {
-    const { clock, config } = this.#state;
+  /** Returns true if the learner may be promoted now (raft.md 9.3). */
+  isCaughtUp(learner: MemberId): boolean {
+    const { clock, config, commitIndex } = this.#state;
     const peer = this.#byId.get(learner);
     if (peer === undefined || clock.healthyMs - peer.lastHeardAt > config.electionMs) return false;
-    return peer.isCaughtUp(clock.now, config.electionMs);
+    // If all disks are slow, no round is short, but a learner with every committed entry keeps up with the voters.
+    return peer.isCaughtUp(clock.now, config.electionMs) || peer.keepsUpWith(commitIndex);
   }
 
   #beginRound(): void {

@@ -151,6 +151,11 @@ export class Progress {
     return this.match >= round.target || now - round.startedAt < roundMsMax;
   }
 
+  /** Returns true if this learner has stored the log up to `index`, and is receiving the rest. */
+  keepsUpWith(index: LogIndex): boolean {
+    return this.#catchUp !== undefined && this.state.kind === 'replicate' && this.match >= index;
+  }
+
   /** Returns true if a removed member has learned of its removal, or the time allowed for that has passed. */
   isRemovalDone(healthyMs: number): boolean {
     const { removal } = this;

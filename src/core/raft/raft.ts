@@ -138,6 +138,12 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     return role.kind === 'leader' && role.hears(member);
   }
 
+  /** Returns true if this node is the leader and may promote the learner now. */
+  isCaughtUp(learner: MemberId): boolean {
+    const { role } = this.#state;
+    return role.kind === 'leader' && role.isCaughtUp(learner);
+  }
+
   /**
    * Returns an entry's term for snapshot metadata, or undefined if the index is compacted or beyond the end of the log.
    */

@@ -20,6 +20,8 @@ export interface Consensus extends RaftStatusView {
    * method.
    */
   hears?(member: MemberId): boolean;
+  /** Returns true if this node is the leader and may promote the learner now. */
+  isCaughtUp?(learner: MemberId): boolean;
   step(input: RaftInput, now: MonotonicMs, effects: ConsensusEffect[]): void;
   tick(now: MonotonicMs, effects: ConsensusEffect[]): void;
   nextDeadline(): MonotonicMs;

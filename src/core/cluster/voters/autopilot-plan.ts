@@ -62,9 +62,12 @@ export interface AutopilotInput {
    * are sorted by uptime, longest first.
    */
   readonly candidates: readonly VoterCandidate[];
+  /** Returns true if a learner has the log and is responding to the leader now. */
   readonly isCaughtUp: (member: MemberId) => boolean;
   /** Returns true if a learner has taken so long to catch up that other nodes should be tried as well. */
   readonly isOverdue: (member: MemberId) => boolean;
+  /** Returns true if a spare node does not respond to the leader, or recently did not when it was a learner. */
+  readonly isUnreachable: (member: MemberId) => boolean;
   /** Returns how long gossip has considered the member failed or unknown, or 0 if it is alive. */
   readonly absentForMs: (member: MemberId) => number;
   /** Returns true if the member has left gossip gracefully and does not respond to the leader. */
@@ -173,11 +176,15 @@ function mayShrink(input: AutopilotInput): boolean {
 
 /** Returns a node outside the group that can be added as a learner now. */
 function spareToAdd(input: AutopilotInput): MemberId | undefined {
-  const { voters, learners } = input.configuration;
-  if (learners.length >= LEARNERS_MAX) return undefined;
-  return input.candidates.find(
-    ({ member }) => !voters.includes(member) && !learners.includes(member) && !input.retiring.has(member),
-  )?.member;
+  if (input.configuration.learners.length >= LEARNERS_MAX) return undefined;
+  const spares = sparesOutside(input);
+  return spares.find((member) => !input.isUnreachable(member)) ?? spares[0];
+}
+
+function sparesOutside({ configuration: { voters, learners }, candidates, retiring }: AutopilotInput): MemberId[] {
+  return candidates
+    .map(({ member }) => member)
+    .filter((member) => !voters.includes(member) && !learners.includes(member) && !retiring.has(member));
 }
 
 /** Returns the learners that are ready to be promoted. */
@@ -209,17 +216,19 @@ function grow(input: AutopilotInput): MembershipChange | undefined {
 }
 
 /**
- * Returns the next change toward having `count` learners. A learner that has failed, may not vote or is overdue does
- * not count, so it cannot keep another node from being added.
+ * Returns the next change toward having `count` learners. A learner that has failed, may not vote, is unreachable or
+ * is overdue does not count, so it cannot keep another node from being added.
  */
 export function prepareLearners(input: AutopilotInput, count: number): MembershipChange | undefined {
-  const { voters, learners } = input.configuration;
-  const failed = learners.filter((learner) => !input.candidates.some(({ member }) => member === learner));
+  const { learners } = input.configuration;
+  const failed = learners.filter(
+    (learner) => input.isUnreachable(learner) || !input.candidates.some(({ member }) => member === learner),
+  );
   const useful = learners.filter((one) => !failed.includes(one) && !input.isOverdue(one) && !input.retiring.has(one));
   if (useful.length >= count) return undefined;
   const [member] = failed;
   if (member === undefined || learners.length < LEARNERS_MAX) return addLearner(input);
-  const hasSpare = input.candidates.some((one) => !voters.includes(one.member) && !learners.includes(one.member));
+  const hasSpare = sparesOutside(input).some((spare) => !input.isUnreachable(spare));
   return hasSpare ? { kind: 'remove', member } : undefined;
 }
 
@@ -276,7 +285,8 @@ function replaceDead(input: AutopilotInput): MembershipChange | undefined {
     return isViable(input, rest) ? { kind: 'remove', member: dead } : undefined;
   }
   const substitute = readyLearners(input).find((member) => aliveFor(input, member) >= STABILIZATION_MS);
-  return substitute === undefined ? addLearner(input) : { kind: 'exchange', promote: [substitute], remove: [dead] };
+  if (substitute !== undefined) return { kind: 'exchange', promote: [substitute], remove: [dead] };
+  return addLearner(input) ?? prepareLearners(input, 1);
 }
 
 function dropLearners(input: AutopilotInput): MembershipChange | undefined {

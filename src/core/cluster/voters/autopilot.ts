@@ -13,6 +13,7 @@ import type { ClusterContext } from '../context.ts';
 import { notify, refusal } from '../effects.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from '../messages.ts';
 import { type AutopilotInput, nextChange, type Presence, successor } from './autopilot-plan.ts';
+import { LearnerWatch } from './learner-watch.ts';
 import { SmallNodes } from './small-nodes.ts';
 import { planStops, type StoppingVoter } from './stop-plan.ts';
 import { type RespondToStop, StopRequests } from './stop-requests.ts';
@@ -28,8 +29,6 @@ const REQUESTS_MAX = 256;
 const LAG_MAX = 1_000;
 /** How long a stopping leader waits for stop requests from other nodes, each of which retries every 250 ms. */
 const COLLECT_STOPS_MS = 350;
-/** A learner that has not caught up after this long no longer keeps other nodes from being added. */
-const CATCH_UP_MS = 10_000;
 
 type PendingRequest =
   | { readonly kind: 'add'; readonly node: NodeId; readonly deadline: MonotonicMs; readonly done: Done }
@@ -45,10 +44,9 @@ export type Done = (outcome: ClusterOutcome, now: MonotonicMs, effects: ClusterE
 
 export class Autopilot {
   readonly #context: ClusterContext;
-  readonly #caughtUp: Set<MemberId> = new Set();
   readonly #absentSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #aliveSince: Map<MemberId, MonotonicMs> = new Map();
-  readonly #learnerSince: Map<MemberId, MonotonicMs> = new Map();
+  readonly #learners: LearnerWatch = new LearnerWatch();
   readonly #stops: StopRequests = new StopRequests();
   readonly #smallNodes: SmallNodes;
   #pendingRequests: PendingRequest[] = [];
@@ -78,11 +76,6 @@ export class Autopilot {
     if (this.#context.ownMember.replica.isLeader) this.#nextAt = Math.min(this.#nextAt, now);
   }
 
-  onLearnerCaughtUp(member: MemberId, now: MonotonicMs): void {
-    this.#caughtUp.add(member);
-    this.evaluateSoon(now);
-  }
-
   onConfiguration(
     { configuration, committed }: Extract<RaftEvent, { kind: 'configurationChanged' }>,
     now: MonotonicMs,
@@ -96,9 +89,8 @@ export class Autopilot {
   }
 
   onRoleChanged(isLeader: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#caughtUp.clear();
     this.#absentSince.clear();
-    this.#learnerSince.clear();
+    this.#learners.clear();
     this.#changing = undefined;
     this.#evenSince = undefined;
     this.#stoppingSince = undefined;
@@ -392,12 +384,10 @@ export class Autopilot {
   #observe(now: MonotonicMs): void {
     const { peers, ownMember } = this.#context;
     const { replica } = ownMember;
-    const { voters, learners } = replica.configuration;
+    const { voters } = replica.configuration;
     const members = membersOf(replica.configuration);
-    // A member that is removed and added again must catch up again.
-    for (const known of [this.#caughtUp, this.#absentSince, this.#learnerSince])
-      for (const member of known.keys()) if (!members.includes(member)) known.delete(member);
-    for (const member of learners) if (!this.#learnerSince.has(member)) this.#learnerSince.set(member, now);
+    for (const member of this.#absentSince.keys()) if (!members.includes(member)) this.#absentSince.delete(member);
+    if (replica.raft !== undefined) this.#learners.observe(replica.raft, now);
     this.#evenSince = voters.length % 2 === 0 ? (this.#evenSince ?? now) : undefined;
     const alive = new Set(peers.alive().map((peer) => peer.member));
     for (const member of alive) if (!this.#aliveSince.has(member)) this.#aliveSince.set(member, now);
@@ -442,9 +432,9 @@ export class Autopilot {
       isAutoJoin: config.isAutoJoin,
       isPaused: ownMember.pauses.active(now).length > 0,
       candidates,
-      isCaughtUp: (member) => this.#caughtUp.has(member),
-      isOverdue: (member) =>
-        !this.#caughtUp.has(member) && now - (this.#learnerSince.get(member) ?? now) >= CATCH_UP_MS,
+      isCaughtUp: (member) => replica.raft?.isCaughtUp?.(member) === true,
+      isOverdue: (member) => this.#learners.isOverdue(member, now),
+      isUnreachable: (member) => this.#learners.isUnreachable(member, now),
       absentForMs: (member) => this.#absentFor(member, now),
       hasLeft: (member) =>
         (peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member))) && !this.#isInContactWith(member),

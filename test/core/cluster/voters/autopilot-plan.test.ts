@@ -50,6 +50,7 @@ function facts(scenario: Scenario): AutopilotInput {
     isPaused: false,
     hasLeft: () => false,
     isOverdue: () => false,
+    isUnreachable: () => false,
     presence: (one) => (absent[one] === undefined ? 'running' : 'stopped'),
     retiring: new Set(),
     excluded: new Set(),
@@ -438,6 +439,21 @@ describe('failed learners', () => {
     const scenario = { learners: [B, C, D, E], absent: { [B]: 1, [C]: 1, [D]: 1, [E]: 1 } };
     assert.equal(change(scenario), undefined);
     assert.deepEqual(change({ ...scenario, alive: [A, F] }), { kind: 'remove', member: B });
+  });
+});
+
+describe('unreachable learners', () => {
+  const isUnreachable = (one: MemberId): boolean => one !== F;
+
+  it('do not prevent another node from becoming a learner, which is preferred to them', () => {
+    const scenario = { voters: [A], learners: [B], alive: [A, B, C, F], votersWanted: 2, isUnreachable };
+    assert.deepEqual(change(scenario), { kind: 'addLearner', member: F });
+  });
+
+  it('give up their slot only to a node that is not known to be unreachable', () => {
+    const scenario = { learners: [B, C, D, E], alive: [A, B, C, D, E, F] };
+    assert.deepEqual(change({ ...scenario, isUnreachable }), { kind: 'remove', member: B });
+    assert.equal(change({ ...scenario, isUnreachable: () => true }), undefined);
   });
 });
 

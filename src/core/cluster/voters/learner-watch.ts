@@ -1,0 +1,53 @@
+/** Tracks on the leader which learners are stuck, so that they do not block other spare nodes (raft.md 9.4). */
+import type { MonotonicMs } from '../../../base/machine.ts';
+import type { MemberId } from '../../../model/ids.ts';
+import type { Consensus } from '../replica/consensus.ts';
+
+/** A learner that has been behind for this long no longer keeps other nodes from being added. */
+const CATCH_UP_MS = 10_000;
+/** The same for a learner that does not respond to the leader. */
+const UNREACHABLE_MS = 3_000;
+/** For this long after an unreachable learner was removed, other spare nodes are tried first. */
+const REMEMBERED_MS = 60_000;
+
+/** Both times start at the time at which this leader first saw the learner. */
+interface Contact {
+  heardAt: MonotonicMs;
+  caughtUpAt: MonotonicMs;
+}
+
+export class LearnerWatch {
+  readonly #learners: Map<MemberId, Contact> = new Map();
+  /** The times at which unreachable learners were removed. */
+  readonly #removedAt: Map<MemberId, MonotonicMs> = new Map();
+
+  clear(): void {
+    this.#learners.clear();
+    this.#removedAt.clear();
+  }
+
+  observe(raft: Consensus, now: MonotonicMs): void {
+    const { learners } = raft.configuration;
+    for (const [member, at] of this.#removedAt) if (now - at >= REMEMBERED_MS) this.#removedAt.delete(member);
+    for (const member of this.#learners.keys()) {
+      if (learners.includes(member)) continue;
+      if (this.isUnreachable(member, now)) this.#removedAt.set(member, now);
+      this.#learners.delete(member);
+    }
+    for (const member of learners) {
+      const contact = this.#learners.get(member) ?? { heardAt: now, caughtUpAt: now };
+      if (raft.hears?.(member) === true) contact.heardAt = now;
+      if (raft.isCaughtUp?.(member) === true) contact.caughtUpAt = now;
+      this.#learners.set(member, contact);
+      this.#removedAt.delete(member);
+    }
+  }
+
+  isOverdue(member: MemberId, now: MonotonicMs): boolean {
+    return now - (this.#learners.get(member)?.caughtUpAt ?? now) >= CATCH_UP_MS;
+  }
+
+  isUnreachable(member: MemberId, now: MonotonicMs): boolean {
+    return this.#removedAt.has(member) || now - (this.#learners.get(member)?.heardAt ?? now) >= UNREACHABLE_MS;
+  }
+}
