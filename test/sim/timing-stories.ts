@@ -280,6 +280,26 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
+    name: 'a leader whose link keeps dropping briefly slows the cluster by one step, and then hands over',
+    options: { isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      assert.equal(
+        setTiming(simulation, { leaseMs: 3_000, heartbeatMs: 100, electionMs: 500, isAdaptive: true }),
+        'done',
+      );
+      const leader = leaderOf(simulation);
+      for (let drops = 0; drops < 30; drops++) {
+        split(simulation, [leader]);
+        simulation.run(simulation.chance.between(250, 400));
+        simulation.network.heal();
+        simulation.run(2_500);
+      }
+      assert.notEqual(leaderOf(simulation).nodeId, leader.nodeId);
+      return mustUseLease(simulation, 3_000, 0);
+    },
+  },
+  {
     name: 'a cluster with a fixed timing keeps it under overload, until the operator turns adaptation on',
     options: {},
     play: (simulation) => {

@@ -45,7 +45,7 @@ import { OWNERSHIP_RULES, type OwnershipRules } from './rules.ts';
 import { changedSettings, type SettingsProblem } from './settings-change.ts';
 import type { Sliced } from './slices.ts';
 import { emptyStats } from './stats.ts';
-import { Strain } from './strain.ts';
+import { Strain, type StrainEvidence } from './strain.ts';
 
 export { countLoads, type Plan, planShards } from './planner.ts';
 export type { SettingsProblem } from './settings-change.ts';
@@ -228,11 +228,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   /** On the leader, returns the evidence for adapting the timing. The gaps cover the time since the last call. */
-  takeObservations(
-    now: MonotonicMs,
-  ): Readonly<Record<'holders' | 'incidents' | 'renewalMs' | 'roundMs' | 'leaseLeftMs', number>> {
+  takeObservations(now: MonotonicMs): StrainEvidence & { readonly holders: number } {
     const holders = (this.#leading?.grants.holderCount ?? 0) + 1;
-    return { holders, incidents: this.#strain.incidents(now), ...this.#strain.takeLongestGaps() };
+    return { holders, ...this.#strain.takeEvidence(now) };
   }
 
   activeMap(): ShardMap | undefined {

@@ -158,6 +158,17 @@ describe('incidents', () => {
     assert.equal(incidents(rig.pass(950).hear('b', { boot: boot(2), answeredTerm: rig.term })), 1);
   });
 
+  it('are attributed to a node for as long as no other node suffers in the same series', () => {
+    const rig = leaderOfTwo().hear('b').hear('c');
+    const sufferer = (): unknown => rig.machine.takeObservations(rig.now).onlySufferer;
+    rig.pass(3_000).hear('b').pass(3_000).hear('b');
+    assert.equal(sufferer(), 'b');
+    rig.hear('c', { answeredTerm: rig.term });
+    assert.equal(sufferer(), undefined);
+    rig.pass(61_000).hear('c', { answeredTerm: rig.term });
+    assert.equal(sufferer(), 'c');
+  });
+
   it('count once within two seconds, and form a series only within a minute', () => {
     const rig = leaderOfTwo().hear('b');
     const counts = [1_000, 1_000, 1_100, 59_000, 61_000].map((ms) => incidents(rig.pass(ms).hear('b')));

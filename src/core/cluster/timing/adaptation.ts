@@ -4,7 +4,8 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { followPace } from '../../../model/follow-pace.ts';
-import type { Timing, TimingCause } from '../../../model/timing.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import type { Durations, Timing, TimingCause } from '../../../model/timing.ts';
 import { fasterStep, slowerStep, stepForSize, TIMING_STEPS, type TimingStep } from '../../../model/timing-steps.ts';
 
 /** The number of incidents in a series that slows the cluster down. */
@@ -31,6 +32,8 @@ const LATE_FRACTION = 0.5;
 /** This many late renewals within `LATE_WINDOW_MS` slow the cluster down. Those within one lease count once. */
 const LATE_TO_SLOW = 5;
 const LATE_WINDOW_MS = 60_000;
+/** Late renewals are the problem of one node unless at least this many come from other nodes. */
+const LATE_FROM_OTHERS = 2;
 
 export interface Observation {
   readonly timing: Timing;
@@ -39,8 +42,12 @@ export interface Observation {
   readonly nodes: number;
   /** The length of the current series of incidents. */
   readonly incidents: number;
+  /** The node that has suffered all of these incidents, if no other node has suffered any. */
+  readonly onlySufferer?: NodeId | undefined;
   /** The longest interval between two renewals of a holder since the last observation. */
   readonly renewalMs: number;
+  /** The holder with that interval. */
+  readonly renewalNode?: NodeId | undefined;
   /** The longest interval between two extensions of the leader lease since the last observation. */
   readonly roundMs: number;
   /** The shortest time that a majority took to acknowledge a heartbeat since the last observation, if it did. */
@@ -52,10 +59,18 @@ export interface Decision {
   readonly cause: TimingCause;
 }
 
+interface LateRenewal {
+  readonly at: MonotonicMs;
+  /** The holder, or undefined if several were late. */
+  node: NodeId | undefined;
+}
+
 export class Adaptation {
   #stableSince: MonotonicMs;
   #distantSince: MonotonicMs | undefined;
-  #lateAt: MonotonicMs[] = [];
+  #late: LateRenewal[] = [];
+  /** The one node whose delays do not keep the cluster from speeding up. */
+  #excused: NodeId | undefined;
   #stableMs: number = STABLE_MS;
   #spedUpAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
@@ -67,7 +82,8 @@ export class Adaptation {
   onChanged(cause: TimingCause, now: MonotonicMs): void {
     this.#stableSince = now;
     this.#distantSince = undefined;
-    this.#lateAt = [];
+    this.#late = [];
+    this.#excused = undefined;
     if (cause === 'instability' && now - this.#spedUpAt < STABLE_MS_MAX)
       this.#stableMs = Math.min(STABLE_MS_MAX, 2 * this.#stableMs);
     this.#spedUpAt = cause === 'recovery' ? now : Number.NEGATIVE_INFINITY;
@@ -75,39 +91,78 @@ export class Adaptation {
 
   /** Returns the change to make, if one is due. */
   decide(observed: Observation, now: MonotonicMs): Decision | undefined {
-    const { timing, cause, nodes, incidents, roundTripMs = 0 } = observed;
+    const { timing, nodes, roundTripMs = 0 } = observed;
     this.#distantSince =
       ROUND_TRIPS_PER_ELECTION * roundTripMs > timing.electionMs ? (this.#distantSince ?? now) : undefined;
     const forSize = stepForSize(nodes);
     if (forSize !== TIMING_STEPS[0] && forSize.leaseMs > timing.leaseMs) return { step: forSize, cause: 'size' };
     const slower = slowerStep(timing);
-    const isUnstable = incidents >= (cause === 'instability' ? INCIDENTS_TO_SLOW_AGAIN : INCIDENTS_TO_SLOW);
+    const isOneNodeEnough = !isAtLimitForOneNode(timing, nodes);
+    const isUnstable = hasManyIncidents(observed) && (isOneNodeEnough || observed.onlySufferer === undefined);
     const isDistant = now - (this.#distantSince ?? now) >= DISTANT_MS;
-    const isLossy = this.#countLate(observed, now) >= LATE_TO_SLOW;
+    this.#recordLate(observed, now);
+    const isLossy = this.#late.length >= LATE_TO_SLOW && (isOneNodeEnough || !isMostlyOneNode(this.#late));
     if (slower !== undefined && (isUnstable || isDistant || isLossy)) return { step: slower, cause: 'instability' };
     const faster = fasterStep(timing);
     if (faster === undefined) return undefined;
-    if (!wouldTolerate(faster, observed)) this.#stableSince = now;
+    const relevant = isAtLimitForOneNode(faster, nodes) ? this.#withoutOneNode(faster, observed, now) : observed;
+    if (!wouldTolerate(faster, relevant)) this.#stableSince = now;
     return now - this.#stableSince >= this.#stableMs ? { step: faster, cause: 'recovery' } : undefined;
   }
 
-  #countLate({ renewalMs, timing: { leaseMs } }: Observation, now: MonotonicMs): number {
-    this.#lateAt = this.#lateAt.filter((at) => now - at <= LATE_WINDOW_MS);
-    if (renewalMs > LATE_FRACTION * leaseMs && this.#lateAt.every((at) => now - at > leaseMs)) this.#lateAt.push(now);
-    return this.#lateAt.length;
+  #recordLate({ renewalMs, renewalNode: node, timing: { leaseMs } }: Observation, now: MonotonicMs): void {
+    this.#late = this.#late.filter(({ at }) => now - at <= LATE_WINDOW_MS);
+    if (renewalMs <= LATE_FRACTION * leaseMs) return;
+    const last = this.#late.at(-1);
+    if (last === undefined || now - last.at > leaseMs) this.#late.push({ at: now, node });
+    else if (last.node !== node) last.node = undefined;
   }
+
+  /** Removes one node's delays from the observation. If another node is delayed too, the stable period starts again. */
+  #withoutOneNode(step: TimingStep, observed: Observation, now: MonotonicMs): Observation {
+    const { onlySufferer, renewalNode, incidents, renewalMs } = observed;
+    const node = onlySufferer ?? (toleratesRenewals(step, observed) ? undefined : renewalNode);
+    if (node === undefined) return observed;
+    if (node !== (this.#excused ?? node)) this.#stableSince = now;
+    this.#excused = node;
+    return {
+      ...observed,
+      incidents: onlySufferer === node ? 0 : incidents,
+      renewalMs: renewalNode === node ? 0 : renewalMs,
+    };
+  }
+}
+
+/** Returns true if the series of incidents is long enough to slow the cluster down. */
+export function hasManyIncidents({ incidents, cause }: Pick<Observation, 'incidents' | 'cause'>): boolean {
+  return incidents >= (cause === 'instability' ? INCIDENTS_TO_SLOW_AGAIN : INCIDENTS_TO_SLOW);
+}
+
+/** One node can slow the cluster down by one step from the step for its size. Returns true if that step is reached. */
+function isAtLimitForOneNode({ leaseMs }: Durations, nodes: number): boolean {
+  return leaseMs >= (slowerStep(stepForSize(nodes))?.leaseMs ?? 0);
+}
+
+function isMostlyOneNode(late: readonly LateRenewal[]): boolean {
+  return late.some(
+    ({ node }) => node !== undefined && late.filter((other) => other.node !== node).length < LATE_FROM_OTHERS,
+  );
+}
+
+function toleratesRenewals(step: TimingStep, { timing, renewalMs }: Observation): boolean {
+  // Holders renew less often under a longer lease. Only the part of a gap beyond the usual interval is a delay.
+  const delayMs = renewalMs - followPace(timing).intervalMs;
+  return delayMs + followPace({ ...timing, ...step }).intervalMs <= LATE_FRACTION * step.leaseMs;
 }
 
 /** Returns true if the cluster would have been stable with the faster step since the last observation. */
 function wouldTolerate(step: TimingStep, observed: Observation): boolean {
-  const { timing, nodes, incidents, renewalMs, roundMs, roundTripMs = 0 } = observed;
-  // Holders renew less often under a longer lease. Only the part of a gap beyond the usual interval is a delay.
-  const renewalDelayMs = renewalMs - followPace(timing).intervalMs;
+  const { timing, nodes, incidents, roundMs, roundTripMs = 0 } = observed;
   return (
     incidents === 0 &&
     ROUND_TRIPS_PER_ELECTION * roundTripMs < HEADROOM * step.electionMs &&
     stepForSize(nodes / SHRUNK_FRACTION).leaseMs <= step.leaseMs &&
-    renewalDelayMs + followPace({ ...timing, ...step }).intervalMs <= LATE_FRACTION * step.leaseMs &&
+    toleratesRenewals(step, observed) &&
     roundMs - timing.heartbeatMs < HEADROOM * (step.electionMs - step.heartbeatMs)
   );
 }

@@ -3,7 +3,7 @@
  * section 12). Only one timing entry is in flight at a time, so each entry is based on the previous one.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { LogIndex, RequestId, Term } from '../../../model/ids.ts';
+import { type LogIndex, type MemberId, nodeIdOf, type RequestId, type Term } from '../../../model/ids.ts';
 import {
   changedRecord,
   completedRecord,
@@ -22,10 +22,13 @@ import type { ClusterContext } from '../context.ts';
 import { refusal, toFailedOutcome, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Done } from '../voters/autopilot.ts';
-import { Adaptation } from './adaptation.ts';
+import { Adaptation, hasManyIncidents } from './adaptation.ts';
 
 /** The interval between the leader's decisions. */
 const EVALUATE_MS = 250;
+
+/** The interval between a leader's attempts to hand over because only it suffers incidents. */
+const HAND_OVER_RETRY_MS = 5_000;
 
 const NO_ELECTIONS =
   'this cluster stores its log in etcd, so it has no heartbeat interval or election timeout: ' +
@@ -45,6 +48,7 @@ export class TimingChanges {
   #queued: { readonly change: TimingChange; readonly done: Done } | undefined;
   #leading: { readonly term: Term; readonly adaptation: Adaptation; changedMs: number | undefined } | undefined;
   #evaluateAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #handOverAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #hasReportedLaggards = false;
 
   constructor(context: ClusterContext) {
@@ -136,15 +140,27 @@ export class TimingChanges {
     const leading = this.#leading;
     if (record !== undefined && record.changedMs !== leading.changedMs) leading.adaptation.onChanged(record.cause, now);
     leading.changedMs = record?.changedMs;
-    const { holders, incidents, renewalMs, roundMs, leaseLeftMs } = shardingDriver.sharding.takeObservations(now);
+    const { holders, roundMs, leaseLeftMs, ...evidence } = shardingDriver.sharding.takeObservations(now);
     const nodes = Math.max(holders, this.#context.peers.shardCandidates(replica.clusterId).length);
     // With a standalone etcd, the leader lease is renewed at etcd's pace, and only the shard lease adapts.
     const roundTripMs =
       replica.hasVoters && Number.isFinite(leaseLeftMs) ? leaderLeaseMs(current) - leaseLeftMs : undefined;
-    const observed = { nodes, incidents, renewalMs, roundTripMs, roundMs: replica.hasVoters ? roundMs : 0 };
+    const isOwnProblem = evidence.onlySufferer === this.#context.config.nodeId;
+    const successor = isOwnProblem ? this.#successor() : undefined;
+    const observed = {
+      ...evidence,
+      // The incidents of a leader that no other voter can replace are the whole cluster's problem.
+      onlySufferer: isOwnProblem && !this.#isReplaceable() ? undefined : evidence.onlySufferer,
+      nodes,
+      cause: record?.cause,
+      roundTripMs,
+      roundMs: replica.hasVoters ? roundMs : 0,
+    };
     // The unused election timeout never changes there, so it must not influence the choice of a step.
     const compared = replica.hasVoters ? current : { ...current, electionMs: TIMING_PROFILES.fast.electionMs };
-    const decision = leading.adaptation.decide({ ...observed, timing: compared, cause: record?.cause }, now);
+    const decision = leading.adaptation.decide({ ...observed, timing: compared }, now);
+    if (decision === undefined && successor !== undefined && hasManyIncidents(observed))
+      this.#handOver(successor, now, effects);
     if (decision === undefined) return;
     const problem = features.enable('timing', now, effects);
     if (problem !== undefined) {
@@ -155,6 +171,34 @@ export class TimingChanges {
     const { step, cause } = decision;
     const next = replica.hasVoters ? step : { ...current, leaseMs: step.leaseMs };
     this.#propose(this.#recordFor(next, { isAdaptive: true, cause }, now), undefined, now, effects);
+  }
+
+  #isReplaceable(): boolean {
+    const { replica } = this.#context.ownMember;
+    return replica.hasVoters && replica.configuration.voters.length > 1;
+  }
+
+  #successor(): MemberId | undefined {
+    const { peers, ownMember } = this.#context;
+    const { raft, configuration } = ownMember.replica;
+    const unfit = peers.unfit();
+    return configuration.voters.find((voter) => raft?.hears?.(voter) === true && !unfit.includes(voter));
+  }
+
+  /**
+   * A leader that keeps losing its lease cannot tell whether the problem is its own, so it lets another voter try. It
+   * reports the handover as an incident, and the cluster slows down if the next leader suffers too.
+   */
+  #handOver(target: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (now < this.#handOverAt) return;
+    this.#handOverAt = now + HAND_OVER_RETRY_MS;
+    const { replica, shardingDriver } = this.#context.ownMember;
+    warn(
+      `this node keeps losing contact with the other voters, so it hands leadership to ${nodeIdOf(target)}`,
+      effects,
+    );
+    shardingDriver.step({ kind: 'deposed' }, now, effects);
+    replica.step({ kind: 'transferLeader', requestId: this.#context.nextRequestId(), target }, now, effects);
   }
 
   #recordFor(

@@ -3,8 +3,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Adaptation, type Observation } from '../../../../src/core/cluster/timing/adaptation.ts';
 import { RAFT_PROFILES } from '../../../../src/core/raft/config.ts';
+import type { NodeId } from '../../../../src/model/ids.ts';
 import { type Durations, electionWarning, TIMING_PROFILES, timingProblem } from '../../../../src/model/timing.ts';
 import { TIMING_STEPS } from '../../../../src/model/timing-steps.ts';
+
+const [A, B] = ['a', 'b'] as [NodeId, NodeId];
 
 /** An adaptive cluster that applies every decision immediately. */
 class AdaptiveCluster {
@@ -57,6 +60,37 @@ describe('adaptive timing', () => {
     assert.deepEqual(cluster.observe(1, { incidents: 3 }), ['1: 3000 instability']);
     assert.deepEqual(cluster.observe(5, { incidents: 1 }), []);
     assert.deepEqual(cluster.observe(5, { incidents: 2 }), ['1: 6000 instability', '2: 12000 instability']);
+  });
+
+  it('slows down by only one step from the step for its size if only one node suffers', () => {
+    for (const observed of [
+      { incidents: 5, onlySufferer: A },
+      { renewalMs: 20_000, renewalNode: A },
+    ]) {
+      const leases = (nodes: number): unknown =>
+        new AdaptiveCluster().observe(600, { ...observed, nodes }).map((change) => change.split(' ')[1]);
+      assert.deepEqual([3, 24, 80].map(leases), [['3000'], ['1500', '3000'], ['3000', '6000']]);
+    }
+  });
+
+  it('slows down further if the renewals of several nodes are late', () => {
+    const cluster = new AdaptiveCluster(TIMING_STEPS[2]);
+    const changes = [A, A, B, A, B].flatMap((renewalNode) => [
+      ...cluster.observe(1, { renewalMs: 2_000, renewalNode }),
+      ...cluster.observe(4),
+    ]);
+    assert.deepEqual(changes, ['1: 6000 instability']);
+  });
+
+  it('speeds up to that step although one node keeps suffering, but not if two take turns', () => {
+    const suffering = (node: NodeId) => ({ incidents: 1, onlySufferer: node, renewalMs: 5_000, renewalNode: node });
+    const one = new AdaptiveCluster(TIMING_STEPS[4]);
+    assert.deepEqual(one.observe(600, suffering(A)), ['120: 6000 recovery', '240: 3000 recovery']);
+    const two = new AdaptiveCluster(TIMING_STEPS[4]);
+    assert.deepEqual(
+      [A, B, A, B].flatMap((node) => two.observe(100, suffering(node))),
+      [],
+    );
   });
 
   it('slows down before a lease is lost if renewals are often late, but not if they rarely are', () => {
