@@ -47,6 +47,8 @@ export class Progress {
   missedLastCommit = false;
   /** The time at which entries were last sent. */
   sentAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** How long the peer took to store and acknowledge the latest entries that it has acknowledged. */
+  acknowledgeMs = 0;
   /** The time at which the peer last reported that it was waiting for its disk, as measured by `HealthyClock`. */
   diskWaitAt: number = Number.NEGATIVE_INFINITY;
   /** Whether a snapshot transfer has failed and the peer has not acknowledged any new entries since. */
@@ -56,7 +58,7 @@ export class Progress {
    * `untilHealthyMs` has passed.
    */
   removal: { readonly index: LogIndex; readonly untilHealthyMs: number } | undefined;
-  #inFlight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = [];
+  #inFlight: { readonly lastIndex: LogIndex; readonly bytes: number; readonly at: MonotonicMs }[] = [];
   #inFlightBytes = 0;
   #catchUp: CatchUp | undefined;
 
@@ -98,14 +100,17 @@ export class Progress {
   }
 
   /** Records that the entries up to `lastIndex` were sent. */
-  sent(lastIndex: LogIndex, bytes: number): void {
+  sent(lastIndex: LogIndex, bytes: number, now: MonotonicMs): void {
+    this.sentAt = now;
     this.next = (lastIndex + 1) as LogIndex;
-    this.#inFlight.push({ lastIndex, bytes });
+    this.#inFlight.push({ lastIndex, bytes, at: now });
     this.#inFlightBytes += bytes;
   }
 
   /** Records an acknowledgement, and returns true if `match` has increased. A late response never lowers it (P-15). */
-  acknowledge(match: LogIndex): boolean {
+  acknowledge(match: LogIndex, now: MonotonicMs): boolean {
+    const [oldest] = this.#inFlight;
+    if (oldest !== undefined && oldest.lastIndex <= match) this.acknowledgeMs = now - oldest.at;
     let freed = 0;
     for (const sent of this.#inFlight) {
       if (sent.lastIndex > match) break;

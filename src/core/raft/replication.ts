@@ -65,7 +65,7 @@ export function onAppendOk(
   message: Extract<RaftMessage, { kind: 'appendOk' }>,
 ): void {
   if (message.match > state.log.lastIndex) return state.drop();
-  const hasAdvanced = peer.acknowledge(message.match);
+  const hasAdvanced = peer.acknowledge(message.match, state.clock.now);
   if (peer.state.kind === 'probe' && message.match === peer.match) peer.becomeReplicate();
   // Whether or not it has installed the snapshot, the peer's log now extends to the entries that this leader retains
   // (E-28, P-28).
@@ -132,8 +132,7 @@ function sendNext(state: RaftState, leadership: Leadership, peer: Progress): boo
   if (peer.state.kind === 'probe') {
     peer.state.sent = true;
   } else if (last !== undefined) {
-    peer.sentAt = state.clock.now;
-    peer.sent(last.index, bytes);
+    peer.sent(last.index, bytes, state.clock.now);
   }
   return true;
 }

@@ -11,11 +11,13 @@ import type { Progress } from './progress.ts';
 import type { RaftState } from './state.ts';
 
 const TRANSFER_TIMEOUTS = 2;
+/** The limit on the extra time for a target with a slow disk. The leader rejects proposals in the meantime. */
+const SLOW_TARGET_MS_MAX = 8_000;
 
 interface Attempt {
   readonly target: MemberId;
   readonly seq: number;
-  readonly giveUpAt: number;
+  giveUpAt: number;
   readonly requestIds: RequestId[];
   /** The time at which `timeoutNow` was last sent, as measured by `HealthyClock`. */
   sentAt: number | undefined;
@@ -77,7 +79,10 @@ export class Transfer {
     }
     if (this.#attempt !== undefined) this.#cancel('TRANSFER_IN_PROGRESS', `replaced by a transfer to ${target}`);
     this.#lastSeq += 1;
-    const giveUpAt = state.clock.healthyMs + TRANSFER_TIMEOUTS * state.config.electionMs;
+    // The target must first store the whole log, which may take it a sync that is in progress and another one.
+    const storeMs = Math.min(SLOW_TARGET_MS_MAX, 2 * progress.acknowledgeMs);
+    const { electionMs } = state.config;
+    const giveUpAt = state.clock.healthyMs + TRANSFER_TIMEOUTS * electionMs + (storeMs > electionMs ? storeMs : 0);
     this.#attempt = { target, seq: this.#lastSeq, giveUpAt, requestIds: [requestId], sentAt: undefined };
     this.advance();
   }
@@ -92,6 +97,8 @@ export class Transfer {
     if (this.#leadership.progressOf(attempt.target)?.match !== state.log.lastIndex) return;
     if (attempt.sentAt !== undefined && healthyMs - attempt.sentAt < state.config.electionMs) return;
     attempt.sentAt = healthyMs;
+    // The leader has no lease from now on, so the extra time for a slow disk ends here.
+    attempt.giveUpAt = Math.min(attempt.giveUpAt, healthyMs + TRANSFER_TIMEOUTS * state.config.electionMs);
     state.send(attempt.target, { kind: 'timeoutNow', term: state.term, transferSeq: attempt.seq });
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { MemberId, Term } from '../../../src/model/ids.ts';
-import { at, granted, logOf, N2, N3, SingleCore, THREE } from './single-core.ts';
+import { at, codeOf, granted, leadingCore, logOf, N2, N3, SingleCore, THREE } from './single-core.ts';
 
 function candidate(hasFastDisk: boolean): SingleCore {
   const core = new SingleCore(logOf(THREE, []));
@@ -76,6 +76,33 @@ describe('an election on slow disks', () => {
     ended.receive(N3, { kind: 'preVoteResp', term: 3 as Term, nextTerm: 3 as Term, granted: true, reason: '' });
     grantVote(ended, N2, 2);
     assert.deepEqual([ended.raft.role, ended.raft.term], ['candidate', 3]);
+  });
+});
+
+describe('a leadership transfer to a voter with a slow disk', () => {
+  it('waits until the voter has stored the log, and then only for two election timeouts', () => {
+    const core = leadingCore();
+    const pass = (ms: number): void => {
+      for (let passed = 0; passed < ms; passed += 50) {
+        core.pass(50);
+        core.receive(N2, {
+          kind: 'heartbeatResp',
+          term: core.raft.term,
+          readSeq: 1,
+          durableLast: core.raft.commitIndex,
+        });
+      }
+    };
+    core.propose('first');
+    pass(1_500);
+    core.acknowledge(N2);
+    core.propose('second');
+    const request = core.ask((requestId) => ({ kind: 'transferLeader', requestId, target: N2 }));
+    pass(1_500);
+    core.acknowledge(N2);
+    assert.equal(core.takeKind('timeoutNow').length, 1);
+    pass(550);
+    assert.equal(codeOf(core, request), 'TIMED_OUT');
   });
 });
 
