@@ -7,6 +7,7 @@ import { DISK_BUGS } from './planted-disk-bugs.ts';
 import { ETCD_BUGS } from './planted-etcd-bugs.ts';
 import { GOSSIP_BUGS } from './planted-gossip-bugs.ts';
 import { KV_BUGS } from './planted-kv-bugs.ts';
+import { PROGRESS_BUGS } from './planted-progress-bugs.ts';
 import { QUIET_BUGS } from './planted-quiet-bugs.ts';
 import { STOP_BUGS } from './planted-stop-bugs.ts';
 import { TIMING_BUGS } from './planted-timing-bugs.ts';
@@ -444,4 +445,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...QUIET_BUGS,
   ...STOP_BUGS,
   ...TIMING_BUGS,
+  ...PROGRESS_BUGS,
 ];
