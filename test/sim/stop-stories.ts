@@ -1,5 +1,7 @@
 /** Scenarios for graceful stops of voters in declared and undeclared clusters (raft.md 9.6, I-35). */
 import assert from 'node:assert/strict';
+import { utf8 } from '../../src/base/bytes.ts';
+import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
 import { nodeIdOf } from '../../src/model/ids.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { missing, missingVoters } from './health.ts';
@@ -218,6 +220,27 @@ export const STOP_STORIES: readonly Scenario[] = [
     simulation.run(10_000);
     assert.deepEqual(voterNames(simulation), names([leaderOf(simulation), ...spares.slice(4)]));
   }),
+  story(
+    'a spare node with a slower disk than the voters takes over under steady writes',
+    { voters: 3, votersWanted: 3, votersMin: 3 },
+    (simulation) => {
+      const leader = leaderOf(simulation);
+      const mutation = { kind: 'put', key: utf8('key'), value: utf8('value'), prevKv: false } as const;
+      const keepWriting = (): void => {
+        leader.process?.askKv({ kind: 'mutate', mutation, session: undefined }, () => undefined);
+        simulation.at(simulation.now + 200, keepWriting);
+      };
+      keepWriting();
+      const spare = simulation.addMachine('voter');
+      spare.syncMs = 700;
+      spare.settings = { snapshots: DEFAULT_SNAPSHOT_POLICY };
+      simulation.start(spare);
+      simulation.crash(followerOf(simulation), 'killed');
+      simulation.run(3_000);
+      leaveTogether(simulation, [followerOf(simulation)]);
+      assert.ok(voterNames(simulation).includes(spare.nodeId));
+    },
+  ),
   story('an undeclared cluster of 3 survives two nodes that stop at once', { voters: 3 }, (simulation) => {
     leaveTogether(simulation, simulation.chance.shuffled(simulation.machines).slice(1));
     serves(simulation, 'the last one');

@@ -512,8 +512,8 @@ export class Leadership {
     const { clock, config, commitIndex } = this.#state;
     const peer = this.#byId.get(learner);
     if (peer === undefined || clock.healthyMs - peer.lastHeardAt > config.electionMs) return false;
-    // If all disks are slow, no round is short, but a learner with every committed entry keeps up with the voters.
-    return peer.isCaughtUp(clock.now, config.electionMs) || peer.keepsUpWith(commitIndex);
+    // On a slow disk, no round is short while clients are writing.
+    return peer.isCaughtUp(clock.now, config.electionMs) || peer.keepsUpWith(commitIndex, clock.now);
   }
 
   #beginRound(): void {

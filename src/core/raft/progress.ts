@@ -23,6 +23,13 @@ export type ProgressState =
   /** The entries that the peer needs have been compacted, so replication is paused until it has received a snapshot. */
   | { readonly kind: 'snapshot'; readonly index: LogIndex; readonly since: MonotonicMs };
 
+/**
+ * Under steady writes, every round takes a learner with a slow disk one or two syncs. It is keeping up if this many
+ * rounds in a row stay below the limit.
+ */
+const STEADY_ROUNDS = 3;
+const STEADY_ROUND_MS_MAX = 5_000;
+
 interface CatchUp {
   /**
    * The index that this round must replicate, which is the leader's last index when the round started (raft.md 9.3).
@@ -30,6 +37,9 @@ interface CatchUp {
   target: LogIndex;
   startedAt: MonotonicMs;
   lastRoundWasShort: boolean;
+  lastRoundMs: number;
+  /** The number of rounds in a row, up to `STEADY_ROUNDS`, that were not short but stayed below the limit. */
+  steadyRounds: number;
 }
 
 export class Progress {
@@ -126,7 +136,7 @@ export class Progress {
   }
 
   startCatchUp(target: LogIndex, now: MonotonicMs): void {
-    this.#catchUp ??= { target, startedAt: now, lastRoundWasShort: false };
+    this.#catchUp ??= { target, startedAt: now, lastRoundWasShort: false, lastRoundMs: 0, steadyRounds: 0 };
   }
 
   stopCatchUp(): void {
@@ -141,8 +151,11 @@ export class Progress {
     const round = this.#catchUp;
     if (round === undefined || this.match < round.target) return false;
     const was = round.lastRoundWasShort;
-    const isShort = now - round.startedAt < roundMsMax;
-    this.#catchUp = { target: lastIndex, startedAt: now, lastRoundWasShort: isShort };
+    const lastRoundMs = now - round.startedAt;
+    const isShort = lastRoundMs < roundMsMax;
+    const isSteady = !isShort && lastRoundMs < STEADY_ROUND_MS_MAX;
+    const steadyRounds = isSteady ? Math.min(STEADY_ROUNDS, round.steadyRounds + 1) : 0;
+    this.#catchUp = { target: lastIndex, startedAt: now, lastRoundWasShort: isShort, lastRoundMs, steadyRounds };
     return isShort && !was;
   }
 
@@ -156,9 +169,11 @@ export class Progress {
     return this.match >= round.target || now - round.startedAt < roundMsMax;
   }
 
-  /** Returns true if this learner has stored the log up to `index`, and is receiving the rest. */
-  keepsUpWith(index: LogIndex): boolean {
-    return this.#catchUp !== undefined && this.state.kind === 'replicate' && this.match >= index;
+  /** Returns true if this learner has stored the log up to `index`, or follows it at a steady distance. */
+  keepsUpWith(index: LogIndex, now: MonotonicMs): boolean {
+    const round = this.#catchUp;
+    if (round === undefined || this.state.kind !== 'replicate') return false;
+    return this.match >= index || (round.steadyRounds >= STEADY_ROUNDS && now - round.startedAt < round.lastRoundMs);
   }
 
   /** Returns true if a removed member has learned of its removal, or the time allowed for that has passed. */
