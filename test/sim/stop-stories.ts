@@ -1,8 +1,11 @@
 /** Scenarios for graceful stops of voters in declared and undeclared clusters (raft.md 9.6, I-35). */
 import assert from 'node:assert/strict';
+import { utf8 } from '../../src/base/bytes.ts';
+import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
 import { nodeIdOf } from '../../src/model/ids.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { missing, missingVoters } from './health.ts';
+import { cutOff } from './healthy-set.ts';
 import type { SimulationOptions } from './options.ts';
 import { followerOf, form, leaderOf, leaveTogether, type Scenario, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
@@ -187,6 +190,55 @@ export const STOP_STORIES: readonly Scenario[] = [
       for (let i = 0; i < 2; i++) simulation.start(simulation.addMachine('voter'));
       simulation.run(15_000);
       assert.deepEqual(voterNames(simulation), names(simulation.machines.filter((machine) => machine !== stuck)));
+    },
+  ),
+  story(
+    'a spare node that was caught up and is now stuck does not keep another from replacing a voter',
+    { voters: 3, votersWanted: 3, votersMin: 3 },
+    (simulation) => {
+      const [stuck, healthy] = [simulation.addMachine('voter'), simulation.addMachine('voter')];
+      for (const spare of [stuck, healthy]) {
+        simulation.start(spare);
+        simulation.run(3_000);
+      }
+      cutOff(simulation, stuck, ['peer']);
+      const followers = simulation.machines.slice(0, 3).filter((machine) => machine !== leaderOf(simulation));
+      simulation.run(2_000);
+      for (const follower of followers) leaveTogether(simulation, [follower]);
+      simulation.run(2_000);
+      assert.ok(voterNames(simulation).includes(healthy.nodeId));
+    },
+  ),
+  story('four stuck learners make room for a healthy spare node', { voters: 1, votersWanted: 7 }, (simulation) => {
+    const spares = Array.from({ length: 6 }, () => simulation.addMachine('voter'));
+    for (const stuck of spares.slice(0, 4)) {
+      cutOff(simulation, stuck, ['peer']);
+      simulation.start(stuck);
+    }
+    simulation.run(5_000);
+    for (const healthy of spares.slice(4)) simulation.start(healthy);
+    simulation.run(10_000);
+    assert.deepEqual(voterNames(simulation), names([leaderOf(simulation), ...spares.slice(4)]));
+  }),
+  story(
+    'a spare node with a slower disk than the voters takes over under steady writes',
+    { voters: 3, votersWanted: 3, votersMin: 3 },
+    (simulation) => {
+      const leader = leaderOf(simulation);
+      const mutation = { kind: 'put', key: utf8('key'), value: utf8('value'), prevKv: false } as const;
+      const keepWriting = (): void => {
+        leader.process?.askKv({ kind: 'mutate', mutation, session: undefined }, () => undefined);
+        simulation.at(simulation.now + 200, keepWriting);
+      };
+      keepWriting();
+      const spare = simulation.addMachine('voter');
+      spare.syncMs = 700;
+      spare.settings = { snapshots: DEFAULT_SNAPSHOT_POLICY };
+      simulation.start(spare);
+      simulation.crash(followerOf(simulation), 'killed');
+      simulation.run(3_000);
+      leaveTogether(simulation, [followerOf(simulation)]);
+      assert.ok(voterNames(simulation).includes(spare.nodeId));
     },
   ),
   story('an undeclared cluster of 3 survives two nodes that stop at once', { voters: 3 }, (simulation) => {

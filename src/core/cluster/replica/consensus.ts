@@ -10,6 +10,9 @@ export type ConsensusEffect = RaftEffect | EtcdLogEffect;
 export interface Consensus extends RaftStatusView {
   readonly isConfigurationDurable: boolean;
   readonly unsyncedSince: MonotonicMs | undefined;
+  /** The durations of the log's recent syncs. Backends without a local log omit them. */
+  readonly latestSyncMs?: number;
+  readonly sustainedSyncMs?: number;
   readonly compactFloor: number;
   readonly stats: RaftStats;
   /**
@@ -17,6 +20,8 @@ export interface Consensus extends RaftStatusView {
    * method.
    */
   hears?(member: MemberId): boolean;
+  /** Returns true if this node is the leader and may promote the learner now. */
+  isCaughtUp?(learner: MemberId): boolean;
   step(input: RaftInput, now: MonotonicMs, effects: ConsensusEffect[]): void;
   tick(now: MonotonicMs, effects: ConsensusEffect[]): void;
   nextDeadline(): MonotonicMs;
