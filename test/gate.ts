@@ -62,6 +62,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
 export const GATE_SIMULATIONS: readonly string[] = [
   'sim/sim',
   'sim/schedule',
+  'sim/progress',
   'sim/deployment-stories',
   'io/storage/disk-log-crash',
   'io/storage/beginning-crash',
