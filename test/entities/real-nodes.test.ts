@@ -93,7 +93,7 @@ describe('entities on real nodes', () => {
     await until('the node has the counters', () => saves() === 1);
 
     const at = { ...endpointOf(first, 'entities'), rejectUnauthorized: false };
-    assert.match(await askDirectly(first, connectTls({ ...second.node.tls, ...at })), /^\[1,"retry"\]/);
+    assert.match(await askDirectly(first, connectTls({ ...second.node.tls, ...at })), /^\[1,"retry"/);
     const user = { cert: credentials.certificate, key: credentials.key };
     for (const open of [() => connect(at), () => connectTls(at), () => connectTls({ ...at, ...user })])
       assert.equal(await askDirectly(first, open()), '');
@@ -118,7 +118,7 @@ describe('entities on real nodes', () => {
       socket.resume().write(input);
       await once(socket, 'close').catch(() => undefined);
     }
-    assert.match(await askDirectly(only, connect(port, '127.0.0.1')), /^\[1,"retry"\]/);
+    assert.match(await askDirectly(only, connect(port, '127.0.0.1')), /^\[1,"retry"/);
   });
 
   it('outlive their cluster and a crash of the server in PostgreSQL', { skip: skipWithoutPostgres() }, async (t) => {

@@ -85,7 +85,7 @@ export function readPrograms(root: string): Program[] {
         text: `${text}\nconsole.log(await app.get(Counter, 'a').add(7));\nawait node.stop();\n`,
         prints: [/^7$/mu],
       }),
-      ...(text.includes('new WebSocketServer({ port') && SERVER),
+      ...(/new WebSocketServer\(\{\s+(?:port|host)/u.test(text) && SERVER),
       ...(text.includes("schedule('tick'") && { ...SELF_CONTAINED, interruptAfter: 'tick at' }),
     }));
   const names = readdirSync(join(root, 'examples')).filter((name) => name.endsWith('.ts'));
