@@ -79,8 +79,9 @@ describe('an idle adaptive cluster', () => {
   });
 
   it('keeps its leader when all nodes are paused together, and the leader resumes last', () => {
-    const { world, leader } = formIdle();
     for (let pauseMs = 200; pauseMs <= 700; pauseMs += 25) {
+      // Each pause gets a new cluster, because a leader that keeps losing its lease hands over on purpose.
+      const { world, leader } = formIdle();
       for (const node of world.nodes) node.pause(node === leader ? pauseMs + 10 : pauseMs);
       world.run(12_007);
       assert.equal(world.leader, leader, `after a pause of ${pauseMs} ms`);
