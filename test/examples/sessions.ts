@@ -188,7 +188,12 @@ export const SESSIONS: readonly Session[] = [
         prints: /^keys +1,/mu,
         after: `test $EXAMPLE_SECURITY = plain || funknode recover admin ${DATA}; ${KEY_IS_THERE}; funkctl timing | grep -i adaptive; funkctl kv put added too`,
       },
-      { page: MIGRATING, block: 'backup to-etcd', after: 'background stop n1 KILL' },
+      {
+        page: MIGRATING,
+        block: 'backup to-etcd',
+        // A killed process can hold its port until its last thread has exited.
+        after: `background stop n1 KILL; for i in $(seq 50); do ss -ltn | grep -qF '127.0.0.1:2379 ' || break; sleep 0.2; done`,
+      },
       {
         page: MIGRATING,
         block: 'snapshot restore',
