@@ -2,6 +2,39 @@
 import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { Timers } from '../model/ports/timers.ts';
 
+interface AbortListeners {
+  readonly callbacks: Set<() => void>;
+  readonly dispatch: () => void;
+}
+
+const LISTENERS: WeakMap<AbortSignal, AbortListeners> = new WeakMap();
+
+/**
+ * Calls `callback` when the signal is aborted, and returns a function that cancels this. All callbacks share one event
+ * listener, because Node.js warns about an eleventh listener, and searches the whole list to add or remove one.
+ */
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+  if (signal === undefined) return () => undefined;
+  const { callbacks, dispatch } = LISTENERS.get(signal) ?? listenTo(signal);
+  callbacks.add(callback);
+  return () => {
+    if (!callbacks.delete(callback) || callbacks.size > 0) return;
+    LISTENERS.delete(signal);
+    signal.removeEventListener('abort', dispatch);
+  };
+}
+
+function listenTo(signal: AbortSignal): AbortListeners {
+  const callbacks = new Set<() => void>();
+  const dispatch = (): void => {
+    for (const callback of callbacks) callback();
+  };
+  const listeners = { callbacks, dispatch };
+  LISTENERS.set(signal, listeners);
+  signal.addEventListener('abort', dispatch, { once: true });
+  return listeners;
+}
+
 /**
  * Returns a promise that is settled by `begin`. If `signal` is aborted first, the promise rejects with the abort
  * reason, and the function returned by `begin` is called to abandon the work.
@@ -13,13 +46,10 @@ export function abortable<T>(
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted();
     let isSettled = false;
-    const onAbort = (): void => {
-      abandon();
-      reject(signal?.reason as Error);
-    };
+    let stopListening: (() => void) | undefined;
     const settled = (): void => {
       isSettled = true;
-      signal?.removeEventListener('abort', onAbort);
+      stopListening?.();
     };
     const abandon = begin(
       (value) => {
@@ -31,7 +61,12 @@ export function abortable<T>(
         reject(error as Error);
       },
     );
-    if (!isSettled) signal?.addEventListener('abort', onAbort, { once: true });
+    if (isSettled || signal === undefined) return;
+    stopListening = onAbort(signal, () => {
+      settled();
+      abandon();
+      reject(signal.reason as Error);
+    });
   });
 }
 

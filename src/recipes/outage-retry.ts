@@ -1,5 +1,5 @@
 /** Helpers for operations that must survive a store outage. */
-import { abortable } from '../api/abortable.ts';
+import { abortable, onAbort } from '../api/abortable.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import type { Context } from './context.ts';
@@ -9,12 +9,13 @@ const RETRY_MS = 500;
 
 /**
  * Retries `work` until the store responds. Resolves with undefined if the `Coordination` is closed. Rejections by the
- * store and other errors are rethrown.
+ * store and other errors are rethrown. `onOutage` receives the error of each attempt that is retried.
  */
 export async function retryDuringOutage<T>(
   context: Context,
   work: () => Promise<T>,
   signal?: AbortSignal,
+  onOutage?: (error: unknown) => void,
 ): Promise<T | undefined> {
   while (!context.closed.aborted) {
     signal?.throwIfAborted();
@@ -22,7 +23,8 @@ export async function retryDuringOutage<T>(
       return await work();
     } catch (error) {
       if (context.closed.aborted) return undefined;
-      if (!isOutage(error)) throw error;
+      if (!isOutage(error) || error === signal?.reason) throw error;
+      onOutage?.(error);
       await pause(context, RETRY_MS, signal);
     }
   }
@@ -39,14 +41,14 @@ export function pause({ closed, timers }: Context, ms: number, signal?: AbortSig
   return abortable<void>(signal, (resolve) => {
     const end = (): void => {
       timer.cancel();
-      closed.removeEventListener('abort', onClosed);
+      stopListening();
     };
     const onClosed = (): void => {
       end();
       resolve();
     };
     const timer = timers.after(ms, onClosed);
-    closed.addEventListener('abort', onClosed);
+    const stopListening = onAbort(closed, onClosed);
     return end;
   });
 }

@@ -30,11 +30,26 @@ export interface Store {
   /** Returns the keys that are attached to the lease. */
   keysOf(lease: LeaseId): Promise<readonly Uint8Array[]>;
   /**
-   * Starts a watch and returns a function that cancels it. Any outcome other than `events` ends the watch. An outage is
-   * reported only once the store responds again.
+   * Starts a watch and returns a function that cancels it. Any outcome other than `events` ends the watch. The listener
+   * learns of an outage only once the store responds again. Until then, `onOutage` is called about every 10 seconds.
    */
-  watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void;
+  watch(
+    request: WatchRequest,
+    listener: (outcome: StoreWatchOutcome) => void,
+    onOutage?: (error: unknown) => void,
+  ): () => void;
+  /** Reports for how long the store has left all requests unanswered. */
+  silence?(): Silence;
   close(): void;
+}
+
+/** A store that has not responded for this long is unreachable. */
+export const UNREACHABLE_AFTER_MS = 10_000;
+
+export interface Silence {
+  readonly ms: number;
+  /** Why the latest attempt failed, if one has failed since the last response. */
+  readonly reason: string | undefined;
 }
 
 /**

@@ -1,17 +1,26 @@
-/** Limits how long a caller waits for its turn. */
+/** Applies a call's `timeoutMs` and `signal` to everything that the call waits for, including the store. */
 import { type ArgumentChecks, type Check, milliseconds, optional, signal } from '../base/arguments.ts';
-import { abortable } from '../api/abortable.ts';
+import { abortable, onAbort } from '../api/abortable.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
+import { TimedOutError, UnreachableError } from '../client/client-errors.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { KeyRange, KvEvent, Revision } from '../model/kv.ts';
+import type { Timer } from '../model/ports/timers.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
+import { UNREACHABLE_AFTER_MS } from './store.ts';
+
+/** After the timeout, a store that is responding gets this long to complete the call's requests. */
+const GRACE_MS = 400;
+/** A call with a timeout of 0 makes one attempt, which it abandons if the store is silent for this long. */
+const SINGLE_ATTEMPT_MS = 2_000;
 
 export interface WaitOptions {
   /** Aborts the wait. The call then rejects with the signal's abort reason, and does not acquire anything. */
   readonly signal?: AbortSignal;
   /**
-   * How long to wait, in milliseconds. With 0, the call succeeds only if it does not have to wait. Default: no limit.
+   * How long to wait, in milliseconds. The call ends at most 400 ms later, even if the store is unreachable. With 0,
+   * the call makes one attempt, and succeeds only if it does not have to wait. Default: no limit.
    */
   readonly timeoutMs?: number;
 }
@@ -23,12 +32,82 @@ export class Waiting {
   readonly #context: Context;
   readonly #signal: AbortSignal | undefined;
   readonly #until: number;
+  readonly #isSingleAttempt: boolean;
+  #hasGivenUp = false;
 
   constructor(context: Context, { signal: given, timeoutMs = Number.POSITIVE_INFINITY }: WaitOptions = {}) {
     given?.throwIfAborted();
     this.#context = context;
     this.#signal = given;
     this.#until = context.clocks.monotonic() + timeoutMs;
+    this.#isSingleAttempt = timeoutMs === 0;
+  }
+
+  /** Whether a request that has not been sent yet should be dropped, because its response would come too late. */
+  get isOver(): boolean {
+    if (this.#hasGivenUp || this.#signal?.aborted === true) return true;
+    return !this.#isSingleAttempt && this.#context.clocks.monotonic() > this.#until + GRACE_MS / 2;
+  }
+
+  /**
+   * Waits for requests to the store. Rejects if the signal is aborted or the call is overdue first. The work then
+   * continues in the background, where its failure is ignored and its result is passed to `undo`. `what` starts the
+   * error message, as in `lock invoice-17`.
+   */
+  bound<T>(what: string, work: Promise<T>, undo?: (late: T) => unknown): Promise<T> {
+    if (this.#signal === undefined && this.#until === Number.POSITIVE_INFINITY) return work;
+    let cancel: (() => void) | undefined;
+    return abortable<T>(this.#signal, (resolve, reject) => {
+      cancel = this.whenOverdue(what, reject);
+      work.then(resolve, reject);
+      return () => undefined;
+    }).then(
+      (result) => {
+        cancel?.();
+        return result;
+      },
+      (error: unknown) => {
+        cancel?.();
+        work.then(undo).catch(() => undefined);
+        throw error;
+      },
+    );
+  }
+
+  /**
+   * Calls `giveUp` with the error for the caller when the call can no longer wait for the store. Returns a function
+   * that cancels this.
+   */
+  whenOverdue(what: string, giveUp: (error: Error) => void): () => void {
+    const { clocks, timers, store } = this.#context;
+    const firstCheckMs = this.#until + (this.#isSingleAttempt ? SINGLE_ATTEMPT_MS : 0) - clocks.monotonic();
+    if (firstCheckMs > TIMER_MS_MAX) return () => undefined;
+    const check = (): void => {
+      const lateMs = clocks.monotonic() - this.#until;
+      const silentMs = store.silence?.().ms;
+      let leftMs = SINGLE_ATTEMPT_MS - (silentMs ?? lateMs);
+      if (!this.#isSingleAttempt) leftMs = GRACE_MS - Math.max(lateMs, silentMs ?? 0);
+      if (leftMs > 0) timer = checkAfter(leftMs);
+      else giveUp(this.overdueError(what));
+    };
+    // If the event loop was blocked, the response may be waiting in a socket, so let it be read first.
+    const checkAfter = (ms: number): Timer =>
+      timers.after(Math.max(0, ms), () => {
+        timer = timers.soon(check);
+      });
+    let timer = checkAfter(firstCheckMs);
+    return () => timer.cancel();
+  }
+
+  /** Ends the call's attempts, and returns the error for a call that the store has not served in time. */
+  overdueError(what: string): Error {
+    this.#hasGivenUp = true;
+    const { ms = 0, reason } = this.#context.store.silence?.() ?? {};
+    const cause = reason === undefined ? '' : `: ${reason}`;
+    // A loop that retries after each timeout survives a short outage, and still notices a permanent one.
+    return ms >= UNREACHABLE_AFTER_MS
+      ? new UnreachableError(`${what}: no response${cause}`)
+      : new TimedOutError(`${what}: the store did not respond in time${cause}`);
   }
 
   /**
@@ -47,7 +126,7 @@ export class Waiting {
       const onOther = (): void => finish(() => reject(other.reason));
       const finish = (settle: () => void): void => {
         timer?.cancel();
-        other.removeEventListener('abort', onOther);
+        stopListening();
         end();
         settle();
       };
@@ -55,8 +134,8 @@ export class Waiting {
         () => finish(() => resolve(true)),
         (error) => finish(() => reject(error)),
       );
+      const stopListening = onAbort(other, onOther);
       if (other.aborted) onOther();
-      else other.addEventListener('abort', onOther);
       return () => finish(() => undefined);
     });
   }
