@@ -6,8 +6,13 @@ import type { Context } from './context.ts';
 import { LostError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener } from './failure-reports.ts';
 import { isOutage } from './outage-retry.ts';
-import { formatLog, isUnusedId, type QueueKeys } from './queue-keys.ts';
-import { backoffMs, type RetryOptions } from './retry-policy.ts';
+import { undoClaim } from './queue-claims.ts';
+import type { Seat } from './queue-isolation.ts';
+import type { FailOptions } from './queue-item.ts';
+import { deletingItem, isLatestClaim, isUnusedId, type QueueKeys } from './queue-keys.ts';
+import { type AttemptLog, failedLog, formatLog, releasedLog, sizeHint, type StoredLog } from './queue-log.ts';
+import { commitDeletion } from './queue-removal.ts';
+import { backoffMs, itemBackoffMs, type RetryOptions } from './retry-policy.ts';
 import type { Session } from './session.ts';
 import { deleting, putting, unchanged } from './store.ts';
 
@@ -17,12 +22,30 @@ import { deleting, putting, unchanged } from './store.ts';
  */
 const PARKED_MS = 60_000;
 const NOT_DONE = 'it was released without being marked as done';
+/** An item is redelivered immediately after this many consecutive releases. Then it backs off, to let others pass. */
+const IMMEDIATE_RELEASES = 3;
+const RELEASES_REPORTED_AT = 10;
+/** With the back-off, an item reaches this limit after about 100 minutes. */
+const RELEASES_MAX = 100;
+
+/** Identifies the delivery that an error belongs to. */
+export interface ItemAttempt {
+  readonly id: string;
+  readonly attempt: number;
+}
+
+/** How a delivery ends if its item is not done. An interrupted job has stopped because it was told to. */
+type Outcome =
+  | ({ readonly kind: 'failed'; readonly error: string } & FailOptions)
+  | { readonly kind: 'released' | 'interrupted' };
 
 export interface QueueSettings extends RetryOptions {
   readonly name: string;
   readonly keys: QueueKeys;
   readonly maxAttempts: number;
-  readonly report: ErrorListener;
+  readonly report: (error: unknown, item?: ItemAttempt) => void;
+  /** Receives the errors that keep a consumer from using the store. */
+  readonly reportStall: ErrorListener;
 }
 
 export interface Claim {
@@ -34,6 +57,10 @@ export interface Claim {
   readonly session: Session;
   /** The revision that created the item's key in `taken/`. */
   readonly token: Revision;
+  /** The attempt log as of this claim, and the one that it has replaced. */
+  readonly log: AttemptLog;
+  readonly previous: StoredLog;
+  readonly seat: Seat;
 }
 
 export class Delivery {
@@ -44,7 +71,7 @@ export class Delivery {
   #onEnd: ((returnedAt: Revision) => void) | undefined;
   #controller: AbortController | undefined;
   /** The reason why the job must stop. */
-  #stopReason: LostError | undefined;
+  #stopReason: Error | undefined;
   #isLost = false;
   /** Whether the job has used `signal` or `held`, and may thus have stopped with its work half done. */
   #isObserved = false;
@@ -67,6 +94,7 @@ export class Delivery {
     });
     this.#onEnd = (returnedAt) => {
       unguard();
+      claim.seat.leave();
       allowClose();
       onEnd(returnedAt);
     };
@@ -101,28 +129,53 @@ export class Delivery {
    * stopped early. During an outage, the error is reported and the item is redelivered.
    */
   async acknowledge(): Promise<void> {
+    // The order matters: checking the lease may be what detects its expiry, which the job cannot have reacted to.
+    const { isInterrupted } = this;
     try {
       if (this.#returning !== undefined || this.#isRemoved) return;
-      if (!this.#isClaimed) throw this.#lostError;
-      if (!this.isInterrupted) await this.#remove();
+      if (!this.#isClaimed && (isInterrupted || this.claim.session.held())) throw this.#lostError;
+      if (!isInterrupted) await this.#remove();
     } catch (error) {
       if (this.#context.closed.aborted) return;
       if (!isOutage(error)) throw error;
-      this.#queue.report(error);
+      this.report(error);
     } finally {
       if (!this.#isRemoved || this.#returning !== undefined) await this.fail();
     }
   }
 
-  fail(error?: unknown): Promise<void> {
+  fail(error?: unknown, { retry, retryDelayMs }: FailOptions = {}): Promise<void> {
     if (this.isInterrupted) return this.release();
-    this.#returning ??= this.#giveBack(error === undefined ? NOT_DONE : describeError(error));
+    const options = { ...(retry !== undefined && { retry }), ...(retryDelayMs !== undefined && { retryDelayMs }) };
+    const text = error === undefined ? NOT_DONE : describeError(error) || 'the error has no message';
+    this.#returning ??= this.#giveBack({ kind: 'failed', error: text, ...options });
     return this.#returning;
   }
 
   release(): Promise<void> {
-    this.#returning ??= this.#giveBack(undefined);
+    this.#returning ??= this.#giveBack({ kind: this.#stopReason === undefined ? 'released' : 'interrupted' });
     return this.#returning;
+  }
+
+  /** Fails the attempt of a job that is still running, and tells the job to stop. */
+  abandon(error: Error): Promise<void> {
+    this.#returning ??= this.#giveBack({ kind: 'failed', error: describeError(error) });
+    this.#stop(error);
+    return this.#returning;
+  }
+
+  /** Returns an item that the application has not seen, as if it had not been claimed. Never rejects. */
+  undo(): Promise<void> {
+    const { id, token, session, previous } = this.claim;
+    this.#returning ??= undoClaim(this.#context, this.#queue.keys, { id, token, session, previous }).then((revision) =>
+      this.#end(revision),
+    );
+    return this.#returning;
+  }
+
+  report(error: unknown): void {
+    const { id, attempt } = this.claim;
+    this.#queue.report(error, { id, attempt });
   }
 
   get #isClaimed(): boolean {
@@ -130,7 +183,7 @@ export class Delivery {
   }
 
   get #lostError(): LostError {
-    return this.#stopReason ?? new LostError('its key was deleted');
+    return this.#stopReason instanceof LostError ? this.#stopReason : new LostError('its key was deleted');
   }
 
   get #description(): string {
@@ -138,7 +191,8 @@ export class Delivery {
   }
 
   #remove(): Promise<void> {
-    this.#removing ??= this.#write(this.#deletions()).then(
+    this.claim.seat.finish();
+    this.#removing ??= this.#delete().then(
       () => {
         this.#isRemoved = true;
         this.#end(0);
@@ -151,60 +205,96 @@ export class Delivery {
     return this.#removing;
   }
 
-  /** Returns the item to the queue. Without an error, the attempt is not counted. Never rejects. */
-  async #giveBack(error: string | undefined): Promise<void> {
-    const { session, token } = this.claim;
+  /**
+   * Deletes the item. If the lease has expired, for example because jobs have blocked the event loop, the work is still
+   * recorded unless another consumer has claimed the item since.
+   */
+  async #delete(): Promise<void> {
+    const { keys } = this.#queue;
+    const { id, token, session } = this.claim;
+    const write = { operations: deletingItem(keys, id), subject: this.#takenKey };
+    const deleteIf = async (compares: readonly StoreCompare[]): Promise<boolean> =>
+      (await commitDeletion(this.#context, { ...write, compares })).succeeded;
+    if (session.held() && (await deleteIf([unchanged(this.#takenKey, token)]))) return;
+    if (session.held() || !(await deleteIf(isLatestClaim(keys, id, token)))) throw this.#lostError;
+  }
+
+  /** Returns the item to the queue, or moves it to the list of failed items. Never rejects. */
+  async #giveBack(outcome: Outcome): Promise<void> {
+    const { session, token, seat } = this.claim;
+    seat.finish();
     // A failed removal is reported to the caller that started it.
     await this.#removing?.catch(() => undefined);
-    if (this.#isRemoved) return await this.#restore(error);
+    if (this.#isRemoved) return await this.#restore(outcome);
     try {
-      if (this.#isClaimed) return this.#end(await this.#record(error));
+      if (this.#isClaimed) return this.#end(await this.#record(outcome));
     } catch (problem) {
       // The attempt has already been counted, so only its back-off and its error message are lost.
-      if (!isOutage(problem) && !this.#context.closed.aborted) this.#queue.report(problem);
+      if (!isOutage(problem) && !this.#context.closed.aborted) this.report(problem);
     }
     await session.remove(this.#takenKey, token, unchanged(this.#takenKey, token));
     this.#end(0);
   }
 
   /** Handles a job that ends after its item was removed, which happens if the consumer does not await the job. */
-  async #restore(error: string | undefined): Promise<void> {
+  async #restore(outcome: Outcome): Promise<void> {
+    const error = outcome.kind === 'failed' ? outcome.error : undefined;
     const what = `${this.#description} ${error === undefined ? 'was released' : `failed (${error})`}`;
-    const report = (rest: string): void => this.#queue.report(new WorkFailedError(`${what} after ${rest}`));
+    const report = (rest: string): void => this.report(new WorkFailedError(`${what} after ${rest}`));
     if (this.#isConfirmed) {
       if (error !== undefined && error !== NOT_DONE) report('done() was called, so it is not retried');
       return;
     }
-    const outcome = await this.#record(error).then(
+    const result = await this.#record(outcome).then(
       () => 'it was restored',
       (problem: unknown) => `it could not be restored (${describeError(problem)})`,
     );
-    report(`it had been marked as done automatically, and ${outcome}: await each job, or use work() with concurrency`);
+    report(`it had been marked as done automatically, and ${result}: await each job, or use work() with concurrency`);
   }
 
-  async #record(error: string | undefined): Promise<Revision> {
-    const { keys, maxAttempts, report } = this.#queue;
-    const { id, value, attempt } = this.claim;
-    const log = formatLog(error === undefined ? { attempts: attempt - 1, error: '' } : { attempts: attempt, error });
-    if (error === undefined) return await this.#delay(0, log);
-    if (attempt < maxAttempts) return await this.#delay(backoffMs(attempt, this.#queue), log);
+  async #record(outcome: Outcome): Promise<Revision> {
+    const claimed = { ...this.claim.log, ...sizeHint(this.claim.value) };
+    if (outcome.kind === 'failed') {
+      const log = failedLog(claimed, outcome.error);
+      const failures = log.attempts - (log.excused ?? 0);
+      if (outcome.retry === false || failures >= this.#queue.maxAttempts) return await this.#giveUp(log);
+      return await this.#delay(outcome.retryDelayMs ?? itemBackoffMs(failures, this.#queue), log);
+    }
+    if (outcome.kind === 'interrupted') return await this.#delay(0, releasedLog(claimed));
+    const releases = (claimed.releases ?? 0) + 1;
+    const summary = `released ${releases} times in a row`;
+    if (releases >= RELEASES_MAX) return await this.#giveUp(failedLog(claimed, `it was ${summary}`));
+    if (releases === RELEASES_REPORTED_AT)
+      this.report(new WorkFailedError(`${this.#description} was ${summary}, and fails after ${RELEASES_MAX} times`));
+    return await this.#delay(backoffMs(releases - IMMEDIATE_RELEASES + 1), { ...releasedLog(claimed), releases });
+  }
+
+  async #giveUp(log: AttemptLog): Promise<Revision> {
+    const { keys } = this.#queue;
+    const { id, value } = this.claim;
+    const { attempts, error } = log;
+    const summary = formatLog({ attempts, error });
     try {
-      await this.#write([putting(keys.failed + id, value), putting(keys.errors + id, log), ...this.#deletions()]);
+      await this.#write([
+        putting(keys.failed + id, value),
+        putting(keys.errors + id, summary),
+        ...deletingItem(keys, id),
+      ]);
     } catch (problem) {
-      if (!isOutage(problem)) await this.#delay(PARKED_MS, log);
+      if (!isOutage(problem)) await this.#delay(PARKED_MS, { ...log, isFinal: true });
       throw problem;
     }
-    report(new WorkFailedError(`gave up on ${this.#description} after attempt ${attempt}: ${error}`));
+    this.report(new WorkFailedError(`gave up on ${this.#description} after attempt ${attempts}: ${error}`));
     return 0;
   }
 
-  async #delay(ms: number, log: Uint8Array): Promise<Revision> {
+  async #delay(ms: number, log: AttemptLog): Promise<Revision> {
     const { keys } = this.#queue;
     const { id, value } = this.claim;
-    const lease = ms === 0 ? undefined : await this.#context.grantTimer(ms);
+    const lease = ms <= 0 ? undefined : await this.#context.grantTimer(ms);
     return await this.#write([
       lease === undefined ? deleting(this.#takenKey) : putting(this.#takenKey, utf8(BACK_OFF), lease),
-      putting(keys.attempts + id, log),
+      putting(keys.attempts + id, formatLog(log)),
       ...(this.#isRemoved ? [putting(keys.items + id, value)] : []),
     ]);
   }
@@ -214,14 +304,10 @@ export class Delivery {
     const { keys } = this.#queue;
     const { id, token } = this.claim;
     const compares: StoreCompare[] = this.#isRemoved ? isUnusedId(keys, id) : [unchanged(this.#takenKey, token)];
-    const { succeeded, revision } = await this.#context.commit({ compares, operations, subject: keys.items + id });
+    const subject = this.#isRemoved ? keys.items + id : this.#takenKey;
+    const { succeeded, revision } = await this.#context.commit({ compares, operations, subject });
     if (succeeded) return revision;
     throw this.#isRemoved ? new LostError('another item has the same ID') : this.#lostError;
-  }
-
-  #deletions(): StoreOperation[] {
-    const { items, attempts } = this.#queue.keys;
-    return [deleting(items + this.claim.id), deleting(attempts + this.claim.id), deleting(this.#takenKey)];
   }
 
   #lose(error: LostError): void {
@@ -230,7 +316,7 @@ export class Delivery {
     this.#end(0);
   }
 
-  #stop(reason: LostError): void {
+  #stop(reason: Error): void {
     this.#stopReason ??= reason;
     this.#controller?.abort(reason);
   }

@@ -1,10 +1,33 @@
 /** A queue item as the application sees it. */
+import { anything, booleanValue, kind, optional } from '../base/arguments.ts';
+import { checkArguments } from '../api/checked-methods.ts';
+import { optionFields } from '../io/option-fields.ts';
 import type { Revision } from '../model/kv.ts';
 import type { Term } from './hold.ts';
 import type { Delivery } from './queue-delivery.ts';
+import { RETRY_DELAY_MS_MAX } from './retry-policy.ts';
 import { decodeText } from './store.ts';
 
+export interface FailOptions {
+  /** With false, the item is moved to the list of failed items, even if it has attempts left. Default: true. */
+  readonly retry?: boolean;
+  /**
+   * The delay before the next attempt, in milliseconds, of at most 24 hours. A negative delay counts as 0. Default: the
+   * queue's back-off.
+   */
+  readonly retryDelayMs?: number;
+}
+
 export class QueueItem implements Term, AsyncDisposable {
+  static {
+    const delay = kind(
+      `at most ${RETRY_DELAY_MS_MAX} milliseconds (24 hours)`,
+      (value) => Number.isFinite(value) && (value as number) <= RETRY_DELAY_MS_MAX,
+    );
+    const options = optional(optionFields({ retry: optional(booleanValue), retryDelayMs: optional(delay) }));
+    checkArguments(QueueItem, { rejecting: { fail: { error: anything, options } }, throwing: {} });
+  }
+
   /** The item's ID. It is the same in every attempt, so it can serve as an idempotency key. */
   readonly id: string;
   readonly value: Uint8Array;
@@ -46,13 +69,16 @@ export class QueueItem implements Term, AsyncDisposable {
 
   /**
    * Marks this attempt as failed, unless you have called `done`. The item is redelivered after its back-off. If this
-   * was its last attempt, it is moved to the list of failed items instead. Never rejects.
+   * was its last attempt, it is moved to the list of failed items instead. Rejects only if the options are invalid.
    */
-  fail(error?: unknown): Promise<void> {
-    return this.#delivery.fail(error);
+  fail(error?: unknown, options?: FailOptions): Promise<void> {
+    return this.#delivery.fail(error, options);
   }
 
-  /** Returns the item to the queue without counting the attempt, unless you have called `done`. Never rejects. */
+  /**
+   * Returns the item to the queue without counting the attempt, unless you have called `done`. An item that is released
+   * more than 3 times in a row backs off, and after 100 times it is moved to the list of failed items. Never rejects.
+   */
   release(): Promise<void> {
     return this.#delivery.release();
   }

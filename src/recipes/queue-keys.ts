@@ -5,19 +5,10 @@
  *
  * Consumers follow the keys from `items/` to `wants/` with one watch, so the alphabetical order of the names matters.
  */
-import { utf8 } from '../base/bytes.ts';
-import type { KeyValue, StoreCompare } from '../model/kv.ts';
+import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
 import { formatDue } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
-import { isInteger, parseDetails } from './run-record.ts';
-import { created, decodeText } from './store.ts';
-
-export interface AttemptLog {
-  /** The number of times that the item has been delivered. */
-  readonly attempts: number;
-  /** The reason why the last delivery did not complete, if it is known. */
-  readonly error: string;
-}
+import { created, decodeText, deleting, encodeText, unchanged } from './store.ts';
 
 /** The key prefixes. An item's ID is appended to a prefix to form its key. */
 export interface QueueKeys {
@@ -26,14 +17,14 @@ export interface QueueKeys {
   readonly items: string;
   /** The items that a process has claimed, or that are waiting for their next attempt. */
   readonly taken: string;
-  /** The {@link AttemptLog} for each item that has been delivered. */
+  /** The attempt log (queue-log.ts) for each item that has been delivered or is large. */
   readonly attempts: string;
   /** The values and attempt logs for items that have exhausted their attempts. */
   readonly failed: string;
   readonly errors: string;
   /** The values of the delayed items (see {@link timerKey}). Consumers move them to `items/` when they are due. */
   readonly timers: string;
-  /** An empty key for each delayed item, which marks its ID as used. */
+  /** The due time of each delayed item, which also marks its ID as used. Version 0.4.0 leaves the value empty. */
   readonly delayed: string;
   /** The number of items that each waiting process wants, by lease. */
   readonly wants: string;
@@ -73,11 +64,20 @@ export function isUnusedId({ items, delayed, failed }: QueueKeys, id: string): S
   return [created(items + id, 0), created(delayed + id, 0), created(failed + id, 0)];
 }
 
-export function formatLog(log: AttemptLog): Uint8Array {
-  return utf8(JSON.stringify(log));
+/**
+ * Returns the conditions under which no consumer has claimed the item after the claim with this token. Unlike the claim
+ * itself, they still hold when its lease has expired.
+ */
+export function isLatestClaim({ attempts, taken }: QueueKeys, id: string, token: Revision): StoreCompare[] {
+  return [unchanged(attempts + id, token), notWrittenAfter(taken + id, token)];
 }
 
-export function parseLog(kv: KeyValue | undefined): AttemptLog {
-  const { attempts, error } = kv === undefined ? {} : parseDetails(decodeText(kv.value));
-  return { attempts: isInteger(attempts) ? attempts : 0, error: typeof error === 'string' ? error : '' };
+/** Returns a condition that holds if the key does not exist, or was last written at or before the revision. */
+export function notWrittenAfter(key: string, revision: Revision): StoreCompare {
+  return { key: encodeText(key), relation: 'less', target: 'modRevision', operand: revision + 1 };
+}
+
+/** Returns the operations that delete an item that is waiting, active or backing off. */
+export function deletingItem({ items, attempts, taken }: QueueKeys, id: string): StoreOperation[] {
+  return [deleting(items + id), deleting(attempts + id), deleting(taken + id)];
 }

@@ -1,10 +1,12 @@
 /** The background tasks that a queue's consumers perform. */
 import { utf8 } from '../base/bytes.ts';
-import type { Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
+import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { itemIdFromKey, parseTimerKey, type QueueKeys, timerKey } from './queue-keys.ts';
-import { created, decodeText, deleting, putting, reading, unchanged } from './store.ts';
-import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from './write-batches.ts';
+import { puttingItem } from './queue-log.ts';
+import type { SizeEstimate } from './queue-sizes.ts';
+import { created, decodeText, deleting, reading, unchanged } from './store.ts';
+import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, type Write } from './write-batches.ts';
 
 export interface Promotion {
   /** The time at which to call {@link promoteDueItems} again. */
@@ -13,32 +15,55 @@ export interface Promotion {
   readonly revision: Revision;
 }
 
-/** Moves one batch of delayed items that are due to the back of the queue. */
-export async function promoteDueItems(context: Context, keys: QueueKeys): Promise<Promotion> {
+/** Moves one batch of delayed items that are due to the back of the queue, in the order of their due times. */
+export async function promoteDueItems(context: Context, keys: QueueKeys, sizes: SizeEstimate): Promise<Promotion> {
   const { store, clocks } = context;
   const now = Math.floor(clocks.wall());
   const all = reading({ prefix: keys.timers });
   const future = utf8(timerKey(keys, now + 1, ''));
   const [due, later] = await Promise.all([
-    store.read({ ...all, rangeEnd: future, limit: BATCH_PARTS_MAX / 3 }),
+    store.read({ ...all, rangeEnd: future, limit: Math.min(BATCH_PARTS_MAX / 3, sizes.batchItems) }),
     store.read({ ...all, key: future, limit: 1, keysOnly: true }),
-  ]);
+  ]).catch((error: unknown) => {
+    sizes.assumeLarge();
+    throw error;
+  });
+  sizes.observe(due.kvs.map(({ value }) => value.length));
   const [next] = later.kvs;
   const nextDue = next === undefined ? Number.POSITIVE_INFINITY : parseTimerKey(keys, decodeText(next.key)).due;
-  const compares: StoreCompare[] = [];
-  const operations: StoreOperation[] = [];
-  let bytes = 0;
-  for (const kv of due.kvs) {
-    const key = decodeText(kv.key);
+  const outcomes = await Promise.all(planMoves(keys, due.kvs).map((write) => context.commit(write)));
+  const revisions = outcomes.filter(({ succeeded }) => succeeded).map(({ revision }) => revision);
+  const isComplete = revisions.length === outcomes.length && due.kvs.length === due.count;
+  return { nextDue: isComplete ? nextDue : now, revision: Math.max(0, ...revisions) };
+}
+
+/**
+ * Consumers order the items of one write by their IDs, so a new write starts wherever the IDs do not ascend. The writes
+ * are sent together, and each succeeds only after the one before it.
+ */
+function planMoves(keys: QueueKeys, timers: readonly KeyValue[]): Write[] {
+  const writes: { compares: StoreCompare[]; operations: StoreOperation[]; bytes: number }[] = [];
+  let last: { readonly key: string; readonly id: string } | undefined;
+  for (const { key: encoded, value, modRevision } of timers) {
+    const key = decodeText(encoded);
     const { id } = parseTimerKey(keys, key);
-    bytes += kv.value.length;
-    if (bytes > BATCH_BYTES_MAX && compares.length > 0) break;
-    compares.push(unchanged(key, kv.modRevision));
-    operations.push(deleting(key), deleting(`${keys.delayed}${id}`), putting(`${keys.items}${id}`, kv.value));
+    const move = [deleting(key), deleting(keys.delayed + id), ...puttingItem(keys, id, value)];
+    let write = writes.at(-1);
+    if (
+      write === undefined ||
+      id < (last?.id ?? '') ||
+      write.bytes + value.length > BATCH_BYTES_MAX ||
+      write.operations.length + move.length > BATCH_PARTS_MAX
+    ) {
+      write = { compares: last === undefined ? [] : [created(last.key, 0)], operations: [], bytes: 0 };
+      writes.push(write);
+    }
+    write.compares.push(unchanged(key, modRevision));
+    write.operations.push(...move);
+    write.bytes += value.length;
+    last = { key, id };
   }
-  if (compares.length === 0) return { nextDue, revision: 0 };
-  const { succeeded, revision } = await context.commit({ compares, operations });
-  return { nextDue: succeeded && compares.length === due.count ? nextDue : now, revision: succeeded ? revision : 0 };
+  return writes.map(({ compares, operations }) => ({ compares, operations }));
 }
 
 /**

@@ -7,6 +7,7 @@ import type { KeyValue, KvEvent, LeaseId, Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { parseTimerKey, type QueueKeys } from './queue-keys.ts';
+import { LARGE_ITEM_BYTES, type StoredLog } from './queue-log.ts';
 import { decodeText, reading, type StoreWatchOutcome } from './store.ts';
 
 /** The store examines the whole backlog to find a page, so pages are large, except for a one-off `take`. */
@@ -18,8 +19,12 @@ const SHARED_MS = 1_000;
 export interface ListedItem {
   readonly id: string;
   readonly createRevision: Revision;
+  /** The size of its value, if the watch has reported it. */
+  readonly bytes: number | undefined;
   /** Whether the item probably has an attempt log. */
-  wasDelivered: boolean;
+  hasLog: boolean;
+  /** Its attempt log, if that has been read since its last delivery. */
+  log: StoredLog | undefined;
 }
 
 /** A process's request for the next items. */
@@ -66,7 +71,7 @@ export class QueueView {
     return this.#listedUpTo === Number.POSITIVE_INFINITY;
   }
 
-  async open(onChange: () => void): Promise<void> {
+  async open(onChange: () => void, onOutage: (error: unknown) => void): Promise<void> {
     const { store, closing } = this.#context;
     const { items, taken, timers, wants } = this.#keys;
     const { kvs, revision } = await store.read(reading({ prefix: wants }, { target: 'modRevision', order: 'ascend' }));
@@ -79,10 +84,11 @@ export class QueueView {
     for (const kv of [...kvs, ...claims.kvs, ...delayed.kvs]) this.#onPut(decodeText(kv.key), kv);
     closing.throwIfAborted();
     const range = { key: utf8(items), rangeEnd: reading({ prefix: wants }).rangeEnd };
-    this.#unwatch = store.watch({ ...range, startRevision: revision + 1, prevKv: false }, (outcome) => {
+    const listener = (outcome: StoreWatchOutcome): void => {
       this.#onOutcome(outcome);
       onChange();
-    });
+    };
+    this.#unwatch = store.watch({ ...range, startRevision: revision + 1, prevKv: false }, listener, onOutage);
   }
 
   close(): void {
@@ -90,10 +96,11 @@ export class QueueView {
     this.end ??= {};
   }
 
-  /** Returns up to `count` of the oldest listed items that are not taken. */
-  free(count: number): ListedItem[] {
+  /** Returns up to `count` of the oldest listed items that are not taken, and that `accepts` returns true for. */
+  free(count: number, accepts: (item: ListedItem) => boolean): ListedItem[] {
     const free: ListedItem[] = [];
-    for (const item of this.#items.values()) if (!this.taken.has(item.id) && free.push(item) >= count) break;
+    for (const item of this.#items.values())
+      if (!this.taken.has(item.id) && accepts(item) && free.push(item) >= count) break;
     return free;
   }
 
@@ -113,13 +120,17 @@ export class QueueView {
     const upTo = (kvs[limit - 1]?.createRevision ?? Number.POSITIVE_INFINITY) - 1;
     if (upTo === this.#listedUpTo) return await this.#list(2 * limit);
     this.#listedUpTo = upTo;
-    this.#append(kvs.filter(({ createRevision }) => createRevision <= upTo));
+    this.#append(
+      kvs.filter(({ createRevision }) => createRevision <= upTo),
+      false,
+    );
   }
 
-  #append(kvs: readonly KeyValue[]): void {
-    const items = kvs.map(({ key, createRevision }) => {
+  #append(kvs: readonly KeyValue[], hasValues: boolean): void {
+    const items = kvs.map(({ key, value, createRevision }): ListedItem => {
       const id = decodeText(key).slice(this.#keys.items.length);
-      return { id, createRevision, wasDelivered: false };
+      const bytes = hasValues ? value.length : undefined;
+      return { id, createRevision, bytes, hasLog: (bytes ?? 0) > LARGE_ITEM_BYTES, log: undefined };
     });
     items.sort((a, b) => a.createRevision - b.createRevision || (a.id < b.id ? -1 : 1));
     for (const item of items) this.#items.set(item.id, item);
@@ -142,7 +153,7 @@ export class QueueView {
       else if (!key.startsWith(this.#keys.items)) this.#onPut(key, kv);
       else if (this.hasAllItems && kv.version === 1) added.push(kv);
       if (added.length === 0 || events[at + 1]?.kv.modRevision === this.revision) continue;
-      this.#append(added.splice(0));
+      this.#append(added.splice(0), true);
       if (this.#items.size - this.taken.size >= PAGE_ITEMS) this.#listedUpTo = this.revision;
     }
   }
@@ -167,7 +178,13 @@ export class QueueView {
       const id = key.slice(taken.length);
       this.taken.delete(id);
       const item = this.#items.get(id);
-      if (item !== undefined) item.wasDelivered = true;
+      if (item !== undefined) forgetLog(item);
     } else if (key.startsWith(wants)) this.wants.delete(key.slice(wants.length));
   }
+}
+
+/** Makes the next claim read the item's attempt log first. */
+export function forgetLog(item: ListedItem): void {
+  item.hasLog = true;
+  item.log = undefined;
 }

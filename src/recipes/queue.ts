@@ -3,6 +3,7 @@
  * they are done or have exhausted their attempts.
  */
 import {
+  type ArgumentChecks,
   type Check,
   InvalidArgumentError,
   kind,
@@ -12,26 +13,32 @@ import {
   textOrBytes,
   wholeNumber,
 } from '../base/arguments.ts';
-import { EMPTY_BYTES } from '../base/bytes.ts';
+import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { checkArguments } from '../api/checked-methods.ts';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { StoreOperation } from '../model/kv.ts';
+import type { KeyValue, StoreOperation } from '../model/kv.ts';
 import { queueCountQueries, type QueueCounts, toQueueCounts } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
-import { errorReporter } from './failure-reports.ts';
+import { describeError, errorReporter } from './failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
 import { retryDuringOutage } from './outage-retry.ts';
-import type { QueueSettings } from './queue-delivery.ts';
+import type { ItemAttempt, QueueSettings } from './queue-delivery.ts';
 import { QueueDispatcher } from './queue-dispatcher.ts';
 import { QueueItem } from './queue-item.ts';
-import { isUnusedId, itemIdFromKey, parseLog, queueKeys, timerKey } from './queue-keys.ts';
+import { isUnusedId, itemIdFromKey, queueKeys, timerKey } from './queue-keys.ts';
+import { parseLog, puttingItem } from './queue-log.ts';
+import { clearQueue, commitDeletion, removeItem } from './queue-removal.ts';
+import { SizeEstimate } from './queue-sizes.ts';
 import { type QueueJob, QueueWorker, type WorkOptions } from './queue-worker.ts';
 import type { RetryOptions } from './retry-policy.ts';
 import { SharedByName } from './shared-by-name.ts';
-import { deleting, putting, reading, unchanged } from './store.ts';
+import { stallReporter } from './stall-reports.ts';
+import { deleting, encodeText, firstIn, getting, putting, reading, unchanged } from './store.ts';
 import { WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
+import { BATCH_PARTS_MAX, type Committed } from './write-batches.ts';
 
 const ATTEMPTS = 10;
 const DEFAULT_FAILED_LIMIT = 100;
@@ -48,9 +55,13 @@ const itemId: Check = (value, name) => {
     throw new InvalidArgumentError(`${name} must have 1 to ${ID_CHARS_MAX} characters, not ${length}`);
 };
 const itemDelay: Check = kind(
-  `milliseconds from 0 to ${DELAY_MS_MAX} (ten years)`,
-  (value) => typeof value === 'number' && value >= 0 && value <= DELAY_MS_MAX,
+  `at most ${DELAY_MS_MAX} milliseconds (ten years)`,
+  (value) => Number.isFinite(value) && (value as number) <= DELAY_MS_MAX,
 );
+const PUT_CHECKS: ArgumentChecks = {
+  value: textOrBytes,
+  options: optional(optionFields({ id: optional(itemId), delayMs: optional(itemDelay) })),
+};
 
 export interface QueuePutOptions {
   /**
@@ -58,8 +69,18 @@ export interface QueuePutOptions {
    * this ID. Default: a new unique ID.
    */
   readonly id?: string;
-  /** The time after which the item joins the back of the queue, in milliseconds. Default: 0. */
+  /**
+   * The time after which the item joins the back of the queue, in milliseconds. A negative delay counts as 0.
+   * Default: 0.
+   */
   readonly delayMs?: number;
+}
+
+export interface QueueAddResult {
+  /** The item's ID. */
+  readonly id: string;
+  /** False if the queue already has an item with this ID, in which case nothing has changed. */
+  readonly added: boolean;
 }
 
 /**
@@ -68,10 +89,16 @@ export interface QueuePutOptions {
  */
 export interface QueueOptions extends RetryOptions {
   /**
-   * Receives a `WorkFailedError` for each item that this process gives up on, errors that a worker's job throws, and
-   * any errors that a consumer recovers from. Default: errors are emitted as process warnings.
+   * The delay before the first retry, in milliseconds. The delay then doubles, up to 64 times this value. Default: the
+   * first retry starts immediately, and the second after 1,000 ms.
    */
-  readonly onError?: (error: unknown) => void;
+  readonly retryDelayMs?: number;
+  /**
+   * Receives a `WorkFailedError` for each item that this process gives up on, errors that a worker's job throws, and
+   * any errors that a consumer recovers from. `item` is given if the error belongs to one item. Default: errors are
+   * emitted as process warnings.
+   */
+  readonly onError?: (error: unknown, item?: ItemAttempt) => void;
 }
 
 /** An item that has exhausted its attempts. It stays in the store until it is retried or removed. */
@@ -95,10 +122,9 @@ export class Queue implements AsyncIterable<QueueItem> {
   static {
     checkArguments(Queue, {
       rejecting: {
-        put: {
-          value: textOrBytes,
-          options: optional(optionFields({ id: optional(itemId), delayMs: optional(itemDelay) })),
-        },
+        put: PUT_CHECKS,
+        add: PUT_CHECKS,
+        remove: { id: itemId },
         take: { options: WAIT_OPTIONS },
         failed: { options: optional(optionFields({ limit: optional(wholeNumber(1)) })) },
       },
@@ -106,7 +132,12 @@ export class Queue implements AsyncIterable<QueueItem> {
         items: { options: FOLLOW_OPTIONS },
         work: {
           job: callback,
-          options: optional(optionFields({ concurrency: optional(wholeNumber(1, CONCURRENCY_MAX)) })),
+          options: optional(
+            optionFields({
+              concurrency: optional(wholeNumber(1, CONCURRENCY_MAX)),
+              timeoutMs: optional(wholeNumber(1, TIMER_MS_MAX)),
+            }),
+          ),
         },
       },
     });
@@ -119,26 +150,50 @@ export class Queue implements AsyncIterable<QueueItem> {
   constructor(context: Context, name: string, { onError, maxAttempts = ATTEMPTS, ...delay }: QueueOptions = {}) {
     this.#context = context;
     this.name = name;
-    const report = errorReporter(`queue ${name}`, onError);
-    this.#settings = { ...delay, name, keys: queueKeys(context, name), maxAttempts, report };
+    const report = (error: unknown, item?: ItemAttempt): void => {
+      if (item === undefined) errorReporter(`queue ${name}`, onError)(error);
+      else errorReporter(`queue ${name}, item ${item.id}`, onError && (() => onError(error, item)))(error);
+    };
+    const reportStall = stallReporter(context, `queue ${name}`, onError);
+    this.#settings = { ...delay, name, keys: queueKeys(context, name), maxAttempts, report, reportStall };
   }
 
-  /** Adds an item to the back of the queue. */
+  /** Adds an item to the back of the queue. To learn its ID, or whether it was a duplicate, use {@link add}. */
   async put(value: KvBytes, options?: QueuePutOptions): Promise<void> {
-    const context = this.#context;
-    const { keys } = this.#settings;
-    const { id = context.newId(), delayMs = 0 } = options ?? {};
-    const [subject, bytes] = [keys.items + id, Buffer.from(value)];
-    let operations: StoreOperation[] = [putting(subject, bytes)];
-    if (delayMs > 0) {
-      const due = Math.ceil(context.clocks.wall() + delayMs);
-      operations = [putting(timerKey(keys, due, id), bytes), putting(keys.delayed + id, EMPTY_BYTES)];
-    }
-    // The conditions are nested, so that a duplicate does not fail its batch. They also make a delayed item's request
-    // larger than the one that later moves it, so an item that is too large is rejected now.
-    if (options?.id !== undefined || delayMs > 0)
-      operations = [{ kind: 'txn', compares: isUnusedId(keys, id), success: operations, failure: [] }];
-    await context.commit({ compares: [], operations, subject });
+    const id = options?.id ?? this.#context.newId();
+    const [result] = (await this.#write(id, value, options)).results;
+    if (result?.kind === 'txn' && !result.succeeded)
+      DISPATCHERS.find(this.#context, this.name)?.onDuplicate(this.#settings, id);
+  }
+
+  /** Like {@link put}, but resolves with the item's ID, and with whether it was added or was a duplicate. */
+  async add(value: KvBytes, options?: QueuePutOptions): Promise<QueueAddResult> {
+    const id = options?.id ?? this.#context.newId();
+    const { results, revision } = await this.#write(id, value, options);
+    if (options?.id === undefined) return { id, added: true };
+    if (results[0]?.kind === 'txn') return { id, added: results[0].succeeded };
+    // The response was lost, so look up what the write has done.
+    const { items, delayed } = this.#settings.keys;
+    const key = ((options.delayMs ?? 0) > 0 ? delayed : items) + id;
+    const { kvs } = await this.#context.store
+      .read(reading(key, { revision, keysOnly: true }))
+      .catch((error: unknown) => {
+        throw new OutcomeUnknownError(`item ${id} was either added or a duplicate: ${describeError(error)}`);
+      });
+    return { id, added: kvs[0]?.createRevision === revision };
+  }
+
+  /**
+   * Removes a waiting, delayed or failed item. Resolves with false if there is no item with this ID, or if a consumer
+   * is working on it.
+   */
+  remove(id: string): Promise<boolean> {
+    return removeItem(this.#context, this.#settings.keys, id);
+  }
+
+  /** Removes all waiting and delayed items. Active and failed items remain, and items that are added meanwhile may. */
+  clear(): Promise<void> {
+    return clearQueue(this.#context, this.#settings.keys);
   }
 
   /** Calls `job` for each item, until the worker or the coordination is closed. */
@@ -176,7 +231,7 @@ export class Queue implements AsyncIterable<QueueItem> {
         return undefined;
       });
     for (;;) {
-      const delivery = await retryDuringOutage(this.#context, take, signal);
+      const delivery = await retryDuringOutage(this.#context, take, signal, this.#settings.reportStall);
       if (delivery === undefined) return;
       let hasExited = true;
       try {
@@ -201,25 +256,57 @@ export class Queue implements AsyncIterable<QueueItem> {
   } = {}): Promise<FailedItem[]> {
     const { store } = this.#context;
     const { keys } = this.#settings;
-    const { kvs, revision } = await store.read(reading({ prefix: keys.failed }, { ...OLDEST_FIRST, limit }));
-    const maxCreateRevision = kvs.at(-1)?.createRevision ?? 1;
-    const logs = await store.read(reading({ prefix: keys.errors }, { maxCreateRevision, revision }));
-    const logById = new Map(logs.kvs.map((kv) => [itemIdFromKey(kv, keys.errors), kv]));
-    return kvs.map((kv) => {
-      const id = itemIdFromKey(kv, keys.failed);
-      const { keyText, value, text } = toKvEntry(kv);
-      const isListed = [unchanged(keyText, kv.modRevision)];
-      const removal = [deleting(keyText), deleting(`${keys.errors}${id}`)];
-      return {
-        id,
-        value,
-        text,
-        ...parseLog(logById.get(id)),
-        retry: async () =>
-          void (await this.#context.write(isListed, [...removal, putting(`${keys.items}${id}`, value)])),
-        remove: async () => void (await this.#context.write(isListed, removal)),
-      };
-    });
+    const { kvs } = await store.read(reading({ prefix: keys.failed }, { ...OLDEST_FIRST, limit, keysOnly: true }));
+    const sizes = new SizeEstimate();
+    const failed: FailedItem[] = [];
+    for (let from = 0; from < kvs.length; ) {
+      const page = kvs.slice(from, from + Math.min(sizes.batchItems, BATCH_PARTS_MAX / 2));
+      const success = page.flatMap((kv) => [getting(kv.key), getting(keys.errors + itemIdFromKey(kv, keys.failed))]);
+      const found = (await store.txn({ kind: 'txn', compares: [], success, failure: [] })).results.map(firstIn);
+      sizes.observe(found.map((kv) => kv?.value.length ?? 0));
+      for (let at = 0; at < found.length; at += 2) {
+        const kv = found[at];
+        if (kv !== undefined) failed.push(this.#toFailedItem(kv, found[at + 1]));
+      }
+      from += page.length;
+    }
+    return failed;
+  }
+
+  #toFailedItem(kv: KeyValue, log: KeyValue | undefined): FailedItem {
+    const context = this.#context;
+    const { keys } = this.#settings;
+    const id = itemIdFromKey(kv, keys.failed);
+    const { keyText, value, text } = toKvEntry(kv);
+    const { attempts, error } = parseLog(log);
+    const compares = [unchanged(keyText, kv.modRevision)];
+    const operations = [deleting(keyText), deleting(keys.errors + id)];
+    return {
+      id,
+      value,
+      text,
+      attempts,
+      error,
+      retry: async () => void (await context.write(compares, [...operations, ...puttingItem(keys, id, value)])),
+      remove: async () => void (await commitDeletion(context, { compares, operations })),
+    };
+  }
+
+  #write(id: string, value: KvBytes, options: QueuePutOptions | undefined): Promise<Committed> {
+    const context = this.#context;
+    const { keys } = this.#settings;
+    const delayMs = options?.delayMs ?? 0;
+    const bytes = Buffer.from(value);
+    const due = Math.ceil(context.clocks.wall() + delayMs);
+    let operations: StoreOperation[] =
+      delayMs > 0
+        ? [putting(timerKey(keys, due, id), bytes), putting(keys.delayed + id, encodeText(`${due}`))]
+        : puttingItem(keys, id, bytes);
+    // The conditions are nested, so that a duplicate does not fail its batch. They also make a delayed item's request
+    // larger than the one that later moves it, so an item that is too large is rejected now.
+    if (options?.id !== undefined || delayMs > 0)
+      operations = [{ kind: 'txn', compares: isUnusedId(keys, id), success: operations, failure: [] }];
+    return context.commit({ compares: [], operations, subject: keys.items + id });
   }
 
   get #dispatcher(): QueueDispatcher {

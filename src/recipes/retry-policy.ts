@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 import { type ArgumentChecks, callback, optional, wholeNumber } from '../base/arguments.ts';
 
 const RETRY_DELAY_MS = 1_000;
-const RETRY_DELAY_MS_MAX = 86_400_000;
+export const RETRY_DELAY_MS_MAX = 86_400_000;
 /** The delay stops growing at this multiple of the initial delay. */
 const GROWTH_MAX = 64;
 const CONFLICT_BACKOFF_MS_MAX = 1_000;
@@ -29,6 +29,11 @@ export const RETRY_CHECKS: ArgumentChecks = {
 
 export function backoffMs(failures: number, { retryDelayMs = RETRY_DELAY_MS }: RetryOptions = {}): number {
   return failures < 2 ? 0 : retryDelayMs * Math.min(2 ** (failures - 2), GROWTH_MAX);
+}
+
+/** Like {@link backoffMs}, but a `retryDelayMs` that the application has chosen also applies to the first retry. */
+export function itemBackoffMs(failures: number, options: RetryOptions): number {
+  return backoffMs(options.retryDelayMs === undefined ? failures : failures + 1, options);
 }
 
 /**

@@ -9,6 +9,11 @@ export class SharedByName<T> {
     this.#create = create;
   }
 
+  /** Returns the object only if it is in use. */
+  find(context: Context, name: string): T | undefined {
+    return this.#all.get(context)?.get(name);
+  }
+
   get(context: Context, name: string): T {
     const byName = this.#all.get(context) ?? new Map<string, T>();
     const known = byName.get(name);

@@ -64,11 +64,9 @@ async function shareQueue(older: Coordination, newer: Coordination): Promise<voi
   const [oldQueue, newQueue] = [older.queue('q'), newer.queue('q', { retryDelayMs: 3_600_000 })];
   await oldQueue.put('failing');
   await newQueue.put('good');
-  for (const attempt of [1, 2]) {
-    const item = await newQueue.take();
-    assert.deepEqual([item.text, item.attempt], ['failing', attempt]);
-    await item.fail(new Error('no'));
-  }
+  const failing = await newQueue.take();
+  assert.deepEqual([failing.text, failing.attempt], ['failing', 1]);
+  await failing.fail(new Error('no'));
   const item = await oldQueue.take();
   assert.equal(item.text, 'good');
   await item.done();

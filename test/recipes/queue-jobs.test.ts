@@ -115,7 +115,10 @@ describe('a worker', () => {
     assert.deepEqual(await queue.counts(), { ...EMPTY, delayed: 1 });
     await world.pass(1_000);
     assert.deepEqual(await queue.counts(), { ...EMPTY, failed: 1 });
-    assert.match(reports.join(), /^Error: no 1,Error: no 2,Error: no 3,WorkFailedError: gave up .* no 3$/);
+    assert.match(
+      reports.join(),
+      /^UnreachableError: [^,]+,Error: no 1,Error: no 2,Error: no 3,WorkFailedError: gave up .* no 3$/,
+    );
   });
 });
 
@@ -160,7 +163,12 @@ describe('put', () => {
   it('rejects invalid options', async () => {
     await using world = new FakeWorld();
     const queue = world.start().shared.queue('q');
-    for (const options of [{ id: '' }, { id: 'x'.repeat(257) }, { delayMs: -1 }, { delayMs: Number.POSITIVE_INFINITY }])
+    for (const options of [
+      { id: '' },
+      { id: 'x'.repeat(257) },
+      { delayMs: Number.NaN },
+      { delayMs: Number.POSITIVE_INFINITY },
+    ])
       await assert.rejects(queue.put('x', options), { code: 'FUNK_INVALID_ARGUMENT' });
     assert.throws(() => queue.work(() => undefined, { concurrency: 0 }), /concurrency must be a whole number/);
   });

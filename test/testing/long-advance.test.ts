@@ -43,7 +43,7 @@ it('a long advance runs schedules, delayed items and retries in order, and keeps
   const shared = coordination(cluster.leader, { namespace: 'shop' });
   const [lock, seen] = [await shared.lock('kept'), [] as string[]];
   shared.schedule('report', '0 */6 * * *', () => void seen.push('report'), { timezone: 'UTC' });
-  const queue = shared.queue('mail', { retryDelayMs: 6 * HOUR_MS, onError: () => undefined });
+  const queue = shared.queue('mail', { retryDelayMs: 3 * HOUR_MS, onError: () => undefined });
   queue.work(({ attempt }) => {
     seen.push(`attempt ${attempt}`);
     if (attempt < 3) throw new Error('try again');

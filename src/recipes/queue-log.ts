@@ -1,0 +1,116 @@
+/**
+ * An item's attempt log, and how each delivery changes it. Version 0.4.0 reads only `attempts` and `error`, and drops
+ * the other fields when it claims the item.
+ */
+import type { KeyValue, StoreOperation } from '../model/kv.ts';
+import type { QueueKeys } from './queue-keys.ts';
+import { isInteger, parseDetails } from './run-record.ts';
+import { decodeText, encodeText, putting } from './store.ts';
+
+/**
+ * An item that is larger than this gets a log with its size when it is added. The store lists keys without their sizes,
+ * but a claim fails on a log that it does not expect. A consumer therefore learns the size before it gets the value.
+ */
+export const LARGE_ITEM_BYTES: number = 32 * 1024;
+const CONSUMER_LOST_MESSAGE = 'its consumer died or lost its lease';
+const COUNTS = ['crashes', 'excused', 'releases', 'bytes'] as const;
+const FLAGS = ['isAlone', 'isReleased', 'isFinal'] as const;
+
+export interface AttemptLog {
+  /** The number of times that the item has been delivered, without the deliveries that were released. */
+  readonly attempts: number;
+  /** The reason why the last delivery failed. It is empty during a delivery, and so remains empty after a crash. */
+  readonly error: string;
+  /** The number of consecutive earlier deliveries that ended in a crash. */
+  readonly crashes?: number;
+  /** The number of attempts that ended in a crash that another job may have caused. They do not count as failures. */
+  readonly excused?: number;
+  /** The number of consecutive deliveries that the application has released. */
+  readonly releases?: number;
+  /** The size of the value, if it is large. */
+  readonly bytes?: number;
+  /** Whether the last delivery was the only job in its process that could have caused a crash. */
+  readonly isAlone?: boolean;
+  /** Whether the last delivery was released. */
+  readonly isReleased?: boolean;
+  /** Whether the item has failed for good, but could not be moved to the list of failed items. */
+  readonly isFinal?: boolean;
+}
+
+/** A log as it was read from the store. `kv` is undefined if the item has none. */
+export interface StoredLog {
+  readonly kv: KeyValue | undefined;
+  readonly log: AttemptLog;
+}
+
+export const NO_LOG: StoredLog = { kv: undefined, log: { attempts: 0, error: '' } };
+
+export function formatLog(log: AttemptLog): Uint8Array {
+  return encodeText(JSON.stringify(log));
+}
+
+export function parseLog(kv: KeyValue | undefined): AttemptLog {
+  const details = kv === undefined ? {} : parseDetails(decodeText(kv.value));
+  const { attempts, error } = details;
+  const known = [
+    ...COUNTS.filter((name) => isInteger(details[name])),
+    ...FLAGS.filter((name) => details[name] === true),
+  ];
+  return {
+    attempts: isInteger(attempts) ? attempts : 0,
+    error: typeof error === 'string' ? error : '',
+    ...Object.fromEntries(known.map((name) => [name, details[name]])),
+  };
+}
+
+export function sizeHint({ length }: Uint8Array): Pick<AttemptLog, 'bytes'> {
+  return length > LARGE_ITEM_BYTES ? { bytes: length } : {};
+}
+
+/** Returns the operations that add an item to the back of the queue. */
+export function puttingItem({ items, attempts }: QueueKeys, id: string, value: Uint8Array): StoreOperation[] {
+  const item = putting(items + id, value);
+  if (value.length <= LARGE_ITEM_BYTES) return [item];
+  return [item, putting(attempts + id, formatLog({ ...NO_LOG.log, ...sizeHint(value) }))];
+}
+
+/** For an item that is not claimed, returns how many of its latest deliveries have ended in a crash. */
+export function countCrashes(log: AttemptLog): number {
+  return (log.crashes ?? 0) + Number(hasCrashed(log));
+}
+
+/** Returns the reason why the item must not be delivered again, if there is one. */
+export function finalErrorOf(log: AttemptLog, maxAttempts: number): string | undefined {
+  if (hasCrashed(log)) return log.isAlone === true && log.attempts >= maxAttempts ? CONSUMER_LOST_MESSAGE : undefined;
+  const isExhausted = log.isFinal === true || log.attempts - (log.excused ?? 0) >= maxAttempts;
+  return isExhausted && log.error !== '' ? log.error : undefined;
+}
+
+/** Returns the log for the next delivery. */
+export function claimedLog(log: AttemptLog, isAlone: boolean): AttemptLog {
+  const { attempts, releases, bytes } = log;
+  const crashes = countCrashes(log);
+  const excused = (log.excused ?? 0) + Number(hasCrashed(log) && log.isAlone !== true);
+  return {
+    attempts: attempts + 1,
+    error: '',
+    ...(crashes > 0 && { crashes }),
+    ...(excused > 0 && { excused }),
+    ...(releases !== undefined && { releases }),
+    ...(bytes !== undefined && { bytes }),
+    ...(isAlone && { isAlone }),
+  };
+}
+
+export function failedLog({ attempts, excused, bytes }: AttemptLog, error: string): AttemptLog {
+  return { attempts, error, ...(excused !== undefined && { excused }), ...(bytes !== undefined && { bytes }) };
+}
+
+export function releasedLog(log: AttemptLog): AttemptLog {
+  return { ...log, attempts: log.attempts - 1, isReleased: true };
+}
+
+/** A delivery whose outcome was not recorded counts as a crash, even if its process has only lost its lease. */
+function hasCrashed({ attempts, error, isReleased }: AttemptLog): boolean {
+  return attempts > 0 && error === '' && isReleased !== true;
+}
