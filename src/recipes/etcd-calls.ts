@@ -7,7 +7,8 @@ import { backoffMs } from '../base/backoff.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { fetchPresentedNode } from '../io/tls/presented-authority.ts';
-import { type EtcdMember, EtcdMembers, type HedgeTimeouts } from '../io/etcd-client/etcd-members.ts';
+import type { EtcdConnection } from '../io/etcd-client/etcd-connection.ts';
+import { type EtcdMember, EtcdMembers } from '../io/etcd-client/etcd-members.ts';
 import { type EtcdFailure, OLD_TOKEN } from '../io/etcd-client/etcd-failures.ts';
 import {
   type CallResult,
@@ -19,14 +20,24 @@ import {
 } from '../io/etcd-client/etcd-rpc.ts';
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { StoreRefusedError } from './errors.ts';
+import { type Attempt, EtcdProgress, type TimedCall } from './etcd-progress.ts';
+import { RetryBudget } from './retry-budget.ts';
 import type { ResolvedSource } from './source.ts';
+import type { Silence } from './store.ts';
 import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
 
-/** The timeouts for one attempt. Another endpoint is tried after `hedgeMs`. */
-const ATTEMPT_TIMEOUTS: HedgeTimeouts = { hedgeMs: 500, limitMs: 3_000 };
+/** Another endpoint is tried when an attempt has made no progress for this long. */
+const HEDGE_MS = 500;
+/** An attempt is canceled after this long without progress. The next one gets twice as long. */
+const STALL_MS = 3_000;
+const HEDGES_BURST = 16;
+/** Beyond the budget, a retry waits for the longest back-off. */
+const RETRIES_BURST = 256;
+const TIMED_OUT: EtcdFailure = { kind: 'failed', reason: 'the attempt timed out', isRefused: false, isDoubtful: true };
 const BACKOFF_MS = 50;
 const BACKOFF_MS_MAX = 1_000;
 const TLS_PROBE_MS = 2_000;
+const TLS_PROBE_EVERY_MS = 10_000;
 /**
  * A response from a different cluster is accepted if all endpoints agree on that cluster, as they do after a restore,
  * or if the known cluster has not responded for this long.
@@ -34,8 +45,12 @@ const TLS_PROBE_MS = 2_000;
 const CLUSTER_SWITCH_AFTER_MS = 30_000;
 
 export interface EtcdCallOptions {
-  /** How long the request is retried while no endpoint responds. */
+  /** How long the request is retried while it makes no progress. */
   readonly limitMs: number;
+  /** The size of the request, unless it is negligible. */
+  readonly bytes?: number;
+  /** An `urgent` request needs no budget and never waits behind others. An `upload` must not delay others. */
+  readonly traffic?: 'urgent' | 'upload' | undefined;
   /**
    * Whether the request is a write. If an attempt goes unanswered, a later rejection does not prove that the write had
    * no effect.
@@ -51,15 +66,12 @@ export interface Answered<Response> {
   readonly wasDelayed: boolean;
 }
 
-interface Tally {
-  /** The number of attempts that took effect or may have taken effect. */
-  doubtful: number;
-}
-
-interface PendingCall<Path extends EtcdPath> {
+interface PendingCall<Path extends EtcdPath> extends TimedCall {
   readonly path: Path;
   readonly request: RequestFor<Path>;
-  readonly until: number;
+  readonly traffic: EtcdCallOptions['traffic'];
+  /** The number of attempts that took effect or may have taken effect. */
+  doubtful: number;
 }
 
 interface OpenConnection {
@@ -73,7 +85,14 @@ interface OpenConnection {
 export class EtcdCalls {
   readonly #find: () => ResolvedSource;
   readonly #onMoved: () => void;
+  readonly #progress: EtcdProgress = new EtcdProgress();
+  readonly #hedges: RetryBudget = new RetryBudget(HEDGES_BURST);
+  readonly #retries: RetryBudget = new RetryBudget(RETRIES_BURST);
   #opening: Promise<OpenConnection> | undefined;
+  #loggingIn: Promise<EtcdFailure | undefined> | undefined;
+  /** The latest check for an endpoint that requires TLS, which all failing calls share. */
+  #advice: { readonly text: Promise<string>; readonly at: number } | undefined;
+  #adviceText = '';
   #token: string | undefined;
   #cluster: string | undefined;
   #lastResponseAt = 0;
@@ -93,30 +112,21 @@ export class EtcdCalls {
   async ask<Path extends EtcdPath>(
     path: Path,
     request: RequestFor<Path>,
-    { limitMs, isWrite = false }: EtcdCallOptions,
+    { limitMs, bytes = 0, traffic, isWrite = false }: EtcdCallOptions,
   ): Promise<Answered<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
-    const tally: Tally = { doubtful: 0 };
-    for (let retries = 0; ; retries++) {
-      const pauseMs = backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX);
-      const { address } = await this.#open();
-      const answer = (await this.#logIn(address, until)) ?? (await this.#attemptOnce({ path, request, until }, tally));
-      if (answer.kind === 'answer')
-        return { response: answer.response, isRepeated: tally.doubtful > 1, wasDelayed: retries > 0 };
-      if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
-      else if (answer.isRefused && isWrite && tally.doubtful > 0)
-        throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
-      else if (answer.isRefused) throw new StoreRefusedError(answer.reason);
-      await this.#followNode();
-      if (this.#isClosed || performance.now() + pauseMs >= until) {
-        const advice = this.#cluster === undefined && !this.#isClosed ? await adviseTls(address, answer.reason) : '';
-        const why = `no response: ${answer.reason}${advice}`;
-        throw isWrite && tally.doubtful > 0 ? new OutcomeUnknownError(why) : new UnreachableError(why);
-      }
-      await new Promise((resolve) => {
-        setTimeout(resolve, pauseMs);
-      });
+    this.#progress.startCall();
+    try {
+      const call = { path, request, traffic, bytes, limitMs, until, stallMsMax: STALL_MS, doubtful: 0 };
+      return await this.#retry(call, isWrite);
+    } finally {
+      this.#progress.endCall();
     }
+  }
+
+  get silence(): Silence {
+    const { ms, reason } = this.#progress.silence;
+    return { ms, reason: reason === undefined || this.#cluster !== undefined ? reason : reason + this.#adviceText };
   }
 
   /** Returns the endpoint that is currently in use. */
@@ -136,6 +146,43 @@ export class EtcdCalls {
     };
     // If opening failed, there is nothing to close.
     this.#opening?.then(close, () => undefined);
+  }
+
+  async #retry<Path extends EtcdPath>(call: PendingCall<Path>, isWrite: boolean): Promise<Answered<ResponseFor<Path>>> {
+    for (let retries = 0; ; retries++) {
+      const { address } = await this.#open();
+      const answer = (await this.#logIn(address, call)) ?? (await this.#attemptOnce(call));
+      if (answer.kind === 'answer')
+        return { response: answer.response, isRepeated: call.doubtful > 1, wasDelayed: retries > 0 };
+      if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
+      else if (answer.isRefused && isWrite && call.doubtful > 0)
+        throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
+      else if (answer.isRefused) throw new StoreRefusedError(answer.reason);
+      await this.#followNode();
+      if (answer.reason.includes(TIMED_OUT.reason)) call.stallMsMax *= 2;
+      const isInBudget = call.traffic === 'urgent' || this.#retries.spend();
+      const pauseMs = isInBudget ? backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX) : BACKOFF_MS_MAX;
+      const advice = this.#cluster === undefined && !this.#isClosed ? this.#adviseTls(address, answer.reason) : '';
+      if (this.#isClosed || performance.now() + pauseMs >= call.until) {
+        const why = `no response: ${answer.reason}${await advice}`;
+        throw isWrite && call.doubtful > 0 ? new OutcomeUnknownError(why) : new UnreachableError(why);
+      }
+      await new Promise((resolve) => {
+        setTimeout(resolve, pauseMs);
+      });
+    }
+  }
+
+  #adviseTls(address: ResolvedSource, reason: string): Promise<string> | string {
+    if (/ECONNREFUSED|ENOTFOUND|the attempt timed out/.test(reason)) return '';
+    const at = performance.now();
+    if (this.#advice === undefined || at - this.#advice.at >= TLS_PROBE_EVERY_MS) {
+      this.#advice = { text: adviseTls(address), at };
+      void this.#advice.text.then((text) => {
+        this.#adviceText = text;
+      });
+    }
+    return this.#advice.text;
   }
 
   async #open(): Promise<OpenConnection> {
@@ -177,33 +224,42 @@ export class EtcdCalls {
    * Exchanges the user name and password for a token, which the store may later invalidate. Resolves with the failure,
    * if there is one.
    */
-  async #logIn({ user, password = '' }: ResolvedSource, until: number): Promise<EtcdFailure | undefined> {
+  #logIn({ user, password = '' }: ResolvedSource, call: TimedCall): Promise<EtcdFailure | undefined> | undefined {
     if (user === undefined || this.#token !== undefined) return undefined;
-    const answer = await this.#attemptOnce({ path: RPC.authenticate, request: { name: user, password }, until });
-    if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
-    this.#token = answer.response.token;
-    return undefined;
+    // Concurrent calls share one login, because checking a password is deliberately slow.
+    const login = { ...call, path: RPC.authenticate, request: { name: user, password }, bytes: 0, doubtful: 0 };
+    this.#loggingIn ??= this.#attemptOnce({ ...login, traffic: 'urgent' })
+      .then((answer) => {
+        if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
+        this.#token = answer.response.token;
+        return undefined;
+      })
+      .finally(() => {
+        this.#loggingIn = undefined;
+      });
+    return this.#loggingIn;
   }
 
   /** Tries the endpoints in turn until one responds. */
-  async #attemptOnce<Path extends EtcdPath>(
-    { path, request, until }: PendingCall<Path>,
-    tally: Tally = { doubtful: 0 },
-  ): Promise<CallResult<Path>> {
+  async #attemptOnce<Path extends EtcdPath>(call: PendingCall<Path>): Promise<CallResult<Path>> {
     const { members } = await this.#open();
     const unsupported: EtcdFailure[] = [];
+    let latest: Attempt | undefined;
+    const mayHedge = (): boolean =>
+      (latest === undefined || this.#progress.isStalled(latest, HEDGE_MS)) &&
+      (call.traffic === 'urgent' || this.#hedges.spend());
     const answer = await new Promise<CallResult<Path>>((resolve) => {
       members.ask<CallResult<Path>>(
-        timeoutsUntil(until),
-        (member, deadline, onEnd) => {
-          callEtcd(member.brief, path, request, { deadline, token: this.#token }, (received) => {
+        { hedgeMs: HEDGE_MS, limitMs: Math.max(1, Math.min(call.stallMsMax, call.until - performance.now())), mayHedge },
+        (member, _deadline, onEnd) => {
+          latest = this.#send(call, member, (received) => {
             const result =
               received.kind === 'answer' ? this.#checkClusterId(received.response, member, members) : received;
-            if (result.kind === 'failed' && !result.isDoubtful) tally.doubtful -= 1;
+            if (result.kind === 'failed' && !result.isDoubtful) call.doubtful -= 1;
             if (result.kind === 'failed' && result.isUnsupported) unsupported.push(result);
             onEnd(result);
           });
-          tally.doubtful += 1;
+          call.doubtful += 1;
         },
         resolve,
       );
@@ -211,6 +267,34 @@ export class EtcdCalls {
     // If none of the endpoints is an etcd server, retrying cannot help.
     const last = unsupported[members.all.length - 1];
     return last === undefined ? answer : { ...last, isRefused: true };
+  }
+
+  /** Sends the request to one endpoint. */
+  #send<Path extends EtcdPath>(
+    call: PendingCall<Path>,
+    member: EtcdMember,
+    onEnd: (result: CallResult<Path>) => void,
+  ): Attempt {
+    const connection = this.#connectionFor(call, member);
+    const options = { deadline: Number.POSITIVE_INFINITY, token: this.#token };
+    const sent = callEtcd(connection, call.path, call.request, options, (received) => {
+      const result = received.kind === 'failed' && attempt.hasTimedOut ? TIMED_OUT : received;
+      const hasResponded = result.kind === 'answer' || result.isRefused;
+      this.#progress.end(attempt, hasResponded ? undefined : `${member.url}: ${result.reason}`);
+      if (hasResponded) {
+        this.#hedges.onResponse();
+        this.#retries.onResponse();
+      }
+      onEnd(result);
+    });
+    const attempt = this.#progress.start(call, member, connection, sent);
+    return attempt;
+  }
+
+  /** A process that is mostly idle needs only one connection for its requests. */
+  #connectionFor({ traffic }: Pick<EtcdCallOptions, 'traffic'>, member: EtcdMember): EtcdConnection {
+    if (traffic === 'upload') return member.upload;
+    return traffic === 'urgent' && this.#progress.isBusy ? member.urgent : member.brief;
   }
 
   /**
@@ -247,18 +331,13 @@ export class EtcdCalls {
  * Returns advice if the endpoint requires TLS. Such a port simply closes a plaintext connection, which gives no hint of
  * the cause.
  */
-async function adviseTls({ endpoints }: ResolvedSource, reason: string): Promise<string> {
+async function adviseTls({ endpoints }: ResolvedSource): Promise<string> {
   const plain = endpoints.find((url) => url.startsWith('http:'));
   const at = plain === undefined ? undefined : parseEndpoint(plain.slice('http://'.length));
-  if (at === undefined || /ECONNREFUSED|ENOTFOUND|the attempt timed out/.test(reason)) return '';
+  if (at === undefined) return '';
   const isSecured = await fetchPresentedNode(at, AbortSignal.timeout(TLS_PROBE_MS)).then(
     () => true,
     () => false,
   );
   return isSecured ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile` : '';
-}
-
-function timeoutsUntil(until: number): HedgeTimeouts {
-  const leftMs = Math.max(1, Math.ceil(until - performance.now()));
-  return { ...ATTEMPT_TIMEOUTS, limitMs: Math.min(leftMs, ATTEMPT_TIMEOUTS.limitMs) };
 }

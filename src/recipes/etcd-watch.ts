@@ -8,7 +8,7 @@ import { type WatchEnd, watchEtcd } from '../io/etcd-client/etcd-rpc.ts';
 import type { WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
 import { toKvEvent } from './etcd-messages.ts';
-import type { StoreWatchOutcome } from './store.ts';
+import type { Caller, StoreWatchOutcome } from './store.ts';
 
 const RETRY_MS = 100;
 const RETRY_MS_MAX = 2_000;
@@ -18,12 +18,13 @@ export interface WatchDependencies {
    * Resolves with the first endpoint that responds. Rejects if the endpoint rejects the request, or if none responds in
    * time.
    */
-  readonly member: () => Promise<{ readonly member: EtcdMember; readonly mayBeRestored: boolean }>;
+  readonly member: (caller: Caller) => Promise<{ readonly member: EtcdMember; readonly mayBeRestored: boolean }>;
   readonly token: () => string | undefined;
+  readonly onOutage: ((error: unknown) => void) | undefined;
   readonly onOutcome: (outcome: StoreWatchOutcome) => void;
 }
 
-export class EtcdWatch {
+export class EtcdWatch implements Caller {
   readonly #request: WatchRequest;
   readonly #deps: WatchDependencies;
   #cancel: (() => void) | undefined;
@@ -36,6 +37,14 @@ export class EtcdWatch {
     this.#request = request;
     this.#deps = parts;
     void this.#open();
+  }
+
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  giveUp(): Error {
+    return new Error('the watch was canceled');
   }
 
   /** Moves the watch off an endpoint that is no longer in use. */
@@ -54,12 +63,13 @@ export class EtcdWatch {
 
   async #open(): Promise<void> {
     try {
-      const found = await this.#deps.member();
+      const found = await this.#deps.member(this);
       if (this.#wasInterrupted || found.mayBeRestored) return this.#end({ kind: 'reconnected' });
       if (!this.#isOver) this.#startStream(found.member);
     } catch (error) {
-      if (error instanceof StoreRefusedError) this.#end({ kind: 'ended', reason: error.message });
-      else this.#openLater();
+      if (error instanceof StoreRefusedError) return this.#end({ kind: 'ended', reason: error.message });
+      if (!this.#isOver) this.#deps.onOutage?.(error);
+      this.#openLater();
     }
   }
 

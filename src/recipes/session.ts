@@ -134,7 +134,7 @@ export class Session {
 
   /** Like {@link write}, for a write that gets its own transaction. */
   commit(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<Committed> {
-    return this.#send({ compares, operations });
+    return this.#batches.add({ compares, operations });
   }
 
   /**
@@ -193,7 +193,7 @@ export class Session {
     if (!this.held()) throw this.#reason;
     if (isIdempotent) {
       const transaction = { kind: 'txn', compares, success: operations, failure: otherwise } as const;
-      return await this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+      return await this.#txn(transaction);
     }
     // After an error, the lane is not reused, because a delayed copy of the write may still arrive.
     const lane = this.#lanes.pop() ?? { key: this.newKey(this.#deps.lanes), revision: 0 };
@@ -210,6 +210,10 @@ export class Session {
     this.#audit.wrote(lane.key, lane.revision);
     this.#lanes.push(lane);
     return committed;
+  }
+
+  #txn(transaction: StoreTransaction): Promise<TxnAnswer> {
+    return this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()), true);
   }
 
   /** Finds out why a write's conditions failed. The result has the lane's current revision. */
@@ -246,7 +250,7 @@ export class Session {
     let unknownOutcome = doubt;
     for (let tries = 1; ; tries++) {
       try {
-        const answer = await this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+        const answer = await this.#txn(transaction);
         return unknownOutcome === undefined ? answer : { ...answer, isRepeated: true };
       } catch (error) {
         if (error instanceof OutcomeUnknownError) unknownOutcome = error;

@@ -14,14 +14,15 @@ import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
 
 /**
- * Calls fail over to another endpoint when one does not respond. After `limitMs`, or 10 seconds by default, they reject
- * with an `UnreachableError`. If the store rejects a request, the error is a `StoreRefusedError`. A request that gets
- * no response may be executed more than once.
+ * Calls fail over to another endpoint when one does not respond. After `limitMs` without progress, or 10 seconds by
+ * default, they reject with an `UnreachableError`. If the store rejects a request, the error is a `StoreRefusedError`.
+ * A request that gets no response may be executed more than once.
  */
 export interface Store {
   /** Reads keys. The result includes every write that was acknowledged earlier. */
-  read(query: StoreQuery, limitMs?: number): Promise<ReadAnswer>;
-  txn(transaction: StoreTransaction, limitMs?: number): Promise<TxnAnswer>;
+  read(query: StoreQuery, limitMs?: number, caller?: Caller): Promise<ReadAnswer>;
+  /** With `isAdmitted`, the transaction has already passed its session's flow control, and is sent immediately. */
+  txn(transaction: StoreTransaction, limitMs?: number, isAdmitted?: boolean): Promise<TxnAnswer>;
   /** Resolves with the granted TTL in seconds. If the lease already exists, it is renewed. */
   grant(lease: LeaseId, ttlSeconds: number): Promise<number>;
   /** Resolves with the lease's new TTL in seconds, or 0 if there is no such lease. */
@@ -41,6 +42,13 @@ export interface Store {
   /** Reports for how long the store has left all requests unanswered. */
   silence?(): Silence;
   close(): void;
+}
+
+/** A caller that may stop waiting. Its requests are then dropped, unless they have already been sent. */
+export interface Caller {
+  readonly isOver: boolean;
+  /** Returns the error with which a dropped request rejects. */
+  giveUp(): unknown;
 }
 
 /** A store that has not responded for this long is unreachable. */
@@ -83,6 +91,34 @@ export interface TxnAnswer {
  */
 export function isMissingRevision(error: unknown): boolean {
   return error instanceof StoreRefusedError && /required revision (has been compacted|is a future)/.test(error.message);
+}
+
+/** Returns the size of the operations' keys and values. */
+export function requestBytes(operations: readonly StoreOperation[]): number {
+  let bytes = 0;
+  for (const one of operations)
+    if (one.kind === 'txn') bytes += requestBytes(one.success) + requestBytes(one.failure);
+    else bytes += one.key.length + (one.kind === 'put' ? one.value.length : 0);
+  return bytes;
+}
+
+/** Returns the size of the keys and values that were read. */
+export function responseBytes(results: readonly KvResult[]): number {
+  let bytes = 0;
+  for (const one of results)
+    if (one.kind === 'txn') bytes += responseBytes(one.results);
+    else if (one.kind === 'range') bytes += entryBytes(one.kvs);
+  return bytes;
+}
+
+export function entryBytes(kvs: readonly KeyValue[]): number {
+  return kvs.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
+}
+
+/** Returns the key of the first operation, or an empty string if there is none. */
+export function firstKey([first]: readonly StoreOperation[]): string {
+  if (first === undefined) return '';
+  return first.kind === 'txn' ? firstKey(first.success) : decodeText(first.key);
 }
 
 // Helpers for building requests.

@@ -1,17 +1,17 @@
 /**
- * Combines the writes that a process starts in one event loop iteration into one transaction. A batch succeeds or fails
- * as a whole, so its outcome is known even if a response is lost. A batch that fails is split until each failure
- * belongs to a single write.
+ * Sends a session's writes under flow control, and combines those that are waiting at the end of an event loop
+ * iteration into one transaction for each kind of recipe. A batch succeeds or fails as a whole, so its outcome is known
+ * even if a response is lost. A batch that fails is split until each failure belongs to a single write.
  */
 import type { KvResult, Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { StoreRefusedError } from './errors.ts';
+import { type Call, type Combine, FlowControl, type Permit } from './flow-control.ts';
+import { type Caller, firstKey, requestBytes, responseBytes } from './store.ts';
 
 /** etcd allows 128 comparisons and operations. The rest is left for duplicate detection and nested transactions. */
 export const BATCH_PARTS_MAX = 120;
 export const BATCH_BYTES_MAX: number = 256 * 1024;
-/** Further batches wait, so that a burst of calls cannot overload the store until requests time out. */
-const IN_FLIGHT_MAX = 16;
 
 export interface Write {
   readonly compares: readonly StoreCompare[];
@@ -25,6 +25,7 @@ export interface Write {
   readonly otherwise?: readonly StoreOperation[];
   /** Whether a second copy of the write has no effect, so that it needs no duplicate detection. */
   readonly isIdempotent?: boolean;
+  readonly caller?: Caller | undefined;
 }
 
 export interface Committed {
@@ -39,82 +40,73 @@ export interface Committed {
   readonly results: readonly KvResult[];
 }
 
-interface Pending {
+interface Pending extends Call {
   readonly write: Write;
+  /** The position among all of the session's writes. */
+  readonly order: number;
   readonly resolve: (committed: Committed) => void;
   readonly reject: (error: unknown) => void;
-}
-
-interface Batch {
-  readonly members: Pending[];
-  readonly subjects: Set<string>;
-  parts: number;
-  bytes: number;
 }
 
 export class WriteBatches {
   readonly #send: (write: Write) => Promise<Committed>;
   readonly #timers: Timers;
-  readonly #waiting: Batch[] = [];
-  #inFlight = 0;
+  readonly #flow: FlowControl<Pending>;
+  #added = 0;
   #isScheduled = false;
 
   constructor(send: (write: Write) => Promise<Committed>, timers: Timers) {
     this.#send = send;
     this.#timers = timers;
+    this.#flow = new FlowControl(() => timers.now());
   }
 
   add(write: Write): Promise<Committed> {
-    const { subject, compares, operations } = write;
-    if (subject === undefined) return this.#send(write);
-    const batch = this.#reserve(subject, Math.max(compares.length, operations.length), sizeOf(operations));
-    this.#schedule();
+    const { subject, operations } = write;
     return new Promise((resolve, reject) => {
-      batch.members.push({ write, resolve, reject });
+      const key = subject ?? firstKey(operations);
+      const pending = { key, bytes: requestBytes(operations), write, order: this.#added++, resolve, reject };
+      if (subject === undefined) {
+        const permit = this.#flow.admit(pending);
+        if (permit !== undefined) void this.#start(permit);
+        return;
+      }
+      this.#flow.enqueue(pending);
+      this.#schedule();
     });
-  }
-
-  #reserve(subject: string, parts: number, bytes: number): Batch {
-    let batch = this.#waiting.at(-1);
-    if (
-      batch === undefined ||
-      batch.parts + parts > BATCH_PARTS_MAX ||
-      batch.bytes + bytes > BATCH_BYTES_MAX ||
-      batch.subjects.has(subject)
-    ) {
-      batch = { members: [], subjects: new Set(), parts: 0, bytes: 0 };
-      this.#waiting.push(batch);
-    }
-    batch.subjects.add(subject);
-    batch.parts += parts;
-    batch.bytes += bytes;
-    return batch;
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#waiting.length === 0) return;
+    if (this.#isScheduled || !this.#flow.hasWaiting) return;
     this.#isScheduled = true;
     this.#timers.soon(() => {
       this.#isScheduled = false;
-      for (const batch of this.#waiting.splice(0, IN_FLIGHT_MAX - this.#inFlight)) void this.#start(batch);
+      for (let permit = this.#flow.next(newBatch()); permit !== undefined; permit = this.#flow.next(newBatch()))
+        void this.#start(permit);
     });
   }
 
-  async #start({ members }: Batch): Promise<void> {
-    this.#inFlight += 1;
-    await this.#settle(members);
-    this.#inFlight -= 1;
+  async #start(permit: Permit<Pending>): Promise<void> {
+    const members: Pending[] = [];
+    for (const pending of permit.calls)
+      if (pending.write.caller?.isOver === true) pending.reject(pending.write.caller.giveUp());
+      else members.push(pending);
+    members.sort((a, b) => a.order - b.order);
+    if (members.length > 0) await this.#settle(members, permit);
+    permit.release();
     this.#schedule();
   }
 
-  async #settle(members: readonly Pending[]): Promise<void> {
+  async #settle(members: readonly Pending[], permit: Permit<Pending>): Promise<void> {
     try {
       const { succeeded, revision, results } = await this.#send(combine(members));
       if (succeeded || members.length === 1) {
         let at = 0;
-        for (const { write, resolve } of members) {
-          resolve({ succeeded, revision, results: results.slice(at, at + write.operations.length) });
-          at += write.operations.length;
+        for (const member of members) {
+          const own = members.length === 1 ? results : results.slice(at, at + member.write.operations.length);
+          at += own.length;
+          permit.received(member, responseBytes(own));
+          member.resolve({ succeeded, revision, results: own });
         }
         return;
       }
@@ -126,12 +118,29 @@ export class WriteBatches {
     }
     // The halves are sent one after the other, to keep the order of the calls.
     const half = members.length >> 1;
-    await this.#settle(members.slice(0, half));
-    await this.#settle(members.slice(half));
+    await this.#settle(members.slice(0, half), permit);
+    await this.#settle(members.slice(half), permit);
   }
 }
 
+/** Returns a function that adds a write to a new batch, or returns false if it does not fit. */
+function newBatch(): Combine<Pending> {
+  const subjects = new Set<string | undefined>();
+  let [allParts, allBytes] = [0, 0];
+  return ({ write: { subject, compares, operations } }, bytes) => {
+    const parts = Math.max(compares.length, operations.length);
+    const mayShare = subject !== undefined && !subjects.has(undefined) && !subjects.has(subject);
+    const fits = allParts + parts <= BATCH_PARTS_MAX && allBytes + bytes <= BATCH_BYTES_MAX;
+    if (subjects.size > 0 && !(mayShare && fits)) return false;
+    subjects.add(subject);
+    allParts += parts;
+    allBytes += bytes;
+    return true;
+  };
+}
+
 function combine(members: readonly Pending[]): Write {
+  if (members.length === 1) return (members[0] as Pending).write;
   const compares: StoreCompare[] = [];
   const operations: StoreOperation[] = [];
   for (const { write } of members) {
@@ -139,11 +148,4 @@ function combine(members: readonly Pending[]): Write {
     operations.push(...write.operations);
   }
   return { compares, operations, isIdempotent: members.every(({ write }) => write.isIdempotent === true) };
-}
-
-function sizeOf(operations: readonly StoreOperation[]): number {
-  let bytes = 0;
-  for (const one of operations)
-    bytes += one.kind === 'txn' ? sizeOf(one.success) : one.key.length + (one.kind === 'put' ? one.value.length : 0);
-  return bytes;
 }

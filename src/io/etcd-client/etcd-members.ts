@@ -4,64 +4,76 @@
  * Each node orders the members differently, which spreads the load.
  */
 import { randomInt } from 'node:crypto';
-import * as grpc from '@grpc/grpc-js';
+import type * as grpc from '@grpc/grpc-js';
 import type { Logger } from '../../model/ports/logger.ts';
-import { withoutIpServerName } from '../tls/grpc-server-name.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { EtcdConnection } from './etcd-connection.ts';
 import type { EtcdFailure } from './etcd-failures.ts';
 
 /**
  * The delay before the preferred member is tried first again. The client switches back to it if it responds in time.
  */
 const RETURN_MS = 15_000;
-/** The channel options. They cap the reconnect back-off, so that a member is used again soon after an outage. */
-const CHANNEL: grpc.ChannelOptions = {
-  'grpc.initial_reconnect_backoff_ms': 100,
-  'grpc.max_reconnect_backoff_ms': 1_000,
-  // By default, etcd allows a ping every five seconds.
-  'grpc.keepalive_time_ms': 10_000,
-  'grpc.keepalive_timeout_ms': 3_000,
-  'grpc.max_receive_message_length': -1,
-  'grpc.enable_http_proxy': 0,
-  'grpc.enable_channelz': 0,
-  // Use separate connections, so that large messages do not delay lease renewals.
-  'grpc.use_local_subchannel_pool': 1,
-};
+/** On a slow link, a ping waits behind the data that is being uploaded. */
+const UPLOAD_PING_TIMEOUT_MS = 30_000;
 
 export class EtcdMember {
   readonly url: string;
-  /** The client for lease renewals and other short messages. */
-  brief: grpc.Client;
-  /** The client for log entries, snapshots and watches. */
-  bulk: grpc.Client;
   /** Whether the member is known to belong to the same etcd cluster as the others. */
   isAdmitted = false;
   /** The reason why the member is not being used, or undefined while it is responding. */
   failure: string | undefined;
   /** The time of the oldest unanswered request, or Infinity if there is none. */
   unansweredSince: number = Number.POSITIVE_INFINITY;
+  #credentials: grpc.ChannelCredentials;
+  #connections: { brief?: EtcdConnection; bulk?: EtcdConnection; urgent?: EtcdConnection; upload?: EtcdConnection } = {};
+  #isClosed = false;
 
   constructor(url: string, credentials: grpc.ChannelCredentials) {
     this.url = url;
-    this.brief = this.#connect(credentials);
-    this.bulk = this.#connect(credentials);
+    this.#credentials = credentials;
+  }
+
+  /** The connection for lease renewals and other short messages. */
+  get brief(): EtcdConnection {
+    this.#connections.brief ??= this.#connect();
+    return this.#connections.brief;
+  }
+
+  /** The connection for log entries, snapshots and watches. */
+  get bulk(): EtcdConnection {
+    this.#connections.bulk ??= this.#connect();
+    return this.#connections.bulk;
+  }
+
+  /** The connection for the recipes' lease renewals while {@link brief} is busy. */
+  get urgent(): EtcdConnection {
+    this.#connections.urgent ??= this.#connect();
+    return this.#connections.urgent;
+  }
+
+  /** The connection for the recipes' writes of large values. */
+  get upload(): EtcdConnection {
+    this.#connections.upload ??= this.#connect(UPLOAD_PING_TIMEOUT_MS);
+    return this.#connections.upload;
   }
 
   /** Uses the given credentials for new requests. Requests in flight continue. */
   reconnect(credentials: grpc.ChannelCredentials): void {
-    this.close();
-    this.brief = this.#connect(credentials);
-    this.bulk = this.#connect(credentials);
+    for (const connection of Object.values(this.#connections)) connection.close();
+    this.#connections = {};
+    this.#credentials = credentials;
   }
 
   close(): void {
-    this.brief.close();
-    this.bulk.close();
+    this.#isClosed = true;
+    for (const connection of Object.values(this.#connections)) connection.close();
   }
 
-  /** Creates a client that connects on its first request. */
-  #connect(credentials: grpc.ChannelCredentials): grpc.Client {
-    return new grpc.Client(this.url.replace(/^https?:\/\//, ''), withoutIpServerName(credentials), CHANNEL);
+  #connect(pingTimeoutMs?: number): EtcdConnection {
+    const connection = new EtcdConnection(this.url, this.#credentials, pingTimeoutMs);
+    if (this.#isClosed) connection.close();
+    return connection;
   }
 }
 
@@ -72,6 +84,8 @@ export class EtcdMember {
 export interface HedgeTimeouts {
   readonly hedgeMs: number;
   readonly limitMs: number;
+  /** If this returns false, the hedge is postponed by `hedgeMs`. Default: it is never postponed. */
+  readonly mayHedge?: () => boolean;
 }
 
 /** Sends the request to one member. The attempt must complete by the deadline. */
@@ -110,7 +124,7 @@ export class EtcdMembers {
    * executed twice, and must be idempotent.
    */
   ask<Answer extends { readonly kind: string }>(
-    { hedgeMs, limitMs }: HedgeTimeouts,
+    { hedgeMs, limitMs, mayHedge }: HedgeTimeouts,
     askMember: AskMember<Answer>,
     onAnswer: (answer: Answer | EtcdFailure) => void,
   ): void {
@@ -140,6 +154,10 @@ export class EtcdMembers {
       failures.set(member, answer.reason);
       askNext();
     };
+    const onSlow = (): void => {
+      if (Date.now() >= deadline || mayHedge?.() !== false) askNext();
+      else hedge = setTimeout(onSlow, hedgeMs).unref();
+    };
     const askNext = (): void => {
       clearTimeout(hedge);
       const member = order[asked];
@@ -153,7 +171,7 @@ export class EtcdMembers {
       const now = performance.now();
       const silentMs = Math.max(0, now - member.unansweredSince);
       member.unansweredSince = Math.min(member.unansweredSince, now);
-      if (asked < order.length) hedge = setTimeout(askNext, Math.max(0, hedgeMs - silentMs)).unref();
+      if (asked < order.length) hedge = setTimeout(onSlow, Math.max(0, hedgeMs - silentMs)).unref();
       try {
         askMember(member, deadline, (answer) => onEnd(member, answer));
       } catch (error) {

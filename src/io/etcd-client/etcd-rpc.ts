@@ -30,7 +30,7 @@ const DECODERS: { readonly [Path in EtcdPath]?: (bytes: Buffer) => ResponseFor<P
 };
 
 export interface CallOptions {
-  /** The deadline, in milliseconds since the Unix epoch. */
+  /** The deadline, in milliseconds since the Unix epoch, or Infinity if the caller cancels the call itself. */
   readonly deadline: number;
   /** The authentication token, if the user has logged in. */
   readonly token?: string | undefined;

@@ -1,0 +1,235 @@
+/**
+ * Decides which waiting requests are sent to the store next. It bounds the requests and bytes in flight, so that an
+ * overloaded process queues its calls here, where they cost nothing and cannot time out.
+ *
+ * A request's key tells which recipe it belongs to. The requests for one directory of one recipe form a *flow*, and are
+ * sent in order. The flows of one kind of recipe, such as all locks, form a *group*. Groups take turns, and so do the
+ * flows in a group.
+ */
+
+/** The requests that a group may have in flight. A flow that has none in flight may use as many again. */
+export const REQUESTS_MAX = 64;
+/** The calls that the requests of a group may carry. This limit is also doubled for a flow that has none in flight. */
+const CALLS_MAX = 1_024;
+/** Larger calls have a byte window of their own, so that they do not hold up the others. */
+const SMALL_BYTES_MAX = 4_096;
+const WINDOW_BYTES_MIN = 256 * 1_024;
+export const WINDOW_BYTES_MAX: number = 8 * 1_024 * 1_024;
+/** A window shrinks when a request takes longer than this. */
+const LATENCY_MS_MAX = 500;
+/** The search for calls that can share a request ends after this many that cannot. */
+const MISFITS_MAX = 16;
+/** The number of flows whose large responses are remembered. */
+const ESTIMATES_MAX = 10_000;
+/** Matches `namespace/.kind/name/directory/`. */
+const RECIPE_KEY = /^.*?\/\.([a-z-]+)\/(?:[^/]*\/){0,2}/s;
+
+export interface Call {
+  readonly key: string;
+  /** The size of the request. */
+  readonly bytes: number;
+}
+
+/** The permission to send one request, which carries one or more calls. */
+export interface Permit<T> {
+  readonly calls: readonly T[];
+  /** Reports the size of the response to a call. The flow's next calls are expected to get as much. */
+  received(call: T, bytes: number): void;
+  /** Must be called when the request has ended. */
+  release(): void;
+}
+
+/** Decides whether a call is added to a request. It must accept the first one. `bytes` includes the expected response. */
+export type Combine<T> = (call: T, bytes: number) => boolean;
+
+interface Group<T> {
+  readonly kind: string;
+  readonly flows: Map<string, Flow<T>>;
+  /** The flows that have waiting calls, in the order of their turns. */
+  readonly turns: Set<Flow<T>>;
+  requests: number;
+  calls: number;
+}
+
+interface Flow<T> {
+  readonly name: string;
+  readonly group: Group<T>;
+  first: Queued<T> | undefined;
+  last: Queued<T> | undefined;
+  inFlight: number;
+}
+
+interface Queued<T> {
+  readonly call: T;
+  next: Queued<T> | undefined;
+}
+
+interface Charge<T> {
+  readonly call: T;
+  readonly flow: Flow<T>;
+  readonly bytes: number;
+}
+
+/** Keeps about as many bytes in flight as the link and the store can handle in {@link LATENCY_MS_MAX}. */
+class ByteWindow {
+  used = 0;
+  #size = 2 * WINDOW_BYTES_MIN;
+
+  /** The last call may exceed the window, so that a call of any size gets its turn. */
+  get isOpen(): boolean {
+    return this.used < this.#size;
+  }
+
+  release(bytes: number, tookMs: number): void {
+    if (tookMs > LATENCY_MS_MAX) this.#size = Math.max(WINDOW_BYTES_MIN, this.#size / 2);
+    else if (2 * this.used >= this.#size) this.#size = Math.min(WINDOW_BYTES_MAX, this.#size + bytes);
+    this.used -= bytes;
+  }
+}
+
+export class FlowControl<T extends Call> {
+  readonly #now: () => number;
+  /** The groups that have calls, in the order of their turns. */
+  readonly #groups: Map<string, Group<T>> = new Map();
+  readonly #small: ByteWindow = new ByteWindow();
+  readonly #large: ByteWindow = new ByteWindow();
+  /** The expected size of a response, for each flow whose responses have been large. */
+  readonly #estimates: Map<string, number> = new Map();
+  #waiting = 0;
+
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  get hasWaiting(): boolean {
+    return this.#waiting > 0;
+  }
+
+  /** Returns a permit if the call can be sent immediately. Otherwise, the call waits for {@link next}. */
+  admit(call: T): Permit<T> | undefined {
+    const flow = this.#flowOf(call.key);
+    const bytes = this.#bytesOf(flow, call);
+    if (flow.first === undefined && this.#allows(flow, bytes))
+      return this.#permit(flow.group, [this.#charge(flow, call, bytes)]);
+    this.#append(flow, call);
+    return undefined;
+  }
+
+  /** Makes the call wait for {@link next}. */
+  enqueue(call: T): void {
+    this.#append(this.#flowOf(call.key), call);
+  }
+
+  /** Returns the permit for the next request, if one can be sent. With `combine`, it may carry several calls. */
+  next(combine?: Combine<T>): Permit<T> | undefined {
+    for (const group of this.#groups.values()) {
+      const charges = group.requests < 2 * REQUESTS_MAX ? this.#take(group, combine) : [];
+      if (charges.length === 0) continue;
+      this.#groups.delete(group.kind);
+      this.#groups.set(group.kind, group);
+      return this.#permit(group, charges);
+    }
+    return undefined;
+  }
+
+  #take({ turns }: Group<T>, combine: Combine<T> | undefined): Charge<T>[] {
+    const charges: Charge<T>[] = [];
+    let misfits = 0;
+    // A flow that is added again during the iteration is visited again, after the others.
+    for (const flow of turns) {
+      const { call, next } = flow.first as Queued<T>;
+      const bytes = this.#bytesOf(flow, call);
+      // The limits apply when a request is started. It is then filled, because a larger batch is more efficient.
+      const isAllowed = charges.length === 0 ? this.#allows(flow, bytes) : this.#windowFor(bytes).isOpen;
+      if (!isAllowed || combine?.(call, bytes) === false) {
+        if (charges.length > 0 && ++misfits === MISFITS_MAX) break;
+        continue;
+      }
+      charges.push(this.#charge(flow, call, bytes));
+      this.#waiting -= 1;
+      flow.first = next;
+      turns.delete(flow);
+      if (next === undefined) flow.last = undefined;
+      else turns.add(flow);
+      if (combine === undefined) break;
+    }
+    return charges;
+  }
+
+  #allows({ group, inFlight }: Flow<T>, bytes: number): boolean {
+    const factor = inFlight === 0 ? 2 : 1;
+    return group.requests < factor * REQUESTS_MAX && group.calls < factor * CALLS_MAX && this.#windowFor(bytes).isOpen;
+  }
+
+  #charge(flow: Flow<T>, call: T, bytes: number): Charge<T> {
+    flow.inFlight += 1;
+    flow.group.calls += 1;
+    this.#windowFor(bytes).used += bytes;
+    return { call, flow, bytes };
+  }
+
+  #permit(group: Group<T>, charges: readonly Charge<T>[]): Permit<T> {
+    const startedAt = this.#now();
+    group.requests += 1;
+    return {
+      calls: charges.map(({ call }) => call),
+      received: (call, bytes) => {
+        if (bytes > SMALL_BYTES_MAX || this.#estimates.size > 0) this.#estimate(identify(call.key).name, bytes);
+      },
+      release: () => {
+        const tookMs = this.#now() - startedAt;
+        for (const { flow, bytes } of charges) {
+          this.#windowFor(bytes).release(bytes, tookMs);
+          flow.inFlight -= 1;
+          if (flow.inFlight === 0 && flow.first === undefined) group.flows.delete(flow.name);
+        }
+        group.requests -= 1;
+        group.calls -= charges.length;
+        if (group.flows.size === 0) this.#groups.delete(group.kind);
+      },
+    };
+  }
+
+  /** An estimate decays, because a flow may alternate between large and small responses. */
+  #estimate(name: string, received: number): void {
+    const bytes = Math.max(received, (this.#estimates.get(name) ?? 0) / 2);
+    this.#estimates.delete(name);
+    if (bytes > SMALL_BYTES_MAX) this.#estimates.set(name, bytes);
+    if (this.#estimates.size > ESTIMATES_MAX) this.#estimates.delete(this.#estimates.keys().next().value as string);
+  }
+
+  #bytesOf({ name }: Flow<T>, { bytes }: T): number {
+    return bytes + Math.ceil(this.#estimates.get(name) ?? 0);
+  }
+
+  #windowFor(bytes: number): ByteWindow {
+    return bytes > SMALL_BYTES_MAX ? this.#large : this.#small;
+  }
+
+  #append(flow: Flow<T>, call: T): void {
+    const queued = { call, next: undefined };
+    if (flow.last === undefined) flow.first = queued;
+    else flow.last.next = queued;
+    flow.last = queued;
+    flow.group.turns.add(flow);
+    this.#waiting += 1;
+  }
+
+  #flowOf(key: string): Flow<T> {
+    const { kind, name } = identify(key);
+    const group = this.#groups.get(kind) ?? { kind, flows: new Map(), turns: new Set(), requests: 0, calls: 0 };
+    const flow = group.flows.get(name) ?? { name, group, first: undefined, last: undefined, inFlight: 0 };
+    this.#groups.set(kind, group);
+    group.flows.set(name, flow);
+    return flow;
+  }
+}
+
+/**
+ * Returns the group and the flow for a key. The application's own keys form one group. A directory and the keys in it
+ * are different flows, so that a release does not wait behind the calls that join the same wait queue.
+ */
+function identify(key: string): { readonly kind: string; readonly name: string } {
+  const [directory = key.slice(0, key.lastIndexOf('/') + 1), kind = ''] = RECIPE_KEY.exec(key) ?? [];
+  return { kind, name: directory.length === key.length ? directory : `${directory}*` };
+}
