@@ -2,6 +2,7 @@
  * Async iterators over cluster changes, which advance at the reader's pace. They read the latest state when the reader
  * requests the next value, so a slow reader skips intermediate states, nothing is queued, and the source never waits.
  */
+import { onAbort } from './abortable.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import { endpointTag } from '../model/cluster-source.ts';
 import { type EndpointChange, EndpointTable, currentEndpoints } from '../model/endpoint-table.ts';
@@ -37,8 +38,7 @@ export async function* pullValues<T extends object>(
 ): AsyncGenerator<T, void, undefined> {
   let wake: () => void = () => undefined;
   const unsubscribe = subscribe(() => wake());
-  const onAbort = (): void => wake();
-  signal?.addEventListener('abort', onAbort);
+  const stopListening = onAbort(signal, () => wake());
   try {
     for (;;) {
       signal?.throwIfAborted();
@@ -51,7 +51,7 @@ export async function* pullValues<T extends object>(
         });
     }
   } finally {
-    signal?.removeEventListener('abort', onAbort);
+    stopListening();
     unsubscribe();
   }
 }

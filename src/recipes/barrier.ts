@@ -29,23 +29,24 @@ async function arrive(
 ): Promise<void> {
   const keyPrefix = context.room('barrier', name);
   const open = `${keyPrefix}open`;
-  const { store } = context;
-  const joined = await joinWaitQueue(context, { name, room: `${keyPrefix}here/`, value: context.me });
-  await using here = joined.hold;
+  const what = `barrier ${name}`;
+  const { hold } = await joinWaitQueue(context, { what, name, room: `${keyPrefix}here/`, value: context.me }, waiting);
   const countArrivals = async (): Promise<number> =>
-    (await store.read(reading({ prefix: `${keyPrefix}here/` }, { countOnly: true }))).count;
-  for (;;) {
-    // Start the wait at this revision, because another process may open the barrier and leave before the next read.
-    const { kvs: opened, revision } = await store.read(reading(open));
-    if (opened.length > 0) return;
-    if ((await countArrivals()) >= count) {
-      await context.write([], [putting(open, EMPTY_BYTES)]);
-      return;
+    (await waiting.read(what, reading({ prefix: `${keyPrefix}here/` }, { countOnly: true }))).count;
+  try {
+    for (;;) {
+      // Start the wait at this revision, because another process may open the barrier and leave before the next read.
+      const { kvs: opened, revision } = await waiting.read(what, reading(open));
+      if (opened.length > 0) return;
+      if ((await countArrivals()) >= count) {
+        await waiting.bound(what, context.write([], [putting(open, EMPTY_BYTES)]));
+        return;
+      }
+      // The last process to arrive opens the barrier, so the others need not be notified of each arrival.
+      if (!(await waiting.event({ ...reading(open), after: revision, without: 'delete' }, hold.signal)))
+        throw new TimedOutError(`${what}: only ${await countArrivals()} of ${count} participants arrived in time`);
     }
-    // The last process to arrive opens the barrier, so the others need not be notified of each arrival.
-    if (!(await waiting.event({ ...reading(open), after: revision, without: 'delete' }, here.signal)))
-      throw new TimedOutError(
-        `barrier ${name}: only ${await countArrivals()} of ${count} participants arrived in time`,
-      );
+  } finally {
+    await waiting.cleanUp(hold.release());
   }
 }

@@ -9,6 +9,7 @@ import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
 import type { ScheduleDefinition } from './schedule.ts';
 import { manyListeners, Session } from './session.ts';
+import { stallReporter } from './stall-reports.ts';
 import { reading, type Store } from './store.ts';
 import type { Committed, Write } from './write-batches.ts';
 
@@ -228,7 +229,9 @@ export class Context {
 
   async #open(): Promise<Session> {
     const { store, clocks, timers, ttlSeconds } = this.#deps;
-    this.#session = await Session.open({ store, clocks, timers, lease: newLeaseId(), lanes: this.#lanes }, ttlSeconds);
+    const onRefused = stallReporter(this, 'releasing a key');
+    const parts = { store, clocks, timers, lease: newLeaseId(), lanes: this.#lanes, onRefused };
+    this.#session = await Session.open(parts, ttlSeconds);
     return this.#session;
   }
 }

@@ -9,7 +9,8 @@ import { callGuarded } from './failure-reports.ts';
 import { Hold } from './hold.ts';
 import { pause } from './outage-retry.ts';
 import type { Session } from './session.ts';
-import { created, putting, reading } from './store.ts';
+import { stallReporter } from './stall-reports.ts';
+import { type Caller, created, putting, reading } from './store.ts';
 import { takeTurn } from './wait-queue.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
@@ -44,9 +45,10 @@ export class EphemeralKey implements AsyncDisposable {
     key: string,
     value: KvBytes,
     options: EphemeralOptions = {},
+    waiting: Waiting = new Waiting(context, options),
   ): Promise<EphemeralKey> {
     const ephemeralKey = new EphemeralKey(context, { key, value: toKvBytes(value), options });
-    await ephemeralKey.#create(options);
+    await ephemeralKey.#create(options, waiting);
     return ephemeralKey;
   }
 
@@ -82,33 +84,48 @@ export class EphemeralKey implements AsyncDisposable {
     await this.release();
   }
 
-  async #create(options: WaitOptions): Promise<void> {
+  async #create(options: WaitOptions, waiting: Waiting): Promise<void> {
     const context = this.#context;
-    const waiting = new Waiting(context, options);
-    if (await this.#tryCreate()) return;
-    const timeout = new TimedOutError(`the key ${this.key} already exists`);
+    if (await this.#tryCreate(waiting)) return;
+    const timeout = new TimedOutError(`${this.#what} already exists`);
     // Only the first waiter watches the key, so that its deletion does not start a race between all of them.
-    const waiter = { what: this.key, name: this.key, room: context.room('ephemeral', this.key), value: context.me };
-    await using turn = await takeTurn(context, waiter, options, waiting).catch((error: unknown) => {
+    const waiter = { what: this.#what, name: this.key, room: context.room('ephemeral', this.key), value: context.me };
+    const turn = await takeTurn(context, waiter, options, waiting).catch((error: unknown) => {
       throw error instanceof TimedOutError ? timeout : error;
     });
     const range = reading(this.key);
-    do {
-      const { kvs, revision: after } = await context.store.read(range);
-      if (kvs.length > 0 && !(await waiting.event({ ...range, after, without: 'put' }, turn.signal))) throw timeout;
-    } while (!(await this.#tryCreate()));
+    try {
+      do {
+        const { kvs, revision: after } = await waiting.read(this.#what, range);
+        if (kvs.length > 0 && !(await waiting.event({ ...range, after, without: 'put' }, turn.signal))) throw timeout;
+      } while (!(await this.#tryCreate(waiting)));
+    } finally {
+      await waiting.cleanUp(turn.release());
+    }
   }
 
-  async #tryCreate(): Promise<boolean> {
-    const session = await this.#context.session();
+  get #what(): string {
+    return `the key ${this.key}`;
+  }
+
+  async #tryCreate(waiting: Waiting): Promise<boolean> {
     const value = this.#value;
-    const put = putting(this.key, value, session.lease);
-    const { succeeded, revision } = await session.commit([created(this.key, 0)], [put]);
-    if (!succeeded) return false;
-    this.#session = session;
-    this.#keep(new Hold({ name: this.key, session, key: this.key, token: revision }));
+    const creating = this.#put(value, waiting.caller(this.#what));
+    const stored = await waiting.bound(this.#what, creating, (late) => late?.hold.release());
+    if (stored === undefined) return false;
+    this.#session = stored.session;
+    this.#keep(stored.hold);
     if (value !== this.#value) await this.set(this.#value);
     return true;
+  }
+
+  /** Resolves with undefined if the key exists. */
+  async #put(value: Uint8Array, caller: Caller | undefined): Promise<{ session: Session; hold: Hold } | undefined> {
+    const { key } = this;
+    const session = await this.#context.session();
+    const write = { compares: [created(key, 0)], operations: [putting(key, value, session.lease)], caller };
+    const { succeeded, revision } = await session.write(write);
+    return succeeded ? { session, hold: new Hold({ name: key, session, key, token: revision }) } : undefined;
   }
 
   #keep(hold: Hold): void {
@@ -124,15 +141,16 @@ export class EphemeralKey implements AsyncDisposable {
 
   async #restore(): Promise<void> {
     const { signal } = this.#ended;
+    const reportStall = stallReporter(this.#context, `restoring ${this.#what}`);
     while (!signal.aborted && !this.#context.closed.aborted) {
       try {
-        await this.#create({ signal });
+        await this.#create({ signal }, new Waiting(this.#context, { signal }));
         if (signal.aborted) await this.#hold?.release();
         else callGuarded(`onRestored of ${this.key}`, () => this.#options.onRestored?.());
         return;
-      } catch {
-        // The store is unreachable or is temporarily rejecting requests. `onLost` has already been called, so there is
-        // nothing more to report.
+      } catch (error) {
+        if (signal.aborted) return;
+        reportStall(error);
         await pause(this.#context, RETRY_MS);
       }
     }

@@ -161,7 +161,7 @@ export class EtcdStore implements Store {
       limitMs -= Math.min(performance.now() - queuedAt, this.silence().ms);
     }
     try {
-      if (request.caller?.isOver === true) throw request.caller.giveUp();
+      if (request.caller?.isOver() === true) throw request.caller.giveUp();
       if (limitMs <= 0) throw new UnreachableError(`no response: ${this.silence().reason ?? 'the request timed out'}`);
       const response = await request.send(limitMs);
       if (request.responseBytes !== undefined) permit.received(queued, request.responseBytes(response));

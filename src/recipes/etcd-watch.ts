@@ -39,7 +39,7 @@ export class EtcdWatch implements Caller {
     void this.#open();
   }
 
-  get isOver(): boolean {
+  isOver(): boolean {
     return this.#isOver;
   }
 

@@ -2,16 +2,19 @@
  * Follows the changes to a set of keys in order. It reports the current keys first, and then every change after that
  * revision.
  */
+import { onAbort } from '../api/abortable.ts';
 import { type Check, optional, signal } from '../base/arguments.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
 import { toKvEntry, type KvText } from '../api/kv/kv-entries.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { KeyValue, Revision } from '../model/kv.ts';
+import type { KeyValue, Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { retryDuringOutage } from './outage-retry.ts';
-import { isMissingRevision, reading, type StoreWatchOutcome } from './store.ts';
+import { entryBytes, isMissingRevision, type ReadAnswer, reading, type StoreWatchOutcome } from './store.ts';
 import { ReportedState } from './reported-state.ts';
+import { stallReporter } from './stall-reports.ts';
+import { Waiting } from './waiting.ts';
 
 /** A key in the store, with the namespace removed. `keyText` and `text` are the key and the value as strings. */
 export type KeyEntry = KeyValue & KvText;
@@ -41,10 +44,11 @@ export interface FollowOptions {
 export const FOLLOW_OPTIONS: Check = optional(optionFields({ signal: optional(signal) }));
 
 /**
- * The maximum number of changes that are buffered for a slow consumer. Beyond this, the watch is closed until the
+ * The maximum number and size of the changes that are buffered for a slow consumer. Beyond this, the watch is closed until the
  * consumer has caught up.
  */
 const WAITING_MAX = 1_000;
+const WAITING_BYTES_MAX = 8 * 1_024 * 1_024;
 
 /** Yields the changes until the `Coordination` is closed. */
 export async function* follow(
@@ -54,9 +58,13 @@ export async function* follow(
 ): AsyncGenerator<KeyChange, void, undefined> {
   const baseLength = utf8(base).length;
   const entry = (kv: KeyValue): KeyEntry => toKvEntry({ ...kv, key: kv.key.subarray(baseLength) });
+  const what = `watching ${prefix}`;
+  const onOutage = stallReporter(context, what);
+  const waiting = new Waiting(context, signal && { signal });
+  const read = (query: StoreQuery) => retryDuringOutage(context, () => waiting.read(what, query), signal, onOutage);
   let compacted: Revision | 'unknown' | undefined;
   for (;;) {
-    const now = await retryDuringOutage(context, () => context.store.read(reading({ prefix })), signal);
+    const now = await read(reading({ prefix }));
     if (now === undefined) return;
     if (compacted !== undefined)
       yield { kind: 'compacted', revision: compacted === 'unknown' ? now.revision : compacted };
@@ -64,7 +72,7 @@ export async function* follow(
     const reportedState = new ReportedState(now.kvs);
     const position = { prefix, revision: now.revision };
     for (compacted = undefined; compacted === undefined; ) {
-      for await (const outcome of outcomes(context, position, signal)) {
+      for await (const outcome of outcomes(context, position, signal, onOutage)) {
         if (outcome.kind === 'ended') throw new StoreRefusedError(outcome.reason);
         if (outcome.kind === 'compacted') compacted = outcome.compacted;
         if (outcome.kind !== 'events') break;
@@ -77,11 +85,7 @@ export async function* follow(
         }
       }
       if (context.closed.aborted) return;
-      if (
-        compacted === undefined &&
-        !(await retryDuringOutage(context, () => isHistoryIntact(context, position, reportedState), signal))
-      )
-        compacted = 'unknown';
+      if (compacted === undefined && !(await isHistoryIntact(read, position, reportedState))) compacted = 'unknown';
     }
   }
 }
@@ -98,12 +102,13 @@ interface Position {
  * history.
  */
 async function isHistoryIntact(
-  { store }: Context,
+  read: (query: StoreQuery) => Promise<ReadAnswer | undefined>,
   { prefix, revision }: Position,
   reportedState: ReportedState,
 ): Promise<boolean> {
   try {
-    return reportedState.matches((await store.read(reading({ prefix }, { revision }))).kvs);
+    const stored = await read(reading({ prefix }, { revision }));
+    return stored !== undefined && reportedState.matches(stored.kvs);
   } catch (error) {
     if (isMissingRevision(error)) return false;
     throw error;
@@ -118,26 +123,29 @@ async function* outcomes(
   { store, closed }: Context,
   { prefix, revision }: Position,
   signal: AbortSignal | undefined,
+  onOutage: (error: unknown) => void,
 ): AsyncGenerator<StoreWatchOutcome, void, undefined> {
   const waiting: StoreWatchOutcome[] = [];
   const { key, rangeEnd } = reading({ prefix });
   let wake: () => void = () => undefined;
   let isFull = false;
-  const onAbort = (): void => wake();
+  let bytes = 0;
   if (closed.aborted) return;
-  const unwatch = store.watch({ key, rangeEnd, startRevision: revision + 1, prevKv: false }, (outcome) => {
+  const onOutcome = (outcome: StoreWatchOutcome): void => {
+    bytes += sizeOf(outcome);
     waiting.push(outcome);
-    isFull = waiting.length >= WAITING_MAX;
+    isFull = waiting.length >= WAITING_MAX || bytes >= WAITING_BYTES_MAX;
     if (isFull) unwatch();
     wake();
-  });
-  closed.addEventListener('abort', onAbort);
-  signal?.addEventListener('abort', onAbort);
+  };
+  const unwatch = store.watch({ key, rangeEnd, startRevision: revision + 1, prevKv: false }, onOutcome, onOutage);
+  const listeners = [closed, signal].map((one) => onAbort(one, () => wake()));
   try {
     for (;;) {
       signal?.throwIfAborted();
       if (closed.aborted) return;
       const outcome = waiting.shift();
+      bytes -= sizeOf(outcome);
       if (outcome !== undefined) yield outcome;
       else if (isFull) return;
       else
@@ -147,9 +155,12 @@ async function* outcomes(
     }
   } finally {
     unwatch();
-    closed.removeEventListener('abort', onAbort);
-    signal?.removeEventListener('abort', onAbort);
+    for (const stopListening of listeners) stopListening();
   }
+}
+
+function sizeOf(outcome: StoreWatchOutcome | undefined): number {
+  return outcome?.kind === 'events' ? entryBytes(outcome.events.map(({ kv }) => kv)) : 0;
 }
 
 /** Returns a unique string for any key, including a binary one, for use as a map key. */

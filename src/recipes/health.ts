@@ -5,6 +5,7 @@ import { StoreRefusedError } from './errors.ts';
 import type { FollowOptions } from './follow.ts';
 import { pause } from './outage-retry.ts';
 import { reading } from './store.ts';
+import { Waiting } from './waiting.ts';
 
 const EVERY_MS = 5_000;
 
@@ -27,7 +28,7 @@ export async function* health(
   let last: Health['state'] | undefined;
   while (!context.closed.aborted) {
     signal?.throwIfAborted();
-    const reason = await problem(context, everyMs);
+    const reason = await new Waiting(context, signal && { signal }).bound('health', problem(context, everyMs));
     const state = reason === '' ? 'healthy' : 'unhealthy';
     if (state !== last && !context.closed.aborted) yield { state, reason };
     last = state;

@@ -20,6 +20,7 @@ export interface LocalWaiter {
   readonly permits: number;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
+  readonly onOutage: ((error: unknown) => void) | undefined;
 }
 
 export class LocalWaiters {
@@ -65,10 +66,12 @@ export class LocalWaiters {
   }
 
   #advance(): void {
+    let scan: KeyScan | undefined;
     for (let first = this.#waiters[0]; first !== undefined; first = this.#waiters[0]) {
       if (first.token > this.#listedAt) return void this.#list();
       const exists = this.#keys.get(first.key) === first.token;
-      const ahead = this.#keysAhead(first);
+      if (scan?.prefix !== first.before) scan = new KeyScan(this.#keys, first.before);
+      const ahead = scan.olderThan(first.token);
       // With several permits, any of the keys ahead may be the next to go.
       if (exists && ahead.length >= first.permits)
         return this.#watchFor(first.permits === 1 && ahead.length > NEAR ? ahead.at(-NEAR / 2) : undefined);
@@ -76,15 +79,6 @@ export class LocalWaiters {
       if (exists) first.resolve();
       else first.reject(new LostError('its key was deleted'));
     }
-  }
-
-  #keysAhead({ token, before }: LocalWaiter): string[] {
-    const ahead: string[] = [];
-    for (const [key, createRevision] of this.#keys) {
-      if (createRevision >= token) break;
-      if (key.startsWith(before)) ahead.push(key);
-    }
-    return ahead;
   }
 
   async #list(): Promise<void> {
@@ -112,7 +106,11 @@ export class LocalWaiters {
     this.#stopWatching();
     const { key, rangeEnd } = reading(only ?? { prefix: this.#prefix });
     const request = { key, rangeEnd, startRevision: this.#revision + 1, prevKv: false, without: ['put' as const] };
-    this.#watch = { key: only, cancel: this.#store.watch(request, (outcome) => this.#onOutcome(outcome, only)) };
+    const onOutage = (error: unknown): void => {
+      for (const waiter of this.#waiters) waiter.onOutage?.(error);
+    };
+    const cancel = this.#store.watch(request, (outcome) => this.#onOutcome(outcome, only), onOutage);
+    this.#watch = { key: only, cancel };
   }
 
   #onOutcome(outcome: StoreWatchOutcome, only: string | undefined): void {
@@ -143,5 +141,26 @@ export class LocalWaiters {
   #stopWatching(): void {
     this.#watch?.cancel();
     this.#watch = undefined;
+  }
+}
+
+/** Collects the keys with a prefix, oldest first. Thousands of waiters that proceed together need only one pass. */
+class KeyScan {
+  readonly prefix: string;
+  readonly #entries: Iterator<[string, Revision], undefined>;
+  readonly #found: string[] = [];
+  #next: [string, Revision] | undefined;
+
+  constructor(keys: ReadonlyMap<string, Revision>, prefix: string) {
+    this.prefix = prefix;
+    this.#entries = keys.entries();
+    this.#next = this.#entries.next().value;
+  }
+
+  /** The token must not be lower than in the previous call. */
+  olderThan(token: Revision): readonly string[] {
+    for (; this.#next !== undefined && this.#next[1] < token; this.#next = this.#entries.next().value)
+      if (this.#next[0].startsWith(this.prefix)) this.#found.push(this.#next[0]);
+    return this.#found;
   }
 }

@@ -2,10 +2,10 @@
 import { utf8 } from '../base/bytes.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { Context } from './context.ts';
-import { toLostError, type Term } from './hold.ts';
+import { type Hold, toLostError, type Term } from './hold.ts';
 import { takeTurn } from './wait-queue.ts';
 import { created, putting, reading } from './store.ts';
-import type { WaitOptions } from './waiting.ts';
+import { Waiting, type WaitOptions } from './waiting.ts';
 
 export interface OnceResult {
   /** Whether this call ran the job. */
@@ -18,22 +18,31 @@ export interface OnceResult {
 
 export type OnceJob = (term: Term) => Promise<string | void> | string | void;
 
+/** The options limit the wait for the job. Once the job has started here, the call waits for it and for its record. */
 export async function once(context: Context, name: string, job: OnceJob, options?: WaitOptions): Promise<OnceResult> {
   const keyPrefix = context.room('once', name);
   const doneKey = `${keyPrefix}done`;
+  const what = `once ${name}`;
+  const waiting = new Waiting(context, options);
   const readResult = async (): Promise<OnceResult | undefined> => {
-    const [done] = (await context.store.read(reading(doneKey))).kvs;
+    const [done] = (await waiting.read(what, reading(doneKey))).kvs;
     return done && { ranHere: false, result: toKvEntry(done).text };
   };
   const before = await readResult();
   if (before !== undefined) return before;
-  await using turn = await takeTurn(
-    context,
-    { what: `once ${name}`, name, room: `${keyPrefix}line/`, value: context.me },
-    options,
-  );
-  const meanwhile = await readResult();
-  if (meanwhile !== undefined) return meanwhile;
+  const turn = await takeTurn(context, { what, name, room: `${keyPrefix}line/`, value: context.me }, options, waiting);
+  let mustRun = false;
+  try {
+    const meanwhile = await readResult();
+    if (meanwhile !== undefined) return meanwhile;
+    mustRun = true;
+    return await run(context, job, turn, doneKey);
+  } finally {
+    await (mustRun ? turn.release() : waiting.cleanUp(turn.release()));
+  }
+}
+
+async function run(context: Context, job: OnceJob, turn: Hold, doneKey: string): Promise<OnceResult> {
   const result = (await job(turn)) ?? '';
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();

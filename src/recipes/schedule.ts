@@ -13,7 +13,8 @@ import { backoffMs, type RetryOptions } from './retry-policy.ts';
 import { formatTime, RunArbiter } from './run-arbiter.ts';
 import { type RunRecord, spanBefore } from './run-record.ts';
 import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
-import { reading } from './store.ts';
+import { stallReporter } from './stall-reports.ts';
+import { reading, type StoreWatchOutcome } from './store.ts';
 import { Timetable } from './timetable.ts';
 import { formatDuration } from '../model/text/durations.ts';
 
@@ -55,8 +56,8 @@ export interface ScheduleOptions extends RetryOptions {
   /** The IANA time zone for a cron expression, such as `Europe/Berlin`. Default: UTC. */
   readonly timezone?: string;
   /**
-   * Receives errors that the job throws, errors from requests that the store rejects, and any `WorkFailedError` or
-   * `ClockSkewError`. Default: errors are emitted as process warnings.
+   * Receives errors that the job throws, any `WorkFailedError` or `ClockSkewError`, and the reason why the store is
+   * unreachable or rejects requests, at most once a minute. Default: errors are emitted as process warnings.
    */
   readonly onError?: (error: unknown) => void;
 }
@@ -76,6 +77,7 @@ export class Schedule implements AsyncDisposable {
   readonly #options: ScheduleOptions;
   readonly #maxAttempts: number;
   readonly #report: ErrorListener;
+  readonly #reportStall: ErrorListener;
   readonly #arbiter: RunArbiter;
   readonly #stopped: AbortController = new AbortController();
   readonly #done: Promise<void>;
@@ -102,6 +104,7 @@ export class Schedule implements AsyncDisposable {
     this.#options = options;
     this.#maxAttempts = options.maxAttempts ?? (options.catchUp === true ? CATCH_UP_ATTEMPTS : 1);
     this.#report = errorReporter(`schedule ${name}`, options.onError);
+    this.#reportStall = stallReporter(context, `schedule ${name}`, options.onError);
     this.#arbiter = new RunArbiter(context, this.#report);
     this.#handledUpTo = context.clocks.wall();
     this.#steadySince = this.#handledUpTo;
@@ -146,7 +149,7 @@ export class Schedule implements AsyncDisposable {
       } catch (error) {
         if (this.#isOver) return;
         if (!isOutage(error)) errors += 1;
-        if (!isOutage(error) && !isNodeStarting(error, errors)) this.#report(error);
+        if (!isNodeStarting(error, errors)) this.#reportStall(error);
         await this.#sleep(Math.max(STORE_RETRY_MS, backoffMs(errors, { retryDelayMs: STORE_RETRY_MS })));
       }
     }
@@ -282,6 +285,7 @@ export class Schedule implements AsyncDisposable {
         return await this.#keys.finish(attempt, outcome);
       } catch (error) {
         if (!isOutage(error) || this.#isOver) throw error;
+        this.#reportStall(error);
         await this.#sleep(STORE_RETRY_MS);
       }
     }
@@ -313,10 +317,12 @@ export class Schedule implements AsyncDisposable {
     const wake = (): void => woken.abort();
     let refusal: string | undefined;
     const { key, rangeEnd } = reading({ prefix: this.#keys.prefix });
-    const unwatch = store.watch({ key, rangeEnd, startRevision: revision + 1, prevKv: false }, (outcome) => {
+    const onOutcome = (outcome: StoreWatchOutcome): void => {
       if (outcome.kind === 'ended') refusal = outcome.reason;
       wake();
-    });
+    };
+    const request = { key, rangeEnd, startRevision: revision + 1, prevKv: false };
+    const unwatch = store.watch(request, onOutcome, this.#reportStall);
     this.#stopped.signal.addEventListener('abort', wake);
     while (
       !woken.signal.aborted &&

@@ -4,6 +4,7 @@ import type { Context } from './context.ts';
 import { EphemeralKey, type EphemeralOptions } from './ephemeral-key.ts';
 import type { KeyEntry, FollowOptions } from './follow.ts';
 import { Mirror } from './mirror.ts';
+import { Waiting } from './waiting.ts';
 
 /** Registers an instance of a service. Each call registers a separate instance. */
 export async function announce(
@@ -12,8 +13,9 @@ export async function announce(
   value: KvBytes,
   options?: EphemeralOptions,
 ): Promise<EphemeralKey> {
-  const session = await context.session();
-  return await EphemeralKey.make(context, session.newKey(context.room('service', service)), value, options);
+  const waiting = new Waiting(context, options);
+  const session = await waiting.bound(`service ${service}`, context.session());
+  return await EphemeralKey.make(context, session.newKey(context.room('service', service)), value, options, waiting);
 }
 
 /** Yields all instances, oldest first, and yields them again after each change. */

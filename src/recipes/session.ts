@@ -38,6 +38,8 @@ export interface SessionParts {
   readonly lease: LeaseId;
   /** The prefix of the keys that are used to detect duplicate writes. */
   readonly lanes: string;
+  /** Receives the error if the store refuses to delete a key, which then continues to block other processes. */
+  readonly onRefused: (error: StoreRefusedError) => void;
 }
 
 /**
@@ -165,8 +167,9 @@ export class Session {
         const { succeeded } = await this.write(write);
         if (succeeded) this.#audit.deleted(key, createRevision);
         return;
-      } catch {
-        // The store is unreachable, out of space, or has no leader. If renewals fail too, the lease will expire.
+      } catch (error) {
+        // During an outage, renewals fail too, so the lease will expire.
+        if (error instanceof StoreRefusedError) this.#deps.onRefused(error);
         await new Promise<void>((resolve) => {
           timersOf(this.#deps).after(RETRY_MS, resolve);
         });

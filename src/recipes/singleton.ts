@@ -5,6 +5,7 @@ import type { Hold, Term } from './hold.ts';
 import { takeTurn } from './wait-queue.ts';
 import { isOutage, pause } from './outage-retry.ts';
 import { backoffMs } from './retry-policy.ts';
+import { stallReporter } from './stall-reports.ts';
 
 /**
  * The delay before this process rejoins the queue after its service has exited, so that the next process can take over
@@ -19,8 +20,8 @@ export type Service = (term: Term) => Promise<void> | void;
 
 export interface SingletonOptions {
   /**
-   * Receives errors that the service throws, and errors from requests that the store rejects. Default: errors are
-   * emitted as process warnings.
+   * Receives errors that the service throws, and the reason why the store is unreachable or rejects requests, at most
+   * once a minute. Default: errors are emitted as process warnings.
    */
   readonly onError?: (error: unknown) => void;
 }
@@ -55,9 +56,10 @@ export class Singleton implements AsyncDisposable {
 
   async #run(service: Service, { onError }: SingletonOptions): Promise<void> {
     const report = errorReporter(`singleton ${this.name}`, onError);
+    const reportStall = stallReporter(this.#context, `singleton ${this.name}`, onError);
     const { clocks } = this.#context;
     const { signal } = this.#ended;
-    const waiter = { what: `singleton ${this.name}`, name: this.name, value: this.#context.me };
+    const waiter = { what: `singleton ${this.name}`, name: this.name, value: this.#context.me, onOutage: reportStall };
     const keyPrefix = this.#context.room('singleton', this.name);
     for (let failures = 0; !signal.aborted && !this.#context.closed.aborted; ) {
       let startedAt: number | undefined;
@@ -69,9 +71,12 @@ export class Singleton implements AsyncDisposable {
         failures = 0;
       } catch (error) {
         // Any error that the service throws is a failure, even one that indicates an outage.
-        if (startedAt !== undefined || !(signal.aborted || this.#context.closed.aborted || isOutage(error))) {
-          failures = startedAt !== undefined && clocks.monotonic() - startedAt >= STABLE_MS ? 1 : failures + 1;
+        if (startedAt !== undefined) {
+          failures = clocks.monotonic() - startedAt >= STABLE_MS ? 1 : failures + 1;
           report(error);
+        } else if (!signal.aborted) {
+          if (!isOutage(error)) failures += 1;
+          reportStall(error);
         }
       }
       const delayMs = Math.max(REJOIN_DELAY_MS, backoffMs(failures));

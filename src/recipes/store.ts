@@ -46,7 +46,7 @@ export interface Store {
 
 /** A caller that may stop waiting. Its requests are then dropped, unless they have already been sent. */
 export interface Caller {
-  readonly isOver: boolean;
+  isOver(): boolean;
   /** Returns the error with which a dropped request rejects. */
   giveUp(): unknown;
 }

@@ -9,10 +9,18 @@ import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';
 import { pause } from './outage-retry.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
-import { created, deleting, isMissingRevision, putting, reading, unchanged } from './store.ts';
+import { RetryTurns } from './retry-turns.ts';
+import { SharedByName } from './shared-by-name.ts';
+import { type Caller, created, deleting, firstIn, isMissingRevision, putting, reading, unchanged } from './store.ts';
+import { Waiting } from './waiting.ts';
+
+const TURNS: SharedByName<RetryTurns> = new SharedByName(({ timers }, _key, onUnused) => new RetryTurns(timers, onUnused));
 
 export interface TransactionOptions {
-  /** Aborts the call, which then rejects with the signal's abort reason. */
+  /**
+   * Aborts the call, which then rejects with the signal's abort reason. A commit that has already been sent may still
+   * take effect.
+   */
   readonly signal?: AbortSignal;
   /**
    * A lock, permit or leadership that must still be held when the transaction commits. Otherwise, the transaction
@@ -40,16 +48,19 @@ class OpenTransaction implements Transaction {
   readonly #context: Context;
   readonly #read: Map<string, KeyEntry | undefined> = new Map();
   readonly #written: Map<string, Uint8Array | undefined> = new Map();
+  readonly #caller: Caller | undefined;
   #revision: Revision = 0;
 
-  constructor(context: Context) {
+  constructor(context: Context, caller: Caller | undefined) {
     this.#context = context;
+    this.#caller = caller;
   }
 
   async get(key: string): Promise<KeyEntry | undefined> {
     if (this.#read.has(key)) return this.#read.get(key);
     const { store } = this.#context;
-    const { kvs, revision } = await store.read(reading(this.#context.key(key), { revision: this.#revision }));
+    const query = reading(this.#context.key(key), { revision: this.#revision });
+    const { kvs, revision } = await store.read(query, undefined, this.#caller);
     if (this.#revision === 0) this.#revision = revision;
     const entry = kvs[0] && toKvEntry(kvs[0]);
     this.#read.set(key, entry);
@@ -64,37 +75,60 @@ class OpenTransaction implements Transaction {
     this.#written.set(key, undefined);
   }
 
-  /** Resolves with false if another writer has changed a key that was read. */
-  async commit(holding: Hold | undefined): Promise<boolean> {
-    if (this.#written.size === 0) return true;
+  /** Resolves with undefined on success, and otherwise with the key that another writer has changed. */
+  async commit(holding: Hold | undefined): Promise<string | undefined> {
+    if (this.#written.size === 0) return undefined;
     const compares = [...this.#read].map(([key, entry]) => unchanged(this.#context.key(key), entry?.modRevision ?? 0));
     const operations = [...this.#written].map(([key, value]): StoreOperation => {
       const full = this.#context.key(key);
       return value === undefined ? deleting(full) : putting(full, value);
     });
     if (holding !== undefined) compares.push(created(holding.key, holding.token));
-    return await this.#context.write(compares, operations);
+    const read = [...this.#read];
+    const otherwise = read.map(([key]): StoreOperation => ({ kind: 'range', ...reading(this.#context.key(key), { keysOnly: true }) }));
+    const { succeeded, results } = await this.#context.commit({ compares, operations, otherwise, caller: this.#caller });
+    if (succeeded) return undefined;
+    return read.find(([, entry], at) => entry?.modRevision !== firstIn(results[at])?.modRevision)?.[0] ?? '';
   }
 }
 
 export async function transaction<T>(
   context: Context,
   run: (tx: Transaction) => Promise<T> | T,
-  { signal, holding }: TransactionOptions = {},
+  options: TransactionOptions = {},
 ): Promise<T> {
-  for (let retries = 0; ; retries++) {
-    signal?.throwIfAborted();
-    if (holding?.held() === false) throw toLostError(holding);
-    const startedAt = context.clocks.monotonic();
-    const tx = new OpenTransaction(context);
-    try {
-      const result = await run(tx);
-      if (await tx.commit(holding)) return result;
-    } catch (error) {
-      if (!isMissingRevision(error)) throw error;
+  const waiting = new Waiting(context, options);
+  return await waiting.bound('transaction', retry(context, run, options, waiting.caller('transaction')));
+}
+
+async function retry<T>(
+  context: Context,
+  run: (tx: Transaction) => Promise<T> | T,
+  { signal, holding }: TransactionOptions,
+  caller: Caller | undefined,
+): Promise<T> {
+  let endTurn: (() => void) | undefined;
+  try {
+    for (let retries = 0; ; retries++) {
+      signal?.throwIfAborted();
+      if (holding?.held() === false) throw toLostError(holding);
+      const startedAt = context.clocks.monotonic();
+      const tx = new OpenTransaction(context, caller);
+      let contested: string | undefined;
+      try {
+        const result = await run(tx);
+        contested = await tx.commit(holding);
+        if (contested === undefined) return result;
+      } catch (error) {
+        if (!isMissingRevision(error)) throw error;
+      }
+      if (holding !== undefined && (await context.store.read(reading(holding.key))).kvs.length === 0)
+        throw toLostError(holding);
+      // A transaction that has lost during its turn competes with another process, or for another key.
+      if (endTurn === undefined && contested !== undefined) endTurn = await TURNS.get(context, contested).take();
+      else await pause(context, conflictBackoffMs(retries + 1, context.clocks.monotonic() - startedAt), signal);
     }
-    if (holding !== undefined && (await context.store.read(reading(holding.key))).kvs.length === 0)
-      throw toLostError(holding);
-    await pause(context, conflictBackoffMs(retries + 2, context.clocks.monotonic() - startedAt), signal);
+  } finally {
+    endTurn?.();
   }
 }

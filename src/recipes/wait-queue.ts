@@ -3,7 +3,6 @@
  * keys than permits. The key's create revision serves as the fencing token.
  */
 import { TimedOutError } from '../client/client-errors.ts';
-import { abortable } from '../api/abortable.ts';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { Context } from './context.ts';
@@ -11,11 +10,16 @@ import { LostError } from './errors.ts';
 import { Hold, toLostError } from './hold.ts';
 import { LocalWaiters } from './local-waiters.ts';
 import { SharedByName } from './shared-by-name.ts';
-import { counting, decodeText, putting, reading } from './store.ts';
+import { type Caller, counting, decodeText, putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
 const LOCAL_WAITERS: SharedByName<LocalWaiters> = new SharedByName(
   ({ store }, prefix, onUnused) => new LocalWaiters(store, prefix, onUnused),
+);
+
+/** Waiters that time out together share one lookup of the holder, for which the store sorts all waiters. */
+const HOLDERS: SharedByName<Promise<string>> = new SharedByName((context, prefix, onUnused) =>
+  describeHolder(context, prefix).finally(onUnused),
 );
 
 export interface Waiter {
@@ -32,6 +36,8 @@ export interface Waiter {
   readonly permits?: number;
   /** The value that identifies this waiter to the others. */
   readonly value: KvBytes;
+  /** Called about every 10 seconds while an outage keeps the waiter from learning of its turn. */
+  readonly onOutage?: (error: unknown) => void;
 }
 
 /**
@@ -45,16 +51,16 @@ export async function takeTurn(
   waiting: Waiting = new Waiting(context, options),
 ): Promise<Hold> {
   for (;;) {
-    const joining = joinWaitQueue(context, waiter);
-    const { hold, isFirst } = await (options?.signal === undefined ? joining : unlessAborted(joining, options.signal));
+    const { hold, isFirst } = await joinWaitQueue(context, waiter, waiting);
     try {
       if (isFirst === true || (await waitForTurn(context, waiter, { hold, isFirst }, waiting))) {
         if (hold.held()) return hold;
         throw toLostError(hold);
       }
-      throw new TimedOutError(`${waiter.what} ${await describeHolder(context, waiter)}`);
+      const holder = await waiting.bound(waiter.what, HOLDERS.get(context, waiter.before ?? waiter.room));
+      throw new TimedOutError(`${waiter.what} ${holder}`);
     } catch (error) {
-      await hold.release();
+      await waiting.cleanUp(hold.release());
       context.closed.throwIfAborted();
       if (!(error instanceof LostError) || error === options?.signal?.reason) throw error;
     }
@@ -67,22 +73,12 @@ interface Joined {
   readonly isFirst: boolean | undefined;
 }
 
-function unlessAborted(joining: Promise<Joined>, signal: AbortSignal): Promise<Joined> {
-  return abortable<Joined>(signal, (resolve, reject) => {
-    joining.then(resolve, reject);
-    return () => undefined;
-  }).catch((error: unknown) => {
-    // Remove the key once it has been created.
-    joining.then(
-      (late) => late.hold.release(),
-      () => undefined,
-    );
-    throw error;
-  });
+/** Resolves when this waiter's key has been created at the back of the queue. A key that comes too late is removed. */
+export function joinWaitQueue(context: Context, waiter: Waiter, waiting: Waiting): Promise<Joined> {
+  return waiting.bound(waiter.what, join(context, waiter, waiting.caller(waiter.what)), ({ hold }) => hold.release());
 }
 
-/** Resolves when this waiter's key has been created at the back of the queue. */
-export async function joinWaitQueue(context: Context, waiter: Omit<Waiter, 'what'>): Promise<Joined> {
+async function join(context: Context, waiter: Waiter, caller: Caller | undefined): Promise<Joined> {
   const { name, room, value, before = room, resource = room, permits = 1 } = waiter;
   for (;;) {
     const session = await context.session();
@@ -91,7 +87,7 @@ export async function joinWaitQueue(context: Context, waiter: Omit<Waiter, 'what
     const operations = [counting(before), putting(key, toKvBytes(value), session.lease)];
     try {
       // Waiters for the same resource have the same subject, so that each gets its own revision.
-      const { revision, results } = await session.write({ compares: [], operations, subject: resource });
+      const { revision, results } = await session.write({ compares: [], operations, subject: resource, caller });
       const [ahead] = results;
       const onRemoved = (): void => session.giveNumber(number);
       const hold = new Hold({ name, session, key, token: revision, onRemoved });
@@ -99,29 +95,30 @@ export async function joinWaitQueue(context: Context, waiter: Omit<Waiter, 'what
     } catch (error) {
       // Retry if the session was lost, because any key that was created is deleted with the lease.
       if (!session.signal.aborted || context.closed.aborted) throw error;
+      if (caller?.isOver() === true) throw caller.giveUp();
     }
   }
 }
 
 /** Waits for this waiter's turn. Resolves with false on timeout. */
 async function waitForTurn(context: Context, waiter: Waiter, joined: Joined, waiting: Waiting): Promise<boolean> {
-  const { room, before = room, resource = room, permits = 1 } = waiter;
+  const { what, room, before = room, resource = room, permits = 1, onOutage } = waiter;
   const { key, token, signal } = joined.hold;
   if (joined.isFirst === undefined) {
     // The response was lost. The call must succeed if the resource is free, even if there is no time left to wait.
-    const { kvs } = await context.store.read(reading({ prefix: resource }, { keysOnly: true }));
+    const { kvs } = await waiting.read(what, reading({ prefix: resource }, { keysOnly: true }));
     const ahead = kvs.filter((kv) => kv.createRevision < token && decodeText(kv.key).startsWith(before));
     if (ahead.length < permits && kvs.some((kv) => kv.createRevision === token && decodeText(kv.key) === key))
       return true;
   }
   return await waiting.waitFor(
-    (resolve, reject) => LOCAL_WAITERS.get(context, resource).add({ key, token, before, permits, resolve, reject }),
+    (resolve, reject) => LOCAL_WAITERS.get(context, resource).add({ key, token, before, permits, resolve, reject, onOutage }),
     signal,
   );
 }
 
-async function describeHolder({ store }: Context, { room, before = room }: Waiter): Promise<string> {
-  const oldest = reading({ prefix: before }, { target: 'createRevision', order: 'ascend', limit: 1 });
+async function describeHolder({ store }: Context, prefix: string): Promise<string> {
+  const oldest = reading({ prefix }, { target: 'createRevision', order: 'ascend', limit: 1 });
   const [holder] = (await store.read(oldest)).kvs;
   return holder === undefined ? 'did not become available in time' : `is held by ${toKvEntry(holder).text}`;
 }

@@ -4,11 +4,11 @@ import { abortable, onAbort } from '../api/abortable.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { TimedOutError, UnreachableError } from '../client/client-errors.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { KeyRange, KvEvent, Revision } from '../model/kv.ts';
+import type { KeyRange, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
-import { UNREACHABLE_AFTER_MS } from './store.ts';
+import { type Caller, type ReadAnswer, UNREACHABLE_AFTER_MS } from './store.ts';
 
 /** After the timeout, a store that is responding gets this long to complete the call's requests. */
 const GRACE_MS = 400;
@@ -43,10 +43,25 @@ export class Waiting {
     this.#isSingleAttempt = timeoutMs === 0;
   }
 
-  /** Whether a request that has not been sent yet should be dropped, because its response would come too late. */
-  get isOver(): boolean {
-    if (this.#hasGivenUp || this.#signal?.aborted === true) return true;
-    return !this.#isSingleAttempt && this.#context.clocks.monotonic() > this.#until + GRACE_MS / 2;
+  /** Returns the caller for a request, which is dropped if its response would come too late. */
+  caller(what: string): Caller | undefined {
+    if (this.#isUnbounded) return undefined;
+    return {
+      isOver: () =>
+        this.#hasGivenUp ||
+        this.#signal?.aborted === true ||
+        (!this.#isSingleAttempt && this.#context.clocks.monotonic() > this.#until + GRACE_MS / 2),
+      giveUp: () => (this.#signal?.aborted === true ? this.#signal.reason : this.#giveUp(what)),
+    };
+  }
+
+  read(what: string, query: StoreQuery): Promise<ReadAnswer> {
+    return this.bound(what, this.#context.store.read(query, undefined, this.caller(what)));
+  }
+
+  /** Waits for cleanup for as long as the call may wait. The cleanup then continues in the background. */
+  async cleanUp(cleanup: Promise<void>): Promise<void> {
+    await this.bound('', cleanup).catch(() => undefined);
   }
 
   /**
@@ -55,7 +70,7 @@ export class Waiting {
    * error message, as in `lock invoice-17`.
    */
   bound<T>(what: string, work: Promise<T>, undo?: (late: T) => unknown): Promise<T> {
-    if (this.#signal === undefined && this.#until === Number.POSITIVE_INFINITY) return work;
+    if (this.#isUnbounded) return work;
     let cancel: (() => void) | undefined;
     return abortable<T>(this.#signal, (resolve, reject) => {
       cancel = this.whenOverdue(what, reject);
@@ -88,7 +103,7 @@ export class Waiting {
       let leftMs = SINGLE_ATTEMPT_MS - (silentMs ?? lateMs);
       if (!this.#isSingleAttempt) leftMs = GRACE_MS - Math.max(lateMs, silentMs ?? 0);
       if (leftMs > 0) timer = checkAfter(leftMs);
-      else giveUp(this.overdueError(what));
+      else giveUp(this.#giveUp(what));
     };
     // If the event loop was blocked, the response may be waiting in a socket, so let it be read first.
     const checkAfter = (ms: number): Timer =>
@@ -97,17 +112,6 @@ export class Waiting {
       });
     let timer = checkAfter(firstCheckMs);
     return () => timer.cancel();
-  }
-
-  /** Ends the call's attempts, and returns the error for a call that the store has not served in time. */
-  overdueError(what: string): Error {
-    this.#hasGivenUp = true;
-    const { ms = 0, reason } = this.#context.store.silence?.() ?? {};
-    const cause = reason === undefined ? '' : `: ${reason}`;
-    // A loop that retries after each timeout survives a short outage, and still notices a permanent one.
-    return ms >= UNREACHABLE_AFTER_MS
-      ? new UnreachableError(`${what}: no response${cause}`)
-      : new TimedOutError(`${what}: the store did not respond in time${cause}`);
   }
 
   /**
@@ -159,6 +163,21 @@ export class Waiting {
         ),
       other,
     );
+  }
+
+  get #isUnbounded(): boolean {
+    return this.#signal === undefined && this.#until === Number.POSITIVE_INFINITY;
+  }
+
+  /** Ends the call's attempts, and returns the error for a call that the store has not served in time. */
+  #giveUp(what: string): Error {
+    this.#hasGivenUp = true;
+    const { ms = 0, reason } = this.#context.store.silence?.() ?? {};
+    const cause = reason === undefined ? '' : `: ${reason}`;
+    // A loop that retries after each timeout survives a short outage, and still notices a permanent one.
+    return ms >= UNREACHABLE_AFTER_MS
+      ? new UnreachableError(`${what}: no response${cause}`)
+      : new TimedOutError(`${what}: the store did not respond in time${cause}`);
   }
 }
 

@@ -89,7 +89,7 @@ export class WriteBatches {
   async #start(permit: Permit<Pending>): Promise<void> {
     const members: Pending[] = [];
     for (const pending of permit.calls)
-      if (pending.write.caller?.isOver === true) pending.reject(pending.write.caller.giveUp());
+      if (pending.write.caller?.isOver() === true) pending.reject(pending.write.caller.giveUp());
       else members.push(pending);
     members.sort((a, b) => a.order - b.order);
     if (members.length > 0) await this.#settle(members, permit);

@@ -77,6 +77,7 @@ describe('observe and sync', () => {
     reader.connection.mend();
     for (let count = 0; count < 2; count++) await next();
     assert.deepEqual(told.slice(3), ['compacted', 'list c/b=4']);
+    await settled();
     assert.equal(copy.get('c/b')?.text, '4');
     await reader.shared.close();
     assert.deepEqual(await changes.next(), { done: true, value: undefined });
