@@ -256,3 +256,12 @@ export interface KvStats {
   /** The alarms that etcd clients have raised. It is absent if there are none. */
   readonly alarms?: readonly Alarm[];
 }
+
+/** Returns the reason for rejecting a write at the store's size limit, as opposed to a lower quota or a full disk. */
+export function sizeLimitReason(bytesMax: number): string {
+  return `the store may hold ${bytesMax} bytes`;
+}
+
+export function isSizeLimitReason(reason: string): boolean {
+  return /^the store may hold \d+ bytes$/.test(reason);
+}

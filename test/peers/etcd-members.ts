@@ -37,7 +37,12 @@ export class EtcdMembers implements AsyncDisposable {
     this.#flags = flags;
   }
 
-  static async start(folder: string, count: number, tls?: TlsFiles): Promise<EtcdMembers> {
+  static async start(
+    folder: string,
+    count: number,
+    tls?: TlsFiles,
+    more: readonly string[] = [],
+  ): Promise<EtcdMembers> {
     const places = [];
     for (let at = 1; at <= count; at++)
       places.push({
@@ -54,6 +59,7 @@ export class EtcdMembers implements AsyncDisposable {
         ...(tls === undefined
           ? []
           : ['--client-cert-auth', '--trusted-ca-file', tls.ca, '--cert-file', tls.cert, '--key-file', tls.key]),
+        ...more,
       ];
       return { url, args, process: new PeerProcess('etcd', args) };
     });

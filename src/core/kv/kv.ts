@@ -51,11 +51,11 @@ import { Retention } from './retention.ts';
 import { replyGone, Sessions } from './sessions.ts';
 import { Watchers } from './watchers.ts';
 import { COST, SLICE_WORK } from './work-costs.ts';
-import { estimate, growthBy, invalid, mutate, mutateStore, type Refused } from './transaction.ts';
+import { changesBy, estimate, invalid, mutate, mutateStore, type Refused, type WriteChanges } from './transaction.ts';
 
 export { type CapturedKv, KEY_OVERHEAD_BYTES, ResultLimits, Retention, SLICE_WORK };
 export { buildStore, listContents, summarizeStore } from './store-contents.ts';
-export type { PinnedRead };
+export type { PinnedRead, WriteChanges };
 
 /** A decoded image. */
 export interface RestoredKv extends KvImage {
@@ -287,12 +287,11 @@ export class Kv {
   }
 
   /**
-   * Returns the amount by which the request would change `stats.bytes` if it were applied next. Deletions are ignored.
-   * Returns undefined for a transaction that compares too many keys to find that out quickly.
+   * Returns how the write would change `stats.bytes` if it were applied next. Returns undefined for a transaction that
+   * compares too many keys to find that out quickly.
    */
-  growthBy(item: KvItem): number | undefined {
-    if (item.kind === 'mutate') return growthBy(this.#keys, item.mutation);
-    return item.kind === 'store' ? growthBy(this.#keys, item.operation) : 0;
+  changesBy(operation: StoreOperation): WriteChanges | undefined {
+    return changesBy(this.#keys, operation);
   }
 
   /** The users and roles. */

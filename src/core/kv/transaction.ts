@@ -20,6 +20,7 @@ import {
   type KvRelation,
   type KvResult,
   NO_LEASE,
+  sizeLimitReason,
   type StoreCompare,
   type StoreOperation,
 } from '../../model/kv.ts';
@@ -64,7 +65,7 @@ export function* mutate(keys: Keyspace, mutation: KvMutation, limits: WriteLimit
     mutation.kind === 'txn'
       ? yield* resolveStep(keys, mutation, { revision: keys.revision, work: limits.work })
       : mutation;
-  if (!fitsQuota(keys, step, limits.bytesMax)) return noSpace(`the store may hold ${limits.bytesMax} bytes`);
+  if (!fitsQuota(keys, step, limits.bytesMax)) return noSpace(sizeLimitReason(limits.bytesMax));
   return step.kind === 'put' ? writePut(keys, step, limits) : yield* write(keys, step, limits);
 }
 
@@ -164,13 +165,30 @@ function* resolveStep(keys: Keyspace, operation: StoreOperation, scope: ReadScop
   return { kind: 'branch', succeeded, steps };
 }
 
-/**
- * Returns the amount by which the operation would change `keys.bytes`, ignoring deletions. Returns undefined if it
- * compares too many keys to find that out in one step.
- */
-export function growthBy(keys: Keyspace, operation: StoreOperation): number | undefined {
-  const step = resolveStep(keys, operation, { revision: keys.revision, work: { left: SLICE_WORK } }).next();
-  return step.done === true ? growthOf(keys, step.value) : undefined;
+/** What a write would do to `keys.bytes`. */
+export interface WriteChanges {
+  /** Each put, with the number of bytes that it adds. The number is negative if it replaces a larger value. */
+  readonly puts: readonly { readonly put: Put; readonly growth: number }[];
+  /** The size of each existing key that is deleted individually, by the key's `binaryText`. */
+  readonly deletions: ReadonlyMap<string, number>;
+}
+
+/** Returns undefined if the operation compares too many keys to find out its changes in one step. */
+export function changesBy(keys: Keyspace, operation: StoreOperation): WriteChanges | undefined {
+  const resolved = resolveStep(keys, operation, { revision: keys.revision, work: { left: SLICE_WORK } }).next();
+  if (resolved.done !== true) return undefined;
+  const puts: WriteChanges['puts'][number][] = [];
+  const deletions = new Map<string, number>();
+  const visit = (step: Step): void => {
+    if (step.kind === 'branch') for (const part of step.steps) visit(part);
+    else if (step.kind === 'put') puts.push({ put: step, growth: growthOf(keys, step) });
+    else if (step.kind === 'delete' && step.rangeEnd.length === 0) {
+      const kv = keys.view(step.key);
+      if (kv !== undefined) deletions.set(binaryText(kv.key), kv.key.length + kv.value.length + KEY_OVERHEAD_BYTES);
+    }
+  };
+  visit(resolved.value);
+  return { puts, deletions };
 }
 
 function fitsQuota(keys: Keyspace, step: Step, bytesMax: number): boolean {

@@ -190,15 +190,11 @@ export class KvProposals {
   }
 
   #withinQuota(requests: OpenRequest[]): OpenRequest[] {
-    const { quotaBytes, chargedHistoryBytes } = this.space;
-    const refusals = beyondQuota(this.#context.ownMember.replica.state.kv, requests, quotaBytes, chargedHistoryBytes);
+    const { quotaBytes, chargedHistoryBytes: historyBytes } = this.space;
+    const { kv } = this.#context.ownMember.replica.state;
+    const refusals = beyondQuota(kv, requests, { quotaBytes, historyBytes, unapplied: this.#proposed.values() });
     if (refusals.length === 0) return requests;
-    // Do not use the store's own error code, because it would imply that no earlier attempt in the session took effect.
-    const reason =
-      chargedHistoryBytes === undefined
-        ? `keys and values have reached the quota of ${quotaBytes} bytes: delete some keys`
-        : `keys, values and their history have reached the quota of ${quotaBytes} bytes: delete some keys, and compact the history`;
-    for (const { asker } of refusals) this.#pending.answer(asker, refused('STORAGE_FULL', reason));
+    for (const open of refusals) this.#pending.answer(open.asker, this.space.refusalOf(open));
     return requests.filter((request) => !refusals.includes(request));
   }
 

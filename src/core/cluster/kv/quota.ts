@@ -1,50 +1,75 @@
 /**
- * Enforces the operator's quota for keys and values. The quota is lower than the fixed limit that all replicas check.
- * It comes from the leader's own settings, so the leader must reject a write before it enters the log. Entries that are
- * in the log but not yet applied are not counted, so under load the store may exceed the quota by a few MiB.
+ * Enforces the operator's quota for keys and values, and the reserve above it. Both are lower than the fixed limit that
+ * all replicas check. They come from the leader's own settings and version, so the leader must reject a write before it
+ * enters the log.
  */
 import type { StoreOperation } from '../../../model/kv.ts';
-import { decodeKvItem, isEtcd35Item, type KvItem } from '../../../wire/kv/batch.ts';
+import { decodeKvItem, isEtcd35Item } from '../../../wire/kv/batch.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import { KEY_OVERHEAD_BYTES, type Kv } from '../../kv/kv.ts';
 import type { OpenRequest } from './pending-requests.ts';
+import { reserveBytes, reserveShare } from './reserve.ts';
 
 /** The maximum amount by which a transaction with 128 operations can grow the store beyond the size of its request. */
 const OVERHEAD_BYTES_MAX = 16 * 1024;
 
-/**
- * Returns the requests that would exceed the quota. If `historyBytes` is given, the history counts toward the quota, so
- * replacing a value does not free any space.
- */
+export interface QuotaState {
+  readonly quotaBytes: number;
+  /** If it is given, the history counts toward the quota, so replacing or deleting a value does not free any space. */
+  readonly historyBytes?: number | undefined;
+  /** The requests that are in the log but not yet applied. Without them, a burst of writes would use up the reserve. */
+  readonly unapplied?: Iterable<{ readonly requests: readonly OpenRequest[] }>;
+}
+
+interface Cost {
+  readonly growth: number;
+  /** The fraction of the reserve that the request may use. */
+  readonly share: number;
+}
+
+/** Returns the requests that would exceed the quota, or the part of the reserve that they may use. */
 export function beyondQuota(
   kv: Kv,
   requests: readonly OpenRequest[],
-  bytesMax: number,
-  historyBytes?: number,
+  { quotaBytes, historyBytes, unapplied = [] }: QuotaState,
 ): readonly OpenRequest[] {
-  const { bytes, bytesMax: fixedLimit = bytesMax } = kv.stats;
-  // The replicas enforce the fixed limit exactly, and with a more specific error.
-  if (historyBytes === undefined && bytesMax >= fixedLimit) return [];
-  let free = bytesMax - bytes - (historyBytes ?? 0);
+  const { bytes, bytesMax: fixedLimit = quotaBytes } = kv.stats;
+  // The replicas enforce the fixed limit exactly.
+  if (historyBytes === undefined && quotaBytes >= fixedLimit) return [];
+  let free = quotaBytes - bytes - (historyBytes ?? 0);
+  const earlier = [...unapplied].map((batch) => batch.requests);
   // If the store is far from the quota, nothing needs to be decoded.
-  const maxGrowth = requests.reduce((sum, { request }) => sum + sizeOf(request) + OVERHEAD_BYTES_MAX, 0);
-  if (maxGrowth <= free) return [];
-  return requests.filter(({ request }) => {
-    if (request.kind !== 'item') return false;
-    const item = decodeKvItem(request.item);
-    const growth = (historyBytes === undefined ? kv.growthBy(item) : undefined) ?? writtenBy(item);
-    if (growth > 0 && growth > free) return true;
-    free -= growth;
+  if (earlier.reduce((sum, batch) => sum + maxGrowthBy(batch), maxGrowthBy(requests)) <= free) return [];
+  const costOf = ({ request }: OpenRequest): Cost => measure(kv, request, historyBytes !== undefined);
+  for (const open of earlier.flat()) free -= Math.max(0, costOf(open).growth);
+  return requests.filter((open) => {
+    const { growth, share } = costOf(open);
+    if (growth > 0 && growth > free + share * reserveBytes(quotaBytes)) return true;
+    free -= Math.max(0, growth);
     return false;
   });
 }
 
-/** Returns the size of the versions that a request adds. For a transaction, it assumes the larger branch. */
-function writtenBy(item: KvItem): number {
-  if (item.kind === 'mutate') return putBytes(item.mutation);
-  return item.kind === 'store' ? putBytes(item.operation) : 0;
+function measure(kv: Kv, request: ForwardedKvRequest, chargesHistory: boolean): Cost {
+  const item = request.kind === 'item' ? decodeKvItem(request.item) : undefined;
+  if (item?.kind !== 'mutate' && item?.kind !== 'store') return { growth: 0, share: 0 };
+  const operation = item.kind === 'mutate' ? item.mutation : item.operation;
+  const changes = kv.changesBy(operation);
+  if (changes === undefined) return { growth: putBytes(operation), share: 0 };
+  if (chargesHistory) return { growth: putBytes(operation), share: reserveShare(changes) };
+  const share = reserveShare({ ...changes, puts: changes.puts.filter(({ growth }) => growth > 0) });
+  let growth = changes.puts.reduce((sum, put) => sum + put.growth, 0);
+  // Other writes get no credit for deletions, or a producer would take over the reserve that an acknowledgement in the
+  // same batch frees.
+  if (share > 0) for (const size of changes.deletions.values()) growth -= size;
+  return { growth, share };
 }
 
+function maxGrowthBy(requests: readonly OpenRequest[]): number {
+  return requests.reduce((sum, { request }) => sum + sizeOf(request) + OVERHEAD_BYTES_MAX, 0);
+}
+
+/** Returns the size of the versions that an operation adds. For a transaction, it assumes the larger branch. */
 function putBytes(operation: StoreOperation): number {
   if (operation.kind === 'put') return operation.key.length + operation.value.length + KEY_OVERHEAD_BYTES;
   if (operation.kind !== 'txn') return 0;

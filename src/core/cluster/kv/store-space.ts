@@ -4,19 +4,22 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { featureNumber } from '../../../model/features.ts';
-import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
+import { type KvAnswer, sizeLimitReason } from '../../../model/kv.ts';
+import { decodeKvItem, encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { ClusterContext } from '../context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { CompactionSchedule, fallbackLimits, HISTORY, UNLIMITED_HISTORY } from './history.ts';
-import type { OpenRequest, PendingRequests } from './pending-requests.ts';
+import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
+import { RESERVE_BYTES_MAX, reserveBytes } from './reserve.ts';
 
 /** The interval at which the versions and memory limits of the other nodes are checked. */
 const REVIEW_MS = 1_000;
 /** A compaction that has not been applied after this long is considered lost. */
 const RETRY_MS = 1_000;
 const WARNING_INTERVAL_MS = 600_000;
+const QUOTA_BYTES_MAX: number = KV_LARGE_BYTES_MAX - RESERVE_BYTES_MAX;
 
 export class StoreSpace {
   readonly #context: ClusterContext;
@@ -49,6 +52,22 @@ export class StoreSpace {
     const { config, ownMember } = this.#context;
     const { kv } = ownMember.replica.state;
     return config.autoCompaction !== undefined && kv.keepsHistory ? kv.position.uncompactedBytes : undefined;
+  }
+
+  /** Returns the response to a write that exceeds the quota. */
+  refusalOf({ request }: OpenRequest): KvAnswer {
+    const quota = this.#quotaBytes;
+    const reached = `have reached the quota of ${quota} bytes: delete some keys`;
+    if (this.chargedHistoryBytes !== undefined)
+      return refused('STORAGE_FULL', `keys, values and their history ${reached}, and compact the history`);
+    if (quota !== KV_BYTES_MAX && quota !== QUOTA_BYTES_MAX)
+      return refused('STORAGE_FULL', `keys and values ${reached}`);
+    // These two quotas are the store's size limits, which have their own error code. In a session, that code would
+    // imply that no earlier attempt took effect, so the client chooses it instead.
+    const reason = sizeLimitReason(quota);
+    const item = request.kind === 'item' ? decodeKvItem(request.item) : undefined;
+    if (item?.kind !== 'mutate' || item.session !== undefined) return refused('STORAGE_FULL', reason);
+    return { kind: 'reply', reply: { kind: 'refused', code: 'NO_SPACE', reason } };
   }
 
   /** Called in every turn. It needs no timer, because heartbeats keep a leader's turns coming. */
@@ -85,7 +104,7 @@ export class StoreSpace {
     this.#reviewAt = now + REVIEW_MS;
     const isUpgraded = (mayPropose || own > KV_BYTES_MAX) && features.isSupported('large-store');
     const capacities = voters.map((member) => peers.peer(member)?.capacityBytes ?? own);
-    this.#quotaBytes = Math.min(own, isUpgraded ? KV_LARGE_BYTES_MAX : KV_BYTES_MAX, ...capacities);
+    this.#quotaBytes = Math.min(own, isUpgraded ? QUOTA_BYTES_MAX : KV_BYTES_MAX, ...capacities);
     if (!mayPropose || !kv.keepsHistory) return;
     const canDowngrade = replica.state.highestFeature < featureNumber('large-store');
     const upgraded = canDowngrade ? fallbackLimits(this.#quotaBytes) : UNLIMITED_HISTORY;
@@ -93,7 +112,8 @@ export class StoreSpace {
     const { revisions, bytes } = kv.historyLimits;
     if (revisions !== limits.revisions || bytes !== limits.bytes) this.#add({ kind: 'keepHistory', limits }, now);
     // The feature prevents a downgrade, so it is enabled only when the store is about to need it.
-    if (this.#quotaBytes > KV_BYTES_MAX && kv.position.bytes > KV_BYTES_MAX / 2)
+    const neededFrom = KV_BYTES_MAX * (this.#quotaBytes > KV_BYTES_MAX ? 1 / 2 : 7 / 8);
+    if (this.#quotaBytes + reserveBytes(this.#quotaBytes) > KV_BYTES_MAX && kv.position.bytes > neededFrom)
       features.enable('large-store', now, effects);
   }
 

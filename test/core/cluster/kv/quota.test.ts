@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { describe, it, test } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { OpenRequest } from '../../../../src/core/cluster/kv/pending-requests.ts';
-import { beyondQuota } from '../../../../src/core/cluster/kv/quota.ts';
+import { beyondQuota, type QuotaState } from '../../../../src/core/cluster/kv/quota.ts';
 import { Kv } from '../../../../src/core/kv/kv.ts';
 import type { LogIndex, Term } from '../../../../src/model/ids.ts';
 import type { StoreOperation } from '../../../../src/model/kv.ts';
@@ -19,8 +19,13 @@ const put = (key: string, size: number): StoreOperation => ({
 const ofEtcd = (operation: StoreOperation): KvItem => ({ kind: 'store', operation });
 
 /** Returns the indexes of the requests that are refused when all arrive together. */
-function refusals(kv: Kv, items: readonly KvItem[], quota = QUOTA): number[] {
-  const requests = items.map(
+function refusals(kv: Kv, items: readonly KvItem[], quotaBytes = QUOTA, more?: Partial<QuotaState>): number[] {
+  const requests = toRequests(items);
+  return beyondQuota(kv, requests, { quotaBytes, ...more }).map((request) => requests.indexOf(request));
+}
+
+function toRequests(items: readonly KvItem[]): OpenRequest[] {
+  return items.map(
     (item): OpenRequest => ({
       asker: { kind: 'nobody' },
       request: { kind: 'item', item: encodeKvItem(item) },
@@ -28,7 +33,6 @@ function refusals(kv: Kv, items: readonly KvItem[], quota = QUOTA): number[] {
       deadline: 0,
     }),
   );
-  return beyondQuota(kv, requests, quota).map((request) => requests.indexOf(request));
 }
 
 test('a quota rejects only requests that would grow the store beyond it', () => {
@@ -59,4 +63,72 @@ test('a quota rejects only requests that would grow the store beyond it', () => 
   assert.deepEqual(refusals(kv, items, QUOTA + 10_000), []);
   kv.apply(2 as LogIndex, 1 as Term, { timeMs: 2, items: [ofEtcd(remove)] });
   assert.deepEqual(refusals(kv, [half, ofEtcd(put('c', 2_000))]), [1]);
+});
+
+test('a quota counts the requests that are in the log but not yet applied', () => {
+  const unapplied = [{ requests: toRequests([ofEtcd(put('a', 60_000))]) }];
+  assert.deepEqual(refusals(new Kv(), [ofEtcd(put('b', 50_000)), ofEtcd(put('c', 30_000))], QUOTA, { unapplied }), [0]);
+});
+
+describe('the reserve of a full store', () => {
+  const QUEUE = 'shop/.queue/mail/';
+  const leased = (key: string, size: number): StoreOperation => ({ ...put(key, size), lease: '7' }) as StoreOperation;
+  const remove = (key: string): StoreOperation => ({
+    kind: 'delete',
+    key: utf8(key),
+    rangeEnd: utf8(''),
+    prevKv: false,
+  });
+  const lane = leased('shop/.writes/7-1', 0);
+  const together = (...success: StoreOperation[]): KvItem =>
+    ofEtcd({ kind: 'txn', compares: [], success: [...success, lane], failure: [] });
+  const kv = new Kv();
+  const stored = ['items/a', 'failed/b', 'timers/1/c', 'delayed/c'].map((key) => put(QUEUE + key, 1_000_000));
+  kv.apply(1 as LogIndex, 1 as Term, { timeMs: 1, items: stored.map(ofEtcd) });
+  const quota = kv.stats.bytes;
+  const isAccepted = (item: KvItem, quotaBytes = quota): boolean => refusals(kv, [item], quotaBytes).length === 0;
+
+  it('admits locks, claims, deletions and moves', () => {
+    for (const [what, item] of Object.entries({
+      lock: together(leased('shop/.lock/one/7-1', 30)),
+      "etcd's lock": ofEtcd(leased('one/7', 0)),
+      claim: together(leased(`${QUEUE}taken/a`, 30), put(`${QUEUE}attempts/a`, 30)),
+      deletion: together(remove(`${QUEUE}failed/b`)),
+      'dead letter': together(
+        put(`${QUEUE}failed/a`, 1_000_000),
+        put(`${QUEUE}errors/a`, 900),
+        remove(`${QUEUE}items/a`),
+      ),
+      retry: together(put(`${QUEUE}items/b`, 1_000_000), remove(`${QUEUE}failed/b`)),
+      'due item': together(
+        put(`${QUEUE}items/c`, 1_000_000),
+        remove(`${QUEUE}timers/1/c`),
+        remove(`${QUEUE}delayed/c`),
+      ),
+    }))
+      assert.ok(isAccepted(item), what);
+  });
+
+  it('admits no new data, even beside a deletion', () => {
+    for (const [what, item] of Object.entries({
+      item: together(put(`${QUEUE}items/d`, 1)),
+      'item and acknowledgement': together(put(`${QUEUE}items/d`, 1), remove(`${QUEUE}items/a`)),
+      'delayed item': together(put(`${QUEUE}timers/1/d`, 1), put(`${QUEUE}delayed/d`, 1)),
+      'key with a TTL': ofEtcd(leased('cache/a', 1)),
+      'large announcement': together(leased('shop/.service/web/7-1', 2_000)),
+    }))
+      assert.ok(!isAccepted(item), what);
+  });
+
+  it('keeps its last quarter for leased keys, and is finite', () => {
+    const [log, lock] = [together(put(`${QUEUE}attempts/a`, 30)), together(leased('shop/.lock/one/7-1', 30))];
+    assert.deepEqual(
+      [700, 900, 1_024].map((usedKiB) => [log, lock].map((item) => isAccepted(item, quota - usedKiB * 1_024))),
+      [
+        [true, true],
+        [false, true],
+        [false, false],
+      ],
+    );
+  });
 });
