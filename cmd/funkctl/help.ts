@@ -32,6 +32,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'Data and shards': {
     kv: 'read and write the key-value store',
     entities: "inspect and repair the application's entities",
+    queues: 'list job queues, and retry or remove their dead letters',
     shards: 'show, plan and configure shard placement',
     owner: "find a key's shard and its owner",
     backup: 'save the replicated state to a file',

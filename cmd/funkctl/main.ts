@@ -8,6 +8,7 @@ import { addEntityVerbs } from './entity-verbs.ts';
 import { EXIT_DONE, EXIT_UNKNOWN, EXIT_USAGE, exitCodeOf } from './exit-codes.ts';
 import { parseLogin, parseRequestTimeout, parseSwitch, parseTimeout, normalizeSwitches } from './options.ts';
 import { addOperationsVerbs } from './operations-verbs.ts';
+import { addQueueVerbs } from './queue-verbs.ts';
 import { addSecurityVerbs } from './security-verbs.ts';
 import { fullHelp, HELP_CONFIGURATION } from './help.ts';
 import { addKvVerbs } from './kv-verbs.ts';
@@ -83,6 +84,7 @@ function program(): Command {
   addKvVerbs(funkctl);
   addSecurityVerbs(funkctl);
   addEntityVerbs(funkctl);
+  addQueueVerbs(funkctl);
   addOperationsVerbs(funkctl);
   return funkctl;
 }

@@ -2,7 +2,14 @@
 import { compareBytes, concatBytes, utf8 } from '../base/bytes.ts';
 import type { KeyValue, StoreQuery } from '../model/kv.ts';
 import { prefixRange } from '../model/prefix-range.ts';
-import { type JobName, type JobSummaries, queueCountQueries, toQueueCounts } from '../model/recipe-keys.ts';
+import {
+  type JobName,
+  type JobSummaries,
+  parseJobKey,
+  queueCountQueries,
+  recipePrefix,
+  toQueueCounts,
+} from '../model/recipe-keys.ts';
 
 const PAGE_KEYS = 250;
 /** After this many keys, the search skips directories that are full of other keys. */
@@ -11,7 +18,6 @@ const PAGES_MAX = 60;
 const JOBS_MAX = 100;
 /** The number of recent attempt logs in which to look for an error. Those of running jobs have none. */
 const RECENT_LOGS = 64;
-const JOB_KEY = /^(.+?)\/\.(queue|schedule)\/([^/]*)\//s;
 const SLASH = 0x2f;
 
 export type ReadRange = (query: StoreQuery) => Promise<{ readonly kvs: readonly KeyValue[]; readonly count: number }>;
@@ -69,10 +75,8 @@ function skipDirectory(first: Uint8Array, last: Uint8Array): Uint8Array | undefi
 }
 
 function parseJob({ key }: KeyValue): FoundJob | undefined {
-  const [prefix, namespace = '', kind = '', escaped = ''] = JOB_KEY.exec(toText(key)) ?? [];
-  if (prefix === undefined) return undefined;
-  const name = escaped.replace(/%2[5F]/g, decodeURIComponent);
-  return { kind, namespace, name, prefix, failedPrefix: `${namespace}/.schedule-failed/${escaped}/` };
+  const job = parseJobKey(toText(key));
+  return job && { ...job, failedPrefix: recipePrefix(job.namespace, 'schedule-failed', job.name) };
 }
 
 /** `lastError` is empty unless `withErrors` is set, because finding it examines every failure. */

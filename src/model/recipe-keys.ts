@@ -1,4 +1,4 @@
-/** The parts of the recipes' stored data that a node also reads, for its metrics and its console. */
+/** The parts of the recipes' stored data that a node also reads, for its metrics and its console, as does `funkctl`. */
 import { compareBytes, utf8 } from '../base/bytes.ts';
 import type { KeyValue, StoreQuery } from './kv.ts';
 import { prefixRange } from './prefix-range.ts';
@@ -58,6 +58,21 @@ export function toQueueCounts(
 export interface JobName {
   readonly namespace: string;
   readonly name: string;
+}
+
+const JOB_KEY = /^(.+?)\/\.(queue|schedule)\/([^/]*)\//s;
+
+/** Returns the prefix of a recipe's keys. Slashes in the name are escaped, or `a/b` would fall under `a`. */
+export function recipePrefix(namespace: string, recipe: string, name: string): string {
+  return `${namespace}/.${recipe}/${name.replace(/[%/]/g, encodeURIComponent)}/`;
+}
+
+/** Returns the queue or schedule that a key belongs to, if any. */
+export function parseJobKey(key: string): (JobName & { readonly kind: string; readonly prefix: string }) | undefined {
+  const [prefix, namespace = '', kind = '', escaped = ''] = JOB_KEY.exec(key) ?? [];
+  return prefix === undefined
+    ? undefined
+    : { kind, namespace, name: escaped.replace(/%2[5F]/g, decodeURIComponent), prefix };
 }
 
 export interface QueueSummary extends JobName {

@@ -5,6 +5,7 @@ import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { LocalProcesses } from '../io/platform/local-processes.ts';
 import type { Timers } from '../model/ports/timers.ts';
+import { recipePrefix } from '../model/recipe-keys.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
 import type { ScheduleDefinition } from './schedule.ts';
@@ -112,7 +113,7 @@ export class Context {
    * are escaped, because the keys for `a/b` would otherwise fall under the prefix for `a`.
    */
   room(recipe: string, name: string): string {
-    return `${this.#deps.namespace}/.${recipe}/${name.replace(/[%/]/g, encodeURIComponent)}/`;
+    return recipePrefix(this.#deps.namespace, recipe, name);
   }
 
   /** Returns a unique ID that sorts after this instance's earlier IDs, and roughly by time among all others. */

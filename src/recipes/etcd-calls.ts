@@ -250,7 +250,11 @@ export class EtcdCalls {
       (call.traffic === 'urgent' || this.#hedges.spend());
     const answer = await new Promise<CallResult<Path>>((resolve) => {
       members.ask<CallResult<Path>>(
-        { hedgeMs: HEDGE_MS, limitMs: Math.max(1, Math.min(call.stallMsMax, call.until - performance.now())), mayHedge },
+        {
+          hedgeMs: HEDGE_MS,
+          limitMs: Math.max(1, Math.min(call.stallMsMax, call.until - performance.now())),
+          mayHedge,
+        },
         (member, _deadline, onEnd) => {
           latest = this.#send(call, member, (received) => {
             const result =

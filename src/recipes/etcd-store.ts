@@ -14,7 +14,20 @@ import { toKeyValue, rangeRequest, toKvResult, txnRequest } from './etcd-message
 import { EtcdWatch } from './etcd-watch.ts';
 import { type Call, FlowControl, type Permit } from './flow-control.ts';
 import type { ResolvedSource } from './source.ts';
-import { type Caller, decodeText, entryBytes, firstKey, type ReadAnswer, requestBytes, responseBytes, type Silence, type Store, type StoreWatchOutcome, type TxnAnswer, UNREACHABLE_AFTER_MS } from './store.ts';
+import {
+  type Caller,
+  decodeText,
+  entryBytes,
+  firstKey,
+  type ReadAnswer,
+  requestBytes,
+  responseBytes,
+  type Silence,
+  type Store,
+  type StoreWatchOutcome,
+  type TxnAnswer,
+  UNREACHABLE_AFTER_MS,
+} from './store.ts';
 
 const DEFAULT_OPTIONS: EtcdCallOptions = { limitMs: UNREACHABLE_AFTER_MS };
 /** Revoking uses a shorter timeout, so that it does not delay shutdown. */
@@ -106,7 +119,11 @@ export class EtcdStore implements Store {
     return response.keys;
   }
 
-  watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void, onOutage?: (error: unknown) => void): () => void {
+  watch(
+    request: WatchRequest,
+    listener: (outcome: StoreWatchOutcome) => void,
+    onOutage?: (error: unknown) => void,
+  ): () => void {
     // The watch would otherwise wait forever for the store to respond.
     if (this.#isClosed) return () => undefined;
     const watch = new EtcdWatch(request, {

@@ -14,7 +14,9 @@ import { SharedByName } from './shared-by-name.ts';
 import { type Caller, created, deleting, firstIn, isMissingRevision, putting, reading, unchanged } from './store.ts';
 import { Waiting } from './waiting.ts';
 
-const TURNS: SharedByName<RetryTurns> = new SharedByName(({ timers }, _key, onUnused) => new RetryTurns(timers, onUnused));
+const TURNS: SharedByName<RetryTurns> = new SharedByName(
+  ({ timers }, _key, onUnused) => new RetryTurns(timers, onUnused),
+);
 
 export interface TransactionOptions {
   /**
@@ -85,8 +87,15 @@ class OpenTransaction implements Transaction {
     });
     if (holding !== undefined) compares.push(created(holding.key, holding.token));
     const read = [...this.#read];
-    const otherwise = read.map(([key]): StoreOperation => ({ kind: 'range', ...reading(this.#context.key(key), { keysOnly: true }) }));
-    const { succeeded, results } = await this.#context.commit({ compares, operations, otherwise, caller: this.#caller });
+    const otherwise = read.map(
+      ([key]): StoreOperation => ({ kind: 'range', ...reading(this.#context.key(key), { keysOnly: true }) }),
+    );
+    const { succeeded, results } = await this.#context.commit({
+      compares,
+      operations,
+      otherwise,
+      caller: this.#caller,
+    });
     if (succeeded) return undefined;
     return read.find(([, entry], at) => entry?.modRevision !== firstIn(results[at])?.modRevision)?.[0] ?? '';
   }

@@ -112,7 +112,8 @@ async function waitForTurn(context: Context, waiter: Waiter, joined: Joined, wai
       return true;
   }
   return await waiting.waitFor(
-    (resolve, reject) => LOCAL_WAITERS.get(context, resource).add({ key, token, before, permits, resolve, reject, onOutage }),
+    (resolve, reject) =>
+      LOCAL_WAITERS.get(context, resource).add({ key, token, before, permits, resolve, reject, onOutage }),
     signal,
   );
 }

@@ -73,7 +73,7 @@ export async function compareAndSet(
   throw new ExitError(EXIT_REFUSED, `${printable(key)} does not match the expected state: ${what}`);
 }
 
-async function withKv<T>(
+export async function withKv<T>(
   options: GlobalOptions,
   work: (kv: KvClient, call: { readonly timeoutMs: number }) => Promise<T>,
 ): Promise<T> {

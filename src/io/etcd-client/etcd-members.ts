@@ -26,7 +26,8 @@ export class EtcdMember {
   /** The time of the oldest unanswered request, or Infinity if there is none. */
   unansweredSince: number = Number.POSITIVE_INFINITY;
   #credentials: grpc.ChannelCredentials;
-  #connections: { brief?: EtcdConnection; bulk?: EtcdConnection; urgent?: EtcdConnection; upload?: EtcdConnection } = {};
+  #connections: { brief?: EtcdConnection; bulk?: EtcdConnection; urgent?: EtcdConnection; upload?: EtcdConnection } =
+    {};
   #isClosed = false;
 
   constructor(url: string, credentials: grpc.ChannelCredentials) {
