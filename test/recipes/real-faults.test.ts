@@ -1,6 +1,6 @@
 /**
  * Kills, pauses and partitions the members of a real store and its clients, and then checks the clients' histories. One
- * of the clients runs release 0.3.0.
+ * of the clients runs an earlier release, and its workers share a queue with the others.
  */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { coordination } from '../../src/recipes.ts';
-import { releasedBuildOrSkip } from '../compat/released-build.ts';
+import { type Release, releasedBuildOrSkip } from '../compat/released-build.ts';
 import { freshClusterName, Scratch } from '../e2e/node-process.ts';
 import { SeverableProxy } from '../e2e/severable-proxy.ts';
 import { pause, PeerProcess, skipWithout } from '../peers/peer.ts';
@@ -97,7 +97,11 @@ function checkQueue(history: History): void {
   );
   const done = new Map(history('done').map(([text, token, at]) => [text, { token: Number(token), at: Number(at) }]));
   assert.equal(done.size, history('done').length, 'an item was done twice');
+  const removed = new Map(history('removed').map(([text, at]) => [text, Number(at)]));
+  assert.ok(removed.size > 0, 'no item was removed');
   for (const [text, token, heldAt] of history('delivered')) {
+    const removedAt = removed.get(text);
+    assert.ok(!removedAt || (!done.has(text) && Number(heldAt) <= removedAt), `${text} ran although it was removed`);
     const end = done.get(text);
     assert.ok(!end || (Number(token) <= end.token && Number(heldAt) <= end.at), `${text} was delivered after done()`);
   }
@@ -113,8 +117,8 @@ function checkLocks(history: History): void {
   }
 }
 
-async function run(t: TestContext, kind: 'funknode' | 'etcd'): Promise<void> {
-  const released = releasedBuildOrSkip(t, '0.3.0');
+async function run(t: TestContext, kind: 'funknode' | 'etcd', release: Release): Promise<void> {
+  const released = releasedBuildOrSkip(t, release);
   if (released === undefined) return;
   await using scratch = new Scratch();
   const file = join(scratch.folder, 'history');
@@ -161,10 +165,15 @@ async function run(t: TestContext, kind: 'funknode' | 'etcd'): Promise<void> {
   }
   assert.deepEqual(history('error'), []);
   checkQueue(history);
+  const versions = new Set(history('finished').map(([, version]) => version));
+  assert.deepEqual([...versions].sort(), ['current', 'released'], 'only one version has finished items');
   checkLocks(history);
   assert.equal(new Set(history('count').flat()).size, history('count').length, 'a counter value was repeated');
   t.diagnostic(`items, locks and counter values: ${totals().join(', ')}`);
 }
 
-it('recipes keep their guarantees under faults on funknode', (t) => run(t, 'funknode'));
-it('recipes keep their guarantees under faults on etcd', { skip: skipWithout('etcd') }, (t) => run(t, 'etcd'));
+for (const release of ['0.4.0', '0.3.0'] as const) {
+  const title = `recipes shared with ${release} keep their guarantees under faults`;
+  it(`${title} on funknode`, (t) => run(t, 'funknode', release));
+  it(`${title} on etcd`, { skip: skipWithout('etcd') }, (t) => run(t, 'etcd', release));
+}

@@ -1,6 +1,7 @@
 /**
  * Uses a queue, locks and a counter until it is killed, and records its history for `real-faults.test.ts`. SIGUSR2
- * stops everything except its consumers. It also runs with release 0.3.0, which ignores the options of `put`.
+ * stops everything except its consumers. It also runs with release 0.4.0, and with 0.3.0, which ignores the options of
+ * `put`.
  *
  * Usage: `checked-client.js RECIPES_MODULE_URL HISTORY_FILE ENDPOINT...`
  */
@@ -15,6 +16,7 @@ const OUTAGES = ['FUNK_UNREACHABLE', 'FUNK_OUTCOME_UNKNOWN', 'FUNK_LOST'];
 const history = openSync(historyFile, 'a');
 const shared = coordination(endpoints, { namespace: 'checked', ttlMs: 3_000 });
 const queue = shared.queue('jobs', { maxAttempts: 1_000, retryDelayMs: 0, onError: () => undefined });
+const isCurrent = typeof queue.add === 'function';
 const state = { isStopped: false, items: 0 };
 const loops: Promise<void>[] = [];
 process.on('SIGUSR2', () => {
@@ -41,19 +43,26 @@ function repeat(times: number, operate: () => Promise<unknown>): void {
 }
 
 async function handle(item: Recipes.QueueItem): Promise<void> {
-  const at = now();
-  record('delivered', item.text, item.token, item.held() ? at : 0);
+  const [at, text] = [now(), item.text.trimEnd()];
+  record('delivered', text, item.token, item.held() ? at : 0);
   await sleep(randomInt(10));
   if (randomInt(10) === 0) return await (randomInt(2) === 0 ? item.fail('by chance') : item.release());
-  record('finished', item.text);
+  record('finished', text, isCurrent ? 'current' : 'released');
   await item.done();
-  record('done', item.text, item.token, now());
+  record('done', text, item.token, now());
 }
 
 repeat(3, async () => {
   const text = `${process.pid}-${state.items++}`;
-  await queue.put(text, [{}, { id: text }, { delayMs: 200 }][randomInt(3)]);
+  await queue.put(text.padEnd(randomInt(50) === 0 ? 50_000 : 0), [{}, { id: text }, { delayMs: 200 }][randomInt(3)]);
   record('put', text);
+});
+repeat(Number(isCurrent), async () => {
+  const id = `${process.pid}-${state.items++}`;
+  if (!(await queue.add(id, { id, delayMs: randomInt(2) * 10 })).added) record('error', `${id} was not added`);
+  await sleep(randomInt(20));
+  if (await queue.remove(id)) record('removed', id, now());
+  else record('put', id);
 });
 repeat(3, async () => record('count', await shared.counter('ids').add()));
 repeat(4, async () => {
