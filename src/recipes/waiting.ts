@@ -107,10 +107,10 @@ export class Waiting {
     };
     // If the event loop was blocked, the response may be waiting in a socket, so let it be read first.
     const checkAfter = (ms: number): Timer =>
-      timers.after(Math.max(0, ms), () => {
+      timers.after(ms, () => {
         timer = timers.soon(check);
       });
-    let timer = checkAfter(firstCheckMs);
+    let timer = firstCheckMs > 0 ? checkAfter(firstCheckMs) : timers.soon(check);
     return () => timer.cancel();
   }
 

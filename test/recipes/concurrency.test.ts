@@ -34,6 +34,43 @@ describe('concurrent calls in one process', () => {
     assertRequests(world, 5);
   });
 
+  it('take a free lock, and release a permit, without waiting for the calls that join a semaphore', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    const permit = await shared.semaphore('busy', 1);
+    void Promise.allSettled(upTo(500).map(() => shared.semaphore('busy', 1)));
+    await Promise.all([shared.lock('free'), shared.semaphore('free', 1), permit.release()]);
+    assertRequests(world, 150);
+  });
+
+  it('do not send the requests of callers that have given up', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    const controller = new AbortController();
+    const calls = Promise.allSettled(upTo(500).map(() => shared.lock('a', { signal: controller.signal })));
+    controller.abort();
+    await calls;
+    await settled();
+    assertRequests(world, 1);
+  });
+
+  it('use a bounded number of keys to detect duplicate writes', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    await Promise.all(upTo(500).map((at) => shared.transaction((tx) => tx.put(`${at}`, ''))));
+    assert.ok([...world.store.keys.keys()].filter((key) => key.startsWith('test/.writes/')).length <= 128);
+  });
+
+  it('retry conflicting transactions one at a time', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    for (const _ of upTo(200))
+      shared.transaction(async (tx) => tx.put('n', `${Number((await tx.get('n'))?.text ?? 0) + 1}`)).catch(() => undefined);
+    await settled();
+    assertRequests(world, 4 * 200);
+    assert.equal(await shared.transaction(async (tx) => (await tx.get('n'))?.text), '200');
+  });
+
   it('put items once and in order, although one is refused and responses are lost', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();

@@ -22,6 +22,8 @@ export class FakeEtcdMember implements AsyncDisposable {
   /** The error that the member returns for every request, if any. */
   refusal: { readonly code: status; readonly details: string } | undefined;
   isSilent = false;
+  /** The number of reads that it has received. */
+  reads = 0;
   readonly clusterId: number;
   /** The start revisions of the watches that it has received. */
   readonly watchedFrom: number[] = [];
@@ -67,6 +69,7 @@ export class FakeEtcdMember implements AsyncDisposable {
   }
 
   #onRange(answer: sendUnaryData<MessageInit<RangeResponse>>): void {
+    this.reads += 1;
     if (this.isSilent) return;
     if (this.refusal !== undefined) answer(this.refusal);
     else answer(null, { header: { clusterId: String(this.clusterId), revision: 5 }, kvs: [], more: false });
