@@ -213,10 +213,14 @@ export class Delivery {
     const { keys } = this.#queue;
     const { id, token, session } = this.claim;
     const write = { operations: deletingItem(keys, id), subject: this.#takenKey };
-    const deleteIf = async (compares: readonly StoreCompare[]): Promise<boolean> =>
-      (await commitDeletion(this.#context, { ...write, compares })).succeeded;
-    if (session.held() && (await deleteIf([unchanged(this.#takenKey, token)]))) return;
-    if (session.held() || !(await deleteIf(isLatestClaim(keys, id, token)))) throw this.#lostError;
+    try {
+      const compares = [unchanged(this.#takenKey, token)];
+      if ((await commitDeletion(this.#context, { ...write, compares }, session)).succeeded) return;
+    } catch (error) {
+      if (!(error instanceof LostError)) throw error;
+    }
+    const late = { ...write, compares: isLatestClaim(keys, id, token) };
+    if (session.held() || !(await commitDeletion(this.#context, late)).succeeded) throw this.#lostError;
   }
 
   /** Returns the item to the queue, or moves it to the list of failed items. Never rejects. */

@@ -8,6 +8,8 @@ import { StoreRefusedError } from './errors.ts';
 import { pause } from './outage-retry.ts';
 import { deletingItem, itemIdFromKey, notWrittenAfter, parseTimerKey, type QueueKeys, timerKey } from './queue-keys.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
+import type { Session } from './session.ts';
+import { SharedByName } from './shared-by-name.ts';
 import { created, decodeText, deleting, firstIn, reading, unchanged } from './store.ts';
 import { BATCH_PARTS_MAX, type Committed, type Write } from './write-batches.ts';
 
@@ -15,13 +17,23 @@ const NO_SPACE = /database space exceeded/;
 /** `clear` lists this many items at a time, and removes them in concurrent writes. */
 const PAGE_ITEMS: number = 16 * BATCH_PARTS_MAX;
 
+/** The pass of `clear` that is running, and the one that waits for it. */
+interface Passes {
+  current?: Promise<void> | undefined;
+  next?: Promise<void> | undefined;
+  readonly onUnused: () => void;
+}
+
+const PASSES: SharedByName<Passes> = new SharedByName((_context, _name, onUnused) => ({ onUnused }));
+
 /**
  * Applies a write that only deletes keys. A full etcd rejects the lease and the key that detect a duplicate write, so
- * the write is then sent without them. Its conditions must therefore fail once it has been applied.
+ * the write is then sent without them. Its conditions must therefore fail once it has been applied. If a session is
+ * given, the write is not retried in a new one.
  */
-export async function commitDeletion(context: Context, write: Write): Promise<Committed> {
+export async function commitDeletion(context: Context, write: Write, session?: Session): Promise<Committed> {
   try {
-    return await context.commit(write);
+    return await (session?.write(write) ?? context.commit(write));
   } catch (error) {
     if (!(error instanceof StoreRefusedError && NO_SPACE.test(error.message))) throw error;
   }
@@ -66,8 +78,25 @@ async function findTimers(store: Context['store'], keys: QueueKeys, delayed: Key
   return kvs.map(({ key }) => decodeText(key)).filter((key) => parseTimerKey(keys, key).id === id);
 }
 
+/** Concurrent calls share the next pass over the queue, because each pass examines the whole backlog. */
+export function clearQueue(context: Context, keys: QueueKeys): Promise<void> {
+  const passes = PASSES.get(context, keys.all);
+  const run = async (): Promise<void> => {
+    // The earlier pass reports its error to its own callers.
+    await passes.current?.catch(() => undefined);
+    [passes.current, passes.next] = [passes.next, undefined];
+    try {
+      await clearOnce(context, keys);
+    } finally {
+      if (passes.next === undefined) passes.onUnused();
+    }
+  };
+  passes.next ??= run();
+  return passes.next;
+}
+
 /** Removes the waiting and delayed items. The delayed ones go first, because consumers move them among the others. */
-export async function clearQueue(context: Context, keys: QueueKeys): Promise<void> {
+async function clearOnce(context: Context, keys: QueueKeys): Promise<void> {
   await removeAll(context, keys.timers, async (timers) =>
     timers.map(({ key, createRevision }) => ({
       compares: [created(key, createRevision)],

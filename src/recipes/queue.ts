@@ -14,12 +14,14 @@ import {
   wholeNumber,
 } from '../base/arguments.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
+import { onAbort } from '../api/abortable.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { KeyValue, StoreOperation } from '../model/kv.ts';
+import type { Timer } from '../model/ports/timers.ts';
 import { queueCountQueries, type QueueCounts, toQueueCounts } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
 import { describeError, errorReporter } from './failure-reports.ts';
@@ -29,7 +31,7 @@ import type { ItemAttempt, QueueSettings } from './queue-delivery.ts';
 import { QueueDispatcher } from './queue-dispatcher.ts';
 import { QueueItem } from './queue-item.ts';
 import { isUnusedId, itemIdFromKey, queueKeys, timerKey } from './queue-keys.ts';
-import { parseLog, puttingItem } from './queue-log.ts';
+import { LARGE_ITEM_BYTES, parseLog, puttingItem } from './queue-log.ts';
 import { clearQueue, commitDeletion, removeItem } from './queue-removal.ts';
 import { SizeEstimate } from './queue-sizes.ts';
 import { type QueueJob, QueueWorker, type WorkOptions } from './queue-worker.ts';
@@ -45,6 +47,9 @@ const DEFAULT_FAILED_LIMIT = 100;
 const CONCURRENCY_MAX = 10_000;
 const ID_CHARS_MAX = 256;
 const DELAY_MS_MAX: number = 3_650 * 86_400_000;
+const ABORTED_WAIT_MS = 400;
+/** The size that the due time of a large delayed item is padded to. It exceeds the size of the item's first log. */
+const PADDED_DUE_BYTES = 128;
 const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
 const DISPATCHERS: SharedByName<QueueDispatcher> = new SharedByName((...parts) => new QueueDispatcher(...parts));
 
@@ -238,7 +243,7 @@ export class Queue implements AsyncIterable<QueueItem> {
         yield new QueueItem(delivery);
         hasExited = false;
       } finally {
-        await (hasExited ? delivery.fail() : delivery.acknowledge());
+        await this.#awaitOutcome(hasExited ? delivery.fail() : delivery.acknowledge(), signal);
       }
     }
   }
@@ -273,6 +278,26 @@ export class Queue implements AsyncIterable<QueueItem> {
     return failed;
   }
 
+  /** Waits for an outcome to be recorded. Shortly after the signal's abort, that continues in the background. */
+  async #awaitOutcome(recording: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+    if (signal === undefined) return await recording;
+    let timer: Timer | undefined;
+    let stopListening: (() => void) | undefined;
+    const abandoned = new Promise<void>((resolve) => {
+      const start = (): void => {
+        timer = this.#context.timers.after(ABORTED_WAIT_MS, resolve);
+      };
+      if (signal.aborted) start();
+      else stopListening = onAbort(signal, start);
+    }).then(() => void recording.catch(this.#settings.report));
+    try {
+      await Promise.race([recording, abandoned]);
+    } finally {
+      timer?.cancel();
+      stopListening?.();
+    }
+  }
+
   #toFailedItem(kv: KeyValue, log: KeyValue | undefined): FailedItem {
     const context = this.#context;
     const { keys } = this.#settings;
@@ -298,12 +323,13 @@ export class Queue implements AsyncIterable<QueueItem> {
     const delayMs = options?.delayMs ?? 0;
     const bytes = Buffer.from(value);
     const due = Math.ceil(context.clocks.wall() + delayMs);
+    const dueText = `${due}`.padEnd(bytes.length > LARGE_ITEM_BYTES ? PADDED_DUE_BYTES : 0);
     let operations: StoreOperation[] =
       delayMs > 0
-        ? [putting(timerKey(keys, due, id), bytes), putting(keys.delayed + id, encodeText(`${due}`))]
+        ? [putting(timerKey(keys, due, id), bytes), putting(keys.delayed + id, encodeText(dueText))]
         : puttingItem(keys, id, bytes);
-    // The conditions are nested, so that a duplicate does not fail its batch. They also make a delayed item's request
-    // larger than the one that later moves it, so an item that is too large is rejected now.
+    // The conditions are nested, so that a duplicate does not fail its batch. With the padding, they also make a
+    // delayed item's request larger than the one that later moves it, so an item that is too large is rejected now.
     if (options?.id !== undefined || delayMs > 0)
       operations = [{ kind: 'txn', compares: isUnusedId(keys, id), success: operations, failure: [] }];
     return context.commit({ compares: [], operations, subject: keys.items + id });

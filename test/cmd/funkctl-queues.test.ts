@@ -79,9 +79,7 @@ for (const secure of [false, true])
     it('lets a user who may only read list dead letters, but not change them', { skip: !secure }, async () => {
       await funkctl(['role', 'add', 'viewer']);
       await funkctl(['role', 'grant', 'viewer', 'read', 'shop/', '--prefix']);
-      const { token } = JSON.parse(
-        (await funkctl(['token', 'create', 'ann', '--role', 'viewer', '--json'])).out,
-      );
+      const { token } = JSON.parse((await funkctl(['token', 'create', 'ann', '--role', 'viewer', '--json'])).out);
       const config = tempDir('ann');
       assert.equal((await funkctl(['login', '--token', token], config)).code, 0);
       const codes = [];

@@ -65,7 +65,9 @@ describe('concurrent calls in one process', () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     for (const _ of upTo(200))
-      shared.transaction(async (tx) => tx.put('n', `${Number((await tx.get('n'))?.text ?? 0) + 1}`)).catch(() => undefined);
+      shared
+        .transaction(async (tx) => tx.put('n', `${Number((await tx.get('n'))?.text ?? 0) + 1}`))
+        .catch(() => undefined);
     await settled();
     assertRequests(world, 4 * 200);
     assert.equal(await shared.transaction(async (tx) => (await tx.get('n'))?.text), '200');

@@ -108,6 +108,26 @@ describe('a full funknode store', () => {
   });
 });
 
+it('the largest delayed item that the store accepts is delivered', async () => {
+  await using node = await startNode({ maxRequestBytes: 100_000 });
+  await using shared = coordination(node, SHOP);
+  const queue = shared.queue('mail');
+  let bytes = 0;
+  for (let step = 2 ** 16; step >= 1; step /= 2) {
+    const put = queue.put(new Uint8Array(bytes + step), { delayMs: 1 });
+    if (
+      await put.then(
+        () => true,
+        (error: Error) => assert.match(error.message, /too large|larger than/),
+      )
+    )
+      bytes += step;
+  }
+  let largest = 0;
+  await drain(queue, ({ value }) => (largest = Math.max(largest, value.length)), '0,0,0,0');
+  assert.ok(largest === bytes && bytes > 99_000, `${largest} of ${bytes} bytes`);
+});
+
 it('a full etcd lets items be finished and removed, and workers report it', { skip: skipWithout('etcd') }, async () => {
   await using etcd = await EtcdMembers.start(tempDir('etcd'), 1, undefined, ['--quota-backend-bytes', `${2 * MIB}`]);
   await using shared = coordination(etcd.urls, SHOP);

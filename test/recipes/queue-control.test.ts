@@ -231,7 +231,9 @@ describe('removing', () => {
     const active = await fillAllStates(world, queue);
     world.store.apply(upTo(2_000).map((at) => putting(`test/.queue/q/items/${at}`, utf8('x'))));
     await shared.queue('q2').put('x');
-    await queue.clear();
+    const { requests } = world.store;
+    await Promise.all(upTo(1_000).map(() => queue.clear()));
+    assert.ok(world.store.requests - requests < 50, 'concurrent calls do not share their requests');
     assert.deepEqual(await queue.counts(), { ...EMPTY, active: 1, failed: 1 });
     await active.done();
     assert.deepEqual(
@@ -257,6 +259,24 @@ describe('in an outage', () => {
       await world.pass(SECOND);
       assert.equal((await queue.take({ timeoutMs: 0 })).attempt, 1);
     });
+
+  it('a loop ends soon after its signal is aborted, and its last item is recorded later', async () => {
+    await using world = new FakeWorld();
+    const { queue, connection } = open(world);
+    await queue.put('x');
+    const controller = new AbortController();
+    const items = queue.items({ signal: controller.signal });
+    await items.next();
+    connection.isCut = true;
+    let reason: unknown;
+    items.next().catch((error: unknown) => (reason = error));
+    controller.abort('stop');
+    await world.pass(500);
+    assert.equal(reason, 'stop');
+    connection.mend();
+    await world.pass(500);
+    assert.deepEqual(await queue.counts(), EMPTY);
+  });
 
   for (const [what, consume] of [
     ['a worker', (queue) => void queue.work(forever, { concurrency: 50 })],

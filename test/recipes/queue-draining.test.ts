@@ -51,6 +51,17 @@ describe('CPU-bound jobs', () => {
     assert.deepEqual([runs, await queue.counts()], [3, EMPTY]);
   });
 
+  it('run once if they all use the CPU after the same wait', async () => {
+    await using world = new FakeWorld();
+    const queue = world.start().shared.queue('q', QUIET);
+    await fill(queue, upTo(32));
+    const waited = sleep(100);
+    let runs = 0;
+    queue.work(() => waited.then(() => runs++ < 100 && world.block(400)), { concurrency: 32 });
+    await world.pass(5 * SECOND);
+    assert.deepEqual([runs, await queue.counts()], [32, EMPTY]);
+  });
+
   it('are not recorded as done if another process has claimed the item since', async () => {
     await using world = new FakeWorld();
     const [slow, other] = [world.start(), world.start().shared.queue('q', { retryDelayMs: 60 * SECOND })];

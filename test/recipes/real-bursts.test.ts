@@ -37,11 +37,14 @@ const BURSTS: Readonly<Record<string, Burst>> = {
   'one read-write lock': (shared, at) => release(at % 1_000 === 0 ? shared.writeLock('a') : shared.readLock('a')),
   elections: (shared, at) => Promise.all([release(shared.lead(`${at}`)), first(shared.leaders(`${at}`))]),
   'one barrier': (shared) => shared.barrier('a', CALLS),
-  counters: (shared, at) => Promise.all([shared.counter(`${at}`).add(), shared.counter('a').add(), shared.counter('a').get()]),
+  counters: (shared, at) =>
+    Promise.all([shared.counter(`${at}`).add(), shared.counter('a').add(), shared.counter('a').get()]),
   'different jobs that run once': (shared, at) => shared.once(`${at}`, () => 'done'),
   'one job that runs once': (shared) => shared.once('a', () => 'done'),
-  'different transactions': (shared, at) => shared.transaction(async (tx) => tx.put(`${at}`, `${await tx.get(`${at}`)}`)),
-  'conflicting transactions': (shared) => shared.transaction(async (tx) => tx.put('a', `${(await tx.get('a'))?.version}`)),
+  'different transactions': (shared, at) =>
+    shared.transaction(async (tx) => tx.put(`${at}`, `${await tx.get(`${at}`)}`)),
+  'conflicting transactions': (shared) =>
+    shared.transaction(async (tx) => tx.put('a', `${(await tx.get('a'))?.version}`)),
   'ephemeral keys': async (shared, at) => {
     await using key = await shared.ephemeral(`${at}`, 'first');
     await key.set('second');
@@ -82,7 +85,12 @@ function testBursts(source: () => StoreSource): void {
 }
 
 describe(`${CALLS} concurrent calls on an embedded node`, () => {
-  const node = new FunkNode({ clusterName: `bursts-${process.pid}`, interface: '127.0.0.1', inMemory: true, bootstrap: true });
+  const node = new FunkNode({
+    clusterName: `bursts-${process.pid}`,
+    interface: '127.0.0.1',
+    inMemory: true,
+    bootstrap: true,
+  });
   before(() => node.start().then(() => node.ready()));
   after(() => node.stop());
   testBursts(() => node);

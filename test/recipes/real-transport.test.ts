@@ -24,7 +24,12 @@ process.env['XDG_CONFIG_HOME'] = folder;
 describe('requests to the store', { concurrency: true, timeout: 2 * WAIT_MS }, () => {
   const common = { interface: '127.0.0.1', bootstrap: true };
   const plain = new FunkNode({ ...common, clusterName: `plain-${process.pid}`, inMemory: true });
-  const secured = new FunkNode({ ...common, clusterName: `tls-${process.pid}`, dataDir: join(folder, 'n'), secure: true });
+  const secured = new FunkNode({
+    ...common,
+    clusterName: `tls-${process.pid}`,
+    dataDir: join(folder, 'n'),
+    secure: true,
+  });
   const portOf = (node: FunkNode): number => node.view().endpoints.get('ep.client')?.port ?? assert.fail();
   const warnings: string[] = [];
   let root: Credential;
@@ -88,6 +93,10 @@ describe('requests to the store', { concurrency: true, timeout: 2 * WAIT_MS }, (
     await shared.transaction((tx) => tx.put('a', ''));
     await until(() => mirror.get('a') !== undefined);
     await link[Symbol.asyncDispose]();
-    await until('there is a warning', () => warnings.some((text) => /^watching idle\/a: no response/.test(text)), WAIT_MS);
+    await until(
+      'there is a warning',
+      () => warnings.some((text) => /^watching idle\/a: no response/.test(text)),
+      WAIT_MS,
+    );
   });
 });
