@@ -185,6 +185,8 @@ async function sweep(source: StoreSource, row: Row): Promise<void> {
     print(`${row.name.padEnd(21)} ${String(size).padStart(6)} ${shown} ${share} %  ${details}`);
     const success = [{ kind: 'delete', key, rangeEnd, prevKv: false } as const];
     await store.txn({ kind: 'txn', compares: [], success, failure: [] }, 60_000);
+    // The closed instance's calls must have ended before the next heap measurement.
+    await sleep(1_200);
   }
   store.close();
 }

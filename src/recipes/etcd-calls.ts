@@ -295,10 +295,10 @@ export class EtcdCalls {
     return attempt;
   }
 
-  /** A process that is mostly idle needs only one connection for its requests. */
+  /** The connection for urgent requests is opened only in a busy process, and no request waits for it to open. */
   #connectionFor({ traffic }: Pick<EtcdCallOptions, 'traffic'>, member: EtcdMember): EtcdConnection {
     if (traffic === 'upload') return member.upload;
-    return traffic === 'urgent' && this.#progress.isBusy ? member.urgent : member.brief;
+    return traffic === 'urgent' && this.#progress.isBusy && member.urgent.open() ? member.urgent : member.brief;
   }
 
   /**

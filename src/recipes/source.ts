@@ -60,6 +60,8 @@ export class NoClientEndpointError extends FunkError {
 }
 
 const CLIENT_PORT = 2379;
+/** Reading a node's view blocks until its thread responds, which is too slow for each of thousands of scheduled runs. */
+const HOST_VALID_MS = 1_000;
 
 const address: Check = optionFields({
   endpoints: listOf(text),
@@ -104,7 +106,16 @@ export function resolveSource(source: StoreSource, credentials?: ClusterCredenti
  * Returns undefined for a remote store, because its clients may run on different machines that cannot be told apart.
  */
 export function localProcessesFor(source: StoreSource): LocalProcesses | undefined {
-  return isNode(source) ? localProcesses(() => source.view().endpoints.get(TAG_EP_SERF)?.host) : undefined;
+  if (!isNode(source)) return undefined;
+  let host: string | undefined;
+  let readAt = 0;
+  return localProcesses(() => {
+    if (host === undefined || performance.now() - readAt >= HOST_VALID_MS) {
+      host = source.view().endpoints.get(TAG_EP_SERF)?.host;
+      readAt = performance.now();
+    }
+    return host;
+  });
 }
 
 function resolveAddress(given: StoreAddress): ResolvedSource {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
 import { type Coordination, coordination, type Hold, type StoreSource } from '../../src/recipes.ts';
-import { budget } from '../budget.ts';
+import { budget, IS_SOAK } from '../budget.ts';
 import { Scratch } from '../e2e/node-process.ts';
 import { EtcdMembers } from '../peers/etcd-members.ts';
 import { skipWithout } from '../peers/peer.ts';
@@ -80,7 +80,8 @@ function testBursts(source: () => StoreSource): void {
       const lock = await shared.lock('held');
       const { signal } = new AbortController();
       await Promise.all(Array.from({ length: CALLS }, (_, at) => call(shared, at, signal)));
-      assert.deepEqual([lock.held(), ...warned.mock.calls.map((one) => one.arguments[0])], [true]);
+      assert.ok(lock.held(), lock.signal.reason);
+      assert.deepEqual(warned.mock.calls.map((one) => one.arguments[0]), []);
     });
 }
 
@@ -96,7 +97,7 @@ describe(`${CALLS} concurrent calls on an embedded node`, () => {
   testBursts(() => node);
 });
 
-describe(`${CALLS} concurrent calls on etcd`, { skip: skipWithout('etcd') }, () => {
+describe(`${CALLS} concurrent calls on etcd`, { skip: IS_SOAK ? skipWithout('etcd') : 'only in the soak' }, () => {
   let scratch: Scratch;
   let etcd: EtcdMembers;
   before(async () => {

@@ -28,6 +28,11 @@ export class EtcdConnection extends grpc.Client {
     this.#sockets = sockets;
   }
 
+  /** Starts to connect if necessary, and returns true if the connection is ready. */
+  open(): boolean {
+    return this.getChannel().getConnectivityState(true) === grpc.connectivityState.READY;
+  }
+
   /** The number of bytes that the open sockets have received. */
   get bytesRead(): number {
     let bytes = 0;
