@@ -1,7 +1,8 @@
 /**
  * Raises the load on one `Coordination` far beyond the capacity of three voters, in one dimension at a time. Each line
  * shows the rate of completed work, its share of the highest rate at any lower load, whether the process kept a lease of
- * 5 s, the growth of its live heap and buffers, and the longest time that an unrelated lock took.
+ * 5 s, the growth of its live heap and buffers, the longest time that an unrelated lock took, and the cost of an
+ * operation.
  *
  * Usage: `node --expose-gc dist/bench/recipe-overload.js [--store secured] [--megabits 10] [--rows queues,backlog]`
  */
@@ -9,8 +10,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Coordination, coordination, type StoreSource } from '../src/recipes.ts';
 import { reading } from '../src/recipes/store.ts';
 import { TestAuthority } from '../test/io/tls/test-authority.ts';
-import { connectStore } from '../test/recipes/store-probes.ts';
-import { startEtcd, startFunknodes } from './lib/kv-servers.ts';
+import { connectStore, countStoreRequests } from '../test/recipes/store-probes.ts';
+import { type KvServer, startEtcd, startFunknodes } from './lib/kv-servers.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork, limitBandwidth } from './lib/own-network.ts';
 import { load, print, printHead } from './lib/report.ts';
@@ -132,7 +133,21 @@ const ROWS: readonly Row[] = [
   },
 ];
 
-async function measure(source: StoreSource, row: Row, size: number): Promise<{ rate: number; details: string }> {
+const requests = countStoreRequests();
+
+/** Starts to count CPU time and requests, and returns a function that describes them per operation. */
+function startMeter({ programs }: KvServer): (operations: number) => string {
+  const serversMs = (): number => programs.reduce((sum, program) => sum + program.use().cpuMs, 0);
+  const before = { servers: serversMs(), own: process.cpuUsage(), requests: requests() };
+  return (operations) => {
+    const { user, system } = process.cpuUsage(before.own);
+    const each = (total: number, digits = 0): string => (total / operations).toFixed(digits).padStart(5);
+    const cpu = `cpu here ${each(user + system)} us, servers ${each((serversMs() - before.servers) * 1_000)} us`;
+    return `requests ${each(requests() - before.requests, 2)}  ${cpu}`;
+  };
+}
+
+async function measure(server: KvServer, source: StoreSource, row: Row, size: number): Promise<{ rate: number; details: string }> {
   const cell = new Cell(source);
   const canary = await cell.shared.lock('canary');
   await row.prepare?.(cell, size);
@@ -140,16 +155,17 @@ async function measure(source: StoreSource, row: Row, size: number): Promise<{ r
   row.start(cell, size);
   if (row.total === undefined) await cell.waitFor(round, ms / 2, STRETCH_MAX * ms);
   const slowestLock = probeLock(cell);
-  const [before, startedAt] = [cell.completed, performance.now()];
+  const [before, startedAt, stopMeter] = [cell.completed, performance.now(), startMeter(server)];
   await cell.waitFor(row.total ?? 2 * round, row.total === undefined ? ms : 0, STRETCH_MAX * ms);
   const rate = ((cell.completed - before) * (row.isSize === true ? size : 1) * 1_000) / (performance.now() - startedAt);
+  const cost = stopMeter(cell.completed - before);
   const lease = canary.held() ? 'kept' : 'LOST';
   const heap = (liveMiB() - heapBefore).toFixed(1).padStart(6);
   cell.isOver = true;
   const lockMs = (await slowestLock).toFixed(0).padStart(5);
   await cell.shared.close();
   const errors = cell.errors.length === 0 ? '' : `  ${cell.errors.length} errors, first: ${cell.errors[0]}`;
-  return { rate, details: `lease ${lease}  heap ${heap} MiB  other lock ${lockMs} ms  load ${load().split(' ')[0]}${errors}` };
+  return { rate, details: `lease ${lease}  heap ${heap} MiB  other lock ${lockMs} ms  ${cost}  load ${load().split(' ')[0]}${errors}` };
 }
 
 /** Takes a free lock a few times per second, and resolves with the longest time that this took. */
@@ -173,12 +189,12 @@ function liveMiB(): number {
   return (heapUsed + arrayBuffers) / 2 ** 20;
 }
 
-async function sweep(source: StoreSource, row: Row): Promise<void> {
+async function sweep(server: KvServer, source: StoreSource, row: Row): Promise<void> {
   const store = connectStore(source);
   const { key, rangeEnd } = reading({ prefix: 'bench/' });
   let peak = 0;
   for (const size of row.loads) {
-    const { rate, details } = await measure(source, row, size);
+    const { rate, details } = await measure(server, source, row, size);
     peak = Math.max(peak, rate);
     const shown = `${rate.toFixed(0).padStart(6)}${row.isSize === true ? ' kB/s' : '/s   '}`;
     const share = ((100 * rate) / peak).toFixed(0).padStart(3);
@@ -198,7 +214,7 @@ await inOwnNetwork(async () => {
   const endpoints = server.programs.map((_, at) => server.address(at));
   if (flags.megabits > 0) limitBandwidth(Number(server.address(0).split(':')[1]), flags.megabits);
   const source = { endpoints, ...(authority && { credentials: authority.user('root').material }) };
-  for (const row of ROWS) if (flags.rows.split(',').some((word) => row.name.includes(word))) await sweep(source, row);
+  for (const row of ROWS) if (flags.rows.split(',').some((word) => row.name.includes(word))) await sweep(server, source, row);
   // Exiting kills the servers.
   process.exit(0);
 });

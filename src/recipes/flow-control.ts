@@ -11,7 +11,7 @@
 export const REQUESTS_MAX = 64;
 /** The calls that the requests of a group may carry. This limit is also doubled for a flow that has none in flight. */
 const CALLS_MAX = 1_024;
-/** Larger calls have a byte window of their own, so that they do not hold up the others. */
+/** Larger calls have a byte window for each direction, so that they do not hold up the small ones. */
 const SMALL_BYTES_MAX = 4_096;
 const WINDOW_BYTES_MIN = 256 * 1_024;
 export const WINDOW_BYTES_MAX: number = 8 * 1_024 * 1_024;
@@ -67,7 +67,9 @@ interface Queued<T> {
 interface Charge<T> {
   readonly call: T;
   readonly flow: Flow<T>;
+  /** The size of the request and its expected response. */
   readonly bytes: number;
+  readonly window: ByteWindow;
 }
 
 /** Keeps about as many bytes in flight as the link and the store can handle in {@link LATENCY_MS_MAX}. */
@@ -92,7 +94,8 @@ export class FlowControl<T extends Call> {
   /** The groups that have calls, in the order of their turns. */
   readonly #groups: Map<string, Group<T>> = new Map();
   readonly #small: ByteWindow = new ByteWindow();
-  readonly #large: ByteWindow = new ByteWindow();
+  readonly #uploads: ByteWindow = new ByteWindow();
+  readonly #downloads: ByteWindow = new ByteWindow();
   /** The expected size of a response, for each flow whose responses have been large. */
   readonly #estimates: Map<string, number> = new Map();
   #waiting = 0;
@@ -108,9 +111,8 @@ export class FlowControl<T extends Call> {
   /** Returns a permit if the call can be sent immediately. Otherwise, the call waits for {@link next}. */
   admit(call: T): Permit<T> | undefined {
     const flow = this.#flowOf(call.key);
-    const bytes = this.#bytesOf(flow, call);
-    if (flow.first === undefined && this.#allows(flow, bytes))
-      return this.#permit(flow.group, [this.#charge(flow, call, bytes)]);
+    const charge = this.#chargeFor(flow, call);
+    if (flow.first === undefined && allows(charge)) return this.#permit(flow.group, [apply(charge)]);
     this.#append(flow, call);
     return undefined;
   }
@@ -123,7 +125,8 @@ export class FlowControl<T extends Call> {
   /** Returns the permit for the next request, if one can be sent. With `combine`, it may carry several calls. */
   next(combine?: Combine<T>): Permit<T> | undefined {
     for (const group of this.#groups.values()) {
-      const charges = group.requests < 2 * REQUESTS_MAX ? this.#take(group, combine) : [];
+      if (group.requests >= 2 * REQUESTS_MAX || group.calls >= 2 * CALLS_MAX) continue;
+      const charges = this.#take(group, combine);
       if (charges.length === 0) continue;
       this.#groups.delete(group.kind);
       this.#groups.set(group.kind, group);
@@ -138,14 +141,14 @@ export class FlowControl<T extends Call> {
     // A flow that is added again during the iteration is visited again, after the others.
     for (const flow of turns) {
       const { call, next } = flow.first as Queued<T>;
-      const bytes = this.#bytesOf(flow, call);
+      const charge = this.#chargeFor(flow, call);
       // The limits apply when a request is started. It is then filled, because a larger batch is more efficient.
-      const isAllowed = charges.length === 0 ? this.#allows(flow, bytes) : this.#windowFor(bytes).isOpen;
-      if (!isAllowed || combine?.(call, bytes) === false) {
+      const isAllowed = charges.length === 0 ? allows(charge) : charge.window.isOpen;
+      if (!isAllowed || combine?.(call, charge.bytes) === false) {
         if (charges.length > 0 && ++misfits === MISFITS_MAX) break;
         continue;
       }
-      charges.push(this.#charge(flow, call, bytes));
+      charges.push(apply(charge));
       this.#waiting -= 1;
       flow.first = next;
       turns.delete(flow);
@@ -154,18 +157,6 @@ export class FlowControl<T extends Call> {
       if (combine === undefined) break;
     }
     return charges;
-  }
-
-  #allows({ group, inFlight }: Flow<T>, bytes: number): boolean {
-    const factor = inFlight === 0 ? 2 : 1;
-    return group.requests < factor * REQUESTS_MAX && group.calls < factor * CALLS_MAX && this.#windowFor(bytes).isOpen;
-  }
-
-  #charge(flow: Flow<T>, call: T, bytes: number): Charge<T> {
-    flow.inFlight += 1;
-    flow.group.calls += 1;
-    this.#windowFor(bytes).used += bytes;
-    return { call, flow, bytes };
   }
 
   #permit(group: Group<T>, charges: readonly Charge<T>[]): Permit<T> {
@@ -178,8 +169,8 @@ export class FlowControl<T extends Call> {
       },
       release: () => {
         const tookMs = this.#now() - startedAt;
-        for (const { flow, bytes } of charges) {
-          this.#windowFor(bytes).release(bytes, tookMs);
+        for (const { flow, bytes, window } of charges) {
+          window.release(bytes, tookMs);
           flow.inFlight -= 1;
           if (flow.inFlight === 0 && flow.first === undefined) group.flows.delete(flow.name);
         }
@@ -198,12 +189,11 @@ export class FlowControl<T extends Call> {
     if (this.#estimates.size > ESTIMATES_MAX) this.#estimates.delete(this.#estimates.keys().next().value as string);
   }
 
-  #bytesOf({ name }: Flow<T>, { bytes }: T): number {
-    return bytes + Math.ceil(this.#estimates.get(name) ?? 0);
-  }
-
-  #windowFor(bytes: number): ByteWindow {
-    return bytes > SMALL_BYTES_MAX ? this.#large : this.#small;
+  #chargeFor(flow: Flow<T>, call: T): Charge<T> {
+    const expected = Math.ceil(this.#estimates.get(flow.name) ?? 0);
+    const bytes = call.bytes + expected;
+    const large = expected > call.bytes ? this.#downloads : this.#uploads;
+    return { call, flow, bytes, window: bytes > SMALL_BYTES_MAX ? large : this.#small };
   }
 
   #append(flow: Flow<T>, call: T): void {
@@ -223,6 +213,18 @@ export class FlowControl<T extends Call> {
     group.flows.set(name, flow);
     return flow;
   }
+}
+
+function allows<T>({ flow: { group, inFlight }, window }: Charge<T>): boolean {
+  const factor = inFlight === 0 ? 2 : 1;
+  return group.requests < factor * REQUESTS_MAX && group.calls < factor * CALLS_MAX && window.isOpen;
+}
+
+function apply<T>(charge: Charge<T>): Charge<T> {
+  charge.flow.inFlight += 1;
+  charge.flow.group.calls += 1;
+  charge.window.used += charge.bytes;
+  return charge;
 }
 
 /**
