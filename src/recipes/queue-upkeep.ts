@@ -2,6 +2,7 @@
 import { utf8 } from '../base/bytes.ts';
 import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
+import { StoreRefusedError } from './errors.ts';
 import { itemIdFromKey, parseTimerKey, type QueueKeys, timerKey } from './queue-keys.ts';
 import { puttingItem } from './queue-log.ts';
 import type { SizeEstimate } from './queue-sizes.ts';
@@ -31,17 +32,29 @@ export async function promoteDueItems(context: Context, keys: QueueKeys, sizes: 
   sizes.observe(due.kvs.map(({ value }) => value.length));
   const [next] = later.kvs;
   const nextDue = next === undefined ? Number.POSITIVE_INFINITY : parseTimerKey(keys, decodeText(next.key)).due;
-  const outcomes = await Promise.all(planMoves(keys, due.kvs).map((write) => context.commit(write)));
-  const revisions = outcomes.filter(({ succeeded }) => succeeded).map(({ revision }) => revision);
-  const isComplete = revisions.length === outcomes.length && due.kvs.length === due.count;
-  return { nextDue: isComplete ? nextDue : now, revision: Math.max(0, ...revisions) };
+  const outcomes = await commitMoves(context, planMoves(keys, due.kvs, BATCH_BYTES_MAX)).catch((error: unknown) => {
+    // The store may have lower limits than etcd's defaults, so try one item per write.
+    if (!(error instanceof StoreRefusedError) || due.kvs.length === 1) throw error;
+    return commitMoves(context, planMoves(keys, due.kvs, -1));
+  });
+  const isComplete = !outcomes.includes(0) && due.kvs.length === due.count;
+  return { nextDue: isComplete ? nextDue : now, revision: Math.max(0, ...outcomes) };
+}
+
+/** Resolves with the revision of each write, or 0 if it has failed. Only an error of the first one is thrown. */
+function commitMoves(context: Context, writes: readonly Write[]): Promise<Revision[]> {
+  const commit = async (write: Write): Promise<Revision> => {
+    const { succeeded, revision } = await context.commit(write);
+    return succeeded ? revision : 0;
+  };
+  return Promise.all(writes.map((write, at) => (at === 0 ? commit(write) : commit(write).catch(() => 0))));
 }
 
 /**
  * Consumers order the items of one write by their IDs, so a new write starts wherever the IDs do not ascend. The writes
  * are sent together, and each succeeds only after the one before it.
  */
-function planMoves(keys: QueueKeys, timers: readonly KeyValue[]): Write[] {
+function planMoves(keys: QueueKeys, timers: readonly KeyValue[], bytesMax: number): Write[] {
   const writes: { compares: StoreCompare[]; operations: StoreOperation[]; bytes: number }[] = [];
   let last: { readonly key: string; readonly id: string } | undefined;
   for (const { key: encoded, value, modRevision } of timers) {
@@ -52,7 +65,7 @@ function planMoves(keys: QueueKeys, timers: readonly KeyValue[]): Write[] {
     if (
       write === undefined ||
       id < (last?.id ?? '') ||
-      write.bytes + value.length > BATCH_BYTES_MAX ||
+      write.bytes + value.length > bytesMax ||
       write.operations.length + move.length > BATCH_PARTS_MAX
     ) {
       write = { compares: last === undefined ? [] : [created(last.key, 0)], operations: [], bytes: 0 };
