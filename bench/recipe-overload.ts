@@ -11,6 +11,7 @@ import { type Coordination, coordination, type StoreSource } from '../src/recipe
 import { reading } from '../src/recipes/store.ts';
 import { TestAuthority } from '../test/io/tls/test-authority.ts';
 import { connectStore, countStoreRequests } from '../test/recipes/store-probes.ts';
+import { until } from '../test/support/until.ts';
 import { type KvServer, startEtcd, startFunknodes } from './lib/kv-servers.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork, limitBandwidth } from './lib/own-network.ts';
@@ -33,6 +34,8 @@ const JOBS_IN_FLIGHT = 32;
 class Cell {
   readonly shared: Coordination;
   readonly errors: unknown[] = [];
+  /** The queues in which a job has run. */
+  readonly served: Set<string> = new Set();
   completed = 0;
   isOver = false;
 
@@ -62,6 +65,7 @@ class Cell {
     const put = (): void => void queue.put(payload).catch(this.onError);
     const job = (): void => {
       this.completed += 1;
+      this.served.add(name);
       if (!this.isOver) put();
     };
     queue.work(job, { concurrency: jobs });
@@ -79,6 +83,7 @@ interface Row {
   readonly name: string;
   readonly loads: readonly number[];
   readonly prepare?: (cell: Cell, size: number) => Promise<unknown>;
+  /** Starts the load. The rate is measured after the result has resolved. */
   readonly start: (cell: Cell, size: number) => unknown;
   /** The number of operations after which every caller has had a turn. Default: the load. */
   readonly round?: number;
@@ -98,13 +103,16 @@ const ROWS: readonly Row[] = [
     name: 'callers, transactions',
     loads: [100, 1_000, 10_000],
     start: (cell, callers) =>
-      cell.repeat(callers, (at) => cell.shared.transaction(async (tx) => tx.put(`${at}`, `${(await tx.get(`${at}`))?.version}`))),
+      cell.repeat(callers, (at) =>
+        cell.shared.transaction(async (tx) => tx.put(`${at}`, `${(await tx.get(`${at}`))?.version}`)),
+      ),
   },
   {
     name: 'queues',
     loads: [50, 200, 500, 2_000],
-    start: (cell, queues) => {
+    start: async (cell, queues) => {
       for (let at = 0; at < queues; at++) cell.circulate(`${at}`, 1, PAYLOAD);
+      await until('a job has run in every queue', () => cell.served.size === queues || `${cell.served.size} have`);
     },
   },
   {
@@ -128,7 +136,9 @@ const ROWS: readonly Row[] = [
         await Promise.all(Array.from({ length: 10_000 }, () => queue.put(PAYLOAD)));
     },
     start: (cell) =>
-      cell.shared.queue('jobs', { onError: cell.onError }).work(() => cell.completed++, { concurrency: JOBS_IN_FLIGHT }),
+      cell.shared
+        .queue('jobs', { onError: cell.onError })
+        .work(() => cell.completed++, { concurrency: JOBS_IN_FLIGHT }),
     total: 20_000,
   },
 ];
@@ -147,12 +157,19 @@ function startMeter({ programs }: KvServer): (operations: number) => string {
   };
 }
 
-async function measure(server: KvServer, source: StoreSource, row: Row, size: number): Promise<{ rate: number; details: string }> {
+async function measure(
+  server: KvServer,
+  source: StoreSource,
+  row: Row,
+  size: number,
+): Promise<{ rate: number; details: string }> {
   const cell = new Cell(source);
   const canary = await cell.shared.lock('canary');
   await row.prepare?.(cell, size);
   const [heapBefore, ms, round] = [liveMiB(), flags.seconds * 1_000, row.round ?? size];
-  row.start(cell, size);
+  const begunAt = performance.now();
+  await row.start(cell, size);
+  const start = ((performance.now() - begunAt) / 1_000).toFixed(1).padStart(4);
   if (row.total === undefined) await cell.waitFor(round, ms / 2, STRETCH_MAX * ms);
   const slowestLock = probeLock(cell);
   const [before, startedAt, stopMeter] = [cell.completed, performance.now(), startMeter(server)];
@@ -165,7 +182,10 @@ async function measure(server: KvServer, source: StoreSource, row: Row, size: nu
   const lockMs = (await slowestLock).toFixed(0).padStart(5);
   await cell.shared.close();
   const errors = cell.errors.length === 0 ? '' : `  ${cell.errors.length} errors, first: ${cell.errors[0]}`;
-  return { rate, details: `lease ${lease}  heap ${heap} MiB  other lock ${lockMs} ms  ${cost}  load ${load().split(' ')[0]}${errors}` };
+  return {
+    rate,
+    details: `start ${start} s  lease ${lease}  heap ${heap} MiB  other lock ${lockMs} ms  ${cost}  load ${load().split(' ')[0]}${errors}`,
+  };
 }
 
 /** Takes a free lock a few times per second, and resolves with the longest time that this took. */
@@ -214,7 +234,8 @@ await inOwnNetwork(async () => {
   const endpoints = server.programs.map((_, at) => server.address(at));
   if (flags.megabits > 0) limitBandwidth(Number(server.address(0).split(':')[1]), flags.megabits);
   const source = { endpoints, ...(authority && { credentials: authority.user('root').material }) };
-  for (const row of ROWS) if (flags.rows.split(',').some((word) => row.name.includes(word))) await sweep(server, source, row);
+  for (const row of ROWS)
+    if (flags.rows.split(',').some((word) => row.name.includes(word))) await sweep(server, source, row);
   // Exiting kills the servers.
   process.exit(0);
 });

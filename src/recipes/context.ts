@@ -17,7 +17,7 @@ import type { Committed, Write } from './write-batches.ts';
 /** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;
 
-/** The maximum time that `close` waits for the store to record the outcome of scheduled runs. */
+/** The maximum time that `close` waits for a new lease, or for the store to record the outcome of scheduled runs. */
 const CLOSE_WAIT_MS = 500;
 /** The maximum time that `close` waits for queue items that are being worked on. */
 const JOBS_WAIT_MS = 10_000;
@@ -206,18 +206,18 @@ export class Context {
         };
       });
     this.#closed.abort(this.closing.reason);
-    // If the session cannot be opened, there is nothing to close. The error is reported to the caller that opened it.
-    await this.#opening?.catch(() => undefined);
-    await this.#session?.close(() => this.#awaitUnfinished(waitMs));
+    // A lease that is granted even later has no keys, and expires. An error goes to the caller that opened the session.
+    if (this.#opening !== undefined) await this.#awaitAll([this.#opening], CLOSE_WAIT_MS);
+    await this.#session?.close(() => this.#awaitAll([...this.#unfinished], waitMs));
     this.#isDisconnected = true;
     this.store.close();
   }
 
-  async #awaitUnfinished(limitMs: number): Promise<void> {
-    if (limitMs === 0 || this.#unfinished.size === 0) return;
+  async #awaitAll(work: readonly Promise<unknown>[], limitMs: number): Promise<void> {
+    if (limitMs === 0 || work.length === 0) return;
     await new Promise<void>((resolve) => {
       const timer = this.timers.after(limitMs, resolve);
-      void Promise.allSettled(this.#unfinished).then(() => {
+      void Promise.allSettled(work).then(() => {
         timer.cancel();
         resolve();
       });
@@ -233,6 +233,7 @@ export class Context {
     const onRefused = stallReporter(this, 'releasing a key');
     const parts = { store, clocks, timers, lease: newLeaseId(), lanes: this.#lanes, onRefused };
     this.#session = await Session.open(parts, ttlSeconds);
+    if (this.#isDisconnected) await this.#session.close();
     return this.#session;
   }
 }

@@ -114,6 +114,15 @@ describe('during an outage', () => {
     }
   });
 
+  it('closing does not wait for the lease that a timed-out call has requested', async () => {
+    await using world = new FakeWorld();
+    const { shared, connection } = world.start();
+    connection.isCut = true;
+    const outcome = observe(shared.lock('a', { timeoutMs: 100 }).catch(() => shared.close()));
+    await world.pass(1_000);
+    assert.equal(outcome(), 'resolved');
+  });
+
   it('a schedule and a singleton report the cause once a minute, and then recover', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();

@@ -81,7 +81,10 @@ function testBursts(source: () => StoreSource): void {
       const { signal } = new AbortController();
       await Promise.all(Array.from({ length: CALLS }, (_, at) => call(shared, at, signal)));
       assert.ok(lock.held(), lock.signal.reason);
-      assert.deepEqual(warned.mock.calls.map((one) => one.arguments[0]), []);
+      assert.deepEqual(
+        warned.mock.calls.map((one) => one.arguments[0]),
+        [],
+      );
     });
 }
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { type Credential } from '../../src/client.ts';
+import type { Credential } from '../../src/client.ts';
 import { FunkNode } from '../../src/index.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { coordination } from '../../src/recipes.ts';
