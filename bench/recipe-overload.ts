@@ -1,14 +1,13 @@
 /**
  * Raises the load on one `Coordination` far beyond the capacity of three voters, in one dimension at a time. Each line
- * shows the rate of completed work, its share of the highest rate at any lower load, whether the process kept a lease of
- * 5 s, the growth of its live heap and buffers, the longest time that an unrelated lock took, and the cost of an
- * operation.
+ * shows the rate of completed work, its share of the highest rate at this or a lower load, whether the process kept a
+ * lease of 5 s, the growth of its live heap and buffers, the longest time that an unrelated lock took, and the cost of
+ * an operation.
  *
  * Usage: `node --expose-gc dist/bench/recipe-overload.js [--store secured] [--megabits 10] [--rows queues,backlog]`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Coordination, coordination, type StoreSource } from '../src/recipes.ts';
-import { reading } from '../src/recipes/store.ts';
 import { TestAuthority } from '../test/io/tls/test-authority.ts';
 import { connectStore, countStoreRequests } from '../test/recipes/store-probes.ts';
 import { until } from '../test/support/until.ts';
@@ -211,7 +210,7 @@ function liveMiB(): number {
 
 async function sweep(server: KvServer, source: StoreSource, row: Row): Promise<void> {
   const store = connectStore(source);
-  const { key, rangeEnd } = reading({ prefix: 'bench/' });
+  const [key, rangeEnd] = [Buffer.from('bench/'), Buffer.from('bench0')];
   let peak = 0;
   for (const size of row.loads) {
     const { rate, details } = await measure(server, source, row, size);

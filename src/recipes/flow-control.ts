@@ -39,7 +39,7 @@ export interface Permit<T> {
   release(): void;
 }
 
-/** Decides whether a call is added to a request. It must accept the first one. `bytes` includes the expected response. */
+/** Adds a call to a request, or returns false. It must accept the first call. `bytes` includes the response. */
 export type Combine<T> = (call: T, bytes: number) => boolean;
 
 interface Group<T> {

@@ -44,8 +44,8 @@ export interface FollowOptions {
 export const FOLLOW_OPTIONS: Check = optional(optionFields({ signal: optional(signal) }));
 
 /**
- * The maximum number and size of the changes that are buffered for a slow consumer. Beyond this, the watch is closed until the
- * consumer has caught up.
+ * The maximum number and size of the changes that are buffered for a slow consumer. Beyond this, the watch is closed
+ * until the consumer has caught up.
  */
 const WAITING_MAX = 1_000;
 const WAITING_BYTES_MAX = 8 * 1_024 * 1_024;

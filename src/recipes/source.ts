@@ -60,7 +60,7 @@ export class NoClientEndpointError extends FunkError {
 }
 
 const CLIENT_PORT = 2379;
-/** Reading a node's view blocks until its thread responds, which is too slow for each of thousands of scheduled runs. */
+/** Reading a node's view blocks until its thread responds, which is too slow for thousands of scheduled runs. */
 const HOST_VALID_MS = 1_000;
 
 const address: Check = optionFields({
