@@ -133,7 +133,8 @@ async function queue(): Promise<void> {
 
 async function workers(): Promise<void> {
   const receipts = shared.queue('receipts');
-  const worker = receipts.work(({ text, signal }) => work(`send ${text}`, signal), { concurrency: 10 });
+  const options = { concurrency: 10, timeoutMs: 60_000 };
+  const worker = receipts.work(({ text, signal }) => work(`send ${text}`, signal), options);
   await receipts.put('receipt for Ann');
   await worker.close(); // waits for running jobs, and leaves the others in the queue
 }
@@ -141,8 +142,11 @@ async function workers(): Promise<void> {
 async function delayedItems(): Promise<void> {
   const reminders = shared.queue('reminders');
   await reminders.put('remind Ann', { id: 'cart-17', delayMs: 60_000 });
-  await reminders.put('remind Ann', { id: 'cart-17', delayMs: 60_000 }); // has no effect
+  const { added } = await reminders.add('remind Ann', { id: 'cart-17', delayMs: 60_000 });
+  console.log(added); // false
   console.log(await reminders.counts()); // { waiting: 0, active: 0, delayed: 1, failed: 0 }
+  console.log(await reminders.remove('cart-17')); // true
+  await reminders.clear();
 }
 
 async function failedItems(): Promise<void> {

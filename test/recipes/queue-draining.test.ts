@@ -1,4 +1,4 @@
-/** Tests that a queue drains with CPU-bound and large jobs, and when one job crashes its process or is always released. */
+/** Tests that a queue drains with CPU-bound and large jobs, and when a job crashes or is always released. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';

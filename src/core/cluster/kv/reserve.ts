@@ -1,6 +1,6 @@
 /**
- * Decides which writes may use the reserve, which is the space above the quota. It lets a full store keep granting locks
- * and delivering queue items, so that consumers can free space. Nothing that adds application data may use it.
+ * Decides which writes may use the reserve, which is the space above the quota. It lets a full store keep granting
+ * locks and delivering queue items, so that consumers can free space. Nothing that adds application data may use it.
  */
 import { binaryText } from '../../../base/bytes.ts';
 import { NO_LEASE } from '../../../model/kv.ts';
