@@ -130,7 +130,8 @@ export class EtcdStore implements Store {
       member: async (caller) => {
         const probe = { key: request.key, limit: 1, keysOnly: true };
         const { response, wasDelayed } = await this.#inTurn({
-          key: decodeText(request.key),
+          // New watches form a group, so that a recipe that has just read its keys does not wait for another round.
+          key: `/.watch/${decodeText(request.key)}`,
           bytes: request.key.length,
           limitMs: UNREACHABLE_AFTER_MS,
           caller,

@@ -31,7 +31,9 @@ const CLAIMS_MAX = 32;
 /** A process that has not claimed its items after this time is skipped, because it may be paused or dead. */
 const RESERVED_MS = 500;
 /** The view is reloaded if a change that is known to have happened does not arrive within this time. */
-const WATCH_LAG_MS_MAX = 2_000;
+const WATCH_LAG_MS = 2_000;
+/** After a slow load, the watch gets twice that time, up to this limit, because reloads would add to an overload. */
+const WATCH_LAG_MS_MAX = 30_000;
 /** How long the view is kept without consumers. Its watch keeps the process alive. */
 const LINGER_MS = 250;
 /** After the store has rejected a claim, smaller claims are used for this long. */
@@ -67,6 +69,8 @@ export class QueueDispatcher {
   #view: QueueView | undefined;
   /** The view is out of date until it has reached this revision. */
   #awaited: Revision = 0;
+  /** The time that the view took to load. */
+  #loadMs = 0;
   /** The session whose request for items is in the store. */
   #wanting: Session | undefined;
   /** Whether the last step skipped an item that must wait for other jobs in this process. */
@@ -224,13 +228,15 @@ export class QueueDispatcher {
     this.#view?.close();
     this.#awaited = 0;
     for (const consumer of this.#expired.keys()) this.#expired.set(consumer, true);
+    const startedAt = this.#context.clocks.monotonic();
     this.#view = new QueueView(this.#context, this.#keys, session.lease);
     await this.#view.open(this.#onChange, (error) => this.#reportStall(error));
+    this.#loadMs = this.#context.clocks.monotonic() - startedAt;
   }
 
   async #catchUp(view: QueueView): Promise<void> {
     const { clocks, closing } = this.#context;
-    const until = clocks.monotonic() + WATCH_LAG_MS_MAX;
+    const until = clocks.monotonic() + Math.min(Math.max(WATCH_LAG_MS, 2 * this.#loadMs), WATCH_LAG_MS_MAX);
     const awaited = this.#awaited;
     while (view.revision < awaited && view.end === undefined && !closing.aborted && this.#consumers.size > 0)
       if (!(await this.#sleep(Math.max(0, until - clocks.monotonic())))) view.close();
