@@ -116,10 +116,12 @@ export class WriteBatches {
         return;
       }
     }
-    // The halves are sent one after the other, to keep the order of the calls.
     const half = members.length >> 1;
-    await this.#settle(members.slice(0, half), permit);
-    await this.#settle(members.slice(half), permit);
+    const first = this.#settle(members.slice(0, half), permit);
+    // The halves are sent one after the other, to keep the order of the calls. That would take hundreds of round trips
+    // for a batch of releases whose response was lost, because all of its comparisons then fail.
+    if (!members.every(({ write }) => write.isIdempotent === true)) await first;
+    await Promise.all([first, this.#settle(members.slice(half), permit)]);
   }
 }
 

@@ -43,6 +43,19 @@ describe('concurrent calls in one process', () => {
     assertRequests(world, 150);
   });
 
+  it('release their locks in a few round trips, although the response to their batch is lost', async (t) => {
+    await using world = new FakeWorld();
+    const { shared, connection } = world.start();
+    const locks = await Promise.all(upTo(100).map((at) => shared.lock(`${at}`)));
+    const txn = connection.txn.bind(connection);
+    t.mock.method(connection, 'txn', (...args: Parameters<typeof txn>) => sleep(100).then(() => txn(...args)));
+    connection.answersLost = 1;
+    let released = 0;
+    for (const lock of locks) void lock.release().then(() => released++);
+    await world.pass(1_000);
+    assert.equal(released, 100);
+  });
+
   it('do not send the requests of callers that have given up', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
