@@ -58,17 +58,17 @@ class Cell {
     for (let caller = 0; caller < callers; caller++) void run(caller);
   }
 
-  /** Keeps a fixed number of jobs in a queue, by adding one whenever one has run. */
-  circulate(name: string, jobs: number, payload: string): void {
+  /** Keeps a fixed number of jobs in a queue, by adding one whenever one has run. Resolves once it is filled. */
+  async circulate(name: string, jobs: number, payload: string): Promise<void> {
     const queue = this.shared.queue(name, { onError: this.onError });
-    const put = (): void => void queue.put(payload).catch(this.onError);
+    const put = (): Promise<unknown> => queue.put(payload).catch(this.onError);
     const job = (): void => {
       this.completed += 1;
       this.served.add(name);
-      if (!this.isOver) put();
+      if (!this.isOver) void put();
     };
     queue.work(job, { concurrency: jobs });
-    for (let count = 0; count < jobs; count++) put();
+    await Promise.all(Array.from({ length: jobs }, put));
   }
 
   /** Waits until `count` more operations have completed, but at least `leastMs` and at most `mostMs`. */
@@ -110,7 +110,7 @@ const ROWS: readonly Row[] = [
     name: 'queues',
     loads: [50, 200, 500, 2_000],
     start: async (cell, queues) => {
-      for (let at = 0; at < queues; at++) cell.circulate(`${at}`, 1, PAYLOAD);
+      for (let at = 0; at < queues; at++) void cell.circulate(`${at}`, 1, PAYLOAD);
       await until('a job has run in every queue', () => cell.served.size === queues || `${cell.served.size} have`);
     },
   },

@@ -116,12 +116,20 @@ export class WriteBatches {
         return;
       }
     }
+    await this.#split(members, permit);
+  }
+
+  /**
+   * The halves are sent one after the other, to keep the order of the calls. Releases need no order, and would take
+   * hundreds of round trips, because all of their comparisons fail when they are retried after a lost response.
+   */
+  async #split(members: readonly Pending[], permit: Permit<Pending>): Promise<void> {
+    const releases = members.filter(({ write }) => write.isIdempotent === true);
+    const others = members.filter(({ write }) => write.isIdempotent !== true);
     const half = members.length >> 1;
-    const first = this.#settle(members.slice(0, half), permit);
-    // The halves are sent one after the other, to keep the order of the calls. That would take hundreds of round trips
-    // for a batch of releases whose response was lost, because all of its comparisons then fail.
-    if (!members.every(({ write }) => write.isIdempotent === true)) await first;
-    await Promise.all([first, this.#settle(members.slice(half), permit)]);
+    const halves = [members.slice(0, half), members.slice(half)];
+    if (others.length === 0) await Promise.all(halves.map((part) => this.#settle(part, permit)));
+    else for (const part of releases.length > 0 ? [releases, others] : halves) await this.#settle(part, permit);
   }
 }
 
