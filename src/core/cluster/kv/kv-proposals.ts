@@ -31,6 +31,7 @@ const BATCH_BYTES = 512 * 1024;
 
 interface Batch {
   readonly term: Term;
+  readonly proposedAt: MonotonicMs;
   readonly requests: readonly OpenRequest[];
   /** The estimated cost of the requests, as a fraction of the limits. */
   readonly share: number;
@@ -105,9 +106,9 @@ export class KvProposals {
     return raft?.term !== term || raft.lastIndex !== last || state.appliedIndex < after;
   }
 
-  /** Returns the requests that have been proposed, but not applied on this node yet. */
-  unapplied(): OpenRequest[] {
-    return [...this.#proposed.values()].flatMap(({ requests }) => requests);
+  /** Returns the requests that have been proposed at a matching time, but not applied on this node yet. */
+  unapplied(matches: (proposedAt: MonotonicMs) => boolean = () => true): OpenRequest[] {
+    return [...this.#proposed.values()].flatMap(({ proposedAt, requests }) => (matches(proposedAt) ? requests : []));
   }
 
   add(request: OpenRequest): void {
@@ -280,7 +281,7 @@ export class KvProposals {
     for (const { asker } of unreadable) this.#pending.answer(asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
   }
 
-  #propose({ requests, share }: Omit<Batch, 'term'>, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #propose({ requests, share }: Pick<Batch, 'requests' | 'share'>, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const items = requests.map(({ request }) => (request as Extract<typeof request, { kind: 'item' }>).item);
     const requestId = this.#context.nextRequestId();
@@ -299,7 +300,7 @@ export class KvProposals {
     this.#run.last = raft.lastIndex;
     this.batches += 1;
     this.items += requests.length;
-    this.#proposed.set(raft.lastIndex, { term: raft.term, requests, share });
+    this.#proposed.set(raft.lastIndex, { term: raft.term, proposedAt: now, requests, share });
     this.#indexOf.set(requestId, raft.lastIndex);
   }
 

@@ -62,6 +62,8 @@ const SESSION_IDLE_MS = 3_600_000;
 const SESSION_SWEEP_MS = 30_000;
 /** The interval at which other nodes are notified that their requests are waiting for a slow link. */
 const SLOW_NOTICE_MS = 1_000;
+/** For this long, the leader keeps a forwarded write from timing out while it waits for the commit. */
+const SLOW_COMMIT_MS_MAX = 8_000;
 
 const PULLING_READER: Reader = { isOver: false, delivery: 'transferred' };
 
@@ -76,6 +78,7 @@ export class KvService {
   readonly #forwarding: KvForwarding;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #slowNoticeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #commitNoticeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The leader as of the last turn. */
   #leader: MemberId | undefined;
 
@@ -240,9 +243,20 @@ export class KvService {
   onBacklogAdvanced(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now < this.#slowNoticeAt) return;
     this.#slowNoticeAt = now + SLOW_NOTICE_MS;
-    for (const { asker } of this.#proposals.unapplied())
-      if (asker.kind === 'peer') announcePreparing(this.#context, asker, effects);
+    this.#announce(this.#proposals.unapplied(), effects);
     this.#pending.kept.announceInTransit(effects);
+  }
+
+  /** Keeps other nodes' writes from timing out while slow disks are storing them. */
+  #announceSlowCommits(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (now < this.#commitNoticeAt || !this.#context.ownMember.replica.isLeader) return;
+    this.#commitNoticeAt = now + SLOW_NOTICE_MS;
+    const isSlow = (at: MonotonicMs): boolean => now - at >= SLOW_NOTICE_MS && now - at <= SLOW_COMMIT_MS_MAX;
+    this.#announce(this.#proposals.unapplied(isSlow), effects);
+  }
+
+  #announce(requests: readonly OpenRequest[], effects: ClusterEffect[]): void {
+    for (const { asker } of requests) if (asker.kind === 'peer') announcePreparing(this.#context, asker, effects);
   }
 
   onPeerUnreachable(peer: MemberId, now: MonotonicMs): void {
@@ -280,6 +294,7 @@ export class KvService {
     this.#retryHeld(now, effects);
     this.#sweepSessions(now);
     this.#leases.flush(now);
+    this.#announceSlowCommits(now, effects);
     this.#proposals.flush(now, effects);
     this.#reads.flush(now, effects);
     this.#forwarding.flush(now, effects);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
+import { DEFAULT_SNAPSHOT_POLICY } from '../../../../src/core/cluster/replica/snapshot-schedule.ts';
 import type { StoreRequest } from '../../../../src/model/store-request.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import { missing } from '../../../sim/health.ts';
@@ -37,6 +38,21 @@ describe('etcd client requests', () => {
       assert.equal(valueIn(askStore(simulation, machine, store(getOperation('a', 2)))), '0');
       assert.equal(valueIn(askStore(simulation, machine, store(getOperation('a', 4)))), '2');
     }
+  });
+
+  it('succeed through any node while slow disks make each commit take two syncs of 2 s', () => {
+    const settings = Array.from({ length: 3 }, () => ({ snapshots: DEFAULT_SNAPSHOT_POLICY }));
+    const simulation = cluster(13, { nonVoters: 1, settings });
+    askStore(simulation, leaderOf(simulation), store(putOperation('a', 'first')));
+    for (const machine of simulation.machines) machine.syncMs = 2_000;
+    const answers: string[] = [];
+    for (let round = 0; round < 10; round++) {
+      for (const { process } of simulation.machines)
+        process?.askStore(store(putOperation('a', `${round}`)), ({ kind }) => answers.push(kind));
+      simulation.run(400);
+    }
+    simulation.run(10_000);
+    assert.deepEqual(answers, Array(40).fill('done'));
   });
 
   it('support nested transactions, compaction and deletion', () => {
