@@ -37,8 +37,8 @@ export interface PermitRequest {
    */
   readonly node: NodeId;
   /**
-   * How long the permit is valid, in milliseconds, from 1 second to 24 hours. The period restarts when a new leader is
-   * elected.
+   * How long the permit is valid, in milliseconds, from 1 second to 24 hours. A leader that has restarted in the
+   * meantime counts from its start.
    */
   readonly leaseMs: number;
 }

@@ -13,7 +13,7 @@ import type { ClusterId, NodeId, DataId } from '../model/ids.ts';
 import type { Yielded } from '../model/yielded-cluster.ts';
 import { serfConfig } from '../core/serf/config.ts';
 import { shardingConfig } from '../core/sharding/config.ts';
-import { declaredVotersMin, foundersOf } from './options/founding.ts';
+import { declaredSize, declaredVotersMin, foundersOf } from './options/founding.ts';
 import { autoCompactionOf } from './options/client.ts';
 import { memoryLimit } from '../io/platform/memory-limit.ts';
 import { storeQuota } from './store-quota.ts';
@@ -65,6 +65,7 @@ export function toClusterConfig(
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,
     votersMin: declaredVotersMin(config),
+    declaredSize: declaredSize(config),
     replacementTimeoutMs: config.replacementTimeout,
     leaderPriority: config.leaderPriority,
     hasLeaseReads: config.leaseReads,

@@ -11,7 +11,7 @@ export interface RestartPermit {
    * restarted and is ready.
    */
   readonly boot: Boot;
-  /** The permit's duration in milliseconds. Each new leader restarts the countdown. */
+  /** The permit's duration in milliseconds. A leader that has restarted in the meantime counts from its start. */
   readonly leaseMs: number;
   /** The log index at which the permit was acquired. */
   readonly index: LogIndex;

@@ -115,13 +115,14 @@ describe('a first start', () => {
 });
 
 describe('a cluster that was scaled from three nodes to five and back', () => {
-  it('tolerates a crash a minute later', async () => {
+  it('tolerates a crash as soon as the two nodes have exited', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const nodes = [...IDS, 'n4', 'n5'].map((id) => scratch.start({ id, cluster }));
     await settled(nodes, { voters: 5 });
-    for (const node of nodes.splice(3)) node.signal('SIGTERM');
-    await settled(nodes, { voters: 3, ms: 75_000 });
+    const stopping = nodes.splice(3);
+    for (const node of stopping) node.signal('SIGTERM');
+    await Promise.all(stopping.map(({ ended }) => ended));
     await kill(nodes.pop() ?? assert.fail());
     await settled(nodes);
   });

@@ -82,6 +82,8 @@ export interface SimulationOptions {
   readonly votersWanted: number;
   /** The `--min-voters` of all machines, or 0 for an undeclared cluster. */
   readonly votersMin: number;
+  /** The size that `--bootstrap-expect` declares on all machines, as far as it affects a scale-in. */
+  readonly declaredSize?: number;
   /** The `--leader-priority` of each machine, in order. Machines beyond the end of the list have priority 0. */
   readonly priorities: readonly number[];
   /** The `--initial-cluster` of all machines, which replaces discovery. */

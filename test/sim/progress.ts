@@ -180,6 +180,8 @@ export class ProgressCheck {
     if (voter === undefined || !hasSpare(voters) || !isMajority(this.#healthy, voters)) return;
     simulation.trace.count('stopWithSpare');
     this.#healthy = this.#healthy.filter((machine) => machine !== voter);
+    // A faulty leader may be out of this voter's reach. The voter then cannot know that it will be replaced.
+    const hasLeader = simulation.view(voter)?.leader !== undefined;
     const outcomes: (ClusterOutcome | undefined)[] = [];
     simulation.leave(voter, (outcome) => outcomes.push(outcome));
     const lacking = (): string | undefined => {
@@ -189,7 +191,7 @@ export class ProgressCheck {
       return outcomes.length === 0 ? `${voter.nodeId} is still running` : undefined;
     };
     this.#await('a healthy spare takes over', lacking, this.#limitMs);
-    if (outcomes[0]?.kind !== 'done')
+    if (hasLeader && outcomes[0]?.kind !== 'done')
       throw new Violation(`a healthy spare takes over: ${voter.nodeId} stopped with ${JSON.stringify(outcomes[0])}`);
     this.#mustServe('progress after a stop');
   }

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterOutcome, ClusterRequest } from '../../src/core/cluster/messages.ts';
+import { nodeIdOf } from '../../src/model/ids.ts';
 import type { ShardMap } from '../../src/model/shard-map.ts';
 import { missing, missingVoters } from './health.ts';
 import { followerOf, form, leaderOf, playScenario, whole } from './scenarios.ts';
@@ -151,19 +152,49 @@ describe('a restart permit', () => {
     });
   });
 
-  it('survives the loss of the granting leader and a restart of all nodes, and each new leader restarts its timer', () => {
+  it('survives the loss of the granting leader, and expires on time under the next one', () => {
     play('permit', 3, (simulation) => {
       const follower = followerOf(simulation);
       assert.equal(ask(simulation, leaderOf(simulation), take(follower, 10_000, 'operator')), 'done');
+      const grantedAt = simulation.now;
       simulation.run(5_000);
       const fallen = leaderOf(simulation);
       simulation.crash(fallen, 'killed');
       mustBecome(simulation, 'going on', () => missing(simulation, 'gossip may lag'), 3_000);
       assert.deepEqual(new Set(holders(simulation)), new Set(['operator']));
       simulation.start(fallen);
-      simulation.run(6_000);
-      assert.deepEqual(new Set(holders(simulation)), new Set(['operator']), 'ten seconds of the new leader');
-      mustBecome(simulation, 'its end', () => holders(simulation).find((one) => one !== undefined), 6_000);
+      simulation.run(grantedAt + 9_800 - simulation.now);
+      assert.deepEqual(new Set(holders(simulation)), new Set(['operator']));
+      mustBecome(simulation, 'its end', () => holders(simulation).find((one) => one !== undefined), 1_000);
+    });
+  });
+
+  it('ends when a scale-in has taken the vote of its node', () => {
+    play('permit', 5, (simulation) => {
+      const [first, second] = simulation.machines as [Machine, Machine];
+      assert.equal(ask(simulation, leaderOf(simulation), take(first)), 'done');
+      leave(simulation, first);
+      simulation.run(30_000);
+      assert.deepEqual(new Set(holders(simulation)), new Set([first.nodeId]), 'the node may be restarting');
+      leave(simulation, second);
+      mustBecome(simulation, 'its end', () => holders(simulation).find((one) => one !== undefined), 1_000);
+    });
+  });
+
+  it('ends when an operator has removed its stopped node, but not when a spare node has replaced it', () => {
+    play('permit', 4, (simulation) => {
+      const leader = leaderOf(simulation);
+      const { voters } = simulation.view(leader)?.configuration ?? assert.fail();
+      const isOtherVoter = (one: Machine): boolean => one !== leader && voters.map(nodeIdOf).includes(one.nodeId);
+      const voter = simulation.machines.find(isOtherVoter) ?? assert.fail();
+      simulation.run(2_000);
+      assert.equal(ask(simulation, leader, take(voter)), 'done');
+      leave(simulation, voter);
+      simulation.run(10_000);
+      assert.equal(missingVoters(simulation), undefined);
+      assert.deepEqual(new Set(holders(simulation)), new Set([voter.nodeId]));
+      assert.equal(ask(simulation, leader, { kind: 'removeNode', node: voter.nodeId }), 'done');
+      mustBecome(simulation, 'its end', () => holders(simulation).find((one) => one !== undefined), 1_000);
     });
   });
 

@@ -427,6 +427,7 @@ export class Simulation implements ProcessHost {
       isAutoJoin: true,
       votersWanted: this.options.votersWanted,
       votersMin: machine.votersMin || undefined,
+      declaredSize: this.options.declaredSize,
       leaderPriority: this.options.priorities[machine.number] ?? 0,
       ownsShards: machine.kind !== 'non-member',
       isDirectoryLocked: machine.kind === 'voter',

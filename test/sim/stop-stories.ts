@@ -109,6 +109,21 @@ function allStopInTime(options: Pick<SimulationOptions, 'voters' | 'votersMin' |
   });
 }
 
+/** The options of `--bootstrap-expect 5`. */
+const DECLARED_FIVE: Partial<SimulationOptions> = { voters: 5, votersMin: 3, declaredSize: 5 };
+
+function scaledIn(how: 'together' | 'one after the other', declared: number): Scenario {
+  const name = `a crash right after 2 of 5 have stopped ${how} does not stop the cluster, with ${declared} declared`;
+  return story(name, { voters: 5, votersMin: declared, declaredSize: declared }, (simulation) => {
+    const [crashed, ...others] = simulation.chance.shuffled(simulation.machines) as [Machine, ...Machine[]];
+    const stopping = others.slice(0, 2);
+    if (how === 'together') leaveTogether(simulation, stopping);
+    else for (const machine of stopping) leaveTogether(simulation, [machine]);
+    simulation.crash(crashed, 'killed');
+    serves(simulation, 'two of three');
+  });
+}
+
 export const STOP_STORIES: readonly Scenario[] = [
   keepsVote(0),
   keepsVote(3),
@@ -140,7 +155,44 @@ export const STOP_STORIES: readonly Scenario[] = [
       assert.deepEqual(voterNames(simulation), names(simulation.machines), 'all three still vote');
     },
   ),
-  story('a declared cluster of 5 shrinks to 3 and no further', { voters: 5, votersMin: 3 }, (simulation) => {
+  scaledIn('together', 3),
+  scaledIn('one after the other', 3),
+  scaledIn('together', 0),
+  story('a voter of 5 that does not return loses its vote', { voters: 5, votersMin: 3 }, (simulation) => {
+    leaveTogether(simulation, [followerOf(simulation)]);
+    mustBecome(simulation, 'only running voters', () => missingVoters(simulation), 55_000);
+  }),
+  story('a scale-in during a pause leaves the voters unchanged', { voters: 5, votersMin: 3 }, (simulation) => {
+    simulation.request(leaderOf(simulation), { kind: 'pause', holder: 'test', reason: 'test', forMs: 60_000 });
+    simulation.run(2_000);
+    leaveTogether(simulation, simulation.chance.shuffled(simulation.machines).slice(3));
+    simulation.run(10_000);
+    assert.deepEqual(voterNames(simulation), names(simulation.machines));
+  }),
+  story('a rolling restart of 5 voters never changes them', { voters: 5, votersMin: 3 }, (simulation) => {
+    const counts = new Set<number>();
+    simulation.watchers.push((_process, event) => {
+      if (event.kind === 'configurationChanged' && event.voters.length !== 5 && _process.cluster.raftStatus?.isReady)
+        counts.add(event.voters.length);
+    });
+    for (const machine of simulation.chance.shuffled(simulation.machines)) {
+      leaveTogether(simulation, [machine]);
+      simulation.run(simulation.chance.pick([0, 5_000]) as number);
+      simulation.start(machine);
+      const starting = (): string | undefined => (simulation.view(machine)?.state === 'Operational' ? undefined : 'no');
+      mustBecome(simulation, 'readiness', starting, 10_000);
+    }
+    assert.deepEqual([...counts], []);
+  }),
+  story('a cluster declared with 5 restarts from any three after a slow stop of all', DECLARED_FIVE, (simulation) => {
+    const order = simulation.chance.shuffled(simulation.machines);
+    leaveTogether(simulation, order.slice(0, 2));
+    simulation.run(10_000);
+    leaveTogether(simulation, order.slice(2));
+    for (const machine of order.slice(0, 3)) simulation.start(machine);
+    serves(simulation, 'the first two to stop, and one more');
+  }),
+  story('a declared cluster of 5 shrinks to 3 and no further', DECLARED_FIVE, (simulation) => {
     const order = simulation.chance.shuffled(simulation.machines);
     const counts = order.slice(0, 3).map((machine) => {
       leaveTogether(simulation, [machine]);
@@ -153,7 +205,7 @@ export const STOP_STORIES: readonly Scenario[] = [
     assert.equal(simulation.view(order[4] as Machine)?.configuration.voters.length, 3);
   }),
   story(
-    'an undeclared cluster of 5 shrinks only when a stop would cost the quorum, reports it, and grows back',
+    'an undeclared cluster of 5 shrinks below 3 only when a stop would cost the quorum, reports it, and grows back',
     { voters: 5 },
     (simulation) => {
       const warnings = collectShrinkWarnings(simulation);
@@ -165,14 +217,14 @@ export const STOP_STORIES: readonly Scenario[] = [
       });
       assert.deepEqual(counts, [
         [5, 0],
-        [5, 0],
-        [3, 5],
-        [1, 5],
+        [3, 0],
+        [3, 0],
+        [1, 3],
       ]);
       const last = (order[4] as Machine).nodeId;
       assert.deepEqual(
         warnings.filter((line) => line.startsWith(last)),
-        [`${last}: 5 to 3`, `${last}: 5 to 1`],
+        [`${last}: 3 to 1`],
       );
       for (const machine of order.slice(0, 4)) simulation.start(machine);
       mustBecome(simulation, 'five voters', () => missingVoters(simulation), 60_000);

@@ -207,8 +207,14 @@ export function foundersOf({ initialCluster, initialClusterState }: FoundingValu
  */
 export function declaredVotersMin(config: NodeConfig): number | undefined {
   if (config.kind !== 'voter' || config.etcd !== undefined) return undefined;
-  const size = config.bootstrapExpect ?? config.initialCluster.size;
-  return config.minVoters ?? (size === 0 ? undefined : Math.min(IMPLIED_VOTERS_MIN, size, config.voters));
+  const size = declaredSize(config);
+  return config.minVoters ?? (size === undefined ? undefined : Math.min(IMPLIED_VOTERS_MIN, size));
+}
+
+/** Returns the number of voters that the options create the cluster with, or undefined if they do not specify it. */
+export function declaredSize({ bootstrapExpect, initialCluster, voters }: NodeConfig): number | undefined {
+  const size = bootstrapExpect ?? initialCluster.size;
+  return size === 0 ? undefined : Math.min(size, voters);
 }
 
 export function bootstrapProblems(

@@ -55,6 +55,8 @@ export interface ClusterConfig {
   readonly votersWanted: number;
   /** The minimum number of voters according to this node's options, or undefined if they do not specify one. */
   readonly votersMin?: number | undefined;
+  /** The number of voters that this node's options declare the cluster with, or undefined if they do not. */
+  readonly declaredSize?: number | undefined;
   /** How long a stopping voter waits for a spare node if the quorum depends on it (raft.md 9.6). */
   readonly replacementTimeoutMs?: number | undefined;
   /** A priority from -100 to 100. A voter with a higher priority is preferred as the leader. */

@@ -516,6 +516,13 @@ export class Leadership {
     return peer.isCaughtUp(clock.now, config.electionMs) || peer.keepsUpWith(commitIndex, clock.now);
   }
 
+  /** Returns true if the member lacks committed entries, and has just reported that it is waiting for its disk. */
+  isStalled(member: MemberId): boolean {
+    const { clock, config, commitIndex } = this.#state;
+    const peer = this.#byId.get(member);
+    return peer !== undefined && peer.match < commitIndex && clock.healthyMs - peer.diskWaitAt <= config.electionMs;
+  }
+
   #beginRound(): void {
     const state = this.#state;
     const round = this.rounds.begin(state.clock.now);

@@ -144,6 +144,12 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
     return role.kind === 'leader' && role.isCaughtUp(learner);
   }
 
+  /** Returns true if this node is the leader and the member's disk keeps it from storing committed entries. */
+  isStalled(member: MemberId): boolean {
+    const { role } = this.#state;
+    return role.kind === 'leader' && role.isStalled(member);
+  }
+
   /**
    * Returns an entry's term for snapshot metadata, or undefined if the index is compacted or beyond the end of the log.
    */

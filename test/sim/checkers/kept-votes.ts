@@ -24,6 +24,7 @@ export class KeptVotes implements Checker {
     new WeakMap();
   readonly #stoppingAt: Map<Machine, number> = new Map();
   readonly #awayAt: Map<Machine, number> = new Map();
+  readonly #departedAt: Map<Machine, number> = new Map();
   readonly #scaledInAt: Map<Machine, number> = new Map();
 
   afterTurn(simulation: Simulation, process: SimulatedProcess): void {
@@ -31,6 +32,7 @@ export class KeptVotes implements Checker {
     for (const machine of simulation.machines) {
       if (machine.hasLeft && machine.process !== undefined) this.#stoppingAt.set(machine, simulation.now);
       if (machine.hasLeft || machine.process === undefined) this.#awayAt.set(machine, simulation.now);
+      if (machine.hasLeft) this.#departedAt.set(machine, simulation.now);
       if (machine.hasLeft && simulation.now - (this.#stoppingAt.get(machine) ?? 0) >= SCALED_IN_MS)
         this.#scaledInAt.set(machine, simulation.now);
     }
@@ -62,6 +64,10 @@ export class KeptVotes implements Checker {
     if (before.length % 2 === 0) return undefined;
     const isScaledIn = (voter: MemberId): boolean => wasLately(this.#scaledInAt, voter);
     if (before.length > 3 && removed.every(isScaledIn)) return undefined;
+    // Two departing voters are a scale-in at once, if the cluster is larger than it was declared.
+    const hasDeparted = (voter: MemberId): boolean => wasLately(this.#departedAt, voter);
+    const isOversized = before.length - 2 >= Math.max(3, options.votersMin, options.declaredSize ?? 0);
+    if (isOversized && removed.every(hasDeparted) && before.filter(hasDeparted).length >= 2) return undefined;
     const isVisible =
       options.faults.every((family) => VISIBLE_FAULTS.includes(family)) &&
       options.network.loss + options.network.lateness === 0;

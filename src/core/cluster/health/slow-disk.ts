@@ -11,7 +11,7 @@ export function slowDiskAdvice(syncMs: number, dataDir: string | undefined): str
   const duration = formatExactDuration(Math.round(syncMs / 50) * 50);
   return (
     `this node's disk is slow: syncing the log${dataDir === undefined ? '' : ` in ${dataDir}`} takes about ${duration}, ` +
-    'which delays elections, writes and shard moves; move --data-dir to a faster disk, or reduce the load on this one'
+    'which delays elections, writes and shard moves; move --data-dir to a faster disk, or reduce the load on this machine'
   );
 }
 

@@ -22,6 +22,8 @@ export interface Consensus extends RaftStatusView {
   hears?(member: MemberId): boolean;
   /** Returns true if this node is the leader and may promote the learner now. */
   isCaughtUp?(learner: MemberId): boolean;
+  /** Returns true if this node is the leader and the member's disk keeps it from storing committed entries. */
+  isStalled?(member: MemberId): boolean;
   step(input: RaftInput, now: MonotonicMs, effects: ConsensusEffect[]): void;
   tick(now: MonotonicMs, effects: ConsensusEffect[]): void;
   nextDeadline(): MonotonicMs;

@@ -76,6 +76,12 @@ export function forcedState(
     index = (index + 1) as LogIndex;
     state.apply({ index, term: base.term, kind: 'command', data: encodeCommand({ kind: 'include', member }) });
   }
+  // No node of the new cluster is restarting under the old cluster's permit.
+  if (state.permit !== undefined) {
+    index = (index + 1) as LogIndex;
+    const data = encodeCommand({ kind: 'givePermit', index: state.permit.index });
+    state.apply({ index, term: base.term, kind: 'command', data });
+  }
   if (!keepsRevision) state.kv.jump(Math.max(floors.revision - state.kv.revision, 1), base.index);
   return { ...found, base, image: state.image(map.image()), revision: state.kv.revision, floorNeededMs };
 }

@@ -8,6 +8,7 @@ import type { MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
+import { majorityOf } from '../../raft/quorum.ts';
 
 /**
  * A voter that has been down for this long is replaced, if another node can take its place. A voter that has left
@@ -26,6 +27,8 @@ const BETWEEN_CHANGES_MS = 30_000;
 const EVEN_VOTERS_TIMEOUT_MS = 2_000;
 /** A voter that has left gracefully, and has neither returned nor been replaced after this long, was scaled in. */
 const SCALED_IN_AFTER_MS = 45_000;
+/** The same for a voter whose vote costs fault tolerance. The delay lets a stop of all nodes reach the leader. */
+const COSTLY_VOTE_MS = 2_000;
 /** A scale-in does not reduce the voters below this number, which is the smallest that tolerates a failure. */
 const SCALED_IN_VOTERS_MIN = 3;
 const LEARNERS_MAX = 4;
@@ -54,6 +57,8 @@ export interface AutopilotInput {
    * The declared minimum number of voters, or 0 if none was declared. Only an operator can shrink the group below it.
    */
   readonly votersMin: number;
+  /** The size that the cluster was declared with, or 0. Stopped voters within this size are expected to return. */
+  readonly declaredSize: number;
   readonly isAutoJoin: boolean;
   /** Whether an operator has paused voluntary moves. */
   readonly isPaused: boolean;
@@ -64,6 +69,8 @@ export interface AutopilotInput {
   readonly candidates: readonly VoterCandidate[];
   /** Returns true if a learner has the log and is responding to the leader now. */
   readonly isCaughtUp: (member: MemberId) => boolean;
+  /** Returns true if a voter responds, but a full or slow disk keeps it from storing the log. */
+  readonly isStalled: (member: MemberId) => boolean;
   /** Returns true if a learner has taken so long to catch up that other nodes should be tried as well. */
   readonly isOverdue: (member: MemberId) => boolean;
   /** Returns true if a spare node does not respond to the leader, or recently did not when it was a learner. */
@@ -72,6 +79,8 @@ export interface AutopilotInput {
   readonly absentForMs: (member: MemberId) => number;
   /** Returns true if the member has left gossip gracefully and does not respond to the leader. */
   readonly hasLeft: (member: MemberId) => boolean;
+  /** Returns true if the member has announced a graceful stop, even if it still responds to the leader. */
+  readonly isDeparting: (member: MemberId) => boolean;
   readonly presence: (member: MemberId) => Presence;
   /** Members that are stopping or were removed by an operator. */
   readonly retiring: ReadonlySet<MemberId>;
@@ -228,8 +237,11 @@ export function prepareLearners(input: AutopilotInput, count: number): Membershi
   if (useful.length >= count) return undefined;
   const [member] = failed;
   if (member === undefined || learners.length < LEARNERS_MAX) return addLearner(input);
-  const hasSpare = sparesOutside(input).some((spare) => !input.isUnreachable(spare));
-  return hasSpare ? { kind: 'remove', member } : undefined;
+  return hasReachableSpare(input) ? { kind: 'remove', member } : undefined;
+}
+
+function hasReachableSpare(input: AutopilotInput): boolean {
+  return sparesOutside(input).some((spare) => !input.isUnreachable(spare));
 }
 
 function addLearner(input: AutopilotInput): MembershipChange | undefined {
@@ -270,9 +282,23 @@ function replaceLeft(input: AutopilotInput): MembershipChange | undefined {
 function removeScaledIn(input: AutopilotInput): MembershipChange | undefined {
   const { voters } = input.configuration;
   if (input.isPaused || voters.length <= SCALED_IN_VOTERS_MIN || !mayShrink(input)) return undefined;
-  const member = voters.find((voter) => input.hasLeft(voter) && input.absentForMs(voter) >= SCALED_IN_AFTER_MS);
+  const leftFor = (ms: number): MemberId[] =>
+    voters.filter((one) => input.hasLeft(one) && input.absentForMs(one) >= ms);
+  const isStaying = input.presence(input.self) === 'running';
+  const costly = leftFor(COSTLY_VOTE_MS);
+  const [member] = isStaying && lowersQuorum(input, costly.length) ? costly : leftFor(SCALED_IN_AFTER_MS);
   const rest = voters.filter((voter) => voter !== member);
   return member !== undefined && isViable(input, rest) ? { kind: 'remove', member } : undefined;
+}
+
+/**
+ * Returns true if a scale-in that removes up to `count` voters is allowed and makes the quorum smaller, so that the
+ * remaining voters tolerate more failures. It is never true for one voter out of an odd number, as in a rolling restart.
+ */
+export function lowersQuorum(input: AutopilotInput, count: number): boolean {
+  const { length } = input.configuration.voters;
+  const remaining = Math.max(length - count, SCALED_IN_VOTERS_MIN, input.votersMin, input.declaredSize);
+  return input.isAutoJoin && !input.isPaused && majorityOf(remaining) < majorityOf(length);
 }
 
 function replaceDead(input: AutopilotInput): MembershipChange | undefined {
@@ -303,8 +329,12 @@ function dropLearners(input: AutopilotInput): MembershipChange | undefined {
 function prepareSpares(input: AutopilotInput): MembershipChange | undefined {
   const { voters, learners } = input.configuration;
   // One place stays free for a voter's replacement, or for a node that an operator adds.
-  const wanted = Math.min(Math.floor(voters.length / 2) + 1, LEARNERS_MAX - 1);
-  return input.votersMin >= 2 && learners.length < wanted ? addLearner(input) : undefined;
+  const places = LEARNERS_MAX - 1;
+  const reachable = learners.filter((learner) => !input.isUnreachable(learner));
+  if (input.votersMin < 2 || reachable.length >= Math.min(majorityOf(voters.length), places)) return undefined;
+  if (learners.length < places) return addLearner(input);
+  const member = learners.find((learner) => input.isUnreachable(learner));
+  return member !== undefined && hasReachableSpare(input) ? { kind: 'remove', member } : undefined;
 }
 
 function aliveFor(input: AutopilotInput, member: MemberId): number {

@@ -423,21 +423,24 @@ export class Autopilot {
       .filter((peer) => founders.length === 0 || founders.includes(peer.node))
       .map((peer) => ({ member: peer.member, aliveSince: this.#aliveSince.get(peer.member) ?? now }))
       .sort((a, b) => a.aliveSince - b.aliveSince || (a.member < b.member ? -1 : 1));
+    const hasLeftGossip = (member: MemberId): boolean => peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member));
     return {
       self,
       now,
       configuration: replica.configuration,
       votersWanted: Math.min(config.votersWanted, ownMember.pauses.votersKept(now) ?? config.votersWanted),
       votersMin: ownMember.size.votersMin,
+      declaredSize: config.declaredSize ?? 0,
       isAutoJoin: config.isAutoJoin,
       isPaused: ownMember.pauses.active(now).length > 0,
       candidates,
       isCaughtUp: (member) => replica.raft?.isCaughtUp?.(member) === true,
+      isStalled: (member) => replica.raft?.isStalled?.(member) === true,
       isOverdue: (member) => this.#learners.isOverdue(member, now),
       isUnreachable: (member) => this.#learners.isUnreachable(member, now),
       absentForMs: (member) => this.#absentFor(member, now),
-      hasLeft: (member) =>
-        (peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member))) && !this.#isInContactWith(member),
+      hasLeft: (member) => hasLeftGossip(member) && !this.#isInContactWith(member),
+      isDeparting: (member) => stopping.includes(member) || peers.isLeaving(nodeIdOf(member)) || hasLeftGossip(member),
       presence: (member) => this.#presence(member),
       retiring,
       excluded,

@@ -28,6 +28,8 @@ const NOT_REPLACED =
  * have let it stop (stop-plan.ts).
  */
 const NEEDED_AFTER_MS = 3_000;
+/** A replacement that is in the log may take this much longer than the timeout, because slow disks must commit it. */
+const REPLACEMENT_COMMIT_MS = 3_000;
 
 export class GracefulLeave {
   readonly #context: ClusterContext;
@@ -162,7 +164,9 @@ export class GracefulLeave {
     const mustRetire = this.#mustRetire(now);
     const awaitsSpare = mustRetire && !this.hasReleased && this.#canBeReplaced();
     this.#hasWaitedForSpare ||= awaitsSpare && this.phase === 'retiring' && now - this.#startedAt >= NEEDED_AFTER_MS;
+    const isBeingReplaced = mustRetire && this.#isBeingReplaced();
     const { replacementTimeoutMs = REPLACEMENT_TIMEOUT_MS } = this.#context.config;
+    const replacementUntil = this.#startedAt + replacementTimeoutMs + (isBeingReplaced ? REPLACEMENT_COMMIT_MS : 0);
     const input = {
       hasOthers: this.#hasOthers() && !this.#isDrainFutile,
       mustDrain: (shardingDriver.sharding.ownedCount > 0 || shardingDriver.sharding.isReleasing) && !keepsShards,
@@ -172,15 +176,15 @@ export class GracefulLeave {
       mustRetire,
       isHurried: this.#hasLocalVotersOnly(),
       // Transfers to spare nodes load the voters, so a slow election is no reason to give up.
-      leaderlessUntil: this.#leaderlessUntil(now, awaitsSpare),
-      replacementUntil: awaitsSpare ? this.#startedAt + replacementTimeoutMs : undefined,
+      leaderlessUntil: this.#leaderlessUntil(now, awaitsSpare || isBeingReplaced),
+      replacementUntil: awaitsSpare || isBeingReplaced ? replacementUntil : undefined,
       earlyRetryAt: this.#nextEarlyRetry(now),
     };
     for (const step of this.#steps.evaluate(input, now)) {
-      if (step === 'release' && voters.includes(self)) {
+      if (step === 'release' && (voters.includes(self) || isBeingReplaced)) {
         // The spare node may have failed, or another voter may have given up first.
         const hasLostQuorum = this.#hasWaitedForSpare && !this.#hasQuorumWithout(self);
-        this.#isNotReplaced = !input.isHurried && (awaitsSpare || hasLostQuorum);
+        this.#isNotReplaced = !input.isHurried && (awaitsSpare || isBeingReplaced || hasLostQuorum);
         if (mustRetire && !this.#isNotReplaced) warn(NO_DECISION, effects);
       }
       this.#performStep(step, this.#steps, now, effects);
@@ -292,8 +296,20 @@ export class GracefulLeave {
     );
   }
 
-  #hasQuorumWithout(member: MemberId | undefined): boolean {
-    const { voters } = this.#context.ownMember.replica.configuration;
+  /**
+   * Returns true if this node's replacement is in the log and can still be committed. That takes a majority of the old
+   * voters too (raft.md 9.1), and gossip cannot tell whether the others are enough.
+   */
+  #isBeingReplaced(): boolean {
+    const { replica, self } = this.#context.ownMember;
+    const { voters, votersOutgoing } = replica.configuration;
+    return !voters.includes(self) && votersOutgoing.includes(self) && this.#hasQuorumWithout(undefined, votersOutgoing);
+  }
+
+  #hasQuorumWithout(
+    member: MemberId | undefined,
+    voters: readonly MemberId[] = this.#context.ownMember.replica.configuration.voters,
+  ): boolean {
     return voters.filter((voter) => voter !== member && this.#isRunning(voter)).length > voters.length / 2;
   }
 

@@ -1,13 +1,13 @@
 /**
  * Manages the restart permit, which allows one node at a time to restart, and only while all voters and shards are
- * healthy. The log records who holds the permit. The leader grants it, and releases it when it expires or when the node
- * has restarted and is ready.
+ * healthy. The log records who holds the permit. The leader grants it, and releases it when it expires, when the node
+ * has restarted and is ready, or when the node is no longer expected to return.
  *
  * The permit prevents tools that restart nodes from stopping two at once. The safety of shards and votes does not
  * depend on it.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { LogIndex, NodeId } from '../../../model/ids.ts';
+import { type LogIndex, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import {
   PERMIT_HOLDER_BYTES_MAX,
   PERMIT_LEASE_MS_MAX,
@@ -35,11 +35,18 @@ interface PendingRequest {
   readonly done: Done;
 }
 
+/** What a node notes when it learns of a permit, so that it can monitor the permit if it becomes the leader. */
+interface SeenPermit {
+  readonly index: LogIndex;
+  readonly expiresAt: MonotonicMs;
+  /** The voters at that time. */
+  readonly voters: readonly NodeId[];
+}
+
 export class RestartPermits {
   readonly #context: ClusterContext;
   #pendingRequests: PendingRequest[] = [];
-  /** The permit that this leader is monitoring, and the time at which it expires. */
-  #watched: { readonly index: LogIndex; readonly until: MonotonicMs } | undefined;
+  #seen: SeenPermit | undefined;
   #isEnding = false;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -52,7 +59,6 @@ export class RestartPermits {
   }
 
   onRoleChanged(isLeader: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#watched = undefined;
     this.#isEnding = false;
     this.#nextAt = isLeader ? now : Number.POSITIVE_INFINITY;
     if (isLeader) return;
@@ -107,27 +113,49 @@ export class RestartPermits {
   onApplied(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { permit } = this.#context.ownMember.replica.state;
     notify({ kind: 'restartPermitChanged', permit }, effects);
+    if (permit !== undefined) this.#see(permit, now);
     this.#isEnding = false;
     this.#respondToFinishedRequests(now, effects);
     if (this.#nextAt !== Number.POSITIVE_INFINITY) this.#nextAt = now;
   }
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (now < this.#nextAt) return;
     const { replica } = this.#context.ownMember;
     const { permit } = replica.state;
+    // A permit can also arrive in a snapshot.
+    if (permit !== undefined) this.#see(permit, now);
+    if (now < this.#nextAt) return;
     this.#respondToFinishedRequests(now, effects);
     this.#nextAt = now + CHECK_INTERVAL_MS;
     if (!replica.isLeader || replica.raft?.isReady !== true) return;
     if (permit === undefined) {
-      this.#watched = undefined;
       // There is no permit to monitor, so check less often. Any change to the permit triggers a check immediately.
       if (this.#pendingRequests.length === 0) this.#nextAt = now + REQUEST_MS;
       return;
     }
-    if (this.#watched?.index !== permit.index) this.#watched = { index: permit.index, until: now + permit.leaseMs };
     if (this.#isEnding) return;
-    if (now >= this.#watched.until || this.#hasRestarted(permit, now)) this.#end(permit, now, effects);
+    const seen = this.#see(permit, now);
+    if (now >= seen.expiresAt || this.#hasRestarted(permit, now) || this.#isGoneForGood(permit, seen))
+      this.#end(permit, now, effects);
+  }
+
+  /** No node learns of a permit before it is granted, so the permit never expires early, whichever node leads. */
+  #see({ index, leaseMs }: RestartPermit, now: MonotonicMs): SeenPermit {
+    if (this.#seen?.index === index) return this.#seen;
+    const voters = this.#context.ownMember.replica.state.configuration.voters.map(nodeIdOf);
+    this.#seen = { index, expiresAt: now + leaseMs, voters };
+    return this.#seen;
+  }
+
+  /** Returns true if the node has stopped, and an operator has removed it or a scale-in has taken its vote. */
+  #isGoneForGood({ node }: RestartPermit, seen: SeenPermit): boolean {
+    const { peers, ownMember } = this.#context;
+    const { state } = ownMember.replica;
+    const peer = peers.peer(node);
+    if (peer?.isAlive === true) return false;
+    if (peer !== undefined && state.isExcluded(peer.member)) return true;
+    const voters = state.configuration.voters.map(nodeIdOf);
+    return seen.voters.includes(node) && !voters.includes(node) && voters.length < seen.voters.length;
   }
 
   /** Returns true if the node is running again as a new process, and all voters and shards are healthy. */
@@ -139,7 +167,7 @@ export class RestartPermits {
   #rejectionReason(holder: string, now: MonotonicMs): string | undefined {
     const { permit } = this.#context.ownMember.replica.state;
     if (permit !== undefined && permit.holder !== holder) {
-      const leftMs = (this.#watched?.index === permit.index ? this.#watched.until : now + permit.leaseMs) - now;
+      const leftMs = Math.max(0, this.#see(permit, now).expiresAt - now);
       return `${permit.holder} holds the permit for node ${permit.node}; it expires in at most ${formatExactDuration(Math.ceil(leftMs / 1_000) * 1_000)}`;
     }
     if (this.#pendingRequests.length >= PENDING_REQUESTS_MAX) return 'too many concurrent requests';

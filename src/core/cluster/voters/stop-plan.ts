@@ -1,14 +1,16 @@
 /**
  * Decides how the leader handles voters that are stopping gracefully, as a pure function of what it knows (raft.md
- * 9.6). A stopping voter keeps its vote, unless a spare node takes it over, or the stop would break the quorum and the
- * cluster is allowed to shrink.
+ * 9.6). A stopping voter keeps its vote, unless a spare node takes it over, the cluster is being scaled in, or the stop
+ * would break the quorum and the cluster is allowed to shrink.
  */
 import type { MemberId } from '../../../model/ids.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
-import { type AutopilotInput, prepareLearners, readyLearners } from './autopilot-plan.ts';
+import { type AutopilotInput, lowersQuorum, prepareLearners, readyLearners } from './autopilot-plan.ts';
 
 /** How long a stopping voter waits for a spare node to catch up, if the quorum does not depend on it. */
 const TAKEOVER_MS = 2_000;
+/** If the leader is not stopped within this time too, the stops are a scale-in and not a stop of all nodes. */
+const SCALE_IN_MS = 500;
 
 /** A voter that is waiting for the leader's decision before it stops. */
 export interface StoppingVoter {
@@ -19,7 +21,7 @@ export interface StoppingVoter {
 }
 
 export type StopPlan =
-  /** `shrinks` is true if the change leaves the cluster with fewer voters than it had before the stop. */
+  /** `shrinks` is true if a voter is removed because the stop would otherwise break the quorum. */
   | { readonly kind: 'change'; readonly change: MembershipChange; readonly shrinks: boolean }
   /** The stopping voters may stop without losing their votes. */
   | { readonly kind: 'keepVotes' }
@@ -38,13 +40,31 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   const handedOver = voters.length === 2 ? stopping.find(({ hasSuccessor }) => hasSuccessor) : undefined;
   if (handedOver !== undefined && running.length === 1)
     return { kind: 'change', change: { kind: 'remove', member: handedOver.member }, shrinks: false };
-  const recent = stopping.filter(({ waitingForMs }) => waitingForMs < TAKEOVER_MS);
-  const takeover = input.isPaused && keepsQuorum ? undefined : planTakeover(input, recent);
+  // A quorum that depends on a stalled voter commits nothing, so a spare node is worth a longer wait.
+  const wouldStall = keepsQuorum && running.filter((voter) => !input.isStalled(voter)).length <= voters.length / 2;
+  const patient = stopping.filter(({ waitingForMs }) => wouldStall || waitingForMs < TAKEOVER_MS);
+  const takeover = input.isPaused && keepsQuorum && !wouldStall ? undefined : planTakeover(input, patient);
   if (takeover !== undefined) return takeover;
-  if (keepsQuorum) return KEEP_VOTES;
+  if (keepsQuorum) return planScaleIn(input, stopping) ?? KEEP_VOTES;
   const shrink = planShrink(input, waiting, others);
   // Unless the cluster shrinks, only a spare node can save the quorum. The voters wait for it until their own timeout.
   return shrink.kind === 'change' ? shrink : (planTakeover(input, stopping) ?? awaitLearner(input) ?? shrink);
+}
+
+/**
+ * Removes departing voters if their votes would cost fault tolerance. The last of them keeps running until then, so
+ * that a crash right after the scale-in does not break the quorum.
+ */
+function planScaleIn(input: AutopilotInput, stopping: readonly StoppingVoter[]): StopPlan | undefined {
+  const { voters } = input.configuration;
+  const departing = voters.filter((voter) => input.isDeparting(voter));
+  if (input.presence(input.self) !== 'running' || !lowersQuorum(input, departing.length)) return undefined;
+  const waitedMs = Math.max(...stopping.map(({ waitingForMs }) => waitingForMs));
+  const certain = new Set([...voters.filter((voter) => input.hasLeft(voter)), ...stopping.map(({ member }) => member)]);
+  const [member] = certain;
+  if (member !== undefined && waitedMs >= SCALE_IN_MS && lowersQuorum(input, certain.size))
+    return { kind: 'change', change: { kind: 'remove', member }, shrinks: false };
+  return waitedMs < TAKEOVER_MS ? WAIT : undefined;
 }
 
 /** Gossip can briefly report a node as leaving after it has returned, so any live learner is worth waiting for. */

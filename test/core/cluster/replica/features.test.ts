@@ -20,6 +20,7 @@ import {
   type LogIndex,
   type MemberId,
   nodeIdOf,
+  type Boot,
   type RequestId,
   type Term,
 } from '../../../../src/model/ids.ts';
@@ -263,6 +264,15 @@ describe('the replicated state with a feature enabled', () => {
       records.map((member) => after.isExcluded(member)),
       [true, false],
     );
+  });
+
+  it('discards the restart permit after a forced start', () => {
+    const log = logOfNewCluster(SELF, { clusterName: 'home', createdMs: 1, shardCount: 4 });
+    const permit = { holder: 'update', node: nodeIdOf(SELF), boot: 1 as Boot, leaseMs: 60_000 };
+    const taken = entry(log.entries.length + 1, encodeCommand({ kind: 'takePermit', ...permit }));
+    const after = new ReplicatedState();
+    after.restore(meta, forcedState({ ...log, entries: [...log.entries, taken] }).image);
+    assert.equal(after.permit, undefined);
   });
 
   it('rejects a feature from a newer version, and names the version to install', () => {

@@ -46,9 +46,12 @@ function facts(scenario: Scenario): AutopilotInput {
     now: NOW,
     votersWanted: 5,
     votersMin: 0,
+    declaredSize: 0,
     isAutoJoin: true,
     isPaused: false,
     hasLeft: () => false,
+    isDeparting: () => false,
+    isStalled: () => false,
     isOverdue: () => false,
     isUnreachable: () => false,
     presence: (one) => (absent[one] === undefined ? 'running' : 'stopped'),
@@ -355,6 +358,25 @@ describe('a voter that is stopping', () => {
     assert.equal(stop(spare, { waitingForMs: 2_000 }), 'keepVotes');
   });
 
+  it('waits longer for a spare node if the quorum would depend on a voter that cannot store the log', () => {
+    assert.equal(stop({ ...spare, isStalled: (one) => one === C }, { waitingForMs: 5_000 }), 'wait');
+    assert.equal(stop({ isStalled: (one) => one === C }), 'keepVotes');
+  });
+
+  it('loses its vote in a scale-in, but only above the declared size and while the leader stays', () => {
+    const five: Scenario = { voters: [A, B, C, D, E], alive: [A, B, D, E], votersMin: 3 };
+    const leaving: Scenario = { ...five, ...thirdDown, isDeparting: (one) => one === B || one === C };
+    const left: Scenario = { ...leaving, hasLeft: (one) => one === C };
+    const late = { waitingForMs: 500 };
+    assert.equal(stop(left), 'wait');
+    assert.equal(stop(left, late), 'remove c');
+    assert.equal(stop(leaving, late), 'wait');
+    assert.equal(stop(leaving, { waitingForMs: 2_000 }), 'keepVotes');
+    assert.equal(stop({ ...five, ...thirdDown, isDeparting: (one) => one === B }, late), 'keepVotes', 'a crash');
+    for (const other of [{ declaredSize: 5 }, { votersMin: 4 }, { isPaused: true }, { isAutoJoin: false }])
+      assert.equal(stop({ ...left, ...other }, late), 'keepVotes', JSON.stringify(other));
+  });
+
   it('keeps its vote during a pause, unless the quorum needs the spare node', () => {
     assert.equal(stop({ ...spare, caughtUp: [D], isPaused: true }), 'keepVotes');
     assert.equal(stop({ ...spare, ...thirdDown, caughtUp: [D], isPaused: true }), 'exchange +d -b');
@@ -462,5 +484,30 @@ describe('spare nodes', () => {
     const scenario = { voters: [A, B, C], alive: [A, B, C, D, E, F], votersWanted: 3, isOverdue: () => true };
     assert.deepEqual(settle({ ...scenario, votersMin: 3 }).steps, ['addLearner d', 'addLearner e']);
     assert.deepEqual(settle(scenario).steps, []);
+  });
+
+  it('take the places of learners that are unreachable', () => {
+    const [G, H] = [member('g'), member('h')];
+    const scenario = { voters: [A, B, C], alive: [A, B, C, D, E, F, G, H], votersWanted: 3, votersMin: 3 };
+    const { steps } = settle({ ...scenario, learners: [D, E], isUnreachable: (one) => one === D || one === E });
+    assert.deepEqual(steps, ['addLearner f', 'remove d', 'addLearner g']);
+  });
+});
+
+describe('voters that have left without a decision', () => {
+  const leftFor = (ms: number, declaredSize = 3): MembershipChange | undefined =>
+    change({
+      voters: [A, B, C, D, E],
+      alive: [A, B, C],
+      absent: { [D]: ms, [E]: ms },
+      hasLeft: (one) => one === D || one === E,
+      votersMin: 3,
+      declaredSize,
+    });
+
+  it('are removed after two seconds, or after 45 if the cluster was declared with them', () => {
+    const removal = { kind: 'remove', member: D };
+    assert.deepEqual([leftFor(1_999), leftFor(2_000)], [undefined, removal]);
+    assert.deepEqual([leftFor(44_999, 5), leftFor(45_000, 5)], [undefined, removal]);
   });
 });
