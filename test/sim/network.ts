@@ -41,6 +41,8 @@ export class Network {
   }[] = [];
   /** The machines whose peer links lose every frame that is larger than one packet. */
   readonly narrowed: Set<number> = new Set();
+  /** The additional one-way delay on the peer links of single machines. */
+  readonly detours: Map<number, number> = new Map();
   options: NetworkOptions;
   /** The bandwidth limit, if there is one. It must not be removed again. */
   bandwidth: Bandwidth | undefined;

@@ -74,7 +74,7 @@ export class SimulatedPeerLinks {
     }
     const frame = bytes.slice();
     if (this.#network.bandwidth === undefined)
-      return link.way.carry(this.#network.segmentDelay(), () => this.#deliver(link, frame));
+      return link.way.carry(this.#delayOf(link, frame.length), () => this.#deliver(link, frame));
     link.queue ??= this.#createQueue(link);
     if (isUrgent && link.queue.hasBacklog && frame.length <= SMALL_FRAME_BYTES_MAX)
       link.express.carry(this.#delayOf(link, frame.length), () => this.#deliver(link, frame));
@@ -123,7 +123,8 @@ export class SimulatedPeerLinks {
   #delayOf(link: Link, bytes: number): number {
     const to = this.#targetOf(link)?.machine ?? NOWHERE;
     const queuedMs = this.#network.bandwidth?.transmit(this.#process.machine, to, bytes, this.#host.now) ?? 0;
-    return queuedMs + this.#network.segmentDelay();
+    const { detours } = this.#network;
+    return queuedMs + this.#network.segmentDelay() + (detours.get(this.#process.machine) ?? detours.get(to) ?? 0);
   }
 
   #targetOf(link: Link): SimulatedProcess | undefined {

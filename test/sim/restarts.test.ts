@@ -181,6 +181,17 @@ describe('a restart permit', () => {
     });
   });
 
+  it('outlasts the vote of a node that is slow to restart', () => {
+    play('permit', 5, (simulation) => {
+      const slow = followerOf(simulation);
+      assert.equal(ask(simulation, leaderOf(simulation), take(slow, 300_000)), 'done');
+      leave(simulation, slow);
+      simulation.run(55_000);
+      assert.equal(missingVoters(simulation), undefined);
+      assert.deepEqual(new Set(holders(simulation)), new Set([slow.nodeId]));
+    });
+  });
+
   it('ends when an operator has removed its stopped node, but not when a spare node has replaced it', () => {
     play('permit', 4, (simulation) => {
       const leader = leaderOf(simulation);

@@ -35,6 +35,10 @@ function voterNames(simulation: Simulation): string[] {
   return leaderView(simulation).configuration.voters.map(nodeIdOf).sort();
 }
 
+function isVoter(simulation: Simulation, { nodeId }: Machine): boolean {
+  return voterNames(simulation).includes(nodeId);
+}
+
 function names(machines: readonly Machine[]): string[] {
   return machines.map(({ nodeId }) => nodeId).sort();
 }
@@ -185,6 +189,13 @@ export const STOP_STORIES: readonly Scenario[] = [
     assert.deepEqual([...counts], []);
   }),
   story('a cluster declared with 5 restarts from any three after a slow stop of all', DECLARED_FIVE, (simulation) => {
+    // A node with data does not need the option.
+    for (const machine of simulation.machines) {
+      machine.settings = { declaredSize: undefined };
+      leaveTogether(simulation, [machine]);
+      simulation.start(machine);
+      whole(simulation, 'its return', 10_000);
+    }
     const order = simulation.chance.shuffled(simulation.machines);
     leaveTogether(simulation, order.slice(0, 2));
     simulation.run(10_000);
@@ -259,6 +270,26 @@ export const STOP_STORIES: readonly Scenario[] = [
       for (const follower of followers) leaveTogether(simulation, [follower]);
       simulation.run(2_000);
       assert.ok(voterNames(simulation).includes(healthy.nodeId));
+    },
+  ),
+  story(
+    'stuck spare nodes that take turns as learners do not postpone the replacement of a dead voter',
+    { voters: 6, votersWanted: 5, votersMin: 3, shards: 8 },
+    (simulation) => {
+      for (let count = 0; count < 5; count++) {
+        const stuck = simulation.addMachine('voter');
+        cutOff(simulation, stuck, ['peer']);
+        simulation.start(stuck);
+        simulation.run(20_000);
+      }
+      const dead = simulation.machines.find((one) => one !== leaderOf(simulation) && isVoter(simulation, one));
+      simulation.crash(dead as Machine, 'killed');
+      mustBecome(
+        simulation,
+        'the replacement',
+        () => (isVoter(simulation, dead as Machine) ? 'none' : undefined),
+        140_000,
+      );
     },
   ),
   story('four stuck learners make room for a healthy spare node', { voters: 1, votersWanted: 7 }, (simulation) => {

@@ -300,6 +300,39 @@ export const TIMING_STORIES: readonly Scenario[] = [
     },
   },
   {
+    name: 'a leader with a long link slows the cluster by one step, and then hands over',
+    options: { isTimingAdaptive: true },
+    play: (simulation) => {
+      form(simulation);
+      const leader = leaderOf(simulation);
+      for (let step = 1; step <= 8; step++) {
+        simulation.network.detours.set(leader.number, 10 * step);
+        simulation.run(1_000);
+      }
+      simulation.run(30_000);
+      assert.notEqual(leaderOf(simulation).nodeId, leader.nodeId);
+      return mustUseLease(simulation, 3_000, 0);
+    },
+  },
+  {
+    name: 'a preferred leader whose link keeps dropping briefly stays the leader, and the cluster slows down',
+    options: { isTimingAdaptive: true, priorities: [10] },
+    play: (simulation) => {
+      form(simulation);
+      setTiming(simulation, { leaseMs: 3_000, heartbeatMs: 100, electionMs: 500, isAdaptive: true });
+      simulation.run(15_000);
+      const warnings = collect(simulation, 'warning');
+      for (let drops = 0; drops < 30; drops++) {
+        split(simulation, simulation.machines.slice(0, 1));
+        simulation.run(simulation.chance.between(250, 400));
+        simulation.network.heal();
+        simulation.run(2_500);
+      }
+      assert.doesNotMatch(JSON.stringify(warnings), /hands leadership/);
+      return mustUseLease(simulation, 6_000, 0);
+    },
+  },
+  {
     name: 'a cluster with a fixed timing keeps it under overload, until the operator turns adaptation on',
     options: {},
     play: (simulation) => {

@@ -10,6 +10,7 @@ export class SyncTimes {
   readonly #recentMs: number[] = Array.from({ length: SYNCS_KEPT }, () => 0);
   /** The time at which the disk started on the oldest pending batch, if there is one. */
   #startedAt: number | undefined;
+  #persistedAt: number | undefined;
 
   /** The shortest of the last few syncs, which a single outlier does not affect. */
   get sustainedMs(): number {
@@ -26,8 +27,12 @@ export class SyncTimes {
   }
 
   onPersisted(healthyMs: number, hasMore: boolean): void {
-    this.#recentMs.shift();
-    this.#recentMs.push(healthyMs - (this.#startedAt ?? healthyMs));
+    // Batches that are reported together have shared one sync.
+    if (healthyMs !== this.#persistedAt) {
+      this.#recentMs.shift();
+      this.#recentMs.push(healthyMs - (this.#startedAt ?? healthyMs));
+    }
+    this.#persistedAt = healthyMs;
     this.#startedAt = hasMore ? healthyMs : undefined;
   }
 }

@@ -13,17 +13,19 @@ import type { ClusterEffect } from '../messages.ts';
  * The name of a record:
  *
  * - `min-voters`: the declared minimum number of voters.
+ * - `declared-size`: the number of voters that the cluster was declared with, if it is above the minimum and above 3.
  * - `shrunk-from`: the number of voters before graceful stops reduced it.
  * - `all-read`: the highest feature supported by all members of the Raft group, according to their last known tags.
  * - `adaptive-timing`: 1 if the cluster was created without timing options. A timing entry takes precedence.
  */
-export type RecordName = 'min-voters' | 'shrunk-from' | 'all-read' | 'adaptive-timing';
+export type RecordName = 'min-voters' | 'declared-size' | 'shrunk-from' | 'all-read' | 'adaptive-timing';
 
 /** Larger numbers are clamped to this value. */
 const VALUE_MAX = 15;
 
 const MEMBERS: Readonly<Record<RecordName, readonly MemberId[]>> = {
   'min-voters': listMembers('min-voters'),
+  'declared-size': listMembers('declared-size'),
   'shrunk-from': listMembers('shrunk-from'),
   'all-read': listMembers('all-read'),
   'adaptive-timing': listMembers('adaptive-timing').slice(0, 1),

@@ -57,6 +57,8 @@ export interface Observation {
 export interface Decision {
   readonly step: TimingStep;
   readonly cause: TimingCause;
+  /** Set if only long round trips, which may be the leader's own, call for a step that one node must not cause. */
+  readonly suspectsLeader?: true;
 }
 
 interface LateRenewal {
@@ -102,7 +104,9 @@ export class Adaptation {
     const isDistant = now - (this.#distantSince ?? now) >= DISTANT_MS;
     this.#recordLate(observed, now);
     const isLossy = this.#late.length >= LATE_TO_SLOW && (isOneNodeEnough || !isMostlyOneNode(this.#late));
-    if (slower !== undefined && (isUnstable || isDistant || isLossy)) return { step: slower, cause: 'instability' };
+    if (slower !== undefined && (isUnstable || isLossy)) return { step: slower, cause: 'instability' };
+    if (slower !== undefined && isDistant)
+      return { step: slower, cause: 'instability', ...(!isOneNodeEnough && { suspectsLeader: true }) };
     const faster = fasterStep(timing);
     if (faster === undefined) return undefined;
     const relevant = isAtLimitForOneNode(faster, nodes) ? this.#withoutOneNode(faster, observed, now) : observed;

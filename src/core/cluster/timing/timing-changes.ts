@@ -30,6 +30,9 @@ const EVALUATE_MS = 250;
 /** The interval between a leader's attempts to hand over because only it suffers incidents. */
 const HAND_OVER_RETRY_MS = 5_000;
 
+/** A node hands over because of long round trips at most this often, in case all voters are far apart. */
+const DISTANT_HAND_OVER_MS = 600_000;
+
 const NO_ELECTIONS =
   'this cluster stores its log in etcd, so it has no heartbeat interval or election timeout: ' +
   'only the lease can be changed';
@@ -49,6 +52,7 @@ export class TimingChanges {
   #leading: { readonly term: Term; readonly adaptation: Adaptation; changedMs: number | undefined } | undefined;
   #evaluateAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #handOverAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #distantHandOverAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #hasReportedLaggards = false;
 
   constructor(context: ClusterContext) {
@@ -160,8 +164,10 @@ export class TimingChanges {
     const compared = replica.hasVoters ? current : { ...current, electionMs: TIMING_PROFILES.fast.electionMs };
     const decision = leading.adaptation.decide({ ...observed, timing: compared }, now);
     if (decision === undefined && successor !== undefined && hasManyIncidents(observed))
-      this.#handOver(successor, now, effects);
+      this.#handOver(successor, 'keeps losing contact with', now, effects);
     if (decision === undefined) return;
+    const isAlone = evidence.incidents === 0 || isOwnProblem;
+    if (decision.suspectsLeader === true && isAlone && this.#triesCloserLeader(now, effects)) return;
     const problem = features.enable('timing', now, effects);
     if (problem !== undefined) {
       if (!this.#hasReportedLaggards) warn(`the cluster cannot adapt its timing: ${problem}`, effects);
@@ -173,30 +179,45 @@ export class TimingChanges {
     this.#propose(this.#recordFor(next, { isAdaptive: true, cause }, now), undefined, now, effects);
   }
 
+  /** Returns true while a handover is finding out whether another leader would have shorter round trips. */
+  #triesCloserLeader(now: MonotonicMs, effects: ClusterEffect[]): boolean {
+    const successor = now >= this.#distantHandOverAt ? this.#successor() : undefined;
+    if (successor !== undefined) {
+      this.#distantHandOverAt = now + DISTANT_HAND_OVER_MS;
+      this.#handOver(successor, 'has long round trips to', now, effects);
+    }
+    return now < this.#handOverAt;
+  }
+
   #isReplaceable(): boolean {
-    const { replica } = this.#context.ownMember;
-    return replica.hasVoters && replica.configuration.voters.length > 1;
+    return this.#alternatives().length > 0;
+  }
+
+  /** Returns the other voters, except those with a lower priority, which would hand the leadership back. */
+  #alternatives(): MemberId[] {
+    const { peers, config, ownMember } = this.#context;
+    const { replica, self } = ownMember;
+    const isLower = (voter: MemberId): boolean => (peers.peer(voter)?.priority ?? 0) < config.leaderPriority;
+    return replica.hasVoters ? replica.configuration.voters.filter((voter) => voter !== self && !isLower(voter)) : [];
   }
 
   #successor(): MemberId | undefined {
     const { peers, ownMember } = this.#context;
-    const { raft, configuration } = ownMember.replica;
     const unfit = peers.unfit();
-    return configuration.voters.find((voter) => raft?.hears?.(voter) === true && !unfit.includes(voter));
+    return this.#alternatives().find(
+      (voter) => ownMember.replica.raft?.hears?.(voter) === true && !unfit.includes(voter),
+    );
   }
 
   /**
    * A leader that keeps losing its lease cannot tell whether the problem is its own, so it lets another voter try. It
    * reports the handover as an incident, and the cluster slows down if the next leader suffers too.
    */
-  #handOver(target: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #handOver(target: MemberId, problem: string, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now < this.#handOverAt) return;
     this.#handOverAt = now + HAND_OVER_RETRY_MS;
     const { replica, shardingDriver } = this.#context.ownMember;
-    warn(
-      `this node keeps losing contact with the other voters, so it hands leadership to ${nodeIdOf(target)}`,
-      effects,
-    );
+    warn(`this node ${problem} the other voters, so it hands leadership to ${nodeIdOf(target)}`, effects);
     shardingDriver.step({ kind: 'deposed' }, now, effects);
     replica.step({ kind: 'transferLeader', requestId: this.#context.nextRequestId(), target }, now, effects);
   }

@@ -8,7 +8,6 @@ import type { MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
-import { majorityOf } from '../../raft/quorum.ts';
 
 /**
  * A voter that has been down for this long is replaced, if another node can take its place. A voter that has left
@@ -21,7 +20,7 @@ const LEARNER_TIMEOUT_MS = 30_000;
  * How long a learner must have been alive before it is promoted. This does not apply during a cluster's first minute.
  */
 const STABILIZATION_MS = 10_000;
-/** The minimum interval between changes. This does not apply during a cluster's first minute. */
+/** The minimum interval between changes of the voters. This does not apply during a cluster's first minute. */
 const BETWEEN_CHANGES_MS = 30_000;
 /** If the number of voters has been even for this long and no node can join to make it odd, one voter is demoted. */
 const EVEN_VOTERS_TIMEOUT_MS = 2_000;
@@ -30,7 +29,7 @@ const SCALED_IN_AFTER_MS = 45_000;
 /** The same for a voter whose vote costs fault tolerance. The delay lets a stop of all nodes reach the leader. */
 const COSTLY_VOTE_MS = 2_000;
 /** A scale-in does not reduce the voters below this number, which is the smallest that tolerates a failure. */
-const SCALED_IN_VOTERS_MIN = 3;
+export const SCALED_IN_VOTERS_MIN = 3;
 const LEARNERS_MAX = 4;
 
 export interface VoterCandidate {
@@ -179,6 +178,10 @@ function target(input: AutopilotInput): number {
   return reachable % 2 === 1 ? reachable : reachable - 1;
 }
 
+function majorityOf(count: number): number {
+  return Math.floor(count / 2) + 1;
+}
+
 function mayShrink(input: AutopilotInput): boolean {
   return input.configuration.voters.length > input.votersMin;
 }
@@ -293,7 +296,7 @@ function removeScaledIn(input: AutopilotInput): MembershipChange | undefined {
 
 /**
  * Returns true if a scale-in that removes up to `count` voters is allowed and makes the quorum smaller, so that the
- * remaining voters tolerate more failures. It is never true for one voter out of an odd number, as in a rolling restart.
+ * remaining voters tolerate more failures. It is never true for one voter out of an odd number.
  */
 export function lowersQuorum(input: AutopilotInput, count: number): boolean {
   const { length } = input.configuration.voters;

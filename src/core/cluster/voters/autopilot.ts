@@ -51,6 +51,8 @@ export class Autopilot {
   readonly #smallNodes: SmallNodes;
   #pendingRequests: PendingRequest[] = [];
   #changing: RequestId | undefined;
+  /** Whether that change affects the voters. Changes of learners must not postpone those of voters. */
+  #changesVoters = false;
   /** Outcomes that are valid only if this node is still the leader. Each is waiting for a read index. */
   readonly #confirming: Map<RequestId, { readonly outcome: ClusterOutcome; readonly done: Done }> = new Map();
   #lastChangeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -251,7 +253,7 @@ export class Autopilot {
     if (requestId !== this.#changing) return false;
     this.#changing = undefined;
     if (outcome.kind === 'changed') {
-      this.#lastChangeAt = now;
+      if (this.#changesVoters) this.#lastChangeAt = now;
       this.#nextAt = now;
     }
     return true;
@@ -313,8 +315,11 @@ export class Autopilot {
 
   #change(change: MembershipChange, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#changing !== undefined) return;
+    const { replica } = this.#context.ownMember;
+    const removesLearner = change.kind === 'remove' && replica.configuration.learners.includes(change.member);
+    this.#changesVoters = change.kind !== 'addLearner' && !removesLearner;
     this.#changing = this.#context.nextRequestId();
-    this.#context.ownMember.replica.step({ kind: 'changeMembers', requestId: this.#changing, change }, now, effects);
+    replica.step({ kind: 'changeMembers', requestId: this.#changing, change }, now, effects);
   }
 
   #wait(wait: PendingRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -430,7 +435,7 @@ export class Autopilot {
       configuration: replica.configuration,
       votersWanted: Math.min(config.votersWanted, ownMember.pauses.votersKept(now) ?? config.votersWanted),
       votersMin: ownMember.size.votersMin,
-      declaredSize: config.declaredSize ?? 0,
+      declaredSize: ownMember.size.declaredSize,
       isAutoJoin: config.isAutoJoin,
       isPaused: ownMember.pauses.active(now).length > 0,
       candidates,

@@ -1,12 +1,13 @@
 /**
- * Tracks the declared minimum number of voters, and the number that the cluster had before graceful stops shrank it.
- * The leader records both in the log, and every node warns when the cluster has shrunk (raft.md 9.6).
+ * Tracks the declared size and minimum number of voters, and the number that the cluster had before graceful stops
+ * shrank it. The leader records them in the log, and every node warns when the cluster has shrunk (raft.md 9.6).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterContext } from '../context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
+import { SCALED_IN_VOTERS_MIN } from './autopilot-plan.ts';
 
 export class ClusterSize {
   readonly #context: ClusterContext;
@@ -30,6 +31,11 @@ export class ClusterSize {
     return this.#records().read('min-voters');
   }
 
+  /** The size that this node's options declare, or else the one that an earlier leader has recorded, or else 0. */
+  get declaredSize(): number {
+    return this.#context.config.declaredSize ?? this.#records().read('declared-size');
+  }
+
   /** The number of voters before the cluster shrank, or 0 if it has not shrunk or has grown back. */
   get shrunkFrom(): number {
     const before = this.#records().read('shrunk-from');
@@ -42,6 +48,8 @@ export class ClusterSize {
     const agreed = this.agreedVotersMin;
     if (declared > agreed || (declared < agreed && this.#haveAllVotersDeclared()))
       this.#records().write('min-voters', declared, now, effects);
+    const size = this.declaredSize > Math.max(declared, agreed, SCALED_IN_VOTERS_MIN) ? this.declaredSize : 0;
+    if (size !== this.#records().read('declared-size')) this.#records().write('declared-size', size, now, effects);
     if (this.shrunkFrom === 0 && this.#records().read('shrunk-from') > 0)
       this.#records().write('shrunk-from', 0, now, effects);
   }
@@ -54,11 +62,14 @@ export class ClusterSize {
   }
 
   /**
-   * Rewrites the minimum so that it is not evicted. The leader calls this before it excludes a member, because the list
-   * of exclusions is bounded and drops its oldest entry.
+   * Rewrites the declared numbers, or they could be evicted. The leader calls this before it excludes a member,
+   * because the list of exclusions is bounded and drops its oldest entry.
    */
   refreshRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.agreedVotersMin > 0) this.#records().write('min-voters', this.agreedVotersMin, now, effects);
+    for (const name of ['min-voters', 'declared-size'] as const) {
+      const value = this.#records().read(name);
+      if (value > 0) this.#records().write(name, value, now, effects);
+    }
   }
 
   /** Warns once each time that the cluster shrinks, after the change is complete. */

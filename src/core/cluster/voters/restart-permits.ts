@@ -147,7 +147,10 @@ export class RestartPermits {
     return this.#seen;
   }
 
-  /** Returns true if the node has stopped, and an operator has removed it or a scale-in has taken its vote. */
+  /**
+   * Returns true if the node has stopped, and an operator has removed it or a scale-in has taken its vote. A single
+   * voter that loses its vote may only be slow to restart. A scale-in has stopped another voter without the permit.
+   */
   #isGoneForGood({ node }: RestartPermit, seen: SeenPermit): boolean {
     const { peers, ownMember } = this.#context;
     const { state } = ownMember.replica;
@@ -155,7 +158,8 @@ export class RestartPermits {
     if (peer?.isAlive === true) return false;
     if (peer !== undefined && state.isExcluded(peer.member)) return true;
     const voters = state.configuration.voters.map(nodeIdOf);
-    return seen.voters.includes(node) && !voters.includes(node) && voters.length < seen.voters.length;
+    const removed = seen.voters.filter((voter) => !voters.includes(voter) && peers.peer(voter)?.isAlive !== true);
+    return removed.includes(node) && removed.length >= 2 && voters.length < seen.voters.length;
   }
 
   /** Returns true if the node is running again as a new process, and all voters and shards are healthy. */

@@ -41,7 +41,9 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   if (handedOver !== undefined && running.length === 1)
     return { kind: 'change', change: { kind: 'remove', member: handedOver.member }, shrinks: false };
   // A quorum that depends on a stalled voter commits nothing, so a spare node is worth a longer wait.
-  const wouldStall = keepsQuorum && running.filter((voter) => !input.isStalled(voter)).length <= voters.length / 2;
+  const storing = running.filter((voter) => !input.isStalled(voter));
+  const hasSpare = input.candidates.some(({ member }) => !voters.includes(member) && !input.isUnreachable(member));
+  const wouldStall = keepsQuorum && hasSpare && storing.length <= voters.length / 2;
   const patient = stopping.filter(({ waitingForMs }) => wouldStall || waitingForMs < TAKEOVER_MS);
   const takeover = input.isPaused && keepsQuorum && !wouldStall ? undefined : planTakeover(input, patient);
   if (takeover !== undefined) return takeover;

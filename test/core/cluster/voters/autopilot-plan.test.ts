@@ -361,6 +361,8 @@ describe('a voter that is stopping', () => {
   it('waits longer for a spare node if the quorum would depend on a voter that cannot store the log', () => {
     assert.equal(stop({ ...spare, isStalled: (one) => one === C }, { waitingForMs: 5_000 }), 'wait');
     assert.equal(stop({ isStalled: (one) => one === C }), 'keepVotes');
+    const useless: Scenario = { ...spare, isStalled: (one) => one === C, isUnreachable: (one) => one === D };
+    assert.equal(stop(useless, { waitingForMs: 2_000 }), 'keepVotes');
   });
 
   it('loses its vote in a scale-in, but only above the declared size and while the leader stays', () => {
