@@ -93,7 +93,7 @@ groups:
 
       # `/sd` sets `node_needed="false"` on a failed member that has no vote and no shards, and is not part of the declared size.
       - alert: FunknodeNodeDown
-        expr: up{node_kind!="", node_needed!="false"} == 0
+        expr: up{node_kind!="", node_needed!="false"} == 0 unless on (cluster, node) up{node_needed="false"}
         for: 1m
         labels: { severity: warning }
         annotations:

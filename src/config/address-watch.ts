@@ -53,6 +53,8 @@ export interface AddressWatchHost {
   /** Writes a line to the log. */
   readonly tell: (text: string) => void;
   readonly now: () => number;
+  /** Returns the addresses of the members that this node knows. */
+  readonly peers?: () => readonly string[];
   readonly host?: () => Host;
   /** Lists the machine's addresses, which is cheaper than `host`. */
   readonly listed?: () => Host['interfaces'];
@@ -70,6 +72,8 @@ export class AddressWatch implements AsyncDisposable {
   #home: HostInterface;
   /** The addresses that the node had to give up, oldest first. */
   #lost: readonly string[] = [];
+  /** The addresses that the machine had when discovery chose a link-local one, because the peers are there. */
+  #passedOver: readonly string[] = [];
   /** Whether the node has moved to its cluster's interface, after which it stops switching to better addresses. */
   #isSettled: boolean;
   #current: HostInterface;
@@ -104,6 +108,7 @@ export class AddressWatch implements AsyncDisposable {
     this.#isSettled = true;
     this.#home = found;
     this.#lost = [];
+    this.#passedOver = isSelfAssigned(address) ? usable.map((other) => other.address) : [];
     const moving = this.#moveTo(
       { ...found, defaultAddress: this.#current.defaultAddress ?? this.#current.address },
       `the cluster was discovered on ${found.name}, where this machine has the address ${address}`,
@@ -165,7 +170,7 @@ export class AddressWatch implements AsyncDisposable {
       const better = this.#findBetter(host, isSettling);
       if (better === undefined) return;
       await this.#moveTo(better, `${better.name} has the address ${better.address}`);
-      if (isSettling && better.name === this.#home.name) this.#home = better;
+      if (isSettling && this.#lost.length === 0) this.#adoptHome(better);
       return;
     }
     const now = this.#host.now();
@@ -199,7 +204,8 @@ export class AddressWatch implements AsyncDisposable {
     const next: HostInterface = { name, address, chosenBy, ...(defaultAddress !== undefined && { defaultAddress }) };
     await this.#host.move(next);
     const isUpgrade = isSameDevice(name, this.#home.name) && isSelfAssigned(this.#home.address);
-    if (this.#current.chosenBy === 'loopback' || isUpgrade) this.#home = next;
+    if (this.#current.chosenBy === 'loopback' || isUpgrade) this.#adoptHome(next);
+    if (!isSelfAssigned(address)) this.#passedOver = [];
     if (this.#lost.includes(address)) this.#lost = this.#lost.slice(0, this.#lost.indexOf(address));
     this.#current = next;
     this.#lostAt = undefined;
@@ -207,12 +213,18 @@ export class AddressWatch implements AsyncDisposable {
     this.#host.tell(`${why}: this node has switched to that address`);
   }
 
+  /** IPv6 does not replace a home on IPv4, even a link-local one, because DHCP may still provide an address. */
+  #adoptHome(next: HostInterface): void {
+    const { address, chosenBy } = this.#home;
+    if (chosenBy === 'loopback' || isIPv6Address(address) || !isIPv6Address(next.address)) this.#home = next;
+  }
+
   /** Returns the address that should replace the lost one. */
   #next(host: Host, lostMs: number): HostInterface | undefined {
     const { wantedInterface: option } = this.#config;
     const { name, address } = this.#current;
     const usable = option === undefined ? usableAddresses(this.#config, host) : namedAddress(option, host);
-    const same = usable.find((found) => found.name === name && isSubstitute(found.address, address));
+    const same = usable.find((found) => isSameDevice(found.name, name) && isSubstitute(found.address, address));
     return same ?? (lostMs >= FALL_BACK_AFTER_MS ? usable[0] : undefined);
   }
 
@@ -231,17 +243,20 @@ export class AddressWatch implements AsyncDisposable {
     }
     const usable = usableAddresses(this.#config, host);
     const onInterface = this.#betterOnInterface(
-      usable.filter((found) => isSameDevice(found.name, name)),
+      usable.filter((found) => isSameDevice(found.name, name) && !this.#passedOver.includes(found.address)),
       host,
     );
     if (onInterface !== undefined) return onInterface;
     const isAway = name !== this.#home.name;
     const atHome = usable.filter((found) => found.name === this.#home.name);
     const substitute = atHome.find((found) => isSubstitute(found.address, this.#home.address));
-    if (!isAway && !isSettling && substitute !== undefined && !isSubstitute(address, this.#home.address))
-      return substitute;
+    const hasRegular = substitute !== undefined && !isSelfAssigned(substitute.address);
+    if (!isAway && !isSettling && hasRegular && !isSubstitute(address, this.#home.address)) return substitute;
     // With discovery, the peers may be on the link-local network. If they are not, discovery moves the node.
-    const isLastResort = chosenBy === 'loopback' || (isSelfAssigned(address) && !followsPeers(this.#config));
+    const hasPeersHere = (): boolean =>
+      this.#host.peers?.().some((peer) => peer !== address && isSelfAssigned(peer)) === true;
+    const isLastResort =
+      chosenBy === 'loopback' || (isSelfAssigned(address) && !followsPeers(this.#config) && !hasPeersHere());
     if (!isSettling && !isAway && !isLastResort) return undefined;
     const rank = usable.find((found) => found.address === address)?.rank ?? Number.POSITIVE_INFINITY;
     const home = isAway ? (substitute ?? atHome.find((found) => !isSelfAssigned(found.address))) : undefined;

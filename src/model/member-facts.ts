@@ -113,7 +113,8 @@ export function markDispensable(
   leader: string,
 ): MemberFacts[] {
   const owners = new Set([...owned].flatMap(([node, shards]) => (shards > 0 ? [node] : [])));
-  const eligible = members.filter((member) => member.mayVote === true && isRunning(member)).length;
+  // A voter that is down is reported itself, and does not make the members that were replaced earlier necessary again.
+  const eligible = members.filter((member) => member.mayVote === true && (isRunning(member) || member.isVoter)).length;
   // A node that does not follow the log cannot tell which of the eligible nodes vote.
   const areVotersKnown = leader !== '' || members.some(({ isVoter }) => isVoter);
   const isNeeded = ({ name, isVoter, mayVote, votersMin = 0 }: MemberFacts): boolean =>

@@ -538,6 +538,7 @@ export class LocalNode implements NodeRunner {
       tell: (text) => this.#logger('network').log('info', 'network', { text }),
       cutOff: (text) => void loop.request({ kind: 'addressLost', text }, () => undefined),
       now: () => performance.now(),
+      peers: () => handle.view().members.flatMap(({ status, address }) => (status === 'left' ? [] : [address.host])),
     });
     this.#addresses = watch;
     this.#closers.push(() => watch[Symbol.asyncDispose]());

@@ -1,4 +1,5 @@
 /** `funkctl check`, `funkctl top` and the console give the same cluster the same severity and the same wording. */
+import { markDispensable, type MemberFacts } from '../../src/model/member-facts.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { runChecks, type Thresholds, worstGrade } from '../../cmd/funkctl/checks.ts';
@@ -125,4 +126,15 @@ describe('check, top, the console and the targets for alerts', () => {
         [['n4', isNeeded ? undefined : 'false']],
       );
     });
+
+  it('do not warn about a replaced voter again when another voter is down', () => {
+    const member = (name: string, status: 'alive' | 'failed', isVoter: boolean): MemberFacts =>
+      ({ name, status, isVoter, mayVote: true, votersMin: 3 }) as MemberFacts;
+    const members = [member('n1', 'alive', true), member('n2', 'alive', true), member('n3', 'failed', true)];
+    const marked = markDispensable([...members, member('old', 'failed', false)], [], 'n1');
+    assert.deepEqual(
+      marked.filter(({ isDispensable }) => isDispensable).map(({ name }) => name),
+      ['old'],
+    );
+  });
 });

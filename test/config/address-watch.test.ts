@@ -16,6 +16,7 @@ async function live(
   phases: readonly Phase[],
   options: NodeOptions = {},
   refusals = 0,
+  { peers = [], discovered }: { readonly peers?: readonly string[]; readonly discovered?: string } = {},
 ): Promise<{ readonly moves: readonly string[]; readonly told: readonly string[]; readonly cuts: readonly string[] }> {
   let [host, second] = [fakeHost((phases[0] as Phase)[0]), 0];
   let listed = host.interfaces;
@@ -24,6 +25,7 @@ async function live(
     host: () => host,
     listed: () => listed,
     now: () => second * 1_000,
+    peers: () => peers,
     cutOff: (why) => cuts.push(why === undefined ? 'over' : 'cut off'),
     tell: (text) => told.push(text),
     move: async ({ address }) => {
@@ -31,6 +33,7 @@ async function live(
       moves.push(`${second}: ${address}`);
     },
   });
+  if (discovered !== undefined) await watch.goTo(discovered);
   for (const [machine, seconds] of phases) {
     host = fakeHost(machine);
     listed = fakeHost({ ...machine, tentative: [] }).interfaces;
@@ -251,11 +254,48 @@ const CASES: readonly (readonly [
     ],
     ['92: fd00::5'],
   ],
+  [
+    'returns to the interface that it preferred while it was starting',
+    [
+      [{ has: { wlan0: ['192.168.1.5'] } }, 5],
+      [{ has: { eth0: ['10.0.0.5'], wlan0: ['192.168.1.5'] }, routes: ['eth0'] }, 85],
+      [{ has: { wlan0: ['192.168.1.5'] } }, 30],
+      [{ has: { eth0: ['10.0.0.5'], wlan0: ['192.168.1.5'] }, routes: ['eth0'] }, 30],
+    ],
+    ['5: 10.0.0.5', '100: 192.168.1.5', '120: 10.0.0.5'],
+  ],
+  [
+    'goes from a link-local address through IPv6 to the address that DHCP provides later',
+    [
+      [eth0('169.254.7.7'), 90],
+      [eth0('169.254.7.7', 'fd00::5'), 90],
+      [eth0('10.0.0.5', 'fd00::5'), 30],
+    ],
+    ['90: fd00::5', '180: 10.0.0.5'],
+  ],
+  [
+    'moves at once when a regular address replaces the link-local alias',
+    [
+      [{ has: { 'eth0:avahi': ['169.254.7.7'] } }, 90],
+      [{ has: { eth0: ['10.0.0.5'] } }, 30],
+    ],
+    ['90: 10.0.0.5'],
+  ],
 ];
 
 describe('a running node', () => {
   for (const [what, phases, moves, options] of CASES)
     it(what, async () => assert.deepEqual((await live(phases, options)).moves, moves));
+
+  it('stays on a link-local network if its peers are there', async () => {
+    const cable: Phase = [eth0('169.254.7.7'), 90];
+    const withWiFi: Phase = [{ has: { eth0: ['169.254.7.7'], wlan0: ['192.168.1.5'] }, routes: ['wlan0'] }, 30];
+    assert.deepEqual((await live([cable, withWiFi])).moves, ['90: 192.168.1.5']);
+    assert.deepEqual((await live([cable, withWiFi], {}, 0, { peers: ['169.254.7.7', '169.254.7.8'] })).moves, []);
+    const both: Phase = [{ has: { eth0: ['10.0.0.5'], 'eth0:avahi': ['169.254.7.7'] } }, 90];
+    const { moves } = await live([both], { zeroconf: true }, 0, { discovered: '169.254.7.7' });
+    assert.deepEqual(moves, ['0: 169.254.7.7']);
+  });
 
   it('reports each change once, and retries if it could not listen', async () => {
     const { told, cuts } = await live(

@@ -8,7 +8,6 @@ import { isPresent } from '../../model/member.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { DiscoveredPeer } from '../../servers/discovery/other-networks.ts';
 import type { PortChecks } from './port-checks.ts';
-import { ownsShards } from './watched-peers.ts';
 
 /** The maximum number of nodes that are tested at once. Anyone on the link can advertise nodes. */
 const TESTED_MAX = 32;
@@ -86,14 +85,13 @@ export class DiscoveredPeers {
   }
 }
 
-/** Omits running members, and the failed ones whose ports are tested because the cluster depends on them. */
+/** Omits running members. */
 function outsiders(peers: readonly DiscoveredPeer[], view: NodeView): DiscoveredPeer[] {
   if (peers.length === 0) return [];
   const members = new Map(view.members.map((member) => [member.name, member]));
   const isOutside = ({ nodeId }: DiscoveredPeer): boolean => {
     const member = members.get(nodeId);
-    if (member === undefined) return true;
-    return !isPresent(member) && !(member.status === 'failed' && (member.raft === 'Voter' || ownsShards(view, nodeId)));
+    return member === undefined || !isPresent(member);
   };
   return peers
     .filter(isOutside)

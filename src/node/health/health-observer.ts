@@ -70,12 +70,14 @@ export class HealthObserver {
       entityTags.some((tag) => !tags.has(tag)) &&
       ownsShards(view, name) &&
       this.#persists(`entities ${name}`, now);
+    const unreachable = [
+      ...peers.flatMap((peer) => this.#unreachablePorts(peer, sample, entityTags, peers.length)),
+      ...responsive.map(({ name, address }): NodePort => ({ node: name, service: 'ping', port: address.port })),
+    ];
+    const discovered = this.#discovered?.unreachable(view, now) ?? [];
     return {
-      unreachable: [
-        ...peers.flatMap((peer) => this.#unreachablePorts(peer, sample, entityTags, peers.length)),
-        ...responsive.map(({ name, address }): NodePort => ({ node: name, service: 'ping', port: address.port })),
-      ],
-      discovered: this.#discovered?.unreachable(view, now) ?? [],
+      unreachable,
+      discovered: discovered.filter(({ node }) => !unreachable.some((port) => port.node === node)),
       stalled: isLeader ? this.#stalledVoters(sample) : [],
       responsive: responsive.map(({ name }) => name),
       small: isLeader ? smallNodes(sample) : [],

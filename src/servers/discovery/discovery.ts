@@ -194,9 +194,13 @@ export class Discovery implements AsyncDisposable {
   /** Queries the peers' records again, to find out whether they are still running (RFC 6762 §10.4). */
   confirm(peers: readonly DiscoveredPeer[]): void {
     if (this.#isStopping()) return;
-    const questions = peers.map(({ instance }) => ({ name: `${instance}.${SERVICE_TYPE}`, type: 'SRV' }));
-    for (let at = 0; at < questions.length; at += UNRESOLVED_MAX)
-      this.#links?.query(questions.slice(at, at + UNRESOLVED_MAX));
+    // A question names its node, so it is sent only where that node was found.
+    for (const name of new Set(peers.map(({ on }) => on))) {
+      const there = peers.filter(({ on }) => on === name);
+      const questions = there.map(({ instance }) => ({ name: `${instance}.${SERVICE_TYPE}`, type: 'SRV' }));
+      for (let at = 0; at < questions.length; at += UNRESOLVED_MAX)
+        this.#links?.queryOn(name, questions.slice(at, at + UNRESOLVED_MAX));
+    }
   }
 
   stats(): DiscoveryStats {

@@ -102,6 +102,12 @@ export class MdnsLinks implements AsyncDisposable {
     }
   }
 
+  /** Sends a query on the named interface, or by default on the links that have our address. */
+  queryOn(name: string | undefined, questions: readonly Question[]): void {
+    for (const socket of this.#sockets.values())
+      if (name === undefined ? socket.link.isOurs : socket.link.name === name) socket.query(questions, []);
+  }
+
   /**
    * Multicasts a response on all links that have our address, or only on `link`. Settles when the packets have been
    * sent or sending has failed.

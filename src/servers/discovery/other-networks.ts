@@ -37,6 +37,8 @@ export interface DiscoveredPeer {
   readonly silentMs: number;
   /** Whether it is on another interface or uses another IP version, so that this node does not try to join it. */
   readonly isStranded: boolean;
+  /** The interface on which it was found, unless that is this node's own. */
+  readonly on?: string | undefined;
 }
 
 /** Formats the warning about an unreachable node. `own` is the address that this node uses. */
@@ -153,7 +155,7 @@ export class OtherNetworks {
   ): DiscoveredPeer[] {
     const peers = new Map<string, DiscoveredPeer>();
     for (const table of this.#foreignTables.values()) table.expire(now);
-    for (const table of [home, ...this.#foreignTables.values()])
+    for (const [on, table] of [[undefined, home] as const, ...this.#foreignTables])
       for (const service of table.found()) {
         const nodeId = this.#peerOf(service);
         if (nodeId === undefined || peers.has(nodeId)) continue;
@@ -164,6 +166,7 @@ export class OtherNetworks {
           endpoint: joinable ?? service.endpoint,
           silentMs: now - table.heardAt(service),
           isStranded: joinable === undefined,
+          on,
         });
       }
     return [...peers.values()];

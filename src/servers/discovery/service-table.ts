@@ -260,7 +260,8 @@ export class ServiceTable {
     const ipv4 = addresses.filter((address) => !address.includes(':'));
     const ipv6 = addresses.filter((address) => address.includes(':'));
     // Names outside .local can be resolved through DNS, but .local names need an address record.
-    const host = ipv4[0] ?? ipv6[0] ?? (/\.local$/i.test(target) || !target.includes('.') ? undefined : target);
+    const isDnsName = /^[\w-]+(?:\.[\w-]+)+\.?$/.test(target) && !/\.local$/i.test(target);
+    const host = ipv4[0] ?? ipv6[0] ?? (isDnsName ? target : undefined);
     if (host === undefined) return undefined;
     return { instance: label, hostName: target, port, ipv4, ipv6, text: held.text, endpoint: { host, port } };
   }

@@ -94,6 +94,11 @@ describe('a peer that mDNS advertises', () => {
     assert.equal(await new Lan().after(10, { members: [{ name: 'n2', raft: '', status: 'failed' }] }), REPORT);
   });
 
+  it('is reported if it is a voter whose firewall rejects connections, as if it had exited', async () => {
+    const members: FakeMember[] = [{ name: 'n2', raft: 'Voter', status: 'failed' }];
+    assert.equal(await new Lan().after(20, { port: 'refused', members }), REPORT);
+  });
+
   it('is reported without a connection attempt if it is on a network that this node does not use', async () => {
     const lan = new Lan();
     assert.equal(await lan.after(10, { isStranded: true, host: 'fd00::2' }), 'discovered=n2@[fd00::2]:7946');

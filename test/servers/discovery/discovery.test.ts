@@ -259,6 +259,19 @@ describe('the service table', () => {
     assert.deepEqual(table.take(allRecords(lost), 0).found, []);
   });
 
+  it('uses a target outside .local only if it is a valid host name', () => {
+    const hosts = ['node.example', 'a\0b.example', 'a b.example'].map((target) => {
+      const records = allRecords(
+        new Announcement({ clusterName: 'shop', nodeId: 'n1' }, { serf: { host: '10.0.0.1', port: 1 } }),
+      );
+      const changed = records.map((record) =>
+        record.type === 'SRV' ? { ...record, data: { ...record.data, target } } : record,
+      );
+      return openTable().take(changed, 0).found[0]?.endpoint.host;
+    });
+    assert.deepEqual(hosts, ['node.example', undefined, undefined]);
+  });
+
   it('stays bounded in size, whatever other hosts announce', () => {
     const table = openTable();
     for (let i = 0; i < 6000; i++) {

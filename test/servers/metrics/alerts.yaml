@@ -112,6 +112,9 @@ tests:
       - { series: 'up{cluster="c", node="a", instance="a", node_kind="voter"}', values: '1x40' }
       - { series: 'up{cluster="c", node="w", instance="w", node_kind="non-voter"}', values: '1x3 0 0 stale' }
       - { series: 'up{cluster="c", node="w", instance="w", node_kind="non-voter", node_needed="false"}', values: '_x6 0x34' }
+      # Another node's list lacks the label.
+      - { series: 'up{cluster="c", node="x", instance="x", node_kind="non-voter"}', values: '0x40' }
+      - { series: 'up{cluster="c", node="x", instance="x", node_kind="non-voter", node_needed="false"}', values: '0x40' }
     promql_expr_test:
       - expr: ALERTS
         eval_time: 9m
