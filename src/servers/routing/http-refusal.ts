@@ -37,5 +37,7 @@ export function httpRefusal(error: RouteError): HttpRefusal {
     'content-length': String(Buffer.byteLength(body)),
   };
   if (status === 503) headers['retry-after'] = RETRY_AFTER;
+  // A client that keeps its connection would be refused for ever, and would keep the server from closing.
+  if (error.reason === 'stopping') headers['connection'] = 'close';
   return { status, headers, body };
 }

@@ -346,6 +346,7 @@ describe('HTTP routing', () => {
     cluster.stop('n1');
     const stopping = await ask('/0');
     assert.deepEqual([stopping.status, reasonOf(stopping), stopping.headers['retry-after']], [503, 'stopping', '1']);
+    assert.equal(stopping.headers['connection'], 'close');
     assert.deepEqual([n1.seen, n2.seen], [[], []]);
   });
 
