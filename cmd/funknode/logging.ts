@@ -1,9 +1,11 @@
 /** Writes the program's log to stderr, as JSON or text. */
 import { type DestinationStream, destination, type Logger as Pino, pino } from 'pino';
+import type { PrettyOptions } from 'pino-pretty';
 import type { Writable } from 'node:stream';
 import type { LogFormat } from '../../src/config/options/monitoring.ts';
 import type { Logger, LogLevel } from '../../src/model/ports/logger.ts';
 import { printable, printableJson } from '../../src/model/text/printed-text.ts';
+import { logsToJournal, withPriority } from './journal.ts';
 
 export interface LogSettings {
   readonly level: LogLevel;
@@ -27,7 +29,7 @@ export interface Log extends Logger {
 
 export async function openLog(settings: LogSettings): Promise<Log> {
   const isText = settings.format === 'text' || (settings.format === 'auto' && settings.isTerminal);
-  const sink: DestinationStream = isText ? await prettyStream(settings.isTerminal) : openStderr();
+  const sink = await openSink(isText, settings.isTerminal);
   const shared: SharedLogState = { node: undefined, level: settings.level };
   const root = pino(
     {
@@ -42,6 +44,13 @@ export async function openLog(settings: LogSettings): Promise<Log> {
     settings.folder === undefined ? sink : await withFile(sink, settings.folder, isText),
   );
   return new PinoLog(root, isText, shared);
+}
+
+async function openSink(isText: boolean, isTerminal: boolean): Promise<DestinationStream> {
+  if (!logsToJournal()) return isText ? await prettyStream(isTerminal) : openStderr();
+  const format = isText ? (await import('pino-pretty')).default.prettyFactory(prettyOptions(false)) : String;
+  const stderr = openStderr();
+  return { write: (line) => stderr.write(withPriority(/^\{"level":"(\w+)"/.exec(line)?.[1] ?? '', format(line))) };
 }
 
 /** The state that a logger shares with all its children. */
@@ -146,15 +155,17 @@ async function prettyStream(
   to: DestinationStream | Writable = openStderr(),
 ): Promise<DestinationStream> {
   const { default: pretty } = await import('pino-pretty');
-  return pretty({
-    destination: to,
-    sync: true,
+  return pretty({ destination: to, sync: true, ...prettyOptions(isTerminal) });
+}
+
+function prettyOptions(isTerminal: boolean): PrettyOptions {
+  return {
     colorize: isTerminal && wantsColor(),
     translateTime: 'SYS:HH:MM:ss.l',
     ignore: 'pid,hostname,room',
     customPrettifiers: { level: (level: unknown) => LEVEL_NAMES[String(level)] ?? String(level) },
     singleLine: true,
-  });
+  };
 }
 
 /** The messages for events that the servers log with a name but no text. */

@@ -5,6 +5,7 @@ import { ConfigError, type NodeConfig } from '../../src/config/node-config.ts';
 import { packageVersion } from '../../src/io/package-version.ts';
 import { type Arguments, OFFLINE_COMMANDS, readArguments } from './arguments.ts';
 import { EXIT_DONE, EXIT_SETTINGS, EXIT_USAGE } from './exit-codes.ts';
+import { logsToJournal, withPriority } from './journal.ts';
 import { hasLostTerminal } from './signals.ts';
 import { configFileFromEnvironment, gatherSettings, resolveSettings, type Settings } from './settings.ts';
 import { printProblem } from '../terminal.ts';
@@ -52,7 +53,8 @@ async function main(words: readonly string[]): Promise<number> {
     );
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    for (const problem of error.problems) printProblem(`funknode: ${problem}`);
+    const lines = error.problems.map((problem) => `funknode: ${problem}`);
+    for (const line of lines) printProblem(logsToJournal() ? withPriority('error', line) : line);
     return given.unknown.length > 0 ? EXIT_USAGE : EXIT_SETTINGS;
   }
 }

@@ -240,7 +240,7 @@ export const SESSIONS: readonly Session[] = [
         page: SERVERS,
         block: 'funknode recover admin',
         before: 'background stop n1 KILL; rm -r .config/funkctl',
-        prints: /^fnk1-/mu,
+        after: `grep -q ^fnk1- etc/funknode.token && test "$(stat -c %a etc/funknode.token)" = 600`,
         only: { security: 'secured', because: 'it creates credentials' },
       },
     ],

@@ -65,3 +65,9 @@ export function linkDirectory(target: string, link: string): void {
 export function isAccessibleToOthers(path: string): boolean {
   return process.platform !== 'win32' && (fs.statSync(path).mode & 0o077) !== 0;
 }
+
+/** Returns true if a regular file's mode lets all users read it. It is always false on Windows. */
+export function isReadableByAll(path: string): boolean {
+  const stats = process.platform === 'win32' ? undefined : fs.statSync(path, { throwIfNoEntry: false });
+  return stats?.isFile() === true && (stats.mode & 0o004) !== 0;
+}

@@ -14,6 +14,7 @@ import { decideAmongSiblings } from '../../io/storage/sibling-slots.ts';
 import { type Authority, createAuthority, issueCertificate, newDomain, newKeyPair } from '../../io/tls/authority.ts';
 import { AuthorityKeys } from '../../io/tls/authority-keys.ts';
 import { CurrentIdentity } from '../../io/tls/current-identity.ts';
+import { isReadableByAll } from '../../io/platform/files.ts';
 import { IdentityFolder, parseCertificateIdentity, type StoredIdentity } from '../../io/tls/identity-folder.ts';
 import { OwnCertificateError, type OwnCertificateFiles, OwnCertificates } from '../../io/tls/own-certificates.ts';
 import type { PlainConnections, TlsMaterial } from '../../io/tls/tls-identity.ts';
@@ -99,8 +100,13 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   if (caFile !== undefined && certFile !== undefined && keyFile !== undefined)
     return await own({ caFile, certFile, keyFile, peerTrustedCaFile, peerCertFile, peerKeyFile }, start);
   const folder = dataDir === undefined ? undefined : new IdentityFolder(dataDir);
-  const token = config.token === undefined ? undefined : readTokenOption(config.token);
   const kept = folder?.read();
+  // The token's file may be deleted once the node has joined.
+  const isNeeded = (given: string): boolean => kept === undefined || isToken(given) || existsSync(given);
+  const token =
+    config.token !== undefined && isNeeded(config.token) ? readTokenOption(config.token, logger) : undefined;
+  if (config.token !== undefined && token === undefined)
+    logger.log('info', 'security', { text: 'the token file does not exist, so this node uses its stored certificate' });
   if (folder !== undefined && kept !== undefined) {
     for (const text of folder.restrictPermissions()) logger.log('warn', 'security', { text });
     checkIdentityOwner(folder, kept, start);
@@ -294,10 +300,20 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
   }
 }
 
-function readTokenOption(given: string): string {
-  if (/^\s*fnk\d/i.test(given) && !existsSync(given)) return checkedToken(given);
+function isToken(given: string): boolean {
+  return /^\s*fnk\d/i.test(given) && !existsSync(given);
+}
+
+function readTokenOption(given: string, logger: SecurityStart['logger']): string {
+  if (isToken(given)) return checkedToken(given);
   const text = readUserFile(given, { bytesMax: SECRET_BYTES_MAX });
-  if (typeof text === 'string') return checkedToken(text);
+  if (typeof text === 'string') {
+    if (isReadableByAll(given))
+      logger.log('warn', 'security', {
+        text: `every user of this machine can read the token in ${given}: run chmod 600 on it, or delete it once the node has joined`,
+      });
+    return checkedToken(text);
+  }
   const code = /^cannot be read: (\w+)/.exec(text.problem)?.[1];
   // A value that is not a file name may be a secret, so it is not printed.
   throw new ConfigError([
