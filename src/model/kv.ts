@@ -261,7 +261,3 @@ export interface KvStats {
 export function sizeLimitReason(bytesMax: number): string {
   return `the store may hold ${bytesMax} bytes`;
 }
-
-export function isSizeLimitReason(reason: string): boolean {
-  return /^the store may hold \d+ bytes$/.test(reason);
-}

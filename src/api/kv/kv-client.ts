@@ -11,16 +11,15 @@ import { abortable, withTimeLimit } from '../abortable.ts';
 import { checkArguments } from '../checked-methods.ts';
 import { assert } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
-import {
-  isSizeLimitReason,
-  type KeyValue,
-  type KvCompare,
-  type KvConsistency,
-  type KvMutation,
-  type KvOperation,
-  type KvRequest,
-  type KvResult,
-  type Revision,
+import type {
+  KeyValue,
+  KvCompare,
+  KvConsistency,
+  KvMutation,
+  KvOperation,
+  KvRequest,
+  KvResult,
+  Revision,
 } from '../../model/kv.ts';
 import { OutcomeUnknownError } from '../handle-errors.ts';
 import {
@@ -34,7 +33,7 @@ import {
   toKeyRange,
 } from './kv-arguments.ts';
 import { toKvEntries, toKvEntry, type KvOperationResult, type KvText, toOperationResult } from './kv-entries.ts';
-import { BusyError, type KvDone, NoLeaderError, StoreFullError } from './kv-errors.ts';
+import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
 import type { NodeHandle } from '../node-handle.ts';
 import { type Lane, Lanes, type Ticket } from './kv-sessions.ts';
 import { SystemRandom } from '../../io/system-random.ts';
@@ -296,8 +295,6 @@ export class KvClient implements AsyncDisposable {
       if (tried.kind === 'done') return tried.done;
       const { error } = tried;
       if (tried.kind === 'failed') {
-        const isAtSizeLimit = codeOf(error) === 'FUNK_STORAGE_FULL' && isSizeLimitReason(errorMessage(error));
-        if (isAtSizeLimit && !isUncertain) throw new StoreFullError(errorMessage(error));
         if (!isUncertain || DEFINITIVE_CODES.has(codeOf(error))) throw error;
         deadline.signal?.throwIfAborted();
         const refusal = errorMessage(error);

@@ -195,8 +195,8 @@ export class KvProposals {
     const { kv } = this.#context.ownMember.replica.state;
     const refusals = beyondQuota(kv, requests, { quotaBytes, historyBytes, unapplied: this.#proposed.values() });
     if (refusals.length === 0) return requests;
-    for (const open of refusals) this.#pending.answer(open.asker, this.space.refusalOf(open));
-    return requests.filter((request) => !refusals.includes(request));
+    const rejected = new Set(refusals);
+    return requests.flatMap((open) => (rejected.has(open) ? (this.space.reject(open) ?? []) : open));
   }
 
   /** Returns true if the reply belongs to one of this component's proposals. */
@@ -221,13 +221,13 @@ export class KvProposals {
     const batch = this.#proposed.get(index);
     if (batch === undefined) return [];
     this.#proposed.delete(index);
-    for (const [at, { asker }] of batch.requests.entries()) {
+    for (const [at, { asker, rejects }] of batch.requests.entries()) {
       const reply = replies[at];
       const isOurs = batch.term === term && reply !== undefined;
-      this.#pending.answer(
-        asker,
-        isOurs ? { kind: 'reply', reply } : unknown("another leader has replaced this request's log entry"),
-      );
+      if (!isOurs) this.#pending.answer(asker, unknown("another leader has replaced this request's log entry"));
+      else if (rejects !== undefined && reply.kind === 'refused' && reply.code === 'INVALID')
+        this.#pending.answer(asker, rejects.answer);
+      else this.#pending.answer(asker, { kind: 'reply', reply });
     }
     return batch.term === term ? batch.requests : [];
   }
@@ -288,7 +288,7 @@ export class KvProposals {
     this.#proposing = undefined;
     const { raft } = replica;
     if (raft === undefined) {
-      for (const request of requests) this.#pending.retry(request, now);
+      for (const request of requests) this.#pending.retry(request.rejects?.original ?? request, now);
       return;
     }
     if (this.#run.term !== raft.term || this.#run.last !== raft.lastIndex - 1) this.#run.after = raft.lastIndex - 1;
@@ -309,7 +309,7 @@ export class KvProposals {
       if (code === 'BUSY' || code === 'TOO_LARGE' || code === 'STORAGE_FULL')
         this.#pending.answer(request.asker, refused(code, reason));
       else if (code === 'STOPPED') this.#pending.answer(request.asker, refused('STOPPED', reason));
-      else this.#pending.retry(request, now);
+      else this.#pending.retry(request.rejects?.original ?? request, now);
     }
   }
 

@@ -75,6 +75,8 @@ export interface OpenRequest {
   readonly isRetried?: boolean;
   /** A forwarded stale read is retried if the response has an older revision than this. */
   readonly revisionMin?: Revision;
+  /** Set on a placeholder for a write that exceeds the quota (store-space.ts). */
+  readonly rejects?: { readonly original: OpenRequest; readonly answer: KvAnswer };
 }
 
 export class PendingRequests {

@@ -2,6 +2,7 @@
  * Keeps the store within its quota. It determines the quota that is in force and, on the leader, proposes the log
  * entries that compact the history and that raise the store's size limit.
  */
+import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { featureNumber } from '../../../model/features.ts';
 import { type KvAnswer, sizeLimitReason } from '../../../model/kv.ts';
@@ -54,20 +55,31 @@ export class StoreSpace {
     return config.autoCompaction !== undefined && kv.keepsHistory ? kv.position.uncompactedBytes : undefined;
   }
 
-  /** Returns the response to a write that exceeds the quota. */
-  refusalOf({ request }: OpenRequest): KvAnswer {
+  /** Rejects a write that exceeds the quota, or returns a placeholder that must be proposed in order to reject it. */
+  reject(open: OpenRequest): OpenRequest | undefined {
+    const answer = this.#refusal();
+    const { request } = open;
+    const item = answer.kind === 'reply' && request.kind === 'item' ? decodeKvItem(request.item) : undefined;
+    if (answer.kind !== 'reply' || item?.kind !== 'mutate' || item.session === undefined) {
+      this.#pending.answer(open.asker, answer);
+      return undefined;
+    }
+    // In a session, the store's error code promises that no attempt takes effect. The replicas reject a put without a
+    // key and remember that, unless an earlier attempt has succeeded, in which case they return its reply.
+    const mutation = { kind: 'put', key: EMPTY_BYTES, value: EMPTY_BYTES, prevKv: false } as const;
+    const placeholder = { kind: 'item', item: encodeKvItem({ ...item, mutation }) } as const;
+    return { ...open, request: placeholder, rejects: { original: open, answer } };
+  }
+
+  #refusal(): KvAnswer {
     const quota = this.#quotaBytes;
     const reached = `have reached the quota of ${quota} bytes: delete some keys`;
     if (this.chargedHistoryBytes !== undefined)
       return refused('STORAGE_FULL', `keys, values and their history ${reached}, and compact the history`);
-    if (quota !== KV_BYTES_MAX && quota !== QUOTA_BYTES_MAX)
-      return refused('STORAGE_FULL', `keys and values ${reached}`);
-    // These two quotas are the store's size limits, which have their own error code. In a session, that code would
-    // imply that no earlier attempt took effect, so the client chooses it instead.
-    const reason = sizeLimitReason(quota);
-    const item = request.kind === 'item' ? decodeKvItem(request.item) : undefined;
-    if (item?.kind !== 'mutate' || item.session !== undefined) return refused('STORAGE_FULL', reason);
-    return { kind: 'reply', reply: { kind: 'refused', code: 'NO_SPACE', reason } };
+    // These two quotas are the store's size limits, which have their own error code.
+    return quota === KV_BYTES_MAX || quota === QUOTA_BYTES_MAX
+      ? { kind: 'reply', reply: { kind: 'refused', code: 'NO_SPACE', reason: sizeLimitReason(quota) } }
+      : refused('STORAGE_FULL', `keys and values ${reached}`);
   }
 
   /** Called in every turn. It needs no timer, because heartbeats keep a leader's turns coming. */
