@@ -77,7 +77,8 @@ export class KeptVotes implements Checker {
     // A node that has returned without its data runs as a new member, so its old member is not running.
     if (isReplaced && !machines.some(({ process }) => process && removed.includes(process.cluster.self)))
       return undefined;
-    const running = before.filter((voter) => !wasLately(this.#awayAt, voter));
+    const runs = (voter: MemberId): boolean => machines.some(({ process }) => process?.cluster.self === voter);
+    const running = before.filter((voter) => runs(voter) && !wasLately(this.#awayAt, voter));
     if (isVisible && running.length > before.length / 2) return `${running.length} of them keep running`;
     return !isVisible || isReplaced || before.some(isStopping) ? undefined : 'no voter is stopping';
   }
