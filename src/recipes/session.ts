@@ -198,7 +198,6 @@ export class Session {
       const transaction = { kind: 'txn', compares, success: operations, failure: otherwise } as const;
       return await this.#txn(transaction);
     }
-    // After an error, the lane is not reused, because a delayed copy of the write may still arrive.
     const lane = this.#lanes.pop() ?? { key: this.newKey(this.#deps.lanes), revision: 0 };
     const transaction: StoreTransaction = {
       kind: 'txn',
@@ -207,7 +206,11 @@ export class Session {
       failure: [...otherwise, getting(lane.key)],
     };
     const createsKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
-    const answer = await this.#untilAnswered(transaction, createsKey);
+    const answer = await this.#untilAnswered(transaction, createsKey).catch((error: unknown) => {
+      // After any other error, the lane is not reused, because a delayed copy of the write may still arrive.
+      if (error instanceof StoreRefusedError) this.#lanes.push(lane);
+      throw error;
+    });
     const committed = answer.succeeded ? answer : await this.#resolveFailure(lane, answer, createsKey);
     lane.revision = committed.revision;
     this.#audit.wrote(lane.key, lane.revision);
