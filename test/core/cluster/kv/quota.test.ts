@@ -114,20 +114,31 @@ describe('the reserve of a full store', () => {
       item: together(put(`${QUEUE}items/d`, 1)),
       'item and acknowledgement': together(put(`${QUEUE}items/d`, 1), remove(`${QUEUE}items/a`)),
       'delayed item': together(put(`${QUEUE}timers/1/d`, 1), put(`${QUEUE}delayed/d`, 1)),
+      'item whose ID resembles a schedule': together(put(`${QUEUE}items/ann/.schedule/1`, 1)),
+      'item whose ID resembles a log': together(put(`${QUEUE}items/ann/.queue/q/attempts/1`, 1)),
+      'counter whose name resembles a schedule': together(put('shop/.counter/ann/.schedule/1', 1)),
+      'key with a TTL in a hidden directory': ofEtcd(leased('home/ann/.config/a', 1)),
       'key with a TTL': ofEtcd(leased('cache/a', 1)),
       'large announcement': together(leased('shop/.service/web/7-1', 2_000)),
     }))
       assert.ok(!isAccepted(item), what);
   });
 
-  it('keeps its last quarter for leased keys, and is finite', () => {
-    const [log, lock] = [together(put(`${QUEUE}attempts/a`, 30)), together(leased('shop/.lock/one/7-1', 30))];
+  it('keeps its second half for leased keys and its last quarter for claims, and is finite', () => {
+    const log = put(`${QUEUE}attempts/a`, 30);
+    const backOff = { ...leased(`${QUEUE}taken/a`, 0), value: utf8('back-off') };
+    const writes = [
+      together(backOff, log),
+      together(leased('shop/.lock/one/7-1', 30)),
+      together(leased(`${QUEUE}taken/a`, 30), log),
+    ];
     assert.deepEqual(
-      [700, 900, 1_024].map((usedKiB) => [log, lock].map((item) => isAccepted(item, quota - usedKiB * 1_024))),
+      [500, 700, 900, 1_024].map((usedKiB) => writes.map((item) => isAccepted(item, quota - usedKiB * 1_024))),
       [
-        [true, true],
-        [false, true],
-        [false, false],
+        [true, true, true],
+        [false, true, true],
+        [false, false, true],
+        [false, false, false],
       ],
     );
   });
