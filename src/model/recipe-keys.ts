@@ -6,6 +6,17 @@ import { prefixRange } from './prefix-range.ts';
 /** The value of a queue item's key in `taken/` while the item waits for its next attempt. */
 export const BACK_OFF = 'back-off';
 
+/**
+ * An item that is larger than this gets a log with its size when it is added. The store lists keys without their sizes,
+ * but a claim fails on a log that it does not expect. A consumer therefore learns the size before it gets the value.
+ */
+export const LARGE_ITEM_BYTES: number = 32 * 1024;
+
+/** Returns the value to store in `attempts/` when an item joins its queue, if it needs one. */
+export function initialAttemptLog({ length }: Uint8Array): Uint8Array | undefined {
+  return length > LARGE_ITEM_BYTES ? utf8(JSON.stringify({ attempts: 0, error: '', bytes: length })) : undefined;
+}
+
 export interface QueueCounts {
   /** The items that are ready for a consumer. */
   readonly waiting: number;

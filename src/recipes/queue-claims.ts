@@ -64,7 +64,7 @@ export async function claimItems(
       encodeText(keys.attempts + id),
     ];
     const finalError = finalErrorOf(previous.log, maxAttempts);
-    const log = finalError === undefined ? claimedLog(previous.log, seat.isAlone) : previous.log;
+    const log = finalError === undefined ? claimedLog(previous.log) : previous.log;
     compares.push(created(taken, 0), created(item, createRevision), unchanged(logKey, previous.kv?.modRevision ?? 0));
     reads.push(getting(item));
     writes.push(putting(taken, me, session.lease), putting(logKey, formatLog(log)));

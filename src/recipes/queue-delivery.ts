@@ -6,6 +6,7 @@ import type { Context } from './context.ts';
 import { LostError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener } from './failure-reports.ts';
 import { isOutage } from './outage-retry.ts';
+import { trackAcknowledgement } from './queue-acknowledgements.ts';
 import { undoClaim } from './queue-claims.ts';
 import type { Seat } from './queue-isolation.ts';
 import type { FailOptions } from './queue-item.ts';
@@ -191,8 +192,8 @@ export class Delivery {
   }
 
   #remove(): Promise<void> {
-    this.claim.seat.finish();
-    this.#removing ??= this.#delete().then(
+    if (this.#removing !== undefined) return this.#removing;
+    this.#removing = this.#delete().then(
       () => {
         this.#isRemoved = true;
         this.#end(0);
@@ -202,6 +203,7 @@ export class Delivery {
         throw error;
       },
     );
+    trackAcknowledgement(this.#context, this.#queue.keys.items + this.claim.id, this.#removing);
     return this.#removing;
   }
 
@@ -225,8 +227,7 @@ export class Delivery {
 
   /** Returns the item to the queue, or moves it to the list of failed items. Never rejects. */
   async #giveBack(outcome: Outcome): Promise<void> {
-    const { session, token, seat } = this.claim;
-    seat.finish();
+    const { session, token } = this.claim;
     // A failed removal is reported to the caller that started it.
     await this.#removing?.catch(() => undefined);
     if (this.#isRemoved) return await this.#restore(outcome);
@@ -260,9 +261,8 @@ export class Delivery {
     const claimed = { ...this.claim.log, ...sizeHint(this.claim.value) };
     if (outcome.kind === 'failed') {
       const log = failedLog(claimed, outcome.error);
-      const failures = log.attempts - (log.excused ?? 0);
-      if (outcome.retry === false || failures >= this.#queue.maxAttempts) return await this.#giveUp(log);
-      return await this.#delay(outcome.retryDelayMs ?? itemBackoffMs(failures, this.#queue), log);
+      if (outcome.retry === false || log.attempts >= this.#queue.maxAttempts) return await this.#giveUp(log);
+      return await this.#delay(outcome.retryDelayMs ?? itemBackoffMs(log.attempts, this.#queue), log);
     }
     if (outcome.kind === 'interrupted') return await this.#delay(0, releasedLog(claimed));
     const releases = (claimed.releases ?? 0) + 1;

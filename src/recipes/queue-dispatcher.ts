@@ -11,13 +11,14 @@ import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import type { Revision, StoreOperation } from '../model/kv.ts';
 import type { Timer } from '../model/ports/timers.ts';
+import { LARGE_ITEM_BYTES } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
 import { LostError, StoreRefusedError, WorkFailedError } from './errors.ts';
 import { type ClaimedItem, claimItems, readLogs } from './queue-claims.ts';
 import { type Claim, Delivery, type QueueSettings } from './queue-delivery.ts';
-import { type Isolation, isolationOf, type Risk, riskOf } from './queue-isolation.ts';
+import { type Isolation, isolationOf, suspicionOf } from './queue-isolation.ts';
 import { type QueueKeys, queueKeys } from './queue-keys.ts';
-import { LARGE_ITEM_BYTES, NO_LOG } from './queue-log.ts';
+import { NO_LOG } from './queue-log.ts';
 import { type JobPacer, pacerOf } from './queue-pacer.ts';
 import { BATCH_VALUE_BYTES_MAX, SizeEstimate } from './queue-sizes.ts';
 import { promoteDueItems, sweepAttemptLogs } from './queue-upkeep.ts';
@@ -43,11 +44,11 @@ const PROMOTION_STAGGER_MS = 50;
 const SHORT_JOB_MS_MAX = 20;
 const CLOCK_CHECK_MS = 1_000;
 const SWEEP_EVERY_MS = 60_000;
+/** Consumers are told why they get no items after this long. */
+const HELD_BACK_REPORT_MS = 30_000;
 
 export interface Consumer {
   readonly settings: QueueSettings;
-  /** Whether it belongs to a worker that runs several jobs at a time. */
-  readonly hasSiblings?: boolean;
   readonly resolve: (delivery: Delivery) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -73,8 +74,10 @@ export class QueueDispatcher {
   #loadMs = 0;
   /** The session whose request for items is in the store. */
   #wanting: Session | undefined;
-  /** Whether the last step skipped an item that must wait for other jobs in this process. */
-  #isBlocked = false;
+  /** Whether the last step skipped an item that must wait for other suspects in this process. */
+  #isHeldBack = false;
+  /** The time since which consumers have waited for such items, without getting any. */
+  #heldBackSince: number | undefined;
   /** Whether the last step found more items than all processes want. */
   #hasBacklog = false;
   #hasReportedDuplicate = false;
@@ -96,7 +99,6 @@ export class QueueDispatcher {
   /** Waits for one item. Returns a function that cancels the wait. */
   add(consumer: Consumer): () => void {
     this.#consumers.add(consumer);
-    this.#isolation.consumers += 1;
     this.#wake?.();
     return () => {
       if (this.#remove(consumer)) this.#wake?.();
@@ -175,7 +177,7 @@ export class QueueDispatcher {
     if (view.revision < this.#awaited) return await this.#catchUp(view);
     let wanted = this.#claimsMax;
     for (const { count } of view.wants.values()) wanted += count;
-    this.#isBlocked = false;
+    this.#isHeldBack = false;
     const free = view.free(wanted, this.#mayClaim);
     if (free.length < wanted && !view.hasAllItems) return await view.listMore();
     this.#hasBacklog = free.length >= wanted;
@@ -189,35 +191,43 @@ export class QueueDispatcher {
       if (this.#expired.size > 0) return await this.#serveExpired(session, view, free);
     }
     if (own === undefined && view.isShared) return await this.#request(session);
-    // A last attempt comes first, because the other jobs in this process have been stopped for it.
-    const last = free.find((item) => this.#riskOf(item) === 'last');
-    const items = last === undefined ? free.slice(reserved, reserved + (own?.count ?? CLAIMS_MAX)) : [last];
+    const items = free.slice(reserved, reserved + (own?.count ?? CLAIMS_MAX));
     if (items.length > 0 && (await this.#claim(session, view, items, this.#consumers))) {
       if (dueInMs <= 0) await this.#promote(view);
     } else if (items.length > 0 && this.#expired.size > 0) await this.#serveExpired(session, view, items);
     else {
-      const isPolling = Number.isFinite(dueInMs) || this.#isBlocked;
+      this.#reportIfHeldBack();
+      const isPolling = Number.isFinite(dueInMs) || this.#isHeldBack;
       const checkInMs = isPolling ? Math.min(dueInMs > 0 ? dueInMs : CLOCK_CHECK_MS, CLOCK_CHECK_MS) : dueInMs;
       await this.#sleep(Math.min(changesInMs, checkInMs));
     }
   }
 
-  #riskOf({ log = NO_LOG }: ListedItem): Risk {
-    if (log === NO_LOG) return 'none';
+  #suspicionOf({ log = NO_LOG }: ListedItem): number {
+    if (log === NO_LOG) return 0;
     const [first] = this.#consumers;
-    return riskOf(log.log, first?.settings.maxAttempts ?? Number.POSITIVE_INFINITY);
+    return suspicionOf(log.log, first?.settings.maxAttempts ?? Number.POSITIVE_INFINITY);
   }
 
-  readonly #mayClaim = (item: ListedItem): boolean => {
-    const risk = this.#riskOf(item);
-    if (!this.#undoing.has(item.id) && (risk === 'none' || this.#isolation.admits(risk))) return true;
-    this.#block();
-    return false;
-  };
+  readonly #mayClaim = (item: ListedItem): boolean =>
+    !this.#undoing.has(item.id) && (this.#expired.size > 0 || this.#admits(this.#suspicionOf(item)));
 
-  #block(): void {
-    this.#isBlocked = true;
+  #admits(suspicion: number): boolean {
+    if (this.#isolation.admits(suspicion)) return true;
+    this.#isHeldBack = true;
     this.#isolation.onceChanged(this.#onChange);
+    return false;
+  }
+
+  #reportIfHeldBack(): void {
+    const now = this.#context.clocks.monotonic();
+    const [first] = this.#consumers;
+    this.#heldBackSince = this.#isHeldBack ? (this.#heldBackSince ?? now) : undefined;
+    if (first === undefined || now - (this.#heldBackSince ?? now) < HELD_BACK_REPORT_MS) return;
+    const message =
+      `items of queue ${first.settings.name} are waiting for another job in this process: they were interrupted by a ` +
+      'crash or a lost lease, and such jobs run separately if that happens repeatedly';
+    this.#reportStall(new WorkFailedError(message));
   }
 
   readonly #onChange = (): void => {
@@ -345,11 +355,10 @@ export class QueueDispatcher {
       const { maxAttempts } = consumer.settings;
       bytes += item.bytes ?? previous.log.bytes ?? this.#sizes.bytes;
       if (bytes > BATCH_VALUE_BYTES_MAX && chosen.length > 0) break;
-      const risk = this.#riskOf(item);
+      const suspicion = this.#suspicionOf(item);
       // A call that must not wait any longer would otherwise time out on a queue that has items.
-      if (this.#isolation.admits(risk) || (risk === 'none' && this.#expired.has(consumer)))
-        chosen.push({ item, previous, maxAttempts, seat: this.#isolation.enter(risk, consumer.hasSiblings) });
-      else this.#block();
+      if (this.#expired.has(consumer) || this.#admits(suspicion))
+        chosen.push({ item, previous, maxAttempts, seat: this.#isolation.enter(suspicion) });
     }
     return chosen;
   }
@@ -421,9 +430,8 @@ export class QueueDispatcher {
 
   #remove(consumer: Consumer): boolean {
     this.#expired.delete(consumer);
-    if (!this.#consumers.delete(consumer)) return false;
-    this.#isolation.consumers -= 1;
-    return true;
+    this.#heldBackSince = undefined;
+    return this.#consumers.delete(consumer);
   }
 
   #timeOut(consumer: Consumer): void {

@@ -3,18 +3,14 @@
  * the other fields when it claims the item.
  */
 import type { KeyValue, StoreOperation } from '../model/kv.ts';
+import { initialAttemptLog, LARGE_ITEM_BYTES } from '../model/recipe-keys.ts';
 import type { QueueKeys } from './queue-keys.ts';
 import { isInteger, parseDetails } from './run-record.ts';
 import { decodeText, encodeText, putting } from './store.ts';
 
-/**
- * An item that is larger than this gets a log with its size when it is added. The store lists keys without their sizes,
- * but a claim fails on a log that it does not expect. A consumer therefore learns the size before it gets the value.
- */
-export const LARGE_ITEM_BYTES: number = 32 * 1024;
 const CONSUMER_LOST_MESSAGE = 'its consumer died or lost its lease';
-const COUNTS = ['crashes', 'excused', 'releases', 'bytes'] as const;
-const FLAGS = ['isAlone', 'isReleased', 'isFinal'] as const;
+const COUNTS = ['crashes', 'releases', 'bytes'] as const;
+const FLAGS = ['isReleased', 'isFinal'] as const;
 
 export interface AttemptLog {
   /** The number of times that the item has been delivered, without the deliveries that were released. */
@@ -23,14 +19,10 @@ export interface AttemptLog {
   readonly error: string;
   /** The number of consecutive earlier deliveries that ended in a crash. */
   readonly crashes?: number;
-  /** The number of attempts that ended in a crash that another job may have caused. They do not count as failures. */
-  readonly excused?: number;
   /** The number of consecutive deliveries that the application has released. */
   readonly releases?: number;
   /** The size of the value, if it is large. */
   readonly bytes?: number;
-  /** Whether the last delivery was the only job in its process that could have caused a crash. */
-  readonly isAlone?: boolean;
   /** Whether the last delivery was released. */
   readonly isReleased?: boolean;
   /** Whether the item has failed for good, but could not be moved to the list of failed items. */
@@ -70,8 +62,8 @@ export function sizeHint({ length }: Uint8Array): Pick<AttemptLog, 'bytes'> {
 /** Returns the operations that add an item to the back of the queue. */
 export function puttingItem({ items, attempts }: QueueKeys, id: string, value: Uint8Array): StoreOperation[] {
   const item = putting(items + id, value);
-  if (value.length <= LARGE_ITEM_BYTES) return [item];
-  return [item, putting(attempts + id, formatLog({ ...NO_LOG.log, ...sizeHint(value) }))];
+  const log = initialAttemptLog(value);
+  return log === undefined ? [item] : [item, putting(attempts + id, log)];
 }
 
 /** For an item that is not claimed, returns how many of its latest deliveries have ended in a crash. */
@@ -81,29 +73,24 @@ export function countCrashes(log: AttemptLog): number {
 
 /** Returns the reason why the item must not be delivered again, if there is one. */
 export function finalErrorOf(log: AttemptLog, maxAttempts: number): string | undefined {
-  if (hasCrashed(log)) return log.isAlone === true && log.attempts >= maxAttempts ? CONSUMER_LOST_MESSAGE : undefined;
-  const isExhausted = log.isFinal === true || log.attempts - (log.excused ?? 0) >= maxAttempts;
-  return isExhausted && log.error !== '' ? log.error : undefined;
+  return log.isFinal === true || log.attempts >= maxAttempts ? log.error || CONSUMER_LOST_MESSAGE : undefined;
 }
 
 /** Returns the log for the next delivery. */
-export function claimedLog(log: AttemptLog, isAlone: boolean): AttemptLog {
+export function claimedLog(log: AttemptLog): AttemptLog {
   const { attempts, releases, bytes } = log;
   const crashes = countCrashes(log);
-  const excused = (log.excused ?? 0) + Number(hasCrashed(log) && log.isAlone !== true);
   return {
     attempts: attempts + 1,
     error: '',
     ...(crashes > 0 && { crashes }),
-    ...(excused > 0 && { excused }),
     ...(releases !== undefined && { releases }),
     ...(bytes !== undefined && { bytes }),
-    ...(isAlone && { isAlone }),
   };
 }
 
-export function failedLog({ attempts, excused, bytes }: AttemptLog, error: string): AttemptLog {
-  return { attempts, error, ...(excused !== undefined && { excused }), ...(bytes !== undefined && { bytes }) };
+export function failedLog({ attempts, bytes }: AttemptLog, error: string): AttemptLog {
+  return { attempts, error, ...(bytes !== undefined && { bytes }) };
 }
 
 export function releasedLog(log: AttemptLog): AttemptLog {

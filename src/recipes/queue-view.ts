@@ -4,10 +4,11 @@
  */
 import { utf8 } from '../base/bytes.ts';
 import type { KeyValue, KvEvent, LeaseId, Revision } from '../model/kv.ts';
+import { LARGE_ITEM_BYTES } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { parseTimerKey, type QueueKeys } from './queue-keys.ts';
-import { LARGE_ITEM_BYTES, type StoredLog } from './queue-log.ts';
+import type { StoredLog } from './queue-log.ts';
 import { decodeText, reading, type StoreWatchOutcome } from './store.ts';
 
 /** The store examines the whole backlog to find a page, so pages are large, except for a one-off `take`. */

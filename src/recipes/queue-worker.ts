@@ -40,13 +40,11 @@ export class QueueWorker implements AsyncDisposable {
   readonly #waits: Set<() => void> = new Set();
   readonly #running: Set<Delivery> = new Set();
   readonly #timeoutMs: number | undefined;
-  readonly #hasSiblings: boolean;
   readonly #done: Promise<unknown>;
 
   constructor(deps: WorkerDependencies, job: QueueJob, { concurrency = 1, timeoutMs }: WorkOptions = {}) {
     this.#deps = deps;
     this.#timeoutMs = timeoutMs;
-    this.#hasSiblings = concurrency > 1;
     this.#done = Promise.all(Array.from({ length: concurrency }, () => this.#run(job)));
   }
 
@@ -141,7 +139,7 @@ export class QueueWorker implements AsyncDisposable {
     let cancel = (): void => undefined;
     try {
       return await new Promise<Delivery | undefined>((resolve, reject) => {
-        const remove = dispatcher().add({ settings, hasSiblings: this.#hasSiblings, resolve, reject });
+        const remove = dispatcher().add({ settings, resolve, reject });
         cancel = () => {
           remove();
           resolve(undefined);

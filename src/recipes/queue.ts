@@ -22,16 +22,17 @@ import { toKvEntry } from '../api/kv/kv-entries.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { KeyValue, StoreOperation } from '../model/kv.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import { queueCountQueries, type QueueCounts, toQueueCounts } from '../model/recipe-keys.ts';
+import { LARGE_ITEM_BYTES, queueCountQueries, type QueueCounts, toQueueCounts } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
 import { describeError, errorReporter } from './failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
 import { retryDuringOutage } from './outage-retry.ts';
+import { pendingAcknowledgement } from './queue-acknowledgements.ts';
 import type { ItemAttempt, QueueSettings } from './queue-delivery.ts';
 import { QueueDispatcher } from './queue-dispatcher.ts';
 import { QueueItem } from './queue-item.ts';
 import { isUnusedId, itemIdFromKey, queueKeys, timerKey } from './queue-keys.ts';
-import { LARGE_ITEM_BYTES, parseLog, puttingItem } from './queue-log.ts';
+import { parseLog, puttingItem } from './queue-log.ts';
 import { clearQueue, commitDeletion, removeItem } from './queue-removal.ts';
 import { SizeEstimate } from './queue-sizes.ts';
 import { type QueueJob, QueueWorker, type WorkOptions } from './queue-worker.ts';
@@ -332,7 +333,9 @@ export class Queue implements AsyncIterable<QueueItem> {
     // delayed item's request larger than the one that later moves it, so an item that is too large is rejected now.
     if (options?.id !== undefined || delayMs > 0)
       operations = [{ kind: 'txn', compares: isUnusedId(keys, id), success: operations, failure: [] }];
-    return context.commit({ compares: [], operations, subject: keys.items + id });
+    const subject = keys.items + id;
+    const commit = (): Promise<Committed> => context.commit({ compares: [], operations, subject });
+    return pendingAcknowledgement(context, subject)?.then(commit) ?? commit();
   }
 
   get #dispatcher(): QueueDispatcher {

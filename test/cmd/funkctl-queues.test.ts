@@ -106,4 +106,13 @@ for (const secure of [false, true])
       assert.deepEqual(await json('retry', 'shop', ODD_NAME, '--all'), { retried: ['2', '3'], missing: [] });
       assert.deepEqual(await queue.counts(), { waiting: 2, active: 0, delayed: 0, failed: 0 });
     });
+
+    it('records the size of a large item that it retries, which limits the size of a claim', async () => {
+      const queue = shared.queue('large', { onError: () => undefined });
+      await queue.put(new Uint8Array(100_000), { id: 'a' });
+      await (await queue.take()).fail('no', { retry: false });
+      await queues('retry', 'shop', 'large', 'a');
+      const log = await node.kv.get('shop/.queue/large/attempts/a');
+      assert.deepEqual(JSON.parse(log?.text ?? '{}'), { attempts: 0, error: '', bytes: 100_000 });
+    });
   });

@@ -51,6 +51,24 @@ describe('CPU-bound jobs', () => {
     assert.deepEqual([runs, await queue.counts()], [3, EMPTY]);
   });
 
+  for (const callsDone of [true, false])
+    it(`whose signal was aborted ${callsDone ? 'are done if they say so' : 'are otherwise repeated'}`, async () => {
+      await using world = new FakeWorld();
+      const queue = world.start().shared.queue('q', { ...QUIET, maxAttempts: 2 });
+      await queue.put('1');
+      const aborted: boolean[] = [];
+      queue.work(async (item) => {
+        const { signal } = item;
+        world.block(2 * TTL_MS);
+        await sleep(100);
+        aborted.push(signal.aborted);
+        if (callsDone) await item.done();
+      });
+      await world.pass(SECOND);
+      const expected = callsDone ? [[true], EMPTY] : [[true, true], { ...EMPTY, failed: 1 }];
+      assert.deepEqual([aborted, await queue.counts()], expected);
+    });
+
   it('run once if they all use the CPU after the same wait', async () => {
     await using world = new FakeWorld();
     const queue = world.start().shared.queue('q', QUIET);
@@ -180,12 +198,10 @@ describe('a job that kills its process', () => {
     readonly options: QueueOptions;
     readonly names?: readonly string[];
     readonly jobMs?: number;
-    /** Called when a job that is not a killer has run to its end. */
-    readonly onEnd?: (item: QueueItem) => void;
   }
 
   /** Restarts a worker process after each crash, until the queues are empty. Returns the number of crashes. */
-  async function supervise(world: FakeWorld, { options, names = ['q'], jobMs = 300, onEnd }: Trial): Promise<number> {
+  async function supervise(world: FakeWorld, { options, names = ['q'], jobMs = 300 }: Trial): Promise<number> {
     const observer = world.start().shared;
     let [crashes, isAlive] = [0, false];
     const start = (): void => {
@@ -198,14 +214,13 @@ describe('a job that kills its process', () => {
           void shared.close();
         }
         if (connection.isCut) await forever();
-        onEnd?.(item);
       };
       isAlive = true;
       for (const name of names) shared.queue(name, { ...QUIET, ...options }).work(job, { concurrency: 10 });
     };
     for (let round = 0; round < 200; round++) {
       if (!isAlive) start();
-      await world.pass(4 * jobMs, Math.min(jobMs / 3, 2 * SECOND));
+      await world.pass(4 * jobMs, Math.min(jobMs / 3, 3 * SECOND));
       if (!isAlive) await world.pass(TTL_MS, TTL_MS / 2);
       const counts = await Promise.all(names.map((name) => observer.queue(name).counts()));
       if (counts.every(({ waiting, active, delayed }) => waiting + active + delayed === 0)) return crashes;
@@ -216,17 +231,17 @@ describe('a job that kills its process', () => {
   const failedIn = async (queue: Queue): Promise<string[]> => (await queue.failed()).map(({ text }) => text);
 
   for (const [maxAttempts, jobMs] of [
-    [1, 300],
     [3, 300],
     [10, 300],
     [3, 30 * SECOND],
+    [10, 200 * SECOND],
   ] as const)
     it(`is the only dead letter, with maxAttempts ${maxAttempts} and jobs of ${jobMs} ms`, async () => {
       await using world = new FakeWorld();
       const queue = world.start().shared.queue('q');
       await fill(queue, upTo(9).map(String).toSpliced(2, 0, 'killer'));
       const crashes = await supervise(world, { options: { maxAttempts }, jobMs });
-      assert.deepEqual([await failedIn(queue), crashes], [['killer'], Math.max(2, maxAttempts)]);
+      assert.deepEqual([await failedIn(queue), crashes], [['killer'], maxAttempts]);
     });
 
   it('does not take the jobs of other queues with it, even if there are several killers', async () => {
@@ -237,46 +252,134 @@ describe('a job that kills its process', () => {
       shared.queue('q'),
       upTo(40).map((at) => (at % 11 === 0 ? 'killer' : at)),
     );
-    await supervise(world, { options: { maxAttempts: 2 }, names: ['q', 'other'] });
+    await supervise(world, { options: {}, names: ['q', 'other'] });
     assert.deepEqual(
       [await failedIn(shared.queue('q')), await failedIn(shared.queue('other'))],
       [Array(4).fill('killer'), []],
     );
   });
+});
 
-  it('leaves its neighbors all of their attempts', async () => {
+describe('items that crashes have interrupted', () => {
+  /** Starts all items of the queues, crashes the process, and waits until its lease has expired. */
+  async function crash(world: FakeWorld, times: number, names = ['q']): Promise<void> {
+    for (const _ of upTo(times)) {
+      const { shared, connection } = world.start();
+      for (const name of names) shared.queue(name, QUIET).work(forever, { concurrency: 50 });
+      await settled();
+      connection.close();
+      void shared.close();
+      await world.pass(TTL_MS + SECOND, TTL_MS / 2);
+    }
+  }
+
+  it('are never delivered again with maxAttempts 1', async () => {
+    await using world = new FakeWorld();
+    const queue = world.start().shared.queue('q', { ...QUIET, maxAttempts: 1 });
+    await fill(queue, upTo(2));
+    await crash(world, 1);
+    await assert.rejects(queue.take({ timeoutMs: 0 }), { code: 'FUNK_TIMED_OUT' });
+    assert.deepEqual(await queue.counts(), { ...EMPTY, failed: 2 });
+  });
+
+  for (const [crashes, maxAttempts, running] of [
+    [1, 2, 50],
+    [1, 10, 50],
+    [2, 3, 1],
+    [2, 10, 16],
+    [3, 10, 1],
+  ] as const)
+    it(`run ${running} at a time after ${crashes} of ${maxAttempts} attempts, beside other jobs`, async () => {
+      await using world = new FakeWorld();
+      const { shared } = world.start();
+      await fill(shared.queue('q'), upTo(50));
+      await crash(world, crashes);
+      const attempts: number[] = [];
+      const job = ({ attempt }: QueueItem): unknown => attempts.push(attempt) && sleep(5 * SECOND);
+      shared.queue('q', { ...QUIET, maxAttempts }).work(job, { concurrency: 50 });
+      await settled();
+      const other = shared.queue('other');
+      other.work(() => undefined);
+      await fill(other, upTo(5));
+      await world.pass(500);
+      assert.deepEqual([attempts, await other.counts()], [Array(running).fill(crashes + 1), EMPTY]);
+    });
+
+  it('can all be taken before any is finished, and a call with a timeout is not held back', async () => {
+    await using world = new FakeWorld();
+    const queue = world.start().shared.queue('q', QUIET);
+    await fill(queue, upTo(3));
+    await crash(world, 3);
+    const items = [await queue.take(), await queue.take({ timeoutMs: 0 })];
+    void queue.take().then((item) => items.push(item));
+    await world.pass(58 * SECOND, 2 * SECOND);
+    assert.equal(items.length, 2);
+    await world.pass(4 * SECOND, SECOND);
+    await Promise.all(items.map((item) => item.done()));
+    assert.deepEqual(await queue.counts(), EMPTY);
+  });
+
+  it('finish if one waits for another, and the wait is reported', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    const reports: unknown[] = [];
+    const [parent, child] = [shared.queue('parent'), shared.queue('child', { onError: (e) => reports.push(e) })];
+    await Promise.all([parent.put('1'), child.put('2')]);
+    await crash(world, 3, ['parent', 'child']);
+    parent.work(() => new Promise((resolve) => child.work(resolve)));
+    await world.pass(62 * SECOND, 2 * SECOND);
+    assert.deepEqual([await parent.counts(), await child.counts(), reports.length], [EMPTY, EMPTY, 1]);
+    assert.match(reports.join(), /items of queue child are waiting for another job/);
+  });
+
+  it('get their last attempt while other jobs keep the process busy', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    const [queue, polled] = [shared.queue('q', { maxAttempts: 3 }), shared.queue('polled')];
+    await Promise.all([queue.put('1'), polled.put('2')]);
+    await crash(world, 2);
+    const item = await polled.take({ timeoutMs: 0 });
+    queue.work(() => undefined);
+    await world.pass(500);
+    assert.deepEqual([await queue.counts(), item.held()], [EMPTY, true]);
+  });
+});
+
+describe('an acknowledgement', () => {
+  it('frees its ID for an item that is added at the same time', async () => {
     await using world = new FakeWorld();
     const queue = world.start().shared.queue('q');
-    await fill(queue, ['flaky', 'killer']);
-    let failures = 0;
-    const onEnd = (): void => assert.ok(failures++ > 0);
-    await supervise(world, { options: { maxAttempts: 2 }, onEnd });
-    assert.deepEqual([await failedIn(queue), failures], [['killer'], 2]);
+    await queue.put('1', { id: 'report' });
+    const item = await queue.take();
+    await Promise.all([item.done(), queue.put('2', { id: 'report', delayMs: 60 * SECOND })]);
+    assert.deepEqual(await queue.counts(), { ...EMPTY, delayed: 1 });
   });
 
-  it('is not run again with maxAttempts 1 if it had the process to itself', async () => {
+  it('does not wait for a burst of new items', async () => {
     await using world = new FakeWorld();
-    const options = { ...QUIET, maxAttempts: 1 };
-    const [victim, queue] = [world.start(), world.start().shared.queue('q', options)];
-    await fill(queue, ['first', 'killer']);
-    victim.shared.queue('q', options).work(({ text }) => text === 'killer' && (victim.connection.close() ?? forever()));
-    await world.pass(TTL_MS + SECOND, SECOND);
-    await assert.rejects(queue.take({ timeoutMs: 0 }), { code: 'FUNK_TIMED_OUT' });
-    assert.deepEqual(await failedIn(queue), ['killer']);
+    const queue = world.start().shared.queue('q');
+    await queue.put('1');
+    const item = await queue.take();
+    let added = 0;
+    const puts = upTo(4_000).map(() => queue.put('x').then(() => added++));
+    await puts[0];
+    const addedBefore = await item.done().then(() => added);
+    await Promise.all(puts);
+    assert.ok(addedBefore < 3_000, `${addedBefore} items came first`);
   });
+});
 
-  it('is not assumed after a single crash, so the items are retried at full concurrency', async () => {
-    await using world = new FakeWorld();
-    const [victim, queue] = [world.start(), world.start().shared.queue('q')];
-    await fill(queue, upTo(100));
-    victim.shared.queue('q', QUIET).work(forever, { concurrency: 100 });
-    await settled();
-    victim.connection.close();
-    const attempts: number[] = [];
-    queue.work(({ attempt }) => attempts.push(attempt) && sleep(5 * SECOND), { concurrency: 100 });
-    await world.pass(TTL_MS + SECOND, SECOND);
-    assert.deepEqual(attempts, Array(100).fill(2));
-  });
+it('refused writes leave no keys behind', async () => {
+  await using world = new FakeWorld();
+  const { shared, connection } = world.start();
+  const queue = shared.queue('q');
+  for (const _ of upTo(5)) {
+    connection.refusal = 'etcdserver: mvcc: database space exceeded';
+    await assert.rejects(queue.put('x'), { code: 'FUNK_STORE_REFUSED' });
+    connection.refusal = undefined;
+    await queue.put('x');
+  }
+  assert.equal([...world.store.keys.keys()].filter((key) => key.startsWith('test/.writes/')).length, 1);
 });
 
 describe('a job that is always released', () => {

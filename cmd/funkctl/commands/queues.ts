@@ -5,6 +5,7 @@
 import type { KeyValue, KvClient } from '../../../src/client.ts';
 import { prefixRange } from '../../../src/model/prefix-range.ts';
 import {
+  initialAttemptLog,
   type JobName,
   parseJobKey,
   type QueueCounts,
@@ -118,8 +119,11 @@ async function changeItem(
   if (item === undefined) return false;
   const deletions = [key, `${prefix}errors/${id}`].map((one) => ({ kind: 'delete', key: one }) as const);
   const put = { kind: 'put', key: `${prefix}items/${id}`, value: item.value } as const;
+  const log = initialAttemptLog(item.value);
+  const logs = log === undefined ? [] : [{ kind: 'put', key: `${prefix}attempts/${id}`, value: log } as const];
   const isUnchanged = { key, target: 'modRevision', relation: 'equal', operand: item.modRevision } as const;
-  return (await kv.txn([isUnchanged], action === 'retry' ? [...deletions, put] : deletions, [], call)).succeeded;
+  const operations = action === 'retry' ? [...deletions, put, ...logs] : deletions;
+  return (await kv.txn([isUnchanged], operations, [], call)).succeeded;
 }
 
 /** All IDs are listed before any item is retried, because it may fail again at once. */
