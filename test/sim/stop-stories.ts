@@ -35,6 +35,10 @@ function voterNames(simulation: Simulation): string[] {
   return leaderView(simulation).configuration.voters.map(nodeIdOf).sort();
 }
 
+function isVoter(simulation: Simulation, { nodeId }: Machine): boolean {
+  return voterNames(simulation).includes(nodeId);
+}
+
 function names(machines: readonly Machine[]): string[] {
   return machines.map(({ nodeId }) => nodeId).sort();
 }
@@ -109,6 +113,21 @@ function allStopInTime(options: Pick<SimulationOptions, 'voters' | 'votersMin' |
   });
 }
 
+/** The options of `--bootstrap-expect 5`. */
+const DECLARED_FIVE: Partial<SimulationOptions> = { voters: 5, votersMin: 3, declaredSize: 5 };
+
+function scaledIn(how: 'together' | 'one after the other', declared: number): Scenario {
+  const name = `a crash right after 2 of 5 have stopped ${how} does not stop the cluster, with ${declared} declared`;
+  return story(name, { voters: 5, votersMin: declared, declaredSize: declared }, (simulation) => {
+    const [crashed, ...others] = simulation.chance.shuffled(simulation.machines) as [Machine, ...Machine[]];
+    const stopping = others.slice(0, 2);
+    if (how === 'together') leaveTogether(simulation, stopping);
+    else for (const machine of stopping) leaveTogether(simulation, [machine]);
+    simulation.crash(crashed, 'killed');
+    serves(simulation, 'two of three');
+  });
+}
+
 export const STOP_STORIES: readonly Scenario[] = [
   keepsVote(0),
   keepsVote(3),
@@ -140,7 +159,51 @@ export const STOP_STORIES: readonly Scenario[] = [
       assert.deepEqual(voterNames(simulation), names(simulation.machines), 'all three still vote');
     },
   ),
-  story('a declared cluster of 5 shrinks to 3 and no further', { voters: 5, votersMin: 3 }, (simulation) => {
+  scaledIn('together', 3),
+  scaledIn('one after the other', 3),
+  scaledIn('together', 0),
+  story('a voter of 5 that does not return loses its vote', { voters: 5, votersMin: 3 }, (simulation) => {
+    leaveTogether(simulation, [followerOf(simulation)]);
+    mustBecome(simulation, 'only running voters', () => missingVoters(simulation), 55_000);
+  }),
+  story('a scale-in during a pause leaves the voters unchanged', { voters: 5, votersMin: 3 }, (simulation) => {
+    simulation.request(leaderOf(simulation), { kind: 'pause', holder: 'test', reason: 'test', forMs: 60_000 });
+    simulation.run(2_000);
+    leaveTogether(simulation, simulation.chance.shuffled(simulation.machines).slice(3));
+    simulation.run(10_000);
+    assert.deepEqual(voterNames(simulation), names(simulation.machines));
+  }),
+  story('a rolling restart of 5 voters never changes them', { voters: 5, votersMin: 3 }, (simulation) => {
+    const counts = new Set<number>();
+    simulation.watchers.push((_process, event) => {
+      if (event.kind === 'configurationChanged' && event.voters.length !== 5 && _process.cluster.raftStatus?.isReady)
+        counts.add(event.voters.length);
+    });
+    for (const machine of simulation.chance.shuffled(simulation.machines)) {
+      leaveTogether(simulation, [machine]);
+      simulation.run(simulation.chance.pick([0, 5_000]) as number);
+      simulation.start(machine);
+      const starting = (): string | undefined => (simulation.view(machine)?.state === 'Operational' ? undefined : 'no');
+      mustBecome(simulation, 'readiness', starting, 10_000);
+    }
+    assert.deepEqual([...counts], []);
+  }),
+  story('a cluster declared with 5 restarts from any three after a slow stop of all', DECLARED_FIVE, (simulation) => {
+    // A node with data does not need the option.
+    for (const machine of simulation.machines) {
+      machine.settings = { declaredSize: undefined };
+      leaveTogether(simulation, [machine]);
+      simulation.start(machine);
+      whole(simulation, 'its return', 10_000);
+    }
+    const order = simulation.chance.shuffled(simulation.machines);
+    leaveTogether(simulation, order.slice(0, 2));
+    simulation.run(10_000);
+    leaveTogether(simulation, order.slice(2));
+    for (const machine of order.slice(0, 3)) simulation.start(machine);
+    serves(simulation, 'the first two to stop, and one more');
+  }),
+  story('a declared cluster of 5 shrinks to 3 and no further', DECLARED_FIVE, (simulation) => {
     const order = simulation.chance.shuffled(simulation.machines);
     const counts = order.slice(0, 3).map((machine) => {
       leaveTogether(simulation, [machine]);
@@ -153,7 +216,7 @@ export const STOP_STORIES: readonly Scenario[] = [
     assert.equal(simulation.view(order[4] as Machine)?.configuration.voters.length, 3);
   }),
   story(
-    'an undeclared cluster of 5 shrinks only when a stop would cost the quorum, reports it, and grows back',
+    'an undeclared cluster of 5 shrinks below 3 only when a stop would cost the quorum, reports it, and grows back',
     { voters: 5 },
     (simulation) => {
       const warnings = collectShrinkWarnings(simulation);
@@ -165,14 +228,14 @@ export const STOP_STORIES: readonly Scenario[] = [
       });
       assert.deepEqual(counts, [
         [5, 0],
-        [5, 0],
-        [3, 5],
-        [1, 5],
+        [3, 0],
+        [3, 0],
+        [1, 3],
       ]);
       const last = (order[4] as Machine).nodeId;
       assert.deepEqual(
         warnings.filter((line) => line.startsWith(last)),
-        [`${last}: 5 to 3`, `${last}: 5 to 1`],
+        [`${last}: 3 to 1`],
       );
       for (const machine of order.slice(0, 4)) simulation.start(machine);
       mustBecome(simulation, 'five voters', () => missingVoters(simulation), 60_000);
@@ -207,6 +270,26 @@ export const STOP_STORIES: readonly Scenario[] = [
       for (const follower of followers) leaveTogether(simulation, [follower]);
       simulation.run(2_000);
       assert.ok(voterNames(simulation).includes(healthy.nodeId));
+    },
+  ),
+  story(
+    'stuck spare nodes that take turns as learners do not postpone the replacement of a dead voter',
+    { voters: 6, votersWanted: 5, votersMin: 3, shards: 8 },
+    (simulation) => {
+      for (let count = 0; count < 5; count++) {
+        const stuck = simulation.addMachine('voter');
+        cutOff(simulation, stuck, ['peer']);
+        simulation.start(stuck);
+        simulation.run(20_000);
+      }
+      const dead = simulation.machines.find((one) => one !== leaderOf(simulation) && isVoter(simulation, one));
+      simulation.crash(dead as Machine, 'killed');
+      mustBecome(
+        simulation,
+        'the replacement',
+        () => (isVoter(simulation, dead as Machine) ? 'none' : undefined),
+        140_000,
+      );
     },
   ),
   story('four stuck learners make room for a healthy spare node', { voters: 1, votersWanted: 7 }, (simulation) => {

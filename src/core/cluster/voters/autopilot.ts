@@ -51,6 +51,8 @@ export class Autopilot {
   readonly #smallNodes: SmallNodes;
   #pendingRequests: PendingRequest[] = [];
   #changing: RequestId | undefined;
+  /** Whether that change affects the voters. Changes of learners must not postpone those of voters. */
+  #changesVoters = false;
   /** Outcomes that are valid only if this node is still the leader. Each is waiting for a read index. */
   readonly #confirming: Map<RequestId, { readonly outcome: ClusterOutcome; readonly done: Done }> = new Map();
   #lastChangeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -251,7 +253,7 @@ export class Autopilot {
     if (requestId !== this.#changing) return false;
     this.#changing = undefined;
     if (outcome.kind === 'changed') {
-      this.#lastChangeAt = now;
+      if (this.#changesVoters) this.#lastChangeAt = now;
       this.#nextAt = now;
     }
     return true;
@@ -313,8 +315,11 @@ export class Autopilot {
 
   #change(change: MembershipChange, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#changing !== undefined) return;
+    const { replica } = this.#context.ownMember;
+    const removesLearner = change.kind === 'remove' && replica.configuration.learners.includes(change.member);
+    this.#changesVoters = change.kind !== 'addLearner' && !removesLearner;
     this.#changing = this.#context.nextRequestId();
-    this.#context.ownMember.replica.step({ kind: 'changeMembers', requestId: this.#changing, change }, now, effects);
+    replica.step({ kind: 'changeMembers', requestId: this.#changing, change }, now, effects);
   }
 
   #wait(wait: PendingRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -423,21 +428,24 @@ export class Autopilot {
       .filter((peer) => founders.length === 0 || founders.includes(peer.node))
       .map((peer) => ({ member: peer.member, aliveSince: this.#aliveSince.get(peer.member) ?? now }))
       .sort((a, b) => a.aliveSince - b.aliveSince || (a.member < b.member ? -1 : 1));
+    const hasLeftGossip = (member: MemberId): boolean => peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member));
     return {
       self,
       now,
       configuration: replica.configuration,
       votersWanted: Math.min(config.votersWanted, ownMember.pauses.votersKept(now) ?? config.votersWanted),
       votersMin: ownMember.size.votersMin,
+      declaredSize: ownMember.size.declaredSize,
       isAutoJoin: config.isAutoJoin,
       isPaused: ownMember.pauses.active(now).length > 0,
       candidates,
       isCaughtUp: (member) => replica.raft?.isCaughtUp?.(member) === true,
+      isStalled: (member) => replica.raft?.isStalled?.(member) === true,
       isOverdue: (member) => this.#learners.isOverdue(member, now),
       isUnreachable: (member) => this.#learners.isUnreachable(member, now),
       absentForMs: (member) => this.#absentFor(member, now),
-      hasLeft: (member) =>
-        (peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member))) && !this.#isInContactWith(member),
+      hasLeft: (member) => hasLeftGossip(member) && !this.#isInContactWith(member),
+      isDeparting: (member) => stopping.includes(member) || peers.isLeaving(nodeIdOf(member)) || hasLeftGossip(member),
       presence: (member) => this.#presence(member),
       retiring,
       excluded,
