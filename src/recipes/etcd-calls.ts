@@ -49,7 +49,7 @@ export interface EtcdCallOptions {
   readonly limitMs: number;
   /** The size of the request, unless it is negligible. */
   readonly bytes?: number;
-  /** An `urgent` request needs no budget and never waits behind others. An `upload` must not delay others. */
+  /** An `urgent` request is always hedged, and never waits behind others. An `upload` must not delay others. */
   readonly traffic?: 'urgent' | 'upload' | undefined;
   /**
    * Whether the request is a write. If an attempt goes unanswered, a later rejection does not prove that the write had
@@ -205,7 +205,7 @@ export class EtcdCalls {
     const address = this.#isClosed ? opened.address : this.#find();
     if (address.endpoints[0] === opened.address.endpoints[0]) return;
     opened.members[Symbol.dispose]();
-    opened.members = new EtcdMembers(address.endpoints, opened.credentials, { logger: NO_LOG, onMoved: this.#onMoved });
+    opened.members = this.#membersOf(address, opened.credentials);
     opened.address = address;
     this.#onMoved();
   }
@@ -215,9 +215,18 @@ export class EtcdCalls {
     const address = this.#find();
     const tls = await openStoreTls(address);
     const credentials = tls.credentials();
-    const members = new EtcdMembers(address.endpoints, credentials, { logger: NO_LOG, onMoved: this.#onMoved });
+    const members = this.#membersOf(address, credentials);
     this.#token = address.credentials?.token;
     return { members, tls, credentials, address };
+  }
+
+  #membersOf({ endpoints }: ResolvedSource, credentials: grpc.ChannelCredentials): EtcdMembers {
+    const onMoved = (): void => {
+      this.#progress.onMoved(members.current);
+      this.#onMoved();
+    };
+    const members: EtcdMembers = new EtcdMembers(endpoints, credentials, { logger: NO_LOG, onMoved });
+    return members;
   }
 
   /**
@@ -246,8 +255,8 @@ export class EtcdCalls {
     const unsupported: EtcdFailure[] = [];
     let latest: Attempt | undefined;
     const mayHedge = (): boolean =>
-      (latest === undefined || this.#progress.isStalled(latest, HEDGE_MS)) &&
-      (call.traffic === 'urgent' || this.#hedges.spend());
+      call.traffic === 'urgent' ||
+      ((latest === undefined || this.#progress.isStalled(latest, HEDGE_MS)) && this.#hedges.spend());
     const answer = await new Promise<CallResult<Path>>((resolve) => {
       members.ask<CallResult<Path>>(
         {

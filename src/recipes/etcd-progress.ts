@@ -15,6 +15,8 @@ const TICK_MS_MAX = 2 * TICK_MS;
 /** The operating system hides the progress of an upload, so it is given the time that it takes at 0.5 Mbit/s. */
 const UPLOAD_BYTES_PER_MS = 64;
 const UPLOAD_MS_MAX = 30_000;
+/** Once the client has switched to another endpoint, the previous one has this long to show that it is still working. */
+const LEFT_BEHIND_MS = 500;
 /** An outage is forgotten if there has been no call for this long. */
 const FORGET_AFTER_MS = 5_000;
 
@@ -40,6 +42,8 @@ export interface Attempt {
   /** The remaining time for the upload. */
   uploadMs: number;
   stalledMs: number;
+  /** How long the attempt's endpoint has been silent since the client switched away from it, if it has. */
+  leftBehindMs?: number | undefined;
   hasProgressed: boolean;
   hasTimedOut: boolean;
 }
@@ -115,6 +119,10 @@ export class EtcdProgress {
     this.#answered.set(member, Math.min(order, this.#answered.get(member) ?? order));
   }
 
+  onMoved(current: EtcdMember): void {
+    for (const attempt of this.#attempts) attempt.leftBehindMs = attempt.member === current ? undefined : 0;
+  }
+
   /** Returns true if the attempt has shown no sign of progress for about `ms`, or since it started. */
   isStalled({ hasProgressed, stalledMs }: Attempt, ms: number): boolean {
     if (this.#wasBlocked && stalledMs < ms) return false;
@@ -144,14 +152,17 @@ export class EtcdProgress {
     attempt.uploadMs -= passedMs;
     call.until = isMoving ? now + call.limitMs : call.until + blockedMs;
     if (isArriving) this.#silentMs = 0;
-    if (isMoving || (attempt.uploadMs > 0 && member.failure === undefined)) {
+    if (attempt.leftBehindMs !== undefined)
+      attempt.leftBehindMs = isArriving || this.#answered.has(member) ? undefined : attempt.leftBehindMs + passedMs;
+    const isLeftBehind = (attempt.leftBehindMs ?? 0) >= LEFT_BEHIND_MS;
+    if (isMoving || (attempt.uploadMs > 0 && member.failure === undefined && !isLeftBehind)) {
       attempt.stalledMs = 0;
       attempt.hasProgressed = true;
       member.unansweredSince = Number.POSITIVE_INFINITY;
       return;
     }
     attempt.stalledMs += passedMs;
-    if (attempt.stalledMs < call.stallMsMax && now < call.until) return;
+    if (attempt.stalledMs < call.stallMsMax && now < call.until && !isLeftBehind) return;
     attempt.hasTimedOut = true;
     attempt.sent.cancel();
   }

@@ -1,6 +1,7 @@
 /** Optimistic transactions. A transaction is retried if another writer changes a key that it has read. */
 import { anything, text, textOrBytes } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
+import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { Revision, StoreOperation } from '../model/kv.ts';
@@ -15,13 +16,13 @@ import { type Caller, created, deleting, firstIn, isMissingRevision, putting, re
 import { Waiting } from './waiting.ts';
 
 const TURNS: SharedByName<RetryTurns> = new SharedByName(
-  ({ timers }, _key, onUnused) => new RetryTurns(timers, onUnused),
+  (context, _key, onUnused) => new RetryTurns(context, onUnused),
 );
 
 export interface TransactionOptions {
   /**
-   * Aborts the call, which then rejects with the signal's abort reason. A commit that has already been sent may still
-   * take effect.
+   * Aborts the call, which then rejects with the signal's abort reason, and has changed nothing. A commit that is
+   * already under way gets 400 ms to complete, after which the call rejects with an `OutcomeUnknownError`.
    */
   readonly signal?: AbortSignal;
   /**
@@ -107,14 +108,29 @@ export async function transaction<T>(
   options: TransactionOptions = {},
 ): Promise<T> {
   const waiting = new Waiting(context, options);
-  return await waiting.bound('transaction', retry(context, run, options, waiting.caller('transaction')));
+  const progress: Progress = { isCommitting: false, hasEnded: false };
+  const outcome = retry(context, run, { ...options, caller: waiting.caller('transaction') }, progress);
+  try {
+    return await waiting.bound('transaction', outcome);
+  } catch (error) {
+    if (!progress.isCommitting && !progress.hasEnded) throw error;
+    await waiting.cleanUp(outcome);
+    if (progress.hasEnded) return await outcome;
+    if (!progress.isCommitting) throw error;
+    throw new OutcomeUnknownError('the transaction was aborted during its commit, which may still take effect');
+  }
+}
+
+interface Progress {
+  isCommitting: boolean;
+  hasEnded: boolean;
 }
 
 async function retry<T>(
   context: Context,
   run: (tx: Transaction) => Promise<T> | T,
-  { signal, holding }: TransactionOptions,
-  caller: Caller | undefined,
+  { signal, holding, caller }: TransactionOptions & { readonly caller: Caller | undefined },
+  progress: Progress,
 ): Promise<T> {
   let endTurn: (() => void) | undefined;
   try {
@@ -126,11 +142,14 @@ async function retry<T>(
       let contested: string | undefined;
       try {
         const result = await run(tx);
+        signal?.throwIfAborted();
+        progress.isCommitting = true;
         contested = await tx.commit(holding);
         if (contested === undefined) return result;
       } catch (error) {
         if (!isMissingRevision(error)) throw error;
       }
+      progress.isCommitting = false;
       if (holding !== undefined && (await context.store.read(reading(holding.key))).kvs.length === 0)
         throw toLostError(holding);
       // A transaction that has lost during its turn competes with another process, or for another key.
@@ -138,6 +157,7 @@ async function retry<T>(
       else await pause(context, conflictBackoffMs(retries + 1, context.clocks.monotonic() - startedAt), signal);
     }
   } finally {
+    progress.hasEnded = true;
     endTurn?.();
   }
 }

@@ -59,9 +59,21 @@ export class Waiting {
     return this.bound(what, this.#context.store.read(query, undefined, this.caller(what)));
   }
 
-  /** Waits for cleanup for as long as the call may wait. The cleanup then continues in the background. */
-  async cleanUp(cleanup: Promise<void>): Promise<void> {
+  /**
+   * Waits for a last request for as long as the call may wait, and briefly after an abort, because the process may exit
+   * as soon as the call has ended. The request then continues in the background.
+   */
+  async cleanUp(cleanup: Promise<unknown>): Promise<void> {
     await this.bound('', cleanup).catch(() => undefined);
+    if (this.#signal?.aborted !== true) return;
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        timer.cancel();
+        resolve();
+      };
+      const timer = this.#context.timers.after(GRACE_MS, resolve);
+      cleanup.then(end, end);
+    });
   }
 
   /**
@@ -174,8 +186,9 @@ export class Waiting {
     this.#hasGivenUp = true;
     const { ms = 0, reason } = this.#context.store.silence?.() ?? {};
     const cause = reason === undefined ? '' : `: ${reason}`;
-    // A loop that retries after each timeout survives a short outage, and still notices a permanent one.
-    return ms >= UNREACHABLE_AFTER_MS
+    // A loop that retries after each timeout survives a short outage, and still notices a permanent one. After a single
+    // attempt, a timeout would be taken to mean that another process holds the lock.
+    return ms >= UNREACHABLE_AFTER_MS || this.#isSingleAttempt
       ? new UnreachableError(`${what}: no response${cause}`)
       : new TimedOutError(`${what}: the store did not respond in time${cause}`);
   }

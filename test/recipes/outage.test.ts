@@ -56,9 +56,9 @@ describe('during an outage', () => {
     };
     const state = hasLease ? 'with a lease' : 'without a lease';
 
-    for (const [timeoutMs, endsByMs] of [
-      [500, 900],
-      [0, 2_000],
+    for (const [timeoutMs, endsByMs, code] of [
+      [500, 900, 'FUNK_TIMED_OUT'],
+      [0, 2_000, 'FUNK_UNREACHABLE'],
     ] as const)
       it(`calls ${state} and timeoutMs: ${timeoutMs} end within ${endsByMs} ms, and leave no key`, async () => {
         for (const [name, call] of Object.entries(WAITS)) {
@@ -66,7 +66,7 @@ describe('during an outage', () => {
           const { shared, connection } = await start(world);
           const outcome = observe(call(shared, { timeoutMs }));
           await world.pass(endsByMs);
-          assert.equal(outcome(), 'FUNK_TIMED_OUT', name);
+          assert.equal(outcome(), code, name);
           connection.mend();
           await world.pass(500);
           assert.deepEqual(recipeKeys(world), [], name);
@@ -104,13 +104,35 @@ describe('during an outage', () => {
       await settled();
       connection.isCut = true;
       controller.abort('stop');
-      await settled();
+      await world.pass(400);
       assert.equal(aborted(), 'stop', name);
-      await world.pass(900);
+      await world.pass(500);
       assert.equal(timed(), 'FUNK_TIMED_OUT', name);
       connection.mend();
       await world.pass(500);
       assert.deepEqual(recipeKeys(world), before, name);
+    }
+  });
+
+  it('a transaction that is aborted during its commit does not claim that it has changed nothing', async () => {
+    for (const [isCut, expected] of [
+      [true, 'FUNK_OUTCOME_UNKNOWN'],
+      [false, 'resolved'],
+    ] as const) {
+      await using world = new FakeWorld();
+      const { shared, connection } = world.start();
+      await shared.counter('earlier').add(1);
+      connection.isCut = isCut;
+      const controller = new AbortController();
+      const txn = connection.txn.bind(connection);
+      connection.txn = (...args) => {
+        controller.abort('stop');
+        return txn(...args);
+      };
+      const outcome = observe(shared.transaction((tx) => tx.put('paid', 'yes'), { signal: controller.signal }));
+      await world.pass(500);
+      assert.equal(outcome(), expected);
+      connection.mend();
     }
   });
 
@@ -182,6 +204,20 @@ describe('a store that refuses writes', () => {
     const warnings = warned.mock.calls.map((call) => call.arguments[0]);
     assert.deepEqual(warnings, ['restoring the key test/a: database space exceeded']);
   });
+});
+
+it('an aborted call removes its key before it rejects, because the process may exit next', async () => {
+  await using world = new FakeWorld();
+  await world.start().shared.lock('a');
+  const before = recipeKeys(world);
+  const controller = new AbortController();
+  const keysAtRejection = world
+    .start()
+    .shared.lock('a', { signal: controller.signal })
+    .catch(() => recipeKeys(world));
+  await settled();
+  controller.abort();
+  assert.deepEqual(await keysAtRejection, before);
 });
 
 it('many calls that wait on one signal add one listener to it, and remove it', async () => {

@@ -57,6 +57,38 @@ describe('requests to the store', { concurrency: true, timeout: 2 * WAIT_MS }, (
         assert.ok(one.bytes[direction] + other.bytes[direction] < 2.2 * VALUE.length, direction);
     });
 
+  it('move to another endpoint when one freezes during a burst of writes, and keep the lease', async () => {
+    await using one = await SlowLink.to(portOf(plain), 1_000);
+    await using other = await SlowLink.to(portOf(plain), 1_000);
+    await using shared = coordination([one.address, other.address], { namespace: 'frozen' });
+    const lock = await shared.lock('held');
+    const before = [one, other].map(({ bytes }) => bytes.up);
+    await shared.transaction((tx) => tx.put('find the endpoint', 'x'.repeat(10_000)));
+    (one.bytes.up - (before[0] ?? 0) > other.bytes.up - (before[1] ?? 0) ? one : other).isFrozen = true;
+    await Promise.all(Array.from({ length: 200 }, () => shared.queue('burst').put('x'.repeat(3_000))));
+    assert.ok(lock.held());
+  });
+
+  it('fail together in an outage, although conflicting transactions take turns', async () => {
+    await using link = await SlowLink.to(portOf(plain), 1_000);
+    await using shared = coordination(link.address, { namespace: 'turns' });
+    let [committed, failed] = [0, 0];
+    for (let count = 0; count < 100; count++)
+      shared
+        .transaction(async (tx) => tx.put('contested', `${(await tx.get('contested'))?.version}`))
+        .then(
+          () => {
+            committed += 1;
+            link.isFrozen = committed >= 3;
+          },
+          () => {
+            failed += 1;
+          },
+        );
+    await until('all have ended', () => committed + failed === 100 || `${committed} and ${failed}`, WAIT_MS);
+    assert.ok(failed > 50, String(failed));
+  });
+
   it('are bounded while the store is silent, and then all fail together', async () => {
     await using one = await FakeEtcdMember.start(1);
     await using other = await FakeEtcdMember.start(1);

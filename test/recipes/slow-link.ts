@@ -6,6 +6,8 @@ const SLICE_BYTES = 8_192;
 export class SlowLink implements AsyncDisposable {
   /** The number of bytes that have been forwarded to the server, and from it. */
   readonly bytes = { up: 0, down: 0 };
+  /** While this is set, the connections stay open and all data is lost. */
+  isFrozen = false;
   readonly #freeAt = { up: 0, down: 0 };
   readonly #bytesPerMs: number;
   readonly #sockets: Set<Socket> = new Set();
@@ -52,6 +54,7 @@ export class SlowLink implements AsyncDisposable {
       }, this.#freeAt[direction] - now);
     };
     from.on('data', (data: Buffer) => {
+      if (this.isFrozen) return;
       from.pause();
       send(data);
     });
