@@ -178,6 +178,11 @@ export class ProgressCheck {
     const hasSpare = (now: readonly MemberId[]): boolean => this.#spares(now).length > 0;
     const voter = this.#chance.pick(this.#healthy.filter(votes));
     if (voter === undefined || !hasSpare(voters) || !isMajority(this.#healthy, voters)) return;
+    // A faulty node that leads well enough to serve may be cut off from the spares (testing.md 10).
+    const leader = this.#leader()?.number ?? voter.number;
+    const isCut = ({ number }: Machine): boolean =>
+      simulation.network.isCut(leader, number, 'peer') || simulation.network.isCut(number, leader, 'peer');
+    if (this.#spares(voters).every(isCut)) return;
     simulation.trace.count('stopWithSpare');
     this.#healthy = this.#healthy.filter((machine) => machine !== voter);
     // A faulty leader may be out of this voter's reach. The voter then cannot know that it will be replaced.

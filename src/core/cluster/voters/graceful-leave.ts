@@ -28,7 +28,12 @@ const NOT_REPLACED =
  * have let it stop (stop-plan.ts).
  */
 const NEEDED_AFTER_MS = 3_000;
-/** A replacement that is in the log may take this much longer than the timeout, because slow disks must commit it. */
+/**
+ * The replacement timeout is extended by a few syncs on a slow disk, and again once the replacement is in the log.
+ * Together, the extensions stay within the 10 s that the supervisor's stop timeout should add.
+ */
+const SLOW_DISK_SYNCS = 3;
+const SLOW_DISK_MS_MAX = 6_000;
 const REPLACEMENT_COMMIT_MS = 3_000;
 
 export class GracefulLeave {
@@ -165,8 +170,7 @@ export class GracefulLeave {
     const awaitsSpare = mustRetire && !this.hasReleased && this.#canBeReplaced();
     this.#hasWaitedForSpare ||= awaitsSpare && this.phase === 'retiring' && now - this.#startedAt >= NEEDED_AFTER_MS;
     const isBeingReplaced = mustRetire && this.#isBeingReplaced();
-    const { replacementTimeoutMs = REPLACEMENT_TIMEOUT_MS } = this.#context.config;
-    const replacementUntil = this.#startedAt + replacementTimeoutMs + (isBeingReplaced ? REPLACEMENT_COMMIT_MS : 0);
+    const replacementUntil = this.#startedAt + this.#replacementMs(isBeingReplaced);
     const input = {
       hasOthers: this.#hasOthers() && !this.#isDrainFutile,
       mustDrain: (shardingDriver.sharding.ownedCount > 0 || shardingDriver.sharding.isReleasing) && !keepsShards,
@@ -189,6 +193,17 @@ export class GracefulLeave {
       }
       this.#performStep(step, this.#steps, now, effects);
     }
+  }
+
+  #replacementMs(isBeingReplaced: boolean): number {
+    const { config, ownMember } = this.#context;
+    const syncMs = ownMember.replica.raft?.sustainedSyncMs ?? 0;
+    const slowDiskMs = Math.min(SLOW_DISK_MS_MAX, SLOW_DISK_SYNCS * syncMs);
+    return (
+      (config.replacementTimeoutMs ?? REPLACEMENT_TIMEOUT_MS) +
+      slowDiskMs +
+      (isBeingReplaced ? REPLACEMENT_COMMIT_MS : 0)
+    );
   }
 
   /** Performs the last step, which is to respond to the stop request. */
