@@ -15,7 +15,7 @@ const TICK_MS_MAX = 2 * TICK_MS;
 /** The operating system hides the progress of an upload, so it is given the time that it takes at 0.5 Mbit/s. */
 const UPLOAD_BYTES_PER_MS = 64;
 const UPLOAD_MS_MAX = 30_000;
-/** Once the client has switched to another endpoint, the previous one has this long to show that it is still working. */
+/** After a switch to another endpoint, the previous one has this long to show that it is still working. */
 const LEFT_BEHIND_MS = 500;
 /** An outage is forgotten if there has been no call for this long. */
 const FORGET_AFTER_MS = 5_000;
