@@ -99,6 +99,8 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/grpc-client',
   'e2e/metrics',
   'recipes/real-stores',
+  'recipes/real-transport',
+  'recipes/full-store',
   'servers/management/contracts',
   'servers/management/users',
   'servers/metrics/dashboard',
