@@ -185,8 +185,8 @@ export class ProgressCheck {
     if (this.#spares(voters).every(isCut)) return;
     simulation.trace.count('stopWithSpare');
     this.#healthy = this.#healthy.filter((machine) => machine !== voter);
-    // A faulty leader may be out of this voter's reach. The voter then cannot know that it will be replaced.
-    const hasLeader = simulation.view(voter)?.leader !== undefined;
+    // A voter that is cut off from such a leader cannot know that it will be replaced.
+    const hasLeader = !isCut(voter);
     const outcomes: (ClusterOutcome | undefined)[] = [];
     simulation.leave(voter, (outcome) => outcomes.push(outcome));
     const lacking = (): string | undefined => {

@@ -51,6 +51,7 @@ scrape_configs:
     honor_labels: true
     http_sd_configs:
       - url: http://127.0.0.1:7950/sd
+        refresh_interval: 15s
 \`\`\`
 
 \`honor_labels\` preserves the \`cluster\` and \`node\` labels of \`funknode_node_info\`. Without it, Prometheus adds them a second time
