@@ -39,6 +39,8 @@ import { settleHandover } from './transfer.ts';
 import type { TornWriteGuard } from './voting.ts';
 import { createTornWriteGuard, isUncancelled, mayAdoptVoteTerm, onPreVoteReq, onVoteReq } from './voting.ts';
 
+export { majorityOf } from './quorum.ts';
+
 /** The tolerance for rounding errors when checking a deadline. It is shorter than any actual sleep. */
 const TIMER_GRAIN_MS = 0.01;
 /** The maximum factor by which event loop lag extends this node's election timeout (raft.md 12.3). */

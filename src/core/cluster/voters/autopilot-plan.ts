@@ -8,6 +8,7 @@ import type { MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
+import { majorityOf } from '../../raft/raft.ts';
 
 /**
  * A voter that has been down for this long is replaced, if another node can take its place. A voter that has left
@@ -176,10 +177,6 @@ function target(input: AutopilotInput): number {
   const fresh = input.candidates.filter(({ member }) => !voters.includes(member) && !input.retiring.has(member));
   const reachable = Math.min(input.votersWanted, voters.length + fresh.length);
   return reachable % 2 === 1 ? reachable : reachable - 1;
-}
-
-function majorityOf(count: number): number {
-  return Math.floor(count / 2) + 1;
 }
 
 function mayShrink(input: AutopilotInput): boolean {
