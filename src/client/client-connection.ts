@@ -1,8 +1,9 @@
-/** A management client's connection. The underlying channel is replaced when the credentials are renewed. */
-import type { ChannelOptions, Client } from '@grpc/grpc-js';
+/** A management client's connection. The channel is replaced when the credentials are renewed or a call times out. */
+import { type ChannelOptions, type Client, connectivityState } from '@grpc/grpc-js';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
 import { loadProtos, type Protos } from '../api/management/protos.ts';
+import { TimedOutError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
@@ -66,9 +67,19 @@ export class ClientConnection {
       this.#credentials.onUse(this.#at);
       return answer;
     } catch (error) {
+      if (error instanceof TimedOutError) this.#disconnect(client);
       const isTlsError = error instanceof Error && /certificate|issuer/i.test(error.message);
       throw (isTlsError ? await credentialProblem(this.#at, credentials) : undefined) ?? error;
     }
+  }
+
+  /** The node may have vanished, and a new connection may reach another node behind the same name or load balancer. */
+  #disconnect(client: Client): void {
+    if (this.#isClosed || client !== this.#cachedClient?.client) return;
+    // A channel that is still connecting already follows the name, and closing it would fail the calls that wait for it.
+    if (client.getChannel().getConnectivityState(false) !== connectivityState.READY) return;
+    this.#cachedClient = undefined;
+    client.close();
   }
 
   close(): void {

@@ -6,6 +6,7 @@
 import { backoffMs } from '../base/backoff.ts';
 import { Listeners } from '../base/listeners.ts';
 import { type Random, shuffle } from '../base/random.ts';
+import { namedEndpoint } from '../io/host-names.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { connectManagement, type ManagementClient } from './client.ts';
@@ -119,6 +120,7 @@ export class ClusterWatch implements ClusterSource {
     let retries = 0;
     let last: string | undefined;
     while (!this.#isClosed) {
+      const startedAt = performance.now();
       let hasSynced = false;
       for (const address of this.#candidates(last)) {
         hasSynced = await this.#follow(address);
@@ -134,19 +136,31 @@ export class ClusterWatch implements ClusterSource {
       this.#forgetLeader();
       if (this.refusal !== undefined) this.#listeners.call();
       const delayMs = backoffMs(retries++, ROUND_BACKOFF_MS_MIN, ROUND_BACKOFF_MS_MAX);
-      await this.#backOff(delayMs * (0.5 + this.#options.random.next()));
+      // A round that has waited for timeouts needs no further delay.
+      const roundMs = performance.now() - startedAt;
+      await this.#backOff(Math.max(0, delayMs * (0.5 + this.#options.random.next()) - roundMs));
     }
   }
 
   /**
    * Returns the addresses to try: the known nodes, then the contacts, and finally the node that just failed. The known
-   * nodes are shuffled, so that the clients of a failed node spread out across the cluster.
+   * nodes are shuffled, so that the clients of a failed node spread out across the cluster. The known nodes may all
+   * have moved, so contacts with a host name are also tried after each connection timeout.
    */
-  #candidates(last: string | undefined): string[] {
+  *#candidates(last: string | undefined): Generator<string> {
     const shuffled = [...this.#known];
     shuffle(this.#options.random, shuffled);
-    const all = [...new Set([...shuffled, ...this.#options.contacts()])];
-    return all.length < 2 || last === undefined ? all : [...all.filter((one) => one !== last), last];
+    const contacts = this.#options.contacts();
+    const names = contacts.filter((contact) => namedEndpoint(contact) !== undefined);
+    const all = [...new Set([...shuffled, ...contacts])];
+    const order = all.length < 2 || last === undefined ? all : [...all.filter((one) => one !== last), last];
+    let turn = 0;
+    for (const address of order) {
+      const startedAt = performance.now();
+      yield address;
+      const hasTimedOut = performance.now() - startedAt >= CONNECT_TIMEOUT_MS / 2;
+      if (hasTimedOut && names.length > 0 && !names.includes(address)) yield names[turn++ % names.length] as string;
+    }
   }
 
   /**

@@ -96,8 +96,8 @@ export class EtcdCalls {
   #token: string | undefined;
   #cluster: string | undefined;
   #lastResponseAt = 0;
-  /** The cluster ID in each endpoint's most recent response, keyed by URL. */
-  readonly #clusters: Map<string, string> = new Map();
+  /** The cluster ID in each endpoint's most recent response. */
+  readonly #clusters: WeakMap<EtcdMember, string> = new WeakMap();
   #isClosed = false;
 
   /**
@@ -216,6 +216,7 @@ export class EtcdCalls {
     const tls = await openStoreTls(address);
     const credentials = tls.credentials();
     const members = this.#membersOf(address, credentials);
+    await members.open();
     this.#token = address.credentials?.token;
     return { members, tls, credentials, address };
   }
@@ -316,13 +317,13 @@ export class EtcdCalls {
    */
   #checkClusterId<Path extends EtcdPath>(
     response: ResponseFor<Path>,
-    { url }: EtcdMember,
+    member: EtcdMember,
     { all }: EtcdMembers,
   ): CallResult<Path> {
     const cluster = response.header?.clusterId ?? '';
     const now = performance.now();
-    this.#clusters.set(url, cluster);
-    const isAgreed = all.every((member) => this.#clusters.get(member.url) === cluster);
+    this.#clusters.set(member, cluster);
+    const isAgreed = all.every((one) => this.#clusters.get(one) === cluster);
     if (
       this.#cluster !== undefined &&
       cluster !== this.#cluster &&

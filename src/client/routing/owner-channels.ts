@@ -2,14 +2,9 @@
  * Keeps one grpc-js channel per node. A channel is created on demand, and closed when its address is no longer
  * published.
  */
-import {
-  Channel,
-  type ChannelCredentials,
-  type ChannelInterface,
-  type ChannelOptions,
-  connectivityState,
-} from '@grpc/grpc-js';
+import { type ChannelCredentials, type ChannelInterface, type ChannelOptions, connectivityState } from '@grpc/grpc-js';
 import { deadlineIn } from '../../io/deadlines.ts';
+import { openChannel } from '../../io/host-names.ts';
 import { withoutIpServerName } from '../../io/tls/grpc-server-name.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { OwnerCache } from './owner-cache.ts';
@@ -85,7 +80,7 @@ export class OwnerChannels {
   #getOrCreate(address: string): OwnerChannel {
     const held = this.#open.get(address);
     if (held !== undefined) return held;
-    const channel = new Channel(`dns:///${address}`, this.#credentials, this.#options);
+    const channel = openChannel(`dns:///${address}`, this.#credentials, this.#options);
     const created: OwnerChannel = { channel, waiting: new Set(), isWatched: false };
     this.#open.set(address, created);
     return created;

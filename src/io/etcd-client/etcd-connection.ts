@@ -1,6 +1,8 @@
 /** A connection to one etcd member, which can tell whether data is arriving on it. */
 import type { Socket } from 'node:net';
 import * as grpc from '@grpc/grpc-js';
+import { type Endpoint, formatEndpoint, grpcTarget } from '../../model/endpoint.ts';
+import { openChannel } from '../host-names.ts';
 import { withoutIpServerName } from '../tls/grpc-server-name.ts';
 
 /** The channel options. They cap the reconnect back-off, so that a member is used again soon after an outage. */
@@ -17,14 +19,38 @@ const CHANNEL: grpc.ChannelOptions = {
 };
 const PING_TIMEOUT_MS = 3_000;
 
+export interface EtcdTarget {
+  readonly url: string;
+  /** If the URL has a host name: the name, and the one of its addresses to connect to. Default: any of them. */
+  readonly pinned?: { readonly name: Endpoint; readonly address: string } | undefined;
+}
+
+/** Returns the `host:port` of a URL. */
+export function authorityOf(url: string): string {
+  return url.replace(/^https?:\/\//, '');
+}
+
 /** A gRPC client that connects on its first request. */
 export class EtcdConnection extends grpc.Client {
   readonly #sockets: ReadonlySet<Socket>;
 
-  constructor(url: string, credentials: grpc.ChannelCredentials, pingTimeoutMs: number = PING_TIMEOUT_MS) {
+  constructor(
+    { url, pinned }: EtcdTarget,
+    credentials: grpc.ChannelCredentials,
+    pingTimeoutMs: number = PING_TIMEOUT_MS,
+  ) {
     const sockets = new Set<Socket>();
-    const options = { ...CHANNEL, 'grpc.keepalive_timeout_ms': pingTimeoutMs };
-    super(url.replace(/^https?:\/\//, ''), collectingSockets(withoutIpServerName(credentials), sockets), options);
+    const target = pinned ? grpcTarget({ host: pinned.address, port: pinned.name.port }) : `dns:///${authorityOf(url)}`;
+    const channel = openChannel(target, collectingSockets(withoutIpServerName(credentials), sockets), {
+      ...CHANNEL,
+      'grpc.keepalive_timeout_ms': pingTimeoutMs,
+      // The server is sent the name, and its certificate must be valid for the name.
+      ...(pinned && {
+        'grpc.default_authority': formatEndpoint(pinned.name),
+        'grpc.ssl_target_name_override': pinned.name.host,
+      }),
+    });
+    super(target, credentials, { channelOverride: channel });
     this.#sockets = sockets;
   }
 

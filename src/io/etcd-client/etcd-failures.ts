@@ -14,7 +14,7 @@ const NO_RESPONSE: readonly status[] = [
 ];
 /** Matches errors that are specific to one member, because it is a learner, runs an old version, or is lagging. */
 const MEMBER_REFUSES = /not supported for learner|not capable|too many requests/;
-const NEVER_SENT = /^No connection established/;
+const NEVER_SENT = /^(?:No connection established|Name resolution failed|Channel closed before call started)/;
 
 // etcd uses the same status code for several errors, so these can only be recognized by their messages.
 export const LEASE_EXISTS: RegExp = /lease already exists/;

@@ -1,13 +1,17 @@
 /**
  * Selects which member of a standalone etcd cluster to use. Requests and watches go to one member at a time. The client
  * switches to another member if the current one fails, or if the other member responds first despite being tried later.
- * Each node orders the members differently, which spreads the load.
+ * Each node orders the members differently, which spreads the load. Each address of a host name counts as a member, and
+ * the names are looked up again whenever a member fails or is slow.
  */
 import { randomInt } from 'node:crypto';
+import { isIP } from 'node:net';
 import type * as grpc from '@grpc/grpc-js';
+import type { Endpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import { EtcdConnection } from './etcd-connection.ts';
+import { lookUpAddresses, namedEndpoint } from '../host-names.ts';
+import { authorityOf, EtcdConnection, type EtcdTarget } from './etcd-connection.ts';
 import type { EtcdFailure } from './etcd-failures.ts';
 
 /**
@@ -16,8 +20,18 @@ import type { EtcdFailure } from './etcd-failures.ts';
 const RETURN_MS = 15_000;
 /** On a slow link, a ping waits behind the data that is being uploaded. */
 const UPLOAD_PING_TIMEOUT_MS = 30_000;
+/** The minimum time between two lookups of a name. */
+const LOOKUP_INTERVAL_MS = 500;
+/** How long the first request waits for the names to be looked up. */
+const FIRST_LOOKUP_MS = 1_000;
+/**
+ * If the only member has sent nothing during a failed request that took this long, the client connects again. Its
+ * address may be a load balancer's, which sends the new connections to another server.
+ */
+const RECONNECT_AFTER_MS = 1_000;
 
 export class EtcdMember {
+  /** The endpoint's URL, followed by the member's address if the host name has several. */
   readonly url: string;
   /** Whether the member is known to belong to the same etcd cluster as the others. */
   isAdmitted = false;
@@ -25,13 +39,15 @@ export class EtcdMember {
   failure: string | undefined;
   /** The time of the oldest unanswered request, or Infinity if there is none. */
   unansweredSince: number = Number.POSITIVE_INFINITY;
+  readonly #target: EtcdTarget;
   #credentials: grpc.ChannelCredentials;
   #connections: { brief?: EtcdConnection; bulk?: EtcdConnection; urgent?: EtcdConnection; upload?: EtcdConnection } =
     {};
   #isClosed = false;
 
-  constructor(url: string, credentials: grpc.ChannelCredentials) {
+  constructor(target: EtcdTarget, credentials: grpc.ChannelCredentials, url: string = target.url) {
     this.url = url;
+    this.#target = target;
     this.#credentials = credentials;
   }
 
@@ -59,6 +75,11 @@ export class EtcdMember {
     return this.#connections.upload;
   }
 
+  /** The number of bytes received on {@link brief}, or 0 if it is not connected. */
+  get bytesRead(): number {
+    return this.#connections.brief?.bytesRead ?? 0;
+  }
+
   /** Uses the given credentials for new requests. Requests in flight continue. */
   reconnect(credentials: grpc.ChannelCredentials): void {
     for (const connection of Object.values(this.#connections)) connection.close();
@@ -72,7 +93,7 @@ export class EtcdMember {
   }
 
   #connect(pingTimeoutMs?: number): EtcdConnection {
-    const connection = new EtcdConnection(this.url, this.#credentials, pingTimeoutMs);
+    const connection = new EtcdConnection(this.#target, this.#credentials, pingTimeoutMs);
     if (this.#isClosed) connection.close();
     return connection;
   }
@@ -96,10 +117,25 @@ export type AskMember<Answer extends { readonly kind: string }> = (
   onEnd: (answer: Answer | EtcdFailure) => void,
 ) => void;
 
+/** One of the URLs that the client was given. */
+interface EtcdEndpoint {
+  readonly url: string;
+  /** The host name and port, or undefined if the URL has an IP address. */
+  readonly name: Endpoint | undefined;
+  /** The members, keyed by their addresses. Until a lookup has succeeded, there is one, which connects by name. */
+  members: ReadonlyMap<string, EtcdMember>;
+  /** The earliest time for the next lookup, or Infinity while one is in progress. */
+  lookUpAt: number;
+}
+
 export class EtcdMembers {
-  readonly all: readonly EtcdMember[];
+  readonly #endpoints: readonly EtcdEndpoint[];
+  readonly #hasNames: boolean;
+  #all: readonly EtcdMember[];
+  #credentials: grpc.ChannelCredentials;
   readonly #logger: Logger;
   readonly #onMoved: () => void;
+  /** It remains in use after its name has stopped listing it, until another member responds first. */
   #current: EtcdMember;
   #returnAt = Number.POSITIVE_INFINITY;
   #isClosed = false;
@@ -110,14 +146,38 @@ export class EtcdMembers {
     credentials: grpc.ChannelCredentials,
     { logger, onMoved }: { readonly logger: Logger; readonly onMoved: () => void },
   ) {
-    this.all = shuffled(urls).map((url) => new EtcdMember(url, credentials));
+    this.#endpoints = shuffled(urls).map((url) => ({
+      url,
+      name: namedEndpoint(authorityOf(url)),
+      members: new Map([['', new EtcdMember({ url }, credentials)]]),
+      lookUpAt: 0,
+    }));
+    this.#hasNames = this.#endpoints.some(({ name }) => name !== undefined);
+    this.#all = this.#endpoints.flatMap(({ members }) => [...members.values()]);
+    this.#credentials = credentials;
     this.#current = this.all[0] as EtcdMember;
     this.#logger = logger;
     this.#onMoved = onMoved;
   }
 
+  get all(): readonly EtcdMember[] {
+    return this.#all;
+  }
+
   get current(): EtcdMember {
     return this.#current;
+  }
+
+  /** Finds the addresses of the host names. Call it before the first request. It never rejects. */
+  async open(): Promise<void> {
+    if (!this.#hasNames) return;
+    let timer: NodeJS.Timeout | undefined;
+    const timeout = new Promise((resolve) => {
+      timer = setTimeout(resolve, FIRST_LOOKUP_MS);
+    });
+    await Promise.race([this.#lookUpNames(), timeout]);
+    clearTimeout(timer);
+    this.#setCurrent(this.all[0] as EtcdMember);
   }
 
   /**
@@ -129,10 +189,10 @@ export class EtcdMembers {
     askMember: AskMember<Answer>,
     onAnswer: (answer: Answer | EtcdFailure) => void,
   ): void {
-    const order = this.#order();
+    const first = this.#first();
     const deadline = Date.now() + limitMs;
     const failures = new Map<EtcdMember, string>();
-    let asked = 0;
+    const asked = new Set<EtcdMember>();
     let isOver = false;
     let hedge: NodeJS.Timeout | undefined;
     const finish = (answer: Answer | EtcdFailure): void => {
@@ -150,31 +210,44 @@ export class EtcdMembers {
         finish(answer);
         return;
       }
+      void this.#lookUpNames();
       // If no member responds, none is marked as failed, because etcd may be electing a leader.
       if (isOver) return this.#onFailed(member, answer.reason);
       failures.set(member, answer.reason);
       askNext();
     };
+    const next = (): EtcdMember | undefined =>
+      asked.size === 0 ? first : this.#order().find((member) => !asked.has(member));
     const onSlow = (): void => {
-      if (Date.now() >= deadline || mayHedge?.() !== false) askNext();
+      void this.#lookUpNames();
+      if (Date.now() >= deadline || next() === undefined || mayHedge?.() !== false) askNext();
       else hedge = setTimeout(onSlow, hedgeMs).unref();
     };
     const askNext = (): void => {
       clearTimeout(hedge);
-      const member = order[asked];
+      const member = next();
       // The deadline may have passed while the process was paused. Attempts in flight are always awaited.
-      if (member === undefined || this.#isClosed || (asked > 0 && Date.now() >= deadline)) {
-        if (failures.size < asked) return;
+      const isTooLate = this.#isClosed || (asked.size > 0 && Date.now() >= deadline);
+      if (member === undefined || isTooLate) {
+        // A lookup may yet find another member.
+        if (!isTooLate && this.#hasNames) hedge = setTimeout(onSlow, LOOKUP_INTERVAL_MS / 2).unref();
+        if (failures.size < asked.size) return;
         const reasons = [...failures].map(([{ url }, why]) => `${url}: ${why}`).join('; ');
         return finish({ kind: 'failed', reason: this.#isClosed ? 'the client is closed' : reasons, isRefused: false });
       }
-      asked += 1;
+      asked.add(member);
       const now = performance.now();
       const silentMs = Math.max(0, now - member.unansweredSince);
       member.unansweredSince = Math.min(member.unansweredSince, now);
-      if (asked < order.length) hedge = setTimeout(onSlow, Math.max(0, hedgeMs - silentMs)).unref();
+      if (this.#hasNames || asked.size < this.all.length)
+        hedge = setTimeout(onSlow, Math.max(0, hedgeMs - silentMs)).unref();
+      const bytesRead = this.all.length === 1 ? member.bytesRead : 0;
       try {
-        askMember(member, deadline, (answer) => onEnd(member, answer));
+        askMember(member, deadline, (answer) => {
+          const wasSilent = bytesRead > 0 && isFailure(answer) && member.bytesRead === bytesRead;
+          if (wasSilent && performance.now() - now >= RECONNECT_AFTER_MS) member.reconnect(this.#credentials);
+          onEnd(member, answer);
+        });
       } catch (error) {
         // Later attempts start from a timer or a callback, where no caller could catch the error.
         queueMicrotask(() => onEnd(member, { kind: 'failed', reason: errorMessage(error), isRefused: false }));
@@ -186,38 +259,75 @@ export class EtcdMembers {
   /** Marks a member as verified. Once any member has been verified, unverified members are not used. */
   admit(member: EtcdMember): void {
     member.isAdmitted = true;
-    if (!this.#current.isAdmitted) this.#current = member;
+    if (!this.#current.isAdmitted && this.all.includes(member)) this.#setCurrent(member);
   }
 
   reconnect(credentials: grpc.ChannelCredentials): void {
     if (this.#isClosed) return;
-    for (const member of this.all) member.reconnect(credentials);
+    this.#credentials = credentials;
+    for (const member of new Set([this.#current, ...this.all])) member.reconnect(credentials);
   }
 
   [Symbol.dispose](): void {
     this.#isClosed = true;
-    for (const member of this.all) member.close();
+    for (const member of new Set([this.#current, ...this.all])) member.close();
   }
 
   #order(): EtcdMember[] {
     const others = this.all.filter(
       (member) => member !== this.#current && member.isAdmitted === this.#current.isAdmitted,
     );
-    const order = [
+    return [
       this.#current,
       ...others.filter(({ failure }) => failure === undefined),
       ...others.filter(({ failure }) => failure !== undefined),
     ];
-    const first = this.all[0] as EtcdMember;
+  }
+
+  #first(): EtcdMember {
+    const preferred = this.all[0] as EtcdMember;
     const now = performance.now();
-    if (now < this.#returnAt || !order.includes(first)) return order;
+    if (now < this.#returnAt || preferred.isAdmitted !== this.#current.isAdmitted) return this.#current;
     this.#returnAt = now + RETURN_MS;
-    return [first, ...order.filter((member) => member !== first)];
+    return preferred;
+  }
+
+  #setCurrent(member: EtcdMember): void {
+    if (!this.all.includes(this.#current)) this.#current.close();
+    this.#current = member;
+  }
+
+  async #lookUpNames(): Promise<void> {
+    if (this.#hasNames && !this.#isClosed) await Promise.all(this.#endpoints.map((one) => this.#lookUp(one)));
+  }
+
+  async #lookUp(endpoint: EtcdEndpoint): Promise<void> {
+    const { url, name, members: before } = endpoint;
+    if (name === undefined || performance.now() < endpoint.lookUpAt) return;
+    endpoint.lookUpAt = Number.POSITIVE_INFINITY;
+    // The known members remain in use while DNS is unavailable. One that connects by name reports the error itself.
+    const addresses = await lookUpAddresses(name.host).catch(() => []);
+    endpoint.lookUpAt = performance.now() + LOOKUP_INTERVAL_MS;
+    if (addresses.length === 0 || this.#isClosed) return;
+    // One IPv4 and one IPv6 address, as `localhost` has, are taken to be the same server.
+    const isOneServer = new Set(addresses.map((address) => isIP(address))).size === addresses.length;
+    const isAdmitted = [...before.values()].some((member) => member.isAdmitted);
+    const create = (address: string): EtcdMember => {
+      const pinned = isIP(address) === 0 ? undefined : { name, address };
+      const member = new EtcdMember({ url, pinned }, this.#credentials, isOneServer ? url : `${url} (${address})`);
+      member.isAdmitted = isAdmitted;
+      return member;
+    };
+    const keys = isOneServer ? [addresses.join(' ')] : addresses;
+    endpoint.members = new Map(keys.map((key) => [key, before.get(key) ?? create(key)]));
+    const listed = new Set(this.#endpoints.flatMap(({ members }) => [...members.values()]));
+    for (const member of this.all) if (!listed.has(member) && member !== this.#current) member.close();
+    this.#all = [...new Set([...this.all.filter((member) => listed.has(member)), ...listed])];
   }
 
   #prefer(member: EtcdMember): void {
-    if (member === this.#current) return;
-    this.#current = member;
+    if (member === this.#current || !this.all.includes(member)) return;
+    this.#setCurrent(member);
     this.#returnAt = member === this.all[0] ? Number.POSITIVE_INFINITY : performance.now() + RETURN_MS;
     this.#onMoved();
   }
@@ -229,7 +339,7 @@ export class EtcdMembers {
   }
 
   #onFailed(member: EtcdMember, reason: string): void {
-    if (member.failure === undefined)
+    if (member.failure === undefined && this.all.includes(member))
       this.#logger.log('warn', 'etcd', { text: `${member.url} is not responding, but other endpoints are: ${reason}` });
     member.failure = reason;
   }

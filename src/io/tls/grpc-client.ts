@@ -4,19 +4,27 @@
  */
 import * as grpc from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
+import { openChannel } from '../host-names.ts';
 import type { SecureConnect } from './secure-connect.ts';
 import { SERVER_NAME } from './secure-options.ts';
 
 // Disable gRPC's logging to stderr, because callers handle the errors.
 grpc.setLogVerbosity(grpc.logVerbosity.NONE);
 
-/** Creates a client that connects on its first call. `target` uses gRPC's syntax, such as `dns:///10.0.0.1:7948`. */
+/**
+ * Creates a client that connects on its first call, and follows a host name to its current addresses. `target` uses
+ * gRPC's syntax, such as `dns:///10.0.0.1:7948`.
+ */
 export function grpcClient(connect: SecureConnect, target: string, options: grpc.ChannelOptions): grpc.Client {
   const secured = connect.options();
-  if (secured === undefined) return new grpc.Client(target, grpc.credentials.createInsecure(), options);
+  if (secured === undefined) return clientOf(target, grpc.credentials.createInsecure(), options);
   const { secureContext, checkServerIdentity } = secured;
   const credentials = grpc.credentials.createFromSecureContext(secureContext as SecureContext, {
     ...(checkServerIdentity && { checkServerIdentity }),
   });
-  return new grpc.Client(target, credentials, { ...options, 'grpc.ssl_target_name_override': SERVER_NAME });
+  return clientOf(target, credentials, { ...options, 'grpc.ssl_target_name_override': SERVER_NAME });
+}
+
+function clientOf(target: string, credentials: grpc.ChannelCredentials, options: grpc.ChannelOptions): grpc.Client {
+  return new grpc.Client(target, credentials, { channelOverride: openChannel(target, credentials, options) });
 }

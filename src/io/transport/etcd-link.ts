@@ -62,7 +62,9 @@ export class EtcdLink {
   static async open(options: EtcdLinkOptions, post: (input: EtcdInput) => void, logger: Logger): Promise<EtcdLink> {
     const isSecure = options.endpoints.some((endpoint) => endpoint.startsWith('https:'));
     const certificates = isSecure ? await EtcdCertificates.open(options, logger) : undefined;
-    return new EtcdLink(options.endpoints, certificates, { post, logger });
+    const link = new EtcdLink(options.endpoints, certificates, { post, logger });
+    await link.#members.open();
+    return link;
   }
 
   private constructor(

@@ -14,7 +14,10 @@ import { skipWithoutLoopback } from '../../tools/platform-needs.ts';
  * Calls a server on `host` whose certificate is for owner.test and 127.0.0.1. The server responds to every call with
  * NOT_FOUND.
  */
-async function callAt(host: string): Promise<{ readonly names: unknown[]; readonly error: ServiceError | null }> {
+async function callAt(
+  host: string,
+  name?: string,
+): Promise<{ readonly names: unknown[]; readonly error: ServiceError | null }> {
   const names: unknown[] = [];
   const server = createSecureServer({ cert: NODE_CERTIFICATE, key: NODE_KEY });
   server.on('secureConnection', (socket: TLSSocket & { servername: unknown }) => names.push(socket.servername));
@@ -23,7 +26,11 @@ async function callAt(host: string): Promise<{ readonly names: unknown[]; readon
   );
   await once(server.listen(0, host), 'listening');
   const { port } = server.address() as AddressInfo;
-  const member = new EtcdMember(`https://${host}:${port}`, credentials.createSsl(Buffer.from(AUTHORITY)));
+  const pinned = name === undefined ? undefined : { name: { host: name, port }, address: host };
+  const member = new EtcdMember(
+    { url: `https://${name ?? host}:${port}`, pinned },
+    credentials.createSsl(Buffer.from(AUTHORITY)),
+  );
   const same = (bytes: Buffer): Buffer => bytes;
   const error = await new Promise<ServiceError | null>((resolve) => {
     member.brief.makeUnaryRequest('/a.B/C', same, same, Buffer.alloc(0), resolve);
@@ -32,6 +39,18 @@ async function callAt(host: string): Promise<{ readonly names: unknown[]; readon
   server.close();
   return { names, error };
 }
+
+describe('a TLS connection to etcd at one of the addresses of a name', () => {
+  it('sends the name, and accepts a certificate for it', async () => {
+    const { names, error } = await callAt('127.0.0.1', 'owner.test');
+    assert.deepEqual([names, error?.code], [['owner.test'], status.NOT_FOUND]);
+  });
+
+  it('rejects a certificate that has the address but not the name', async () => {
+    const { error } = await callAt('127.0.0.1', 'other.test');
+    assert.match(error?.details ?? '', /other\.test\. is not in the cert's altnames/);
+  });
+});
 
 describe('a TLS connection to etcd at an IP address', () => {
   it('sends no server name', async () => {

@@ -1,5 +1,7 @@
 /** Tests watching a cluster from outside, using the management servers of fake nodes on loopback. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '../../../src/base/random.ts';
@@ -105,6 +107,31 @@ describe('an external cluster watch', () => {
     assert.equal(watch.stats().watched, follower.address);
     assert.ok(performance.now() - began < 2_000, 'it took its time');
     assert.deepEqual([...new Set(counts)], [3]);
+  });
+
+  it('tries a contact with a host name without waiting for every known node to time out', async () => {
+    const members = [];
+    let attempts = 0;
+    for (let index = 0; index < 4; index++) {
+      const silent = createServer((socket) => {
+        attempts += 1;
+        open.push(async () => void socket.destroy());
+      });
+      await once(silent.listen(0, '127.0.0.1'), 'listening');
+      open.push(async () => void silent.close());
+      const { port } = silent.address() as AddressInfo;
+      members.push({ name: `n${index}`, tags: { 'ep.clusterfunk.management': `127.0.0.1:${port}` } });
+    }
+    const first = await serve(new FakeNodeHandle(fakeView({ id: 'n0', leader: 'n0', members })));
+    const moved = await serve(new FakeNodeHandle(fakeView({ id: 'n9', leader: 'n9', members: [{ name: 'n9' }] })));
+    open.push(() => moved.server.close());
+    const contacts = [first.address];
+    const watch = startWatch(contacts);
+    await seen(watch, () => true);
+    contacts[0] = moved.address.replace('127.0.0.1', 'localhost');
+    await first.server.close();
+    await seen(watch, ({ leader }) => leader === 'n9');
+    assert.ok(attempts > 0 && attempts < members.length, `${attempts} known nodes were tried`);
   });
 
   it('falls back to its contact addresses when all known nodes are down', async () => {

@@ -1,0 +1,236 @@
+/**
+ * Tests that every client follows a host name. The name's addresses are loopback addresses with a relay to a real node,
+ * and the lookup function is replaced. An address that has vanished accepts connections but never responds, which a
+ * gRPC channel cannot tell from one that drops packets.
+ */
+// Command: npm run test:real
+import assert from 'node:assert/strict';
+import dns from 'node:dns';
+import { once } from 'node:events';
+import { syncBuiltinESMExports } from 'node:module';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { after, before, describe, it, mock } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connectKv, connectManagement, type Credential } from '../../src/client.ts';
+import { FunkNode } from '../../src/index.ts';
+import { readCredentials } from '../../src/io/tls/credential-file.ts';
+import { coordination } from '../../src/recipes.ts';
+import { freePort } from '../support/ports.ts';
+import { tempDir } from '../support/temp-dir.ts';
+
+const [A, B, C] = ['127.0.0.2', '127.0.0.3', '127.0.0.4'];
+/** This is shorter than the interval between the keepalive pings and between the lookups of grpc-js. */
+const WAIT_MS = 9_000;
+const folder = tempDir('names');
+process.env['XDG_CONFIG_HOME'] = folder;
+
+const records = new Map<string, readonly string[]>();
+const lookups = new Map<string, number>();
+const systemLookup = dns.promises.lookup;
+mock.method(dns.promises, 'lookup', async (host: string, options: dns.LookupAllOptions) => {
+  if (!host.endsWith('.test')) return await systemLookup(host, options);
+  lookups.set(host, (lookups.get(host) ?? 0) + 1);
+  const addresses = records.get(host) ?? [];
+  if (addresses.length === 0) throw new Error(`getaddrinfo ENOTFOUND ${host}`);
+  return addresses.map((address) => ({ address, family: 4 }));
+});
+syncBuiltinESMExports();
+
+/** A host name, and a relay to one port of a node at each of the addresses A, B and C. */
+class Service implements Disposable {
+  readonly host: string;
+  readonly address: string;
+  /** The addresses that do not respond. */
+  readonly vanished: Set<string> = new Set();
+  readonly #servers: Server[] = [];
+  readonly #links: { readonly at: string; readonly sockets: readonly Socket[]; bytes: number }[] = [];
+
+  private constructor(port: number) {
+    this.host = `service-${port}.test`;
+    this.address = `${this.host}:${port}`;
+  }
+
+  static async to(node: FunkNode, endpoint: string, addresses: readonly string[]): Promise<Service> {
+    const target = node.view().endpoints.get(endpoint) ?? assert.fail(`no ${endpoint}`);
+    const port = await freePort();
+    const service = new Service(port);
+    for (const at of [A, B, C]) {
+      const server = createServer((socket) => service.#relay(at, socket, target.port)).listen(port, at);
+      service.#servers.push(server);
+      await once(server, 'listening');
+    }
+    service.list(addresses);
+    return service;
+  }
+
+  list(addresses: readonly string[]): void {
+    records.set(this.host, addresses);
+  }
+
+  /** The address of the connection that has carried the most data. */
+  get busiest(): string {
+    return this.#links.reduce((most, link) => (link.bytes > most.bytes ? link : most)).at;
+  }
+
+  /** Silences the open connections to the address. */
+  freeze(at: string): void {
+    for (const link of this.#links) if (link.at === at) for (const socket of link.sockets) socket.unpipe().pause();
+  }
+
+  /** Silences the address, as the failure of its host does. */
+  crash(at: string): void {
+    this.vanished.add(at);
+    this.freeze(at);
+  }
+
+  /** Closes the connections to the address and then silences it, as the deletion of a pod does. */
+  remove(at: string): void {
+    this.vanished.add(at);
+    for (const link of this.#links) if (link.at === at) for (const socket of link.sockets) socket.destroy();
+  }
+
+  [Symbol.dispose](): void {
+    for (const server of this.#servers) server.close();
+    for (const at of [A, B, C]) this.remove(at);
+  }
+
+  #relay(at: string, socket: Socket, port: number): void {
+    const upstream = this.vanished.has(at) ? undefined : connect(port, '127.0.0.1');
+    const link = { at, sockets: upstream === undefined ? [socket] : [socket, upstream], bytes: 0 };
+    this.#links.push(link);
+    for (const one of link.sockets) one.on('error', () => undefined);
+    if (upstream === undefined) return;
+    socket.pipe(upstream).pipe(socket);
+    socket.on('data', (data) => {
+      link.bytes += data.length;
+    });
+  }
+}
+
+/** Removes address A while the name still lists only that address, as a cache does, and lists B a little later. */
+async function moveDuring<T>(service: Service, call: () => Promise<T>): Promise<T> {
+  service.remove(A);
+  await sleep(200);
+  const [result] = await Promise.all([call(), sleep(700).then(() => service.list([B]))]);
+  return result;
+}
+
+async function inTime<T>(promise: Promise<T>): Promise<T> {
+  const late = sleep(WAIT_MS, undefined, { ref: false }).then(() => assert.fail('the client did not follow the name'));
+  return await Promise.race([promise, late]);
+}
+
+describe('a client with a host name', {
+  concurrency: true,
+  timeout: 120_000,
+  skip: process.platform === 'darwin',
+}, () => {
+  const common = { interface: '127.0.0.1', bootstrap: true };
+  const plain = new FunkNode({ ...common, clusterName: `plain-${process.pid}`, inMemory: true });
+  const secured = new FunkNode({
+    ...common,
+    clusterName: `tls-${process.pid}`,
+    dataDir: join(folder, 'n'),
+    secure: true,
+  });
+  const MANAGEMENT = 'ep.clusterfunk.management';
+  let root: Credential;
+
+  before(async () => {
+    for (const node of [plain, secured]) await node.start().then(() => node.ready());
+    root = readCredentials().credentials[0] ?? assert.fail('no credential for root');
+  });
+
+  after(() => Promise.all([plain.stop(), secured.stop()]));
+
+  for (const [kind, node] of Object.entries({ plain, secured })) {
+    const options = (): { credentials?: Credential } => (node === secured ? { credentials: root } : {});
+
+    it(`keeps a lock when the name moves to a new address (${kind})`, async () => {
+      using service = await Service.to(node, 'ep.client', [A]);
+      await using shared = coordination([service.address], { namespace: service.host, ...options() });
+      const lock = await shared.lock('held');
+      await inTime(moveDuring(service, () => shared.transaction((tx) => tx.put('key', 'value'))));
+      assert.ok(lock.held());
+    });
+
+    it(`keeps a lock when one of the addresses that the name lists stops responding (${kind})`, async () => {
+      using service = await Service.to(node, 'ep.client', [A, B, C]);
+      service.crash(A);
+      await using shared = coordination([service.address], { namespace: service.host, ...options() });
+      const lock = await shared.lock('held');
+      await shared.transaction((tx) => tx.put('find the address', 'x'.repeat(20_000)));
+      service.crash(service.busiest);
+      await inTime(shared.transaction((tx) => tx.put('key', 'value')));
+      assert.ok(lock.held());
+    });
+
+    it(`completes a key-value request that started before the name moved (${kind})`, async () => {
+      using service = await Service.to(node, MANAGEMENT, [A]);
+      await using kv = connectKv(service.address, options());
+      await kv.put(service.host, 'value');
+      // The request's first attempt takes all of this time, unless it follows the name.
+      assert.equal((await moveDuring(service, () => kv.get(service.host, { timeoutMs: 5_000 })))?.text, 'value');
+    });
+
+    it(`completes a management call that started before the name moved (${kind})`, async () => {
+      using service = await Service.to(node, MANAGEMENT, [A]);
+      using client = await connectManagement(service.address, { timeoutMs: WAIT_MS, ...options() });
+      assert.equal((await moveDuring(service, () => client.status())).status.nodeId, node.id);
+    });
+  }
+
+  it('keeps a lock when a load balancer has lost the server behind its connection', async () => {
+    using service = await Service.to(plain, 'ep.client', [A]);
+    await using shared = coordination([service.address], { namespace: service.host });
+    const lock = await shared.lock('held');
+    // Let the responses that are in flight arrive.
+    await sleep(500);
+    service.freeze(A);
+    await inTime(shared.transaction((tx) => tx.put('key', 'value')));
+    assert.ok(lock.held());
+  });
+
+  it('makes the management call after a timeout at the new address', async () => {
+    using service = await Service.to(plain, MANAGEMENT, [A]);
+    using client = await connectManagement(service.address, { timeoutMs: WAIT_MS });
+    service.crash(A);
+    service.list([B]);
+    await assert.rejects(client.status({ timeoutMs: 300 }), { code: 'FUNK_TIMED_OUT' });
+    assert.equal((await client.status()).status.nodeId, plain.id);
+  });
+
+  it('follows the name of the etcd that stores the log', async () => {
+    using service = await Service.to(plain, 'ep.client', [A]);
+    const etcdEndpoints = [`http://${service.address}`];
+    // The replaced lookup function exists only in this thread.
+    await using node = new FunkNode({
+      interface: '127.0.0.1',
+      clusterName: 'on-etcd',
+      etcdEndpoints,
+      thread: 'caller',
+    });
+    await node.start().then(() => node.ready());
+    await inTime(moveDuring(service, () => node.kv.put('key', 'value')));
+    assert.equal((await node.kv.get('key'))?.text, 'value');
+  });
+
+  it('reports a name that does not resolve, and connects once it does', async () => {
+    using service = await Service.to(plain, MANAGEMENT, []);
+    await using kv = connectKv(service.address);
+    await assert.rejects(kv.get('key', { timeoutMs: 1_000 }), /Name resolution failed/);
+    service.list([A]);
+    assert.equal(await kv.get('missing'), undefined);
+  });
+
+  it('does not look the name up while it is connected', async () => {
+    using service = await Service.to(plain, MANAGEMENT, [A, B]);
+    using client = await connectManagement(service.address, { timeoutMs: WAIT_MS });
+    await client.status();
+    const count = lookups.get(service.host);
+    await sleep(1_500);
+    await client.status();
+    assert.equal(lookups.get(service.host), count);
+  });
+});
