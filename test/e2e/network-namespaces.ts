@@ -4,8 +4,8 @@
  * reach every node.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { skipWithout } from '../peers/peer.ts';
+import { removeAbandonedNamespaces } from '../tools/leftovers.ts';
 
 export const MIDDLE = '10.91.0.254';
 const MIDDLE_MAC = '02:00:0a:5b:00:fe';
@@ -27,7 +27,7 @@ export class Namespaces implements Disposable {
    * namespace has a container bridge but is not connected yet, like a machine that is booting.
    */
   constructor(count: number, state: 'plugged' | 'bare' = 'plugged') {
-    sweep();
+    removeAbandonedNamespaces();
     try {
       const middle = this.#add('m');
       ip('netns', 'exec', middle, 'sh', '-c', 'echo 0 >/proc/sys/net/ipv4/ip_forward');
@@ -178,12 +178,6 @@ export function cutOff(cut: {
 
 export function reconnect(prefix: string, at: number): void {
   execFileSync('ip', ['netns', 'exec', namespaceOf(prefix, at), 'nft', 'delete', 'table', 'ip', 'cut']);
-}
-
-/** Removes namespaces left behind by killed tests. Their names contain the ID of a process that is not running. */
-function sweep(): void {
-  for (const [name, pid] of ip('netns', 'list').matchAll(/^funk(\d+)-\w+/gm))
-    if (!existsSync(`/proc/${pid}`)) ip('netns', 'delete', name);
 }
 
 function connect(middle: string, namespace: string, at: number, addresses = [addressOf(at)]): void {

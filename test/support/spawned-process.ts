@@ -34,8 +34,9 @@ const running: Set<SpawnedProcess> = new Set();
 process.on('exit', () => {
   for (const each of running) each.kill();
 });
-// The runner aborts a file with SIGTERM, which would otherwise end the process without an `exit` event.
-process.once('SIGTERM', () => process.exit(128 + constants.signals.SIGTERM));
+// The runner aborts a file with SIGTERM. These signals would otherwise end the process without an `exit` event.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+  process.once(signal, () => process.exit(128 + constants.signals[signal]));
 
 /** A child process. It is killed when it is disposed of, or at the latest when the test process exits. */
 export class SpawnedProcess implements AsyncDisposable {

@@ -37,6 +37,8 @@ export async function runFile(name: string, timeoutMs: number): Promise<FileResu
   const files = [join(ROOT, 'dist', name.replace(/\.ts$/, '.js'))];
   let cpuSeconds = 0;
   const abort = new AbortController();
+  const onExit = (): void => abort.abort();
+  process.once('exit', onExit);
   let silence: NodeJS.Timeout | undefined;
   const reported = run({ files, timeout: timeoutMs, signal: abort.signal }) as AsyncIterable<RunnerEvent>;
   for await (const event of reported) {
@@ -53,6 +55,7 @@ export async function runFile(name: string, timeoutMs: number): Promise<FileResu
     else if (!event.data.message?.startsWith('duration_ms ')) events.push(event);
   }
   clearTimeout(silence);
+  process.off('exit', onExit);
   const hasFailed = counts.fail + counts.cancelled > 0 || events.some(({ type }) => type === 'test:fail');
   return { name, hasFailed, seconds: (performance.now() - startedAt) / 1_000, cpuSeconds, events, counts };
 }

@@ -2,10 +2,12 @@
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
+import { SpawnedProcess } from '../support/spawned-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
+import { until } from '../support/until.ts';
 import { ROOT } from './source-tree.ts';
 import { LOGS_VARIABLE } from './test-process.ts';
 
@@ -19,8 +21,10 @@ interface Outcome {
 }
 
 /** Creates a project from the names and bodies of its tests. Returns a function that runs a command in it. */
-function createProject(tests: Readonly<Record<string, string>>): (program: string, args?: string) => Outcome {
-  const root = tempDir('runner');
+function createProject(
+  tests: Readonly<Record<string, string>>,
+  root: string = tempDir('runner'),
+): (program: string, args?: string) => Outcome {
   const write = (path: string, text: string): void => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), text);
@@ -77,6 +81,55 @@ describe('the test runner', () => {
     assert.match(readFileSync(join(logs, 'report.txt'), 'utf8'), /a planned failure/);
     assert.equal(readdirSync(dirname(logs)).length, 1);
   });
+});
+
+/**
+ * Starts a daemon with its own session and an empty environment, which shares the file's output. As root, it runs in a
+ * named network namespace.
+ */
+const LEAVES_A_DAEMON = `
+  const { execFileSync, spawn } = await import('node:child_process');
+  const inside = process.getuid() === 0 ? ['ip', 'netns', 'exec', 'funk' + process.pid + '-1'] : [];
+  if (inside.length > 0) execFileSync('ip', ['netns', 'add', inside[3]]);
+  const daemon = spawn('env', [...inside, 'env', '-i', 'sleep', '120'], { detached: true, stdio: 'inherit' });
+  daemon.unref();
+  appendFileSync('pids', process.pid + ' ' + daemon.pid + ' ');`;
+const WAITS = 'await new Promise((resolve) => setTimeout(resolve, 120_000))';
+const BLOCKS = "process.on('SIGTERM', () => {}); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120_000)";
+
+function isRunning(pid: number): boolean {
+  return /^[^Z]/.test(spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).stdout);
+}
+
+describe('the processes and namespaces of a test file', {
+  concurrency: true,
+  skip: process.platform !== 'linux',
+}, () => {
+  const nobody = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : {};
+  for (const [when, body, target, signal, user] of [
+    ['the file passes', '', undefined, undefined, {}],
+    ['the file gets SIGTERM', WAITS, 'file', 'SIGTERM', {}],
+    ['the file is killed', WAITS, 'file', 'SIGKILL', {}],
+    ['Ctrl+C is pressed', WAITS, 'group', 'SIGINT', {}],
+    ['the runner gets SIGTERM while the file is blocked', BLOCKS, 'runner', 'SIGTERM', {}],
+    ['the runner is killed', WAITS, 'runner', 'SIGKILL', {}],
+    ['the whole process group is killed', WAITS, 'group', 'SIGKILL', {}],
+    ['the runner is killed, without root', WAITS, 'runner', 'SIGKILL', nobody],
+  ] as const)
+    it(`are removed when ${when}`, async () => {
+      const root = tempDir('runner');
+      createProject({ 'unit/a': LEAVES_A_DAEMON + body }, root);
+      spawnSync('chmod', ['-R', 'a+rwX', root]);
+      const options = { cwd: root, env: { PATH: process.env['PATH'], TMPDIR: root }, detached: true, ...user };
+      await using runner = new SpawnedProcess(process.execPath, ['dist/test/run.js'], options);
+      const read = (): string => (existsSync(join(root, 'pids')) ? readFileSync(join(root, 'pids'), 'utf8') : '');
+      await until('the daemon has started', () => read() !== '' || runner.output, 60_000);
+      const [file = 0, daemon = 0] = read().split(' ').map(Number);
+      if (target !== undefined) process.kill({ file, runner: runner.pid, group: -runner.pid }[target], signal);
+      const isClean = (): boolean => !isRunning(file) && !isRunning(daemon) && !existsSync(`/run/netns/funk${file}-1`);
+      await until('nothing is left', isClean, 30_000);
+      assert.equal((await runner.exitCode(30_000)) === 0, target === undefined, runner.output);
+    });
 });
 
 describe('the soak', () => {

@@ -1,12 +1,13 @@
 /**
  * The runner preloads this module in the process of each test file. The process's last output is its CPU time, which
  * includes child processes that it waited for if the system reports them. The module also gives the file its own log
- * directory, and passes the run's seed to fast-check.
+ * directory, marks its processes for `leftovers.ts`, and passes the run's seed to fast-check.
  */
-import { readFileSync, writeSync } from 'node:fs';
+import { readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { isMainThread } from 'node:worker_threads';
 import { TEST_SEED } from '../budget.ts';
+import { markProcess } from './leftovers.ts';
 import { ROOT } from './source-tree.ts';
 
 /** The Node.js option that loads this file. */
@@ -16,6 +17,8 @@ export const CPU_TIME: RegExp = /^cpu_ms (\d+)$/m;
 const TICK_MS = 10;
 /** Names the directory in which tests save the output of the processes that they start. */
 export const LOGS_VARIABLE = 'FUNK_TEST_LOGS';
+/** The file in the log directory that holds the ID of the test file's process. */
+export const PID_FILE = 'pid';
 
 /** Returns the log directory for a source or compiled test file, such as `test/e2e/backup.test.ts`. */
 export function logDirectoryOf(parent: string, name: string): string {
@@ -39,7 +42,12 @@ async function prepare(file: string): Promise<void> {
     writeSync(process.stdout.fd, `cpu_ms ${Math.round((user + system) / 1_000) + childrenMs()}\n`);
   });
   const logs = process.env[LOGS_VARIABLE];
-  if (logs !== undefined) process.env[LOGS_VARIABLE] = logDirectoryOf(logs, relative(join(ROOT, 'dist'), file));
+  if (logs !== undefined) {
+    const directory = logDirectoryOf(logs, relative(join(ROOT, 'dist'), file));
+    process.env[LOGS_VARIABLE] = directory;
+    writeFileSync(join(directory, PID_FILE), String(process.pid));
+  }
+  markProcess(process.pid);
   if (!readFileSync(file, 'utf8').includes("from 'fast-check'")) return;
   const { default: fc } = await import('fast-check');
   fc.configureGlobal({ seed: TEST_SEED });

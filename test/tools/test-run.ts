@@ -1,13 +1,14 @@
 /** Runs stages of test files, a few processes at a time, and prints their results. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SEED_VARIABLE, type Selection } from '../budget.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { COUNTS, type FileResult, formatCounts, formatEvents, runFile } from './file-run.ts';
+import { removeLeftoversOf, startCleanup } from './leftovers.ts';
 import { isolateTestFiles } from './network-isolation.ts';
 import type { Stage } from './test-files.ts';
-import { LOGS_VARIABLE, logDirectoryOf, PRELOAD } from './test-process.ts';
+import { LOGS_VARIABLE, logDirectoryOf, PID_FILE, PRELOAD } from './test-process.ts';
 
 const SLOWEST_COUNT = 10;
 
@@ -32,6 +33,10 @@ export interface Failure {
 export function prepareEnvironment(): void {
   // Each file's run adds listeners to the process.
   process.setMaxListeners(0);
+  // Exiting, unlike dying from the signal, aborts the running files and removes the temporary directories.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+    process.once(signal, () => process.exit(128 + constants.signals[signal]));
+  startCleanup();
   process.env['NODE_OPTIONS'] = `${process.env['NODE_OPTIONS'] ?? ''} ${PRELOAD}`;
   isolateTestFiles();
 }
@@ -69,6 +74,9 @@ async function runAndReport(name: string, logs: string, options: TestRunOptions)
   const { selection, seed, isVerbose, onResult } = options;
   mkdirSync(logs);
   const result = await runFile(name, (selection === 'long' ? 180 : 30) * 60_000);
+  const pidFile = join(logs, PID_FILE);
+  const pid = existsSync(pidFile) ? Number(readFileSync(pidFile, 'utf8')) : 0;
+  if (pid > 0) await removeLeftoversOf(pid);
   if (isVerbose) process.stdout.write((await formatEvents(result)).tests);
   const times = `${result.seconds.toFixed(1)} s (CPU ${result.cpuSeconds.toFixed(1)} s)`;
   console.log(`${result.hasFailed ? '✖' : '✔'} ${name}  ${formatCounts(result)}  ${times}`);
