@@ -1,7 +1,6 @@
 /**
- * Resolves `cluster:///ep.name` to all live endpoints with that name for grpc-js clients, and tracks changes. This is
- * the only file that uses the experimental resolver interface of grpc-js (grpc-node #719), and its test fails if that
- * interface changes.
+ * Resolves `cluster:///ep.name` to all live endpoints with that name for grpc-js clients, and tracks changes. It uses
+ * the experimental resolver interface of grpc-js (grpc-node #719), and its test fails if that interface changes.
  *
  * A resolver must call its listener **only when the list of addresses has changed**. grpc-js resolves again whenever a
  * connection is lost. If it received an unchanged list, it would immediately reconnect and resolve again, looping
