@@ -7,18 +7,20 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { connectKv } from '../../src/client.ts';
 import { budget, IS_SOAK } from '../budget.ts';
-import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
+import { E2E_TIMEOUT_MS, freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { kill } from './program-runs.ts';
 import { skipWithoutPreload, UnsyncedFolder } from './unsynced.ts';
 
 const ROUNDS: number = budget({ full: 1, long: 20 });
 const WRITES = 60;
 const CALL_MS = 3_000;
-/** The number of the sync that fails. It occurs after the cluster is created and before the load ends. */
-const FAILING_SYNC = 60;
+/** The number of the sync that fails. */
+const FAILING_SYNC = 100;
+/** The most batches of writes that the test adds to reach that sync. */
+const MORE_BATCHES = 50;
 const IDS = ['n1', 'n2', 'n3'] as const;
 
-/** Writes keys one at a time until no node responds or `most` keys are written. Returns the acknowledged keys. */
+/** Writes up to `most` keys, one at a time, while any of the nodes is running. Returns the acknowledged keys. */
 async function write(
   nodes: readonly NodeProcess[],
   prefix: string,
@@ -28,7 +30,8 @@ async function write(
   const endpoints = await Promise.all(nodes.map((node) => node.endpoint('ep.clusterfunk.management')));
   const client = connectKv(endpoints);
   const acknowledged: string[] = [];
-  for (let i = 0; i < most && nodes.some(({ isRunning }) => isRunning); i++) {
+  const deadline = performance.now() + E2E_TIMEOUT_MS;
+  for (let i = 0; i < most && nodes.some(({ isRunning }) => isRunning) && performance.now() < deadline; i++) {
     const key = `${prefix}-${i}`;
     const isDone = await client.put(key, key, { timeoutMs: CALL_MS }).then(
       () => true,
@@ -72,7 +75,10 @@ describe('power failures that discard unsynced writes', { skip }, () => {
       const [first, second, third] = nodes as [NodeProcess, NodeProcess, NodeProcess];
       acknowledged.push(...(await write([first, third], `r${round}`, WRITES)));
       if (round === 0) {
-        assert.equal((await second.ended).code, 74, second.output.slice(-2_000));
+        // A follower that lags syncs several writes at once, so the failing sync may need more of them.
+        for (let more = 0; more < MORE_BATCHES && second.isRunning; more++)
+          acknowledged.push(...(await write([first, third], `m${more}`, WRITES)));
+        assert.equal(await second.exitCode(E2E_TIMEOUT_MS), 74, second.output.slice(-2_000));
         assert.match(second.output, /EIO/);
         assert.deepEqual(folders.get('n2')?.failures(), { failed: 1, triedAgain: 0 });
         assert.ok(acknowledged.length > WRITES / 2, `${acknowledged.length} writes were acknowledged`);
@@ -82,7 +88,7 @@ describe('power failures that discard unsynced writes', { skip }, () => {
         if (count === 20) setImmediate(() => killAll(nodes));
       };
       acknowledged.push(...(await write([first, third], `u${round}`, 1_000, cut)));
-      await Promise.all(nodes.map(async (node) => await node.ended));
+      await Promise.all(nodes.map((node) => node.exitCode(E2E_TIMEOUT_MS)));
       for (const [id, folder] of folders) t.diagnostic(`${id}: undone ${JSON.stringify(folder.cutPower())}`);
       nodes = IDS.map((id) => start(id));
       assert.equal((await settled(nodes, { voters: 3 })).clusterId, clusterId);
