@@ -18,6 +18,7 @@ const MANAGEMENT_FILES = [
   'funk/v1/kv.proto',
   'funk/v1/security.proto',
   'funk/v1/operations.proto',
+  'funk/v1/ownership.proto',
 ];
 const FOLDERS = ['clusterfunk', 'funk/v1'];
 

@@ -121,3 +121,4 @@ export {
   type ShardRequest,
 } from './client/routing/shard-fetch.ts';
 export { shardCalls, shardFetch } from './client/shard-clients.ts';
+export { type OwnedShards, type OwnShardsHooks, ownShards } from './node/library/own-shards.ts';

@@ -48,8 +48,9 @@ async function main(words: readonly string[]): Promise<number> {
       return resolveSettings(next);
     };
     const { runWithProgramTasks: runBeside } = await import('./commands/program-tasks.ts');
+    const waitsForApp = programOption(settings, 'waitForApp');
     return await runBeside(settings, config, (onRunning) =>
-      runNode({ version, config, warnings: settings.warnings, readSettings, onRunning }),
+      runNode({ version, config, warnings: settings.warnings, waitsForApp, readSettings, onRunning }),
     );
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;

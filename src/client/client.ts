@@ -76,9 +76,13 @@ export async function connectManagement(
   options: ConnectOptions = {},
 ): Promise<ManagementClient> {
   checkCall({ endpoint: addressCheck, options: CONNECT_OPTIONS }, endpoint, options);
+  return new ManagementClient(await openConnection(managementEndpoint(endpoint), options));
+}
+
+export function managementEndpoint(endpoint: string | Endpoint): Endpoint {
   const parsed = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;
   if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(invalidEndpointMessage(endpoint));
-  return new ManagementClient(await openConnection(parsed, options));
+  return parsed;
 }
 
 /**

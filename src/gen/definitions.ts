@@ -2813,6 +2813,229 @@ export const DEFINITIONS: object = {
         }
        }
       },
+      "Ownership": {
+       "methods": {
+        "Own": {
+         "requestType": "OwnRequest",
+         "requestStream": true,
+         "responseType": "OwnResponse",
+         "responseStream": true
+        }
+       }
+      },
+      "OwnRequest": {
+       "oneofs": {
+        "kind": {
+         "oneof": [
+          "renew",
+          "released",
+          "leave"
+         ]
+        }
+       },
+       "fields": {
+        "renew": {
+         "type": "OwnRenew",
+         "id": 1
+        },
+        "released": {
+         "type": "OwnReleased",
+         "id": 2
+        },
+        "leave": {
+         "type": "OwnLeave",
+         "id": 3
+        }
+       }
+      },
+      "OwnRenew": {
+       "fields": {
+        "sentAtMs": {
+         "type": "double",
+         "id": 1
+        }
+       }
+      },
+      "OwnReleased": {
+       "fields": {
+        "shardCount": {
+         "type": "uint32",
+         "id": 1
+        },
+        "shards": {
+         "rule": "repeated",
+         "type": "OwnedShard",
+         "id": 2
+        }
+       }
+      },
+      "OwnLeave": {
+       "fields": {}
+      },
+      "OwnResponse": {
+       "oneofs": {
+        "kind": {
+         "oneof": [
+          "lease",
+          "layout",
+          "acquire",
+          "release",
+          "lose"
+         ]
+        }
+       },
+       "fields": {
+        "lease": {
+         "type": "OwnLease",
+         "id": 1
+        },
+        "layout": {
+         "type": "OwnLayout",
+         "id": 2
+        },
+        "acquire": {
+         "type": "OwnAcquire",
+         "id": 3
+        },
+        "release": {
+         "type": "OwnRelease",
+         "id": 4
+        },
+        "lose": {
+         "type": "OwnLose",
+         "id": 5
+        }
+       }
+      },
+      "OwnLease": {
+       "fields": {
+        "sentAtMs": {
+         "type": "double",
+         "id": 1
+        },
+        "durationMs": {
+         "type": "uint32",
+         "id": 2
+        },
+        "renewAfterMs": {
+         "type": "uint32",
+         "id": 3
+        },
+        "waitingFor": {
+         "type": "string",
+         "id": 4
+        }
+       }
+      },
+      "OwnLayout": {
+       "fields": {
+        "shardCount": {
+         "type": "uint32",
+         "id": 1
+        },
+        "nextShardCount": {
+         "type": "uint32",
+         "id": 2
+        }
+       }
+      },
+      "OwnAcquire": {
+       "fields": {
+        "shardCount": {
+         "type": "uint32",
+         "id": 1
+        },
+        "shards": {
+         "rule": "repeated",
+         "type": "OwnedShard",
+         "id": 2
+        }
+       }
+      },
+      "OwnRelease": {
+       "fields": {
+        "shardCount": {
+         "type": "uint32",
+         "id": 1
+        },
+        "shards": {
+         "rule": "repeated",
+         "type": "OwnedShard",
+         "id": 2
+        },
+        "timeoutMs": {
+         "type": "uint32",
+         "id": 3
+        },
+        "version": {
+         "type": "uint64",
+         "id": 4
+        }
+       }
+      },
+      "OwnLose": {
+       "fields": {
+        "shardCount": {
+         "type": "uint32",
+         "id": 1
+        },
+        "shards": {
+         "rule": "repeated",
+         "type": "OwnedShard",
+         "id": 2
+        }
+       }
+      },
+      "OwnedShard": {
+       "oneofs": {
+        "_state": {
+         "oneof": [
+          "state"
+         ]
+        }
+       },
+       "fields": {
+        "shard": {
+         "type": "uint32",
+         "id": 1
+        },
+        "epoch": {
+         "type": "uint64",
+         "id": 2
+        },
+        "state": {
+         "type": "bytes",
+         "id": 3,
+         "options": {
+          "proto3_optional": true
+         }
+        },
+        "other": {
+         "type": "OtherOwner",
+         "id": 4
+        },
+        "resumed": {
+         "type": "bool",
+         "id": 5
+        }
+       }
+      },
+      "OtherOwner": {
+       "fields": {
+        "nodeId": {
+         "type": "string",
+         "id": 1
+        },
+        "boot": {
+         "type": "uint64",
+         "id": 2
+        },
+        "epoch": {
+         "type": "uint64",
+         "id": 3
+        }
+       }
+      },
       "Security": {
        "methods": {
         "IssueCertificate": {

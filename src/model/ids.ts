@@ -24,8 +24,8 @@ export type MemberId = Brand<string, 'MemberId'>;
  */
 export type ClusterId = Brand<string, 'ClusterId'>;
 /**
- * A random 53-bit number that is generated each time a process starts. Together with the node ID, it identifies a shard
- * owner.
+ * A random 53-bit number that is generated each time a process starts, and changes when an application attaches or
+ * leaves. Together with the node ID, it identifies a shard owner.
  */
 export type Boot = Brand<number, 'Boot'>;
 /** A Raft term. 0 means none. */
@@ -74,4 +74,25 @@ export function nodeIdOf(member: MemberId): NodeId {
 
 export function dataIdOf(member: MemberId): DataId {
   return member.slice(member.lastIndexOf('@') + 1) as DataId;
+}
+
+const ATTACHED_BOOTS: number = 2 ** 40;
+/** The lowest boot ID of a process with an attached application (ownership.md O-34). */
+export const ATTACHED_BOOT_MIN: number = 2 ** 53 - ATTACHED_BOOTS;
+/** The boot IDs of one process differ by multiples of this. */
+const BOOT_STEP: number = 2 ** 20;
+
+export function isAttachedBoot(boot: Boot): boolean {
+  return boot >= ATTACHED_BOOT_MIN;
+}
+
+/** Returns the boot ID that follows `boot` in the same process. */
+export function nextBoot(boot: Boot, isAttached: boolean): Boot {
+  const next = ((boot % ATTACHED_BOOTS) + BOOT_STEP) % ATTACHED_BOOTS;
+  return ((isAttached ? ATTACHED_BOOT_MIN : ATTACHED_BOOTS) + next) as Boot;
+}
+
+/** Returns true if both boot IDs belong to one process. About one pair of processes in a million also passes. */
+export function isSameProcess(a: Boot, b: Boot): boolean {
+  return a % BOOT_STEP === b % BOOT_STEP;
 }

@@ -6,6 +6,7 @@ import type { MemberStatus } from './member.ts';
 import type { NodeView } from './node-view.ts';
 import {
   applicationState,
+  TAG_ATTACHMENT,
   TAG_CLUSTER_ID,
   TAG_DRAINED,
   TAG_ENTITIES,
@@ -41,6 +42,8 @@ export interface MemberFacts {
   readonly isDoubtful?: boolean;
   readonly isDrained?: boolean;
   readonly isApplicationDown?: boolean;
+  /** Whether the member needs an attached application and has none. */
+  readonly isApplicationAbsent?: boolean;
   /** Whether the member's entities cannot use their database. */
   readonly isDatabaseDown?: boolean;
   /** Whether the leader reports that this voter is not replicating the log. */
@@ -62,6 +65,7 @@ export function factsFromTags(
   | 'ailment'
   | 'isDrained'
   | 'isApplicationDown'
+  | 'isApplicationAbsent'
   | 'isDatabaseDown'
   | 'report'
 > {
@@ -77,6 +81,7 @@ export function factsFromTags(
     ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
     ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),
     ...(applicationState(tag) === 'down' && { isApplicationDown: true }),
+    ...(tag(TAG_ATTACHMENT) === 'absent' && { isApplicationAbsent: true }),
     ...(tag(TAG_ENTITIES) === 'down' && { isDatabaseDown: true }),
     ...(report !== undefined && { report: parseHealthReport(report) }),
   };

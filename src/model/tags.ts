@@ -29,6 +29,11 @@ const APPLICATION_STATES = ['down', 'doubt', 'starting'] as const;
 export const TAG_ENTITIES = 'fn.entities';
 /** The most severe state comes first. */
 export const ENTITY_STATES = ['refused', 'checking', 'down', 'doubt'] as const;
+/**
+ * Set while a node that needs an attached application has none: `absent`, or `leaving` while the application releases
+ * its shards.
+ */
+export const TAG_ATTACHMENT = 'fn.attachment';
 /** The node's deployment name and the process start time in Unix milliseconds, such as `v7@1797877607486`. */
 export const TAG_DEPLOYMENT = 'fn.deployment';
 /** The node's failure zone. Nodes with the same value may fail together. */
@@ -133,6 +138,7 @@ export const META_ORDER: readonly string[] = [
   TAG_WEIGHT,
   TAG_APPLICATION,
   TAG_ENTITIES,
+  TAG_ATTACHMENT,
   TAG_DRAINED,
   TAG_DEPLOYMENT,
   'role',
@@ -156,8 +162,8 @@ export function applicationState(
   return APPLICATION_STATES.find((known) => known === state);
 }
 
-/** Returns true if the node must not take shards, because its entities have not been admitted. */
+/** Returns true if the node must not take shards, because it has no application or its entities have not been admitted. */
 export function awaitsAdmission(tags: ReadonlyMap<string, string>): boolean {
   const state = tags.get(TAG_ENTITIES);
-  return state === 'checking' || state === 'refused';
+  return state === 'checking' || state === 'refused' || tags.has(TAG_ATTACHMENT);
 }

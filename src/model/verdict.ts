@@ -257,16 +257,22 @@ export function overloadFindings(members: readonly MemberFacts[]): Finding[] {
 }
 
 export function applicationFindings(members: readonly MemberFacts[]): Finding[] {
-  const nodes = liveNames(members, ({ isApplicationDown }) => isApplicationDown === true);
-  if (nodes.length === 0) return [];
-  const text = `The application check is failing on ${list(nodes)}.`;
-  return [
-    {
+  const found: Finding[] = [];
+  const absent = liveNames(members, ({ isApplicationAbsent }) => isApplicationAbsent === true);
+  const failing = liveNames(members, (member) => member.isApplicationDown === true && !member.isApplicationAbsent);
+  if (absent.length > 0)
+    found.push({
       severity: 'warning',
-      text,
+      text: `No application is attached to ${list(absent)}, so ${absent.length === 1 ? 'it takes' : 'they take'} no shards.`,
+      advice: "Start the application. If it is running, the node's log says why it was detached.",
+    });
+  if (failing.length > 0)
+    found.push({
+      severity: 'warning',
+      text: `The application check is failing on ${list(failing)}.`,
       advice: "See the node's log for the result of the check, or for the error of its entities.",
-    },
-  ];
+    });
+  return found;
 }
 
 export function certificateFindings({ certificate, node }: Pick<ClusterFacts, 'certificate' | 'node'>): Finding[] {

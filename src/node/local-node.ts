@@ -16,6 +16,7 @@ import { type Endpoint, isLoopback } from '../model/endpoint.ts';
 import { EXIT_NOT_REPLACED } from '../model/exit-codes.ts';
 import type { Boot, NodeId } from '../model/ids.ts';
 import type { History } from '../model/ports/history.ts';
+import type { ReleaseCall } from '../model/ports/shard-hooks.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import { type ReloadReport, withProblems } from '../model/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
@@ -43,6 +44,7 @@ import { LocalNodeHandle } from './local-node-handle.ts';
 import { createUserAccess, LocalStoreAccess } from './local-store-access.ts';
 import { LoopDelay } from '../io/loop-delay.ts';
 import { StallMeter } from '../io/stall-meter.ts';
+import { ApplicationHost } from './attached-application.ts';
 import { checkApplication } from './application-check.ts';
 import { NodeLoop } from './node-loop.ts';
 import type { NodeStorage } from '../io/storage/node-storage.ts';
@@ -60,7 +62,7 @@ import { openEtcdApi } from './open-etcd-api.ts';
 import { openHttp } from './open-http.ts';
 import { identityHome, storedNodeId } from './security/open-security.ts';
 import { openHistory } from './open-history.ts';
-import { ownTags } from './own-tags.ts';
+import { ownTags, type RunnerConfig } from './own-tags.ts';
 import { preloadPackages } from './preload-packages.ts';
 import { reloadNode } from './reload.ts';
 import { applyPendingRootPassword } from './security/root-password.ts';
@@ -88,7 +90,7 @@ export interface LocalNodeHooks extends NodeRunnerHooks, StandInHooks {
 export class LocalNode implements NodeRunner {
   #config: NodeConfig;
   /** The configuration as it was passed in, without the values that the node has filled in. */
-  #given: NodeConfig;
+  #given: RunnerConfig;
   readonly #hooks: LocalNodeHooks;
   readonly #serfAgent: SerfAgent;
   readonly #failures: ContainedFailures;
@@ -102,6 +104,7 @@ export class LocalNode implements NodeRunner {
   #metrics: NodeMetrics | undefined;
   #loop: NodeLoop | undefined;
   #shardHooks: ShardHookCalls | undefined;
+  #application: ApplicationHost | undefined;
   #storage: CurrentStorage | undefined;
   #management: ManagementServer | undefined;
   #discovery: Discovery | undefined;
@@ -380,8 +383,7 @@ export class LocalNode implements NodeRunner {
       history: this.#history,
       onConfirmed: (auth) => this.#secured?.onConfirmed(auth),
     });
-    this.#shardHooks = new ShardHookCalls(this.#hooks, handle, this.#logger('shards'));
-    this.#closers.push(async () => this.#shardHooks?.close());
+    this.#connectApplication(loop, handle);
     this.#hooks.onRunning?.(this.#handle);
     loop.subscribe((event) => this.#onEvent(event));
     if (this.dataDir !== undefined) this.#recordBoots(loop, this.dataDir);
@@ -395,6 +397,25 @@ export class LocalNode implements NodeRunner {
     loop.onTurn(() => stalls.expectWork());
     this.#closers.push(async () => stalls[Symbol.dispose]());
     return { handle, loop };
+  }
+
+  /** Connects the shards to the hooks of the application that embeds this node, or to the one that attaches to it. */
+  #connectApplication(loop: NodeLoop, handle: LocalNodeHandle): void {
+    const { onAcquire, onRelease = async () => [] } = this.#hooks;
+    const application =
+      this.#given.attachment !== undefined
+        ? new ApplicationHost({ loop, handle, logger: this.#logger('application'), onRenewal: () => this.heartbeat() })
+        : undefined;
+    const hooks = application && {
+      ...(onAcquire && { onAcquire }),
+      onRelease: (call: ReleaseCall) => application.release(call) ?? onRelease(call),
+    };
+    this.#application = application;
+    this.#shardHooks = new ShardHookCalls(hooks ?? this.#hooks, handle, this.#logger('shards'));
+    this.#closers.push(async () => {
+      this.#shardHooks?.close();
+      application?.close();
+    });
   }
 
   /** Records each boot ID that gets a lease. Until then, the previous record is more useful to the next process. */
@@ -427,6 +448,7 @@ export class LocalNode implements NodeRunner {
         probePeers: async () => await this.#health?.probe(),
         reload: this.#hooks.onReloadRequested,
         manageEntities: this.#hooks.manageEntities,
+        attachApplication: this.#application?.attach,
         ...(this.#secured?.serverParts(loop) ?? plain),
       }),
     );
@@ -562,6 +584,7 @@ export class LocalNode implements NodeRunner {
   #onEvent(event: NodeEvent): void {
     this.#hooks.onEvent(event);
     this.#shardHooks?.onEvent(event);
+    this.#application?.onEvent(event);
   }
 
   /**
@@ -575,6 +598,8 @@ export class LocalNode implements NodeRunner {
   async #stop(): Promise<void> {
     await this.#starting?.catch(() => undefined);
     if (this.#loop !== undefined && !this.#loop.isStopped && !this.#isHalted) {
+      // The shards are not drained, and are reserved for this node only once its application has stopped (O-36).
+      if (this.#config.restartGraceMs > 0) await this.#application?.dismiss();
       await this.#handle?.leave().catch((error: unknown) => {
         if (error instanceof OutcomeUnknownError) this.#loop?.stop(error.message, EXIT_NOT_REPLACED);
         else this.#hooks.logger?.log('warn', 'leave', { text: String(error) });

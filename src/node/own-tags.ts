@@ -4,6 +4,7 @@ import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import type { TlsMaterial } from '../io/tls/tls-identity.ts';
 import {
   TAG_APPLICATION,
+  TAG_ATTACHMENT,
   TAG_CERTIFICATE,
   TAG_CERTIFICATE_ID,
   TAG_DEPLOYMENT,
@@ -20,6 +21,8 @@ import { certificateIdTag } from '../model/node-certificate.ts';
 export interface RunnerConfig extends NodeConfig {
   /** Whether the node starts with entities, which must be admitted before it takes shards. */
   readonly hasEntities?: boolean;
+  /** Whether an application may attach to the node, or must before it takes shards. An embedded node allows neither. */
+  readonly attachment?: 'optional' | 'required';
 }
 
 /** Returns the node's tags. `trustTags` describe its certificate, if it has one. */
@@ -34,6 +37,7 @@ export function ownTags(
   tags.set(TAG_ROLE, config.kind);
   for (const [name, value] of trustTags) tags.set(name, value);
   if (config.appCheck !== undefined) tags.set(TAG_APPLICATION, 'starting');
+  if (config.attachment === 'required' && config.wantsShards) tags.set(TAG_ATTACHMENT, 'absent');
   if (config.hasEntities === true && config.wantsShards) tags.set(TAG_ENTITIES, 'checking');
   if (config.deployment !== undefined)
     tags.set(TAG_DEPLOYMENT, `${config.deployment}@${Math.floor(performance.timeOrigin)}`);

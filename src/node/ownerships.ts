@@ -137,7 +137,7 @@ export class Ownerships {
     else if (event.kind === 'leaseLost') this.onLeaseEnded();
     else if (event.kind === 'shardsStarted') this.#onStarted(event.shards, event.epoch);
     else if (event.kind === 'shardsReleasing') this.#onReleasing(event.shards, event.epochs);
-    else if (event.kind === 'shardMapChanged') this.#renumber(event.map);
+    else if (event.kind === 'shardMapChanged') this.renumber(event.map);
     else if (event.kind === 'eventsForgotten') this.#revalidate();
     else if (event.kind === 'stopped') this.#onStopped();
   }
@@ -285,7 +285,7 @@ export class Ownerships {
   }
 
   /** Follows the end of a resize, after which the shards of the new numbering occupy the first slots. */
-  #renumber({ shardCount, nextShardCount }: ShardMap): void {
+  renumber({ shardCount, nextShardCount }: Pick<ShardMap, 'shardCount' | 'nextShardCount'>): void {
     const before = this.#numbering;
     this.#numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
     if (before.nextShardCount !== shardCount) return;

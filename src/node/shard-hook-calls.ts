@@ -73,6 +73,14 @@ export class ShardHookCalls {
     this.#retries.clear();
   }
 
+  /** Aborts the signals of the running releases that include one of these shards, which have been lost. */
+  abortReleasesOf(shards: readonly ShardId[]): void {
+    if (this.#releases.size === 0) return;
+    const isLost = isAmong(shards);
+    for (const release of this.#releases)
+      if (release.shards.some(isLost)) release.controller.abort(new HookOverError('lost'));
+  }
+
   #release(event: Extract<NodeEvent, { kind: 'shardsReleasing' }>): void {
     const { version, deadline } = event;
     this.#forget(event.shards);

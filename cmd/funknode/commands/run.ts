@@ -25,6 +25,7 @@ export interface RunFacts {
   readonly version: string;
   readonly config: NodeConfig;
   readonly warnings: readonly string[];
+  readonly waitsForApp?: boolean;
   /** Reads the settings again for a reload. Throws ConfigError if they are invalid. */
   readonly readSettings?: (warn: (warning: string) => void) => NodeConfig;
   /** Called once the node is running. The returned function is called before the node stops. */
@@ -32,7 +33,8 @@ export interface RunFacts {
 }
 
 /** Runs the node, and resolves with the exit code once it has stopped. */
-export async function runNode({ version, config, warnings, readSettings, onRunning }: RunFacts): Promise<number> {
+export async function runNode(facts: RunFacts): Promise<number> {
+  const { version, config, warnings, readSettings, onRunning } = facts;
   const log = await openLog({
     level: config.logLevel,
     format: config.logFormat,
@@ -57,14 +59,18 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
   };
   const logger = interceptSecuredEvent(log, onSecured);
   // Nothing else runs in this process, so a separate thread for the node would only waste memory.
-  const inThread = (settings: NodeConfig): NodeConfig => ({ ...settings, thread: settings.thread ?? 'caller' });
+  const asProgram = (settings: NodeConfig): NodeConfig & { readonly attachment: string } => ({
+    ...settings,
+    thread: settings.thread ?? 'caller',
+    attachment: facts.waitsForApp === true ? 'required' : 'optional',
+  });
   const onReload = (): NodeConfig => {
     const settings = readSettings?.((warning) => log.say('warn', 'setting', warning)) ?? config;
     log.setLevel(settings.logLevel);
-    return inThread(settings);
+    return asProgram(settings);
   };
   const hooks = { logger, onReload, [LOGS_EVENTS]: true };
-  const node: FunkNode = new FunkNode(inThread(config), hooks);
+  const node: FunkNode = new FunkNode(asProgram(config), hooks);
   process.on('SIGHUP', () => {
     // SIGHUP is also sent when the program's terminal closes. `listenForStop` handles that case.
     if (!isHangUp()) node.reload().catch((error: unknown) => log.say('error', 'reload', String(error)));

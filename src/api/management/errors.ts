@@ -12,6 +12,11 @@ export class NotOperationalError extends FunkError {
   readonly code = 'FUNK_NOT_OPERATIONAL';
 }
 
+/** Another application is attached to the node. Nothing was changed. */
+export class AlreadyAttachedError extends FunkError {
+  readonly code = 'FUNK_ALREADY_ATTACHED';
+}
+
 /** The leader is known, but its management endpoint is not responding. Nothing was changed. */
 export class LeaderUnreachableError extends FunkError {
   readonly code = 'FUNK_LEADER_UNREACHABLE';

@@ -6,6 +6,7 @@ import type { ClusterLeaderServiceDefinition } from '../../gen/clusterpb/Cluster
 import type { KvDefinition } from '../../gen/funk/v1/Kv.ts';
 import type { NodeDefinition } from '../../gen/funk/v1/Node.ts';
 import type { OperationsDefinition } from '../../gen/funk/v1/Operations.ts';
+import type { OwnershipDefinition } from '../../gen/funk/v1/Ownership.ts';
 import type { SecurityDefinition } from '../../gen/funk/v1/Security.ts';
 import type { ClusterManagementDefinition } from '../../gen/managepb/ClusterManagement.ts';
 import type { ManagementRight } from '../../model/access.ts';
@@ -18,6 +19,7 @@ export interface Services {
   readonly 'funk.v1.Kv': KvDefinition;
   readonly 'funk.v1.Security': SecurityDefinition;
   readonly 'funk.v1.Operations': OperationsDefinition;
+  readonly 'funk.v1.Ownership': OwnershipDefinition;
 }
 
 /**
@@ -133,6 +135,9 @@ export const METHODS: MethodTable = {
     SetTiming: { permission: 'operate', mutates: true },
     Pause: { permission: 'operate', mutates: true, console: 'own-node' },
     Resume: { permission: 'operate', mutates: true, console: 'own-node' },
+  },
+  'funk.v1.Ownership': {
+    Own: { permission: 'operate', mutates: true },
   },
 };
 

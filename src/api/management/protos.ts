@@ -5,6 +5,7 @@ import type { ClusterLeaderServiceDefinition } from '../../gen/clusterpb/Cluster
 import type { KvDefinition } from '../../gen/funk/v1/Kv.ts';
 import type { NodeDefinition } from '../../gen/funk/v1/Node.ts';
 import type { OperationsDefinition } from '../../gen/funk/v1/Operations.ts';
+import type { OwnershipDefinition } from '../../gen/funk/v1/Ownership.ts';
 import type { SecurityDefinition } from '../../gen/funk/v1/Security.ts';
 import type { ClusterManagementDefinition } from '../../gen/managepb/ClusterManagement.ts';
 import { serviceDefinition } from './service-definition.ts';
@@ -23,6 +24,7 @@ export interface Protos {
   readonly kv: KvDefinition & ServiceDefinition;
   readonly security: SecurityDefinition & ServiceDefinition;
   readonly operations: OperationsDefinition & ServiceDefinition;
+  readonly ownership: OwnershipDefinition & ServiceDefinition;
 }
 
 /** Loads the service definitions, which are shared by the server and by all code that calls another node. */
@@ -33,4 +35,5 @@ export const loadProtos: () => Protos = once(() => ({
   kv: serviceDefinition<Protos['kv']>(KV_SERVICE),
   security: serviceDefinition<Protos['security']>(SECURITY_SERVICE),
   operations: serviceDefinition<Protos['operations']>(OPERATIONS_SERVICE),
+  ownership: serviceDefinition<Protos['ownership']>('funk.v1.Ownership'),
 }));

@@ -21,6 +21,7 @@ const ERROR_MAPPINGS: Readonly<Record<string, ErrorMapping>> = {
   FUNK_NODE_UNREACHABLE: { status: status.UNAVAILABLE, managepb: 'GENERIC' },
   FUNK_UNKNOWN_NODE: { status: status.NOT_FOUND, managepb: 'UNKNOWN_ID' },
   FUNK_ALREADY_MEMBER: { status: status.ALREADY_EXISTS, managepb: 'INVALID' },
+  FUNK_ALREADY_ATTACHED: { status: status.ALREADY_EXISTS, managepb: 'INVALID' },
   FUNK_INVALID_REQUEST: { status: status.INVALID_ARGUMENT, managepb: 'INVALID' },
   FUNK_INVALID_ARGUMENT: { status: status.INVALID_ARGUMENT, managepb: 'INVALID' },
   FUNK_TAGS_TOO_LARGE: { status: status.INVALID_ARGUMENT, managepb: 'INVALID' },

@@ -33,7 +33,7 @@ import type { Revision } from '../../model/kv.ts';
 import type { RecoveredLog } from '../../model/log.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { NodeView } from '../../model/node-view.ts';
-import type { ServingEdition } from '../../model/shard-map.ts';
+import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
 import type { WatchId } from '../kv/messages.ts';
 import type { RaftStatusView } from '../raft/messages.ts';
 import type { ClusterConfig } from './config.ts';
@@ -204,6 +204,26 @@ export class Cluster {
     return startCheck.isHeldBack ? Number.NEGATIVE_INFINITY : ownMember.shardingDriver.sharding.leaseUntil;
   }
 
+  /** Returns the lease for the attached application, or the reason why this leader cannot grant one (O-35). */
+  applicationLease(now: MonotonicMs): { readonly leaseMs: number; readonly problem?: string | undefined } {
+    return now < this.mayServeUntil ? this.#context.ownMember.shardingDriver.applicationLease(now) : { leaseMs: 0 };
+  }
+
+  /** The time after which any lease has expired on every clock. */
+  get leaseWaitMs(): number {
+    return this.#context.ownMember.shardingDriver.sharding.leaseWaitMs;
+  }
+
+  /** How long the application may take to release shards. */
+  get releaseTimeMs(): number {
+    return this.#context.ownMember.shardingDriver.sharding.releaseTimeMs;
+  }
+
+  /** The map that `serving` is based on. The view may show an older one. */
+  get activeMap(): ShardMap | undefined {
+    return this.#context.ownMember.shardingDriver.sharding.activeMap();
+  }
+
   /**
    * Returns this node's epoch for `shard`, or undefined if it does not own the shard. This does not check whether the
    * node holds a lease (O-1).
@@ -358,6 +378,10 @@ export class Cluster {
       case 'releaseFailed':
       case 'acquired':
         shardingDriver.onApplication(input, now, effects);
+        return;
+      case 'attachment':
+        if (this.#isStarted) shardingDriver.onAttachment(input.state, now, effects);
+        else this.#earlyRequests.push(input);
         return;
       case 'confirmed':
         shardingDriver.step({ kind: 'confirmed', node: input.node, version: input.version }, now, effects);

@@ -81,6 +81,8 @@ export type ClusterInput =
   | { readonly kind: 'releaseFailed'; readonly version: LogIndex }
   /** The application has finished with all shards of this release except `held` (O-33). */
   | { readonly kind: 'releasedExcept'; readonly version: LogIndex; readonly held: readonly ShardId[] }
+  /** An application has attached or wants to leave, or it has left or failed and has stopped serving (O-34, O-39). */
+  | { readonly kind: 'attachment'; readonly state: 'attached' | 'leaving' | 'left' | 'failed' }
   /** The application is ready to serve these shards from a `shardsStarted` event. */
   | { readonly kind: 'acquired'; readonly shards: readonly ShardId[]; readonly epoch: LogIndex }
   /** An owner has acknowledged a shard map through clusterfunk's `ConfirmShardMap`. */

@@ -84,7 +84,7 @@ export class OwnMember {
     const { config, random } = this.#context;
     const wallOffsetMs = this.#context.wallMs(0);
     const identity = { node: config.nodeId, boot, exitedBoot: config.exitedBoot, wallOffsetMs };
-    return new ShardingDriver(this.#context, boot, new Sharding(config.sharding, identity, random, now));
+    return new ShardingDriver(this.#context, new Sharding(config.sharding, identity, random, now));
   }
 
   /**

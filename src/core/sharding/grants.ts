@@ -4,7 +4,7 @@
  * the grant (docs/internals/ownership.md section 4).
  */
 import { assert } from '../../base/assert.ts';
-import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
+import { type Boot, isAttachedBoot, type LogIndex, type NodeId, type ShardId, type Term } from '../../model/ids.ts';
 import type { Owner } from '../../model/shard-map.ts';
 import type { ShardingStats } from '../../model/node-stats.ts';
 import type { LeaseRefusalReason, LeaseRelease, LeaseRenew } from '../../wire/sharding/lease.ts';
@@ -242,6 +242,14 @@ export class Grants {
     this.#hasChanged = true;
   }
 
+  /** Called when this leader has taken a new boot ID in place of `previous` (O-34). */
+  onOwnNewBoot(previous: OwnerPair, isGraceful: boolean, now: number): void {
+    this.#ownPinnedUntil = Number.NEGATIVE_INFINITY;
+    this.#hasChanged = true;
+    if (isGraceful) this.onRelease({ kind: 'release', ...previous }, now);
+    else this.#holders.end(previous);
+  }
+
   isVoter(node: NodeId): boolean {
     return this.#voters.has(node);
   }
@@ -477,6 +485,7 @@ export class Grants {
   #exemptAt(pair: OwnerPair): number {
     const prior = this.#election.priorLeaseHolder;
     if (pair.node !== prior?.node || this.#holders.find(pair)?.grantedAt !== undefined) return Number.POSITIVE_INFINITY;
+    if (this.#rules.mayOutlive(pair.boot, 'leadership')) return Number.POSITIVE_INFINITY;
     return this.#rules.priorGrantsEndAt({ ledAt: prior.ledAt, waitMs: leaderWaitMs(this.#config) });
   }
 
@@ -520,7 +529,7 @@ export class Grants {
   }
 
   /** Returns the boot ID that this leader accepts for the node. */
-  #bootOf(node: NodeId): number | undefined {
+  #bootOf(node: NodeId): Boot | undefined {
     return node === this.#self.node ? this.#self.boot : this.#holders.get(node)?.boot;
   }
 
@@ -534,7 +543,8 @@ export class Grants {
     this.#reportedGone.add(key);
     this.#stats.holdersGone += 1;
     effects.push({ kind: 'notify', event: { kind: 'holderGone', node: owner.node, boot: owner.boot } });
-    const isBlameless = this.#leftGracefully.has(key) || this.#massSilence.affects(owner);
+    const isReplacedByApplication = !isAttachedBoot(owner.boot) && isAttachedBoot(this.#bootOf(owner.node) ?? owner.boot);
+    const isBlameless = this.#leftGracefully.has(key) || this.#massSilence.affects(owner) || isReplacedByApplication;
     const hold = isBlameless ? undefined : this.#flapping.onDeath(owner.node, now);
     if (hold !== undefined) effects.push({ kind: 'notify', event: { kind: 'held', ...hold } });
   }

@@ -233,6 +233,13 @@ export class HolderLease {
     for (const [seq, sentAt] of this.#open) this.#open.set(seq, sentAt - byMs);
   }
 
+  /** Discards what was granted to the previous boot ID, and reports its exit with the next renewal (O-34). */
+  onNewBoot(now: number): void {
+    this.#open.clear();
+    this.#answered = { term: 0 as Term, seq: 0 };
+    this.discardGrant(now);
+  }
+
   /** Gives up the lease and stops renewing it. Late grants are ignored, because there are no outstanding renewals. */
   stop(): void {
     this.#isStopped = true;

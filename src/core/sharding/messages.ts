@@ -96,7 +96,13 @@ export type ShardingInput =
   | { readonly kind: 'releaseFailed'; readonly version: LogIndex }
   /** The application has finished with all shards of this release except `held` (O-33). */
   | { readonly kind: 'releasedExcept'; readonly version: LogIndex; readonly held: readonly ShardId[] }
-  /** Whether the application is not allowed to take shards, because its entities have not been admitted. */
+  /**
+   * An application has attached, or none is attached any longer. An earlier one must have stopped serving, and
+   * `isGraceful` is true if it has not failed. This process continues under a new boot ID (O-34), and accepts shards only
+   * if it has an application (O-39).
+   */
+  | { readonly kind: 'attachment'; readonly isAttached: boolean; readonly isGraceful: boolean }
+  /** Whether the application cannot take shards, because it is absent or its entities have not been admitted. */
   | { readonly kind: 'withheld'; readonly active: boolean }
   /** The connection to the previous leader broke at `since`, which starts its grace period early (O-19). */
   | { readonly kind: 'predecessorUnreachable'; readonly since: number }

@@ -3,7 +3,7 @@
  * so that the model test can replace any of them with a planted bug and show that the bug is detected
  * (docs/internals/ownership.md section 8). All other callers use `OWNERSHIP_RULES`.
  */
-import type { Boot, LogIndex } from '../../model/ids.ts';
+import { type Boot, isAttachedBoot, type LogIndex } from '../../model/ids.ts';
 import type { OwnerPair } from '../../model/shard-map.ts';
 
 export type { OwnerPair } from '../../model/shard-map.ts';
@@ -36,6 +36,8 @@ export interface OwnershipRules {
   floor(versions: { readonly active: LogIndex; readonly appended: LogIndex }): LogIndex;
   /** Returns true if the lock that `newer` holds proves that `older`, which has the same node ID, is dead (O-13). */
   isProvenDead(older: OwnerPair, newer: LockHolder): boolean;
+  /** Returns true if an application may still serve under this boot ID after the given event at its node (O-36). */
+  mayOutlive(boot: Boot, event: 'exit' | 'stop' | 'leadership'): boolean;
   /**
    * Returns the time after which no process with the previous leader's node ID holds a grant from an earlier leader
    * (O-15). `ledAt` is a time at which the previous leader had been elected.
@@ -61,6 +63,7 @@ export const OWNERSHIP_RULES: OwnershipRules = {
   mayGrant: (leader) => leader.isReady && !leader.isSuspended && leader.holdsLease,
   floor: (versions) => (versions.active > versions.appended ? versions.active : versions.appended),
   isProvenDead: (older, newer) => older.boot === newer.exitedBoot,
+  mayOutlive: isAttachedBoot,
   priorGrantsEndAt: (times) => times.ledAt + times.waitMs,
   lastGrantAt: (times) => Math.max(times.electedAt, times.recordedAt ?? Number.NEGATIVE_INFINITY),
   longLeasesEndAt: (times) => times.since + times.waitMs,

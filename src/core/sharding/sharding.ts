@@ -22,12 +22,12 @@
 import { assert, unreachable } from '../../base/assert.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
-import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
+import { type Boot, type LogIndex, type NodeId, nextBoot, type ShardId, type Term } from '../../model/ids.ts';
 import type { ShardingStats } from '../../model/node-stats.ts';
 import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
-import { leaderWaitMs, type ShardingConfig, type ShardingTiming, withClusterTiming } from './config.ts';
+import { LEASE_MARGIN_MS, leaderWaitMs, releaseTimeMs, type ShardingConfig, type ShardingTiming, withClusterTiming } from './config.ts';
 import { Coordinator } from './coordinator.ts';
 import { Grants } from './grants.ts';
 import { HolderLease } from './lease.ts';
@@ -85,11 +85,12 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** When this node last applied a change of the lease or the election timeout, or became a ready leader. */
   #timingSince: MonotonicMs;
   #electionMs: number | undefined;
-  readonly #self: ShardingSelf;
+  /** All components share this object too, so that they follow a change of the boot ID. */
+  readonly #self: { -readonly [Field in keyof ShardingSelf]: ShardingSelf[Field] };
   readonly #rules: OwnershipRules;
   readonly #maps: MapState = new MapState();
   readonly #lease: HolderLease;
-  readonly #shards: OwnShards;
+  #shards: OwnShards;
   readonly #reportedDeadAt: Map<NodeId, number> = new Map();
   readonly #stats: ShardingStats;
   #leading: LeaderState | undefined;
@@ -129,12 +130,32 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#ownConfig = config;
     this.#strain = new Strain(this.#config, self.node);
     this.#timingSince = now;
-    this.#self = self;
+    const isOutlived = self.exitedBoot !== undefined && rules.mayOutlive(self.exitedBoot, 'exit');
+    this.#self = { ...self, exitedBoot: isOutlived ? undefined : self.exitedBoot };
     this.#rules = rules;
     this.#now = now;
-    this.#lease = new HolderLease(this.#config, self, random, rules);
-    this.#shards = new OwnShards(self, rules, this.#config);
+    this.#lease = new HolderLease(this.#config, this.#self, random, rules);
+    this.#shards = new OwnShards(this.#self, rules, this.#config);
     this.#stats = emptyStats();
+  }
+
+  get boot(): Boot {
+    return this.#self.boot;
+  }
+
+  /** Returns the lease for an attached application whose renewal is answered at `now`, or 0 if it gets none (O-35). */
+  applicationLeaseMs(now: MonotonicMs): number {
+    if (now >= this.#leaseUntil) return 0;
+    return this.#leading?.grants.isReady === true ? this.#config.leaseMs - LEASE_MARGIN_MS : this.#leaseUntil - now;
+  }
+
+  get releaseTimeMs(): number {
+    return releaseTimeMs(this.#config);
+  }
+
+  /** The time after which any lease has expired on every clock. */
+  get leaseWaitMs(): number {
+    return leaderWaitMs(this.#config);
   }
 
   /**
@@ -393,6 +414,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'releasedExcept':
         if (this.#shards.onReleasedExcept(input.version, input.held, now)) this.#lease.renewNow(now);
         return this.#leading?.grants.noteChange();
+      case 'attachment':
+        return this.#onAttachment(input, now, effects);
       case 'withheld':
         this.#isWithheld = input.active;
         this.#lease.renewNow(now);
@@ -581,16 +604,38 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#leading?.grants.noteChange();
   }
 
-  /** Stops serving immediately, so that the release can be sent to the leader in the same step (O-23). */
+  #onAttachment(
+    { isAttached, isGraceful }: Extract<ShardingInput, { kind: 'attachment' }>,
+    now: number,
+    effects: ShardingEffect[],
+  ): void {
+    if (this.#isStopped) return;
+    const { node, boot } = this.#self;
+    // A release would make the leader move the shards away just before the next application asks for them.
+    const isReleased = isGraceful && !isAttached;
+    if (isReleased && this.#lease.renewAt !== Number.POSITIVE_INFINITY)
+      effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
+    this.#self.exitedBoot = boot;
+    this.#self.boot = nextBoot(boot, isAttached);
+    this.#isWithheld = !isAttached;
+    this.#lease.onNewBoot(now);
+    this.#shards = new OwnShards(this.#self, this.#rules, this.#config);
+    this.#shards.follow({ active: this.#maps.active, pending: this.#maps.pending }, now, effects);
+    this.#leading?.grants.setWantsShards(this.#wantsShards());
+    this.#leading?.grants.onOwnNewBoot({ node, boot }, isReleased, now);
+  }
+
+  /** Stops serving immediately, so that the release can be sent to the leader in the same step (O-23, O-36). */
   #onStopping(now: number, effects: ShardingEffect[]): void {
     if (this.#isStopped) return;
     const hasLeader = this.#lease.renewAt !== Number.POSITIVE_INFINITY;
+    const isOutlived = (this.ownedCount > 0 || this.isReleasing) && this.#rules.mayOutlive(this.boot, 'stop');
     this.#isStopped = true;
     this.#lease.stop();
     this.#shards.stop();
     this.#noteLease(now, effects);
     const { node, boot } = this.#self;
-    if (hasLeader) effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
+    if (hasLeader && !isOutlived) effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
   }
 
   /** Runs at the end of every step to handle due deadlines and update the lease and the statistics. */

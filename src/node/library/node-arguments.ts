@@ -1,5 +1,6 @@
 /** Argument validation for `FunkNode`. */
 import {
+  type ArgumentChecks,
   type Check,
   callback,
   fields,
@@ -30,14 +31,16 @@ const published: Check = kind('{ port } or { host, port } with a port from 1 to 
 
 const logger: Check = fields({ log: callback, child: callback });
 
-export const HOOKS: Check = optionFields({
+const shardHooks: ArgumentChecks = {
   logger: optional(logger),
-  onReload: optional(callback),
   onRelease: optional(callback),
   onAcquire: optional(callback),
   onLost: optional(callback),
   servesBeforeAcquired: optional(booleanValue),
-});
+};
+
+export const HOOKS: Check = optionFields({ ...shardHooks, onReload: optional(callback) });
+export const OWN_SHARDS_HOOKS: Check = optionFields(shardHooks);
 
 /** The argument checks for each `FunkNode` method. */
 export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {

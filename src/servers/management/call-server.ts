@@ -39,11 +39,11 @@ export class CallServer implements Disposable {
   readonly local: LocalMethods;
 
   constructor(options: ManagementServerOptions, maps: MapHistory) {
-    const { handle, logger, store, access = OPEN_ACCESS, identity, issuer } = options;
+    const { handle, logger, store, access = OPEN_ACCESS, identity, issuer, attachApplication } = options;
     const { history, reload, manageEntities, probePeers, securing, reportFailure } = options;
     const protos = loadProtos();
     const [forwarder, counts] = [new LeaderForwarder(handle, identity), this.#counts];
-    const parts = { handle, forwarder, maps, protos, counts, access, logger, store, identity, issuer };
+    const parts = { handle, forwarder, maps, protos, counts, access, logger, store, identity, issuer, attachApplication };
     const context: HandlerContext = { ...parts, history, reload, manageEntities, probePeers, securing, reportFailure };
     const interceptors = [
       createLargeResponseInterceptor(reportFailure),

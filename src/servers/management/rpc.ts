@@ -28,6 +28,7 @@ import { noteCommand } from './command-notes.ts';
 import { CallerGoneError, StreamLimitError } from '../../api/management/errors.ts';
 import { methodTimeoutMs } from '../../api/management/methods.ts';
 import type { LocalCaller } from '../../api/local-calls.ts';
+import type { AttachApplication } from './handlers/node/own.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { whileAllowed } from './method-permissions.ts';
 import type { MapHistory } from './map-history.ts';
@@ -64,6 +65,8 @@ export interface HandlerContext {
   readonly reload: Reload | undefined;
   readonly manageEntities?: ManageEntities | undefined;
   readonly securing: Securing | undefined;
+  /** It is undefined if the node is embedded in an application. */
+  readonly attachApplication?: AttachApplication | undefined;
 }
 
 export interface UnaryCall<Request> {

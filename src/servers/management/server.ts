@@ -15,6 +15,7 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { CallCount } from './call-counts.ts';
 import { CallServer } from './call-server.ts';
 import type { Reload } from './rpc.ts';
+import type { AttachApplication } from './handlers/node/own.ts';
 import type { WatchLimits } from './handlers/node/watch.ts';
 import { MapHistory } from './map-history.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
@@ -53,6 +54,7 @@ export interface ManagementServerOptions {
   readonly reload?: Reload | undefined;
   readonly manageEntities?: ManageEntities | undefined;
   readonly securing?: Securing | undefined;
+  readonly attachApplication?: AttachApplication | undefined;
 }
 
 export interface ManagementStats {

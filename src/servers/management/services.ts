@@ -27,6 +27,7 @@ import { join } from './handlers/node/join.ts';
 import { listNodeEndpoints } from './handlers/node/list-endpoints.ts';
 import { listMembers } from './handlers/node/list-members.ts';
 import { manageKeys } from './handlers/node/manage-keys.ts';
+import { own } from './handlers/node/own.ts';
 import { owns } from './handlers/node/owns.ts';
 import { planShards } from './handlers/node/plan-shards.ts';
 import { query } from './handlers/node/query.ts';
@@ -85,7 +86,7 @@ export type Handlers = ReadonlyMap<string, UnaryHandler<unknown, unknown> | Stre
 
 export interface StreamOptions {
   readonly streams: StreamRegistry;
-  /** The registry for key-value client streams, which have their own limit. */
+  /** The registry for the streams of key-value clients and applications, which have their own limit. */
   readonly exchanges: StreamRegistry;
   readonly watchLimits: WatchLimits | undefined;
 }
@@ -162,6 +163,9 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
       SetTiming: setTiming,
       Pause: pause,
       Resume: resume,
+    },
+    'funk.v1.Ownership': {
+      Own: { create: (context) => own(context, exchanges) },
     },
   };
   return indexByMethod<unknown>(table) as Handlers;

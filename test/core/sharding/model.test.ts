@@ -22,6 +22,12 @@ const BUDGETS: Readonly<Record<string, number>> = {
   'O-17: any acknowledgement will do': 10,
   'O-24: a holder uses the lease that the cluster was created with': 60,
   'O-26: a change to a shorter lease is completed immediately': 60,
+  "O-35: an application's lease counts from its receipt": 100,
+  'O-36: an application exits with its node': 100,
+  'O-36: an application stops with its node': 100,
+  "O-36: an application's lease ends with its node's leadership": 100,
+  'O-37: a lost shard is only released': 100,
+  'O-38: a closed stream is trusted': 100,
   'section 1: an owner is known by its id alone': 30,
   'section 1: nobody looks for a suspended guest': 60,
 };
@@ -56,6 +62,12 @@ describe('sharding: the model', () => {
   it('maintains them, and SO-11, if half of the releases are slow', () => {
     for (let seed = 1; seed <= SEEDS / 4; seed++)
       assert.doesNotThrow(() => runSeed({ seed, config: { releaseTimeoutMs: 2_000 }, calmMs: 6_500 }), `seed ${seed}`);
+  });
+
+  it('maintains them, and SO-12, with attached applications (O-34 to O-38)', () => {
+    const options = { hasApplications: true, config: { releaseTimeoutMs: 2_000 }, calmMs: 12_000 };
+    for (let seed = 1; seed <= SEEDS / 4; seed++)
+      assert.doesNotThrow(() => runSeed({ seed, ...options, changesTiming: seed % 4 === 0 }), `seed ${seed}`);
   });
 
   it('replays a seed exactly', () => {

@@ -5,7 +5,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { NodeKind, NodeRole, NodeState } from '../../../model/node-state.ts';
-import { applicationState } from '../../../model/tags.ts';
+import { applicationState, TAG_ATTACHMENT } from '../../../model/tags.ts';
 import type { ClusterContext } from '../context.ts';
 import type { Conflict } from '../identity/cluster-identity.ts';
 import type { CatchUpProgress } from '../replica/catch-up.ts';
@@ -49,6 +49,8 @@ export interface NodeStateInput {
   readonly holdsLease: boolean;
   /** Whether the application that runs with this node is failing its health check. */
   readonly isApplicationDown: boolean;
+  /** Whether this node takes no shards because no application is attached to it. */
+  readonly isApplicationAbsent?: boolean;
   /**
    * Set if the leader has announced that it is temporarily withholding shards from this node after repeated failures.
    */
@@ -130,6 +132,7 @@ export function buildNodeStateInput(
       !isAssignedNoShards(config.nodeId, shardingDriver) &&
       ownMember.pauses.active(now).length === 0,
     isApplicationDown: applicationState((name) => peers.tags.get(name)) !== undefined,
+    isApplicationAbsent: peers.tags.has(TAG_ATTACHMENT),
     hold: shardHolds.own,
     aliveOthers: () => peers.alive().filter((peer) => peer.member !== self),
     answers: (node) => peers.answers(node),

@@ -101,6 +101,10 @@ export function isLeftOut(input: NodeStateInput): boolean {
 
 function waitingForShards(input: NodeStateInput): Waiting | undefined {
   const { leader, stateSince: since, now, hold } = input;
+  if (leader !== undefined && input.isApplicationAbsent === true && now - since >= SHARDS_TIMEOUT_MS) {
+    const advice = 'no application is attached to this node, so it takes no shards: start the application';
+    return { reason: 'shards', nodes: [], since, advice };
+  }
   if (leader === undefined || !isLeftOut(input)) return undefined;
   const application =
     "this node's application is failing its health check (--app-check or entities), so its shards are on other nodes";

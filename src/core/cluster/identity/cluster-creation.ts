@@ -5,7 +5,7 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Random, randomBelow } from '../../../base/random.ts';
-import type { Boot, ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../model/ids.ts';
+import { ATTACHED_BOOT_MIN, type Boot, type ClusterId, type LogIndex, type MemberId, type NodeId, type Term } from '../../../model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../../model/log.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { encodeConfiguration } from '../../../wire/raft/entry.ts';
@@ -140,5 +140,5 @@ export function mintClusterId(random: Random): ClusterId {
 
 /** Generates a boot ID, which is a positive random 53-bit number that changes each time a node starts. */
 export function mintBoot(random: Random): Boot {
-  return (1 + randomBelow(random, Number.MAX_SAFE_INTEGER - 1)) as Boot;
+  return (1 + randomBelow(random, ATTACHED_BOOT_MIN - 1)) as Boot;
 }

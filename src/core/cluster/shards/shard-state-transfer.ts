@@ -9,7 +9,7 @@
  */
 import { concatBytes } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { Boot, LogIndex, NodeId, ShardId } from '../../../model/ids.ts';
+import { type Boot, isAttachedBoot, type LogIndex, type NodeId, type ShardId } from '../../../model/ids.ts';
 import {
   type FormerOwner,
   HANDED_OVER_BYTES_MAX,
@@ -70,7 +70,7 @@ interface Incoming {
 
 export class ShardStateTransfer {
   readonly #context: ClusterContext;
-  readonly #boot: Boot;
+  #boot: Boot;
   readonly #outgoing: Map<NodeId, Outgoing> = new Map();
   readonly #incoming: Map<ShardId, Incoming> = new Map();
   /**
@@ -106,6 +106,19 @@ export class ShardStateTransfer {
     let next = this.#until;
     for (const { sentAt } of this.#outgoing.values()) next = Math.min(next, sentAt + RESEND_MS);
     return next;
+  }
+
+  /** Drops everything that belongs to the previous boot ID. */
+  onNewBoot(boot: Boot): void {
+    this.#boot = boot;
+    this.#cancel();
+    this.#own.clear();
+    this.#ready.clear();
+    for (const [shard, incoming] of this.#incoming) this.#drop(shard, incoming);
+  }
+
+  get #takesState(): boolean {
+    return this.#context.config.hasAcquireHook || isAttachedBoot(this.#boot);
   }
 
   // Releasing side
@@ -192,7 +205,7 @@ export class ShardStateTransfer {
     if (toBoot !== this.#boot) return;
     // Acknowledge the message even if it is dropped, so that it is not resent.
     this.#context.router.sendToNode(from, { kind: 'handOverAck', version, seq }, effects);
-    if (!this.#context.config.hasAcquireHook) return;
+    if (!this.#takesState) return;
     for (const piece of pieces) this.#onPiece({ node: from, boot: fromBoot, epoch: piece.epoch }, version, piece);
   }
 
@@ -213,7 +226,7 @@ export class ShardStateTransfer {
     if ((isResumed ? this.#own : this.#incoming).size === 0) return;
     for (const [i, shard] of shards.entries()) {
       const bytes = isResumed ? this.#takeOwn(shard, epoch) : this.#takeIncoming(shard, version, from[i]);
-      if (bytes === undefined || !this.#context.config.hasAcquireHook) continue;
+      if (bytes === undefined || !this.#takesState) continue;
       this.#ready.set(shard, { epoch, bytes });
     }
   }

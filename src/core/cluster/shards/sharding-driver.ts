@@ -6,12 +6,13 @@
 import { unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { featureNumber } from '../../../model/features.ts';
 import { FAST_PACE } from '../../../model/follow-pace.ts';
 import type { Boot, LogIndex, MemberId, NodeId, ShardId, Term } from '../../../model/ids.ts';
-import { NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
+import { isAttachedBoot, NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry } from '../../../model/log.ts';
 import type { ShardMap } from '../../../model/shard-map.ts';
-import { awaitsAdmission } from '../../../model/tags.ts';
+import { awaitsAdmission, TAG_ATTACHMENT } from '../../../model/tags.ts';
 import type { RaftEvent } from '../../raft/messages.ts';
 import type {
   FailingApplications,
@@ -51,8 +52,6 @@ interface LastInputs {
 
 export class ShardingDriver {
   readonly sharding: Sharding;
-  /** This process's boot ID, which is generated at startup and again on each call to `renewOwnership`. */
-  readonly boot: Boot;
   readonly stateTransfer: ShardStateTransfer;
   readonly relay: LeaseRelay;
   readonly #context: ClusterContext;
@@ -71,15 +70,21 @@ export class ShardingDriver {
   #renewIntervalMs: number | undefined;
   /** The last lease message that this node sent through a voter. */
   #relayed: { readonly voter: MemberId | undefined; readonly at: MonotonicMs } | undefined;
+  /** Why this leader cannot grant its application a lease, if older nodes prevent it (O-36). */
+  #applicationProblem: string | undefined;
   /** Whether this node was asked to drain and no longer appears in any shard map. */
   isDrained = false;
 
-  constructor(context: ClusterContext, boot: Boot, sharding: Sharding) {
+  constructor(context: ClusterContext, sharding: Sharding) {
     this.#context = context;
-    this.boot = boot;
     this.sharding = sharding;
-    this.stateTransfer = new ShardStateTransfer(context, boot);
+    this.stateTransfer = new ShardStateTransfer(context, sharding.boot);
     this.relay = new LeaseRelay(context);
+  }
+
+  /** This process's boot ID. It is generated at startup, and changes with `renewOwnership` and `onAttachment`. */
+  get boot(): Boot {
+    return this.sharding.boot;
   }
 
   nextDeadline(): MonotonicMs {
@@ -118,6 +123,28 @@ export class ShardingDriver {
   ): void {
     if (input.kind !== 'released') this.step(input, now, effects);
     else if (!this.stateTransfer.begin(input, now, effects)) this.#reportReleased(input.version, now, effects);
+  }
+
+  onAttachment(
+    state: Extract<ClusterInput, { kind: 'attachment' }>['state'],
+    now: MonotonicMs,
+    effects: ClusterEffect[],
+  ): void {
+    const tag = state === 'attached' ? undefined : state === 'leaving' ? state : 'absent';
+    this.#context.gossip.publishUrgently(new Map([[TAG_ATTACHMENT, tag]]), now, effects);
+    if (state === 'leaving') return;
+    this.step({ kind: 'attachment', isAttached: state === 'attached', isGraceful: state === 'left' }, now, effects);
+    this.stateTransfer.onNewBoot(this.boot);
+  }
+
+  applicationLease(now: MonotonicMs): { readonly leaseMs: number; readonly problem: string | undefined } {
+    const mayGrant = isAttachedBoot(this.boot) && !this.#needsApplicationsFeature();
+    return { leaseMs: mayGrant ? this.sharding.applicationLeaseMs(now) : 0, problem: this.#applicationProblem };
+  }
+
+  #needsApplicationsFeature(): boolean {
+    if (this.#election === undefined || !isAttachedBoot(this.boot)) return false;
+    return !this.#context.ownMember.replica.state.features.has(featureNumber('applications'));
   }
 
   #reportReleased(version: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -237,7 +264,13 @@ export class ShardingDriver {
   }
 
   #refreshAdmission(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const active = awaitsAdmission(this.#context.peers.tags);
+    const { ownMember, peers } = this.#context;
+    const needsFeature = this.#last.isReady && this.#needsApplicationsFeature();
+    const refusal = needsFeature ? ownMember.features.enable('applications', now, effects) : undefined;
+    const problem = refusal && `the application on the leader cannot own shards, because ${refusal}`;
+    if (problem !== undefined && this.#applicationProblem === undefined) warn(problem, effects);
+    this.#applicationProblem = problem;
+    const active = awaitsAdmission(peers.tags) || problem !== undefined;
     if (active !== this.sharding.isWithheld) this.step({ kind: 'withheld', active }, now, effects);
   }
 

@@ -7,7 +7,7 @@
  * depend on it.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { type LogIndex, type NodeId, nodeIdOf } from '../../../model/ids.ts';
+import { isSameProcess, type LogIndex, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import {
   PERMIT_HOLDER_BYTES_MAX,
   PERMIT_LEASE_MS_MAX,
@@ -165,7 +165,8 @@ export class RestartPermits {
   /** Returns true if the node is running again as a new process, and all voters and shards are healthy. */
   #hasRestarted({ node, boot }: RestartPermit, now: MonotonicMs): boolean {
     const currentBoot = this.#context.ownMember.shardingDriver.sharding.holderBoot(node);
-    return boot !== 0 && currentBoot !== undefined && currentBoot !== boot && this.#unsettled(now) === undefined;
+    if (boot === 0 || currentBoot === undefined || isSameProcess(currentBoot, boot)) return false;
+    return this.#unsettled(now) === undefined;
   }
 
   #rejectionReason(holder: string, now: MonotonicMs): string | undefined {

@@ -64,7 +64,7 @@ function rig(): {
   const context = fakeContext({ config, random, ownMember, peers: { peer: () => undefined } });
   const replica = new Replica(context);
   replica.clusterId = CLUSTER;
-  const shardingDriver = new ShardingDriver(context, BOOT, sharding);
+  const shardingDriver = new ShardingDriver(context, sharding);
   Object.assign(ownMember, { replica, shardingDriver });
   return { replica, shardingDriver, sharding };
 }

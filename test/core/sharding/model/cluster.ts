@@ -9,6 +9,7 @@ import type { Owner, ShardMap } from '../../../../src/model/shard-map.ts';
 import { type ShardingConfig, shardingConfig } from '../../../../src/core/sharding/config.ts';
 import type { ShardCommit, ShardingEffect } from '../../../../src/core/sharding/messages.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from '../../../../src/core/sharding/rules.ts';
+import { Application, type ApplicationMistake } from './application.ts';
 import type { Disk } from './consensus.ts';
 import { Member, type ModelEnvironment } from './member.ts';
 import { changeLease } from './timing.ts';
@@ -30,6 +31,9 @@ export interface RunOptions {
   readonly hasInsideChecks?: boolean;
   /** If true, the leader keeps changing the lease while there are faults. */
   readonly changesTiming?: boolean;
+  /** If true, applications attach to the processes, and fail independently of them. */
+  readonly hasApplications?: boolean;
+  readonly applicationMistake?: ApplicationMistake;
   readonly stormMs?: number;
   readonly calmMs?: number;
 }
@@ -47,6 +51,7 @@ export function runSeed(options: RunOptions): RunReport {
   cluster.hasInsideChecks = options.hasInsideChecks ?? true;
   const { stormMs = 6_000, changesTiming = false } = options;
   if (changesTiming) cluster.changeTimingUntil(stormMs);
+  if (options.hasApplications === true) cluster.runApplicationsUntil(stormMs, options.applicationMistake);
   cluster.storm(stormMs);
   cluster.calm(options.calmMs ?? (changesTiming ? 10_000 : 4_500));
   return cluster.report();
@@ -68,6 +73,8 @@ export class Cluster implements ModelEnvironment {
   #members: Member[] = [];
   /** Processes whose hosts were replaced. They take no more turns, but their applications serve while a lease lasts. */
   readonly #stranded: Member[] = [];
+  /** The applications that may still hold a lease, including those whose nodes have exited. */
+  #applications: Application[] = [];
   #boots = 0;
   #isStormy = true;
   #turns = 0;
@@ -162,6 +169,47 @@ export class Cluster implements ModelEnvironment {
     });
   }
 
+  /** Attaches applications at random times, and makes them fail (O-34 to O-38). */
+  runApplicationsUntil(end: number, mistake: ApplicationMistake | undefined): void {
+    const { random } = this.timeline;
+    this.timeline.after(randomBetween(random, 10, 250), () => {
+      if (this.timeline.now >= end || this.#members.length === 0) return;
+      const member = this.#any();
+      const draw = random.next();
+      if (member.application === undefined) {
+        const rate = 1 + randomBetween(random, -1, 1) * this.config.clockDrift;
+        this.#applications.push(new Application(this.timeline, member, rate, mistake, () => this.#checkApplications()));
+      } else if (draw < 0.1) member.application.host.pause(this.#duration());
+      else if (draw < 0.2) member.application.disconnect();
+      else if (draw < 0.3 && this.#members.length > 1) this.#stopAtOnce(member);
+      this.runApplicationsUntil(end, mistake);
+    });
+  }
+
+  /** Stops a process gracefully without a drain, as when the drain has timed out. */
+  #stopAtOnce(member: Member): void {
+    if (member.isDraining) return;
+    member.isDraining = true;
+    member.run(() => member.feed({ kind: 'stopping' }));
+    this.timeline.after(5, () => {
+      if (this.#isStormy && this.#members.includes(member)) this.#restart(member);
+    });
+  }
+
+  /** Checks SO-12. */
+  #checkApplications(): void {
+    this.#applications = this.#applications.filter((application) => !application.isOver);
+    for (const application of this.#applications) {
+      const { member, boot } = application;
+      for (const shard of application.served()) {
+        const isServed =
+          this.#members.some((one) => (one !== member || one.boot !== boot) && one.owns(shard) !== undefined) ||
+          this.#applications.some((other) => other !== application && other.served().includes(shard));
+        assert.ok(!isServed, `SO-12: shard ${shard} is served by the application of ${member.name} and by another`);
+      }
+    }
+  }
+
   /** Disables random faults, leaving only those that the test injects. */
   quiet(): void {
     this.#isStormy = false;
@@ -187,6 +235,7 @@ export class Cluster implements ModelEnvironment {
     this.#turns += 1;
     if (this.hasInsideChecks) member.machine.check();
     this.#checkOneOwner(member);
+    this.#checkApplications();
     this.#checkMap(member);
   }
 

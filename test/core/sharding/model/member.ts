@@ -8,6 +8,7 @@ import type { ShardingConfig } from '../../../../src/core/sharding/config.ts';
 import type { LeaseMessage, ShardingEffect, ShardingInput } from '../../../../src/core/sharding/messages.ts';
 import type { OwnershipRules } from '../../../../src/core/sharding/rules.ts';
 import { Sharding } from '../../../../src/core/sharding/sharding.ts';
+import type { Application } from './application.ts';
 import { Consensus, type Disk } from './consensus.ts';
 import type { Term } from '../../../../src/model/ids.ts';
 import { completeChange } from './timing.ts';
@@ -36,12 +37,14 @@ export interface ModelEnvironment {
 
 export class Member {
   readonly name: string;
-  readonly boot: Boot;
   readonly isVoter: boolean;
   readonly host: Host;
   readonly machine: Sharding;
   readonly consensus: Consensus;
   isDraining = false;
+  /** The application that is attached to this process, if there is one. */
+  application: Application | undefined;
+  readonly #disk: Disk;
   /** The shards that the application is still working on, with the version of the release that it will report. */
   readonly working: Map<ShardId, LogIndex> = new Map();
   #via: string;
@@ -57,19 +60,23 @@ export class Member {
     const { timeline } = world;
     this.#world = world;
     this.name = identity.name;
-    this.boot = identity.boot as Boot;
+    this.#disk = identity.disk;
     this.isVoter = world.voters.includes(identity.name);
     this.host = new Host(timeline, identity.rate);
     this.#via = world.voters[Math.floor(timeline.random.next() * world.voters.length)] as string;
     this.machine = new Sharding(
       world.config,
-      { node: this.name as NodeId, boot: this.boot, exitedBoot: identity.disk.lockHolder },
+      { node: this.name as NodeId, boot: identity.boot as Boot, exitedBoot: identity.disk.lockHolder },
       new SeededRandom(Math.floor(timeline.random.next() * 1e9)),
       this.host.mono(),
       world.rules,
     );
     identity.disk.lockHolder = this.boot;
     this.consensus = new Consensus(world, this, () => world.members(), world.voters, identity.disk);
+  }
+
+  get boot(): Boot {
+    return this.machine.boot;
   }
 
   start(): void {
@@ -93,6 +100,7 @@ export class Member {
       thunk();
       completeChange(this);
       if (this.host.mono() >= this.machine.nextDeadline()) this.#tick();
+      this.application?.sync();
       this.#world.turned(this);
       this.#arm();
     });
@@ -101,6 +109,10 @@ export class Member {
   feed(input: ShardingInput): void {
     const effects: ShardingEffect[] = [];
     this.machine.step(input, this.host.mono(), effects);
+    if (input.kind === 'attachment') {
+      this.#disk.lockHolder = this.boot;
+      this.working.clear();
+    }
     this.#perform(effects);
   }
 
@@ -205,6 +217,7 @@ export class Member {
   }
 
   #release(version: LogIndex, shards: readonly ShardId[]): void {
+    if (this.application !== undefined) return this.application.onRelease(version);
     for (const shard of shards) this.working.set(shard, version);
     const { timeline } = this.#world;
     const isSlow = timeline.random.next() < this.#world.slowRelease();

@@ -1,7 +1,11 @@
 /** The planted bugs from docs/internals/ownership.md section 8. Each breaks one rule, and the model must detect it. */
-import type { LogIndex } from '../../../../src/model/ids.ts';
+import { isAttachedBoot, type LogIndex } from '../../../../src/model/ids.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from '../../../../src/core/sharding/rules.ts';
 import type { RunOptions } from './cluster.ts';
+
+function outlivesAllBut(missed: Parameters<OwnershipRules['mayOutlive']>[1]): Partial<OwnershipRules> {
+  return { mayOutlive: (boot, event) => event !== missed && isAttachedBoot(boot) };
+}
 
 const MISTAKES: Readonly<Record<string, Partial<OwnershipRules>>> = {
   'O-1: old owners keep serving while a map is pending': { mayServe: (byActive) => byActive },
@@ -23,10 +27,16 @@ const MISTAKES: Readonly<Record<string, Partial<OwnershipRules>>> = {
   'O-17: any acknowledgement will do': { isAcknowledged: (released) => released > 0 },
   'O-24: a holder uses the lease that the cluster was created with': { grantDuration: (ms) => ms.initial },
   'O-26: a change to a shorter lease is completed immediately': { longLeasesEndAt: (times) => times.since },
+  'O-36: an application exits with its node': outlivesAllBut('exit'),
+  'O-36: an application stops with its node': outlivesAllBut('stop'),
+  "O-36: an application's lease ends with its node's leadership": outlivesAllBut('leadership'),
   'section 1: an owner is known by its id alone': { isSameOwner: (a, b) => a.node === b.node },
 };
 
 const SETTINGS: Readonly<Record<string, Partial<RunOptions>>> = {
+  "O-35: an application's lease counts from its receipt": { applicationMistake: 'countsFromReceipt' },
+  'O-37: a lost shard is only released': { applicationMistake: 'releasesLostShards' },
+  'O-38: a closed stream is trusted': { applicationMistake: 'trustsClosedStream' },
   'section 1: no margin for clocks that run apart': { config: { clockDrift: 0 } },
   'section 1: nobody looks for a suspended guest': { ignoresJumps: true },
 };
@@ -36,5 +46,6 @@ export const PLANTED: readonly string[] = [...Object.keys(MISTAKES), ...Object.k
 /** Returns the run options that plant the given bug. */
 export function plant(mistake: string): Partial<RunOptions> {
   const rules = { ...OWNERSHIP_RULES, ...MISTAKES[mistake] };
-  return { rules, hasInsideChecks: false, changesTiming: /^O-2[4-6]/.test(mistake), ...SETTINGS[mistake] };
+  const [changesTiming, hasApplications] = [/^O-2[4-6]/.test(mistake), /^O-3[4-9]/.test(mistake)];
+  return { rules, hasInsideChecks: false, changesTiming, hasApplications, ...SETTINGS[mistake] };
 }

@@ -1,0 +1,12 @@
+// Original file: proto/funk/v1/ownership.proto
+
+
+export interface OwnLayout {
+  'shardCount'?: (number);
+  'nextShardCount'?: (number);
+}
+
+export interface OwnLayout__Output {
+  'shardCount': (number);
+  'nextShardCount': (number);
+}

@@ -1,0 +1,458 @@
+/**
+ * The client of the `Own` stream (ownership.md 9.1). It turns the stream's messages into the events of an embedded node,
+ * so that the same code calls the hooks in both cases.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClientDuplexStream, StatusObject } from '@grpc/grpc-js';
+import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
+import { address as addressCheck, checkShard } from '../../api/shared-checks.ts';
+import { checkCall } from '../../base/arguments.ts';
+import { backoffMs } from '../../base/backoff.ts';
+import { CONNECT_OPTIONS } from '../../client/client-arguments.ts';
+import type { ClientConnection } from '../../client/client-connection.ts';
+import { CallRefusedError, TimedOutError, UnreachableError } from '../../client/client-errors.ts';
+import { authorizationMetadata, type ConnectOptions } from '../../client/client-options.ts';
+import { managementEndpoint } from '../../client/client.ts';
+import { openConnection, toClientError } from '../../client/management-calls.ts';
+import type { OwnAcquire__Output } from '../../gen/funk/v1/OwnAcquire.ts';
+import type { OwnedShard__Output } from '../../gen/funk/v1/OwnedShard.ts';
+import type { OwnLease__Output } from '../../gen/funk/v1/OwnLease.ts';
+import type { OwnRelease__Output } from '../../gen/funk/v1/OwnRelease.ts';
+import type { OwnRequest } from '../../gen/funk/v1/OwnRequest.ts';
+import type { OwnResponse__Output } from '../../gen/funk/v1/OwnResponse.ts';
+import { ClockWatch, SystemClock } from '../../io/system-clock.ts';
+import type { Endpoint } from '../../model/endpoint.ts';
+import type { Boot, LogIndex, NodeId, ShardId } from '../../model/ids.ts';
+import type { NodeEvent } from '../../model/node-event.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import type { ReleaseCall, ShardHooks } from '../../model/ports/shard-hooks.ts';
+import {
+  type FormerOwner,
+  type Ownership,
+  type ShardMap,
+  type ShardState,
+  shardInSlot,
+  shardKey,
+  slotOf,
+} from '../../model/shard-map.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
+import { Ownerships } from '../ownerships.ts';
+import { ShardHookCalls } from '../shard-hook-calls.ts';
+import { OWN_SHARDS_HOOKS } from './node-arguments.ts';
+import { processWarningLogger } from './operator-warnings.ts';
+import type { ShardNumbering } from './shard-api.ts';
+import { hookCalls } from './shard-hooks.ts';
+
+const RETRY_MS = 50;
+const RETRY_MS_MAX = 1_000;
+/** A stream is replaced if a renewal gets no response for this long after the lease has expired. */
+const RESPONSE_MS = 5_000;
+/** A connection problem is logged once it has lasted this long, so that a restart of the node is not. */
+const QUIET_MS = 3_000;
+/** The deadline that `onRelease` is given for shards that are already lost. */
+const CLEAN_UP_MS = 5_000;
+/** A message is split at about this size, because the node accepts 4 MiB. */
+const REQUEST_BYTES = 1024 * 1024;
+const SHARD_BYTES = 32;
+
+/** The hooks of {@link ownShards}, which work as they do for a `FunkNode`. */
+export interface OwnShardsHooks extends ShardHooks {
+  /** Receives the client's log lines. Default: problems are emitted as process warnings, once each. */
+  readonly logger?: Logger;
+}
+
+/** The shards of an application that is attached to a node. */
+export interface OwnedShards extends AsyncDisposable {
+  /**
+   * Returns the ownership if the application may serve `shard` at this moment, and undefined otherwise. It works like
+   * `FunkNode.owns`, and makes no call.
+   * @throws {InvalidArgumentError} if `shard` is not a non-negative integer.
+   */
+  owns(shard: number, of?: ShardNumbering): Ownership | undefined;
+  /** The number of shards, or 0 until the node has a shard map. */
+  readonly count: number;
+  /** The new number of shards during a resize, and undefined otherwise. */
+  readonly nextCount: number | undefined;
+  /** Returns the time in monotonic milliseconds. The deadline of a release uses this clock. */
+  now(): number;
+  /** Releases all shards through `onRelease`, and detaches from the node. It is safe to call more than once. */
+  close(): Promise<void>;
+}
+
+/**
+ * Attaches this process to the `funknode` program at `address`, as the application that owns that node's shards. It
+ * resolves when the node has accepted the application, and the shards follow. If the connection is lost, `onLost` is
+ * called, and the client reconnects and acquires shards with new fencing tokens.
+ *
+ * The lease is renewed from the event loop, so a process that blocks it for most of a lease loses its shards.
+ *
+ * It retries for `timeoutMs`, because the node may be starting too, and then rejects with `UnreachableError` or
+ * `CallRefusedError`. It rejects immediately if the credentials or the node's version do not allow the call.
+ */
+export async function ownShards(
+  address: string | Endpoint,
+  hooks: OwnShardsHooks = {},
+  options: ConnectOptions = {},
+): Promise<OwnedShards> {
+  checkCall({ address: addressCheck, hooks: OWN_SHARDS_HOOKS, options: CONNECT_OPTIONS }, address, hooks, options);
+  const shards = new ShardOwner(managementEndpoint(address), hooks, options);
+  await shards.start();
+  return shards;
+}
+
+type Stream = ClientDuplexStream<OwnRequest, OwnResponse__Output>;
+
+interface HeldShard {
+  readonly shardCount: number;
+  readonly shard: number;
+  readonly epoch: LogIndex;
+  readonly from: FormerOwner | undefined;
+  readonly isResumed: boolean;
+  state: Uint8Array | undefined;
+  status: 'loading' | 'serving' | 'releasing';
+}
+
+class ShardOwner implements OwnedShards {
+  readonly #endpoint: Endpoint;
+  readonly #options: ConnectOptions;
+  readonly #logger: Logger;
+  readonly #clock: SystemClock = new SystemClock();
+  readonly #watch: ClockWatch = new ClockWatch(this.#clock);
+  readonly #ownerships: Ownerships;
+  readonly #calls: ShardHookCalls;
+  readonly #startsLoading: boolean;
+  /** The shards that the current stream has granted, keyed by `shardKey`. */
+  readonly #held: Map<number, HeldShard> = new Map();
+  readonly #closing: AbortController = new AbortController();
+  #layout: Pick<ShardMap, 'shardCount' | 'nextShardCount'> = { shardCount: 0 };
+  #stream: Stream | undefined;
+  #leaseUntil: number = Number.NEGATIVE_INFINITY;
+  /** The sum of the forward jumps of the wall clock. Leases count them, because the machine may have been suspended. */
+  #jumpedMs = 0;
+  #leaseTimer: NodeJS.Timeout | undefined;
+  #problem = '';
+  #running: Promise<void> = Promise.resolve();
+  #closed: Promise<void> | undefined;
+
+  constructor(endpoint: Endpoint, hooks: OwnShardsHooks, options: ConnectOptions) {
+    this.#endpoint = endpoint;
+    this.#options = options;
+    const [logger, report] = [hooks.logger ?? processWarningLogger(), applicationErrorReporter('ownShards', undefined)];
+    this.#logger = {
+      log: (...line) => callHook(report, 'the logger', () => logger.log(...line)),
+      child: () => this.#logger,
+    };
+    this.#startsLoading = hooks.onAcquire !== undefined && hooks.servesBeforeAcquired !== true;
+    this.#ownerships = new Ownerships(hooks);
+    this.#ownerships.attach({
+      node: this,
+      servedEpoch: (slot) => this.#servedEpoch(slot),
+      isStopping: () => this.#closed !== undefined,
+    });
+    const { onRelease, onAcquire } = hookCalls(hooks, this.#ownerships);
+    const results = {
+      // `#release` reports the results itself, because one version can come in several messages.
+      released: () => undefined,
+      releaseFailed: () => undefined,
+      acquired: (slots: readonly ShardId[], epoch: LogIndex) => {
+        for (const held of slots.map((slot) => this.#heldIn(slot)))
+          if (held?.epoch === epoch && held.status === 'loading') Object.assign(held, SERVING);
+      },
+      takeState: (slot: ShardId) => this.#heldIn(slot)?.state,
+    };
+    const calls = { onRelease: (call: ReleaseCall) => this.#release(call, onRelease), ...(onAcquire && { onAcquire }) };
+    this.#calls = new ShardHookCalls(calls, results, this.#logger);
+  }
+
+  get count(): number {
+    return this.#layout.shardCount;
+  }
+
+  get nextCount(): number | undefined {
+    return this.#layout.nextShardCount;
+  }
+
+  now(): number {
+    return this.#clock.monotonic();
+  }
+
+  owns(shard: number, of?: ShardNumbering): Ownership | undefined {
+    checkShard(shard, of);
+    const slot = slotOf(this.#layout, shard, of?.shardCount) as ShardId | undefined;
+    const epoch = slot === undefined ? undefined : this.#servedEpoch(slot);
+    if (epoch === undefined) return undefined;
+    const ownerships = this.#ownerships;
+    return slot === shard ? ownerships.of(slot, epoch) : ownerships.ofNext(shard as ShardId, epoch);
+  }
+
+  /** Resolves when the first stream has attached. */
+  start(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#running = this.#run(resolve).catch(reject);
+    });
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #close(): Promise<void> {
+    this.#closing.abort();
+    this.#stream?.write({ leave: {} });
+    // The node ends the stream if a release is late, and the stream times out if the node does not respond.
+    await this.#running;
+    this.#emit({ kind: 'stopped', reason: 'closed', exitCode: 0 });
+  }
+
+  /** Attaches again whenever a stream has ended. It rejects only if the first attachment fails. */
+  async #run(onAttached: () => void): Promise<void> {
+    const { signal: given, timeoutMs = 10_000 } = this.#options;
+    let [hasAttached, failures, failingSince] = [false, 0, this.now()];
+    const onLease = (): void => {
+      [hasAttached, failures] = [true, 0];
+      onAttached();
+    };
+    while (!this.#closing.signal.aborted) {
+      const signal = hasAttached ? this.#closing.signal : given;
+      const error = await this.#attach(signal, onLease).catch((failure: unknown) => failure);
+      if (failures === 0 && hasAttached) failingSince = this.now();
+      const failingMs = this.now() - failingSince;
+      if (!hasAttached) given?.throwIfAborted();
+      if (!hasAttached && (failingMs >= timeoutMs || !isTransient(error))) throw error;
+      if (this.#closing.signal.aborted) return;
+      if (hasAttached && (failingMs >= QUIET_MS || !(error instanceof UnreachableError)))
+        this.#report(`this application is detached from its node, and owns no shards: ${errorMessage(error)}`);
+      // An abort is handled at the start of the next attempt.
+      await sleep(backoffMs(failures++, RETRY_MS, RETRY_MS_MAX), undefined, signal && { signal }).catch(() => undefined);
+    }
+  }
+
+  /** Runs one stream, and resolves with the reason that it has ended. */
+  async #attach(signal: AbortSignal | undefined, onLease: () => void): Promise<Error> {
+    const { signal: _first, ...options } = this.#options;
+    const connection = await openConnection(this.#endpoint, { ...options, ...(signal && { signal }) });
+    try {
+      signal?.throwIfAborted();
+      return await this.#serve(connection, onLease);
+    } finally {
+      this.#stream = undefined;
+      this.#leaseUntil = Number.NEGATIVE_INFINITY;
+      this.#checkLease();
+      if (this.#closed === undefined) this.#lose([...this.#held.values()]);
+      this.#held.clear();
+      connection.close();
+    }
+  }
+
+  #serve({ client, protos, credentials, address }: ClientConnection, onLease: () => void): Promise<Error> {
+    const { path, requestSerialize, responseDeserialize } = protos.ownership.Own;
+    const metadata = authorizationMetadata(credentials);
+    const stream: Stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
+    this.#stream = stream;
+    return new Promise((resolve) => {
+      let timer: NodeJS.Timeout | undefined;
+      const end = (reason: Error): void => {
+        clearTimeout(timer);
+        stream.removeAllListeners('data').cancel();
+        resolve(reason);
+      };
+      const renew = (): void => {
+        const sentAtMs = this.#leaseClock();
+        const waitMs = Math.max(0, this.#leaseUntil - sentAtMs) + RESPONSE_MS;
+        timer = setTimeout(() => end(new TimedOutError(`${address} did not respond in time`)), waitMs);
+        stream.write({ renew: { sentAtMs } });
+      };
+      stream.on('data', (response: OwnResponse__Output) => {
+        this.#onResponse(response);
+        if (!response.lease) return;
+        clearTimeout(timer);
+        timer = setTimeout(renew, response.lease.renewAfterMs);
+        onLease();
+      });
+      stream.on('error', (error: StatusObject) => end(toClientError(error, address)));
+      stream.on('end', () => end(new UnreachableError(`${address} ended the stream`)));
+      renew();
+    });
+  }
+
+  #onResponse({ lease, layout, acquire, release, lose }: OwnResponse__Output): void {
+    // The timer may be late, and a new lease must not hide that the previous one has expired.
+    if (this.#leaseTimer !== undefined && !this.#hasLease()) this.#checkLease();
+    if (lease) this.#onLease(lease);
+    else if (layout) this.#onLayout(layout.shardCount, layout.nextShardCount);
+    else if (acquire) this.#onAcquire(acquire);
+    else if (release) this.#onRelease(release);
+    else if (lose) this.#lose(this.#find(lose).map(([held]) => held));
+  }
+
+  #onLease({ sentAtMs, durationMs, waitingFor }: OwnLease__Output): void {
+    this.#leaseUntil = Math.max(this.#leaseUntil, sentAtMs + durationMs);
+    if (this.#leaseTimer === undefined) this.#checkLease();
+    this.#report(waitingFor);
+  }
+
+  #onLayout(shardCount: number, nextShardCount: number): void {
+    const hasShifted = this.#layout.nextShardCount === shardCount;
+    this.#layout = { shardCount, ...(nextShardCount > 0 && { nextShardCount }) };
+    this.#ownerships.renumber(this.#layout);
+    // A hook that is still running would report these shards under their old slots.
+    if (hasShifted) this.#start([...this.#held.values()].filter(({ status }) => status === 'loading'));
+  }
+
+  #onAcquire({ shardCount, shards }: OwnAcquire__Output): void {
+    const acquired = shards.map(({ shard, epoch, state, other, resumed }): HeldShard => {
+      const from = other ? { ...toOwner(other), epoch: other.epoch as LogIndex } : undefined;
+      return { shardCount, shard, epoch: epoch as LogIndex, from, isResumed: resumed, state, status: 'loading' };
+    });
+    for (const held of acquired) this.#held.set(shardKey(shardCount, held.shard), held);
+    if (!this.#startsLoading) for (const held of acquired) held.status = 'serving';
+    this.#start(acquired);
+    if (!this.#startsLoading) for (const held of acquired) held.state = undefined;
+  }
+
+  /** Announces shards, in one event for each epoch. */
+  #start(shards: readonly HeldShard[]): void {
+    const groups = new Map<number, HeldShard[]>();
+    for (const held of shards) {
+      const key = 2 * held.epoch + Number(held.isResumed);
+      if (groups.get(key)?.push(held) === undefined) groups.set(key, [held]);
+    }
+    for (const group of groups.values()) {
+      const { epoch, isResumed } = group[0] as HeldShard;
+      const [slots, from] = [group.map((held) => this.#slotOf(held)), group.map((held) => held.from)];
+      this.#emit({ kind: 'shardsStarted', shards: slots, epoch, from, isResumed });
+    }
+  }
+
+  #onRelease({ timeoutMs, version, ...message }: OwnRelease__Output): void {
+    const shards = this.#find(message);
+    const deadline = this.now() + timeoutMs;
+    for (const [held] of shards) held.status = 'releasing';
+    const to = shards.map(([, { other }]) => (other ? toOwner(other) : undefined));
+    const releasing = this.#describe(shards.map(([held]) => held));
+    this.#emit({ kind: 'shardsReleasing', ...releasing, to, version: version as LogIndex, deadline });
+  }
+
+  /** Gives up shards without a release. As in an embedded node, `onRelease` follows, so that it can clean up. */
+  #lose(shards: readonly HeldShard[]): void {
+    const unreleased = shards.filter(({ status }) => status !== 'releasing');
+    const all = this.#describe(shards);
+    for (const { shardCount, shard } of shards) this.#held.delete(shardKey(shardCount, shard));
+    this.#ownerships.onReleased(all.shards.map((shard, i) => ({ shard, epoch: all.epochs[i] as LogIndex })));
+    this.#calls.abortReleasesOf(all.shards);
+    if (unreleased.length === 0) return;
+    const to = unreleased.map(() => undefined);
+    const deadline = this.now() + CLEAN_UP_MS;
+    this.#emit({ kind: 'shardsReleasing', ...this.#describe(unreleased), to, version: 0 as LogIndex, deadline });
+  }
+
+  /** Calls the release hook, and tells the node which shards the application has finished with. */
+  async #release(call: ReleaseCall, hook: (call: ReleaseCall) => Promise<readonly ShardState[]>): Promise<[]> {
+    const stream = this.#stream;
+    const rest = new Map(call.shards.map(({ shard: slot }) => [slot, this.#heldIn(slot)]));
+    const finish = (slots: readonly ShardId[], states: readonly ShardState[] = []): void => {
+      const stateOf = new Map(states.map(({ shard, bytes }) => [shard, bytes]));
+      const shards = slots.flatMap((slot) => {
+        const held = rest.get(slot);
+        rest.delete(slot);
+        if (held === undefined || this.#held.get(shardKey(held.shardCount, held.shard)) !== held) return [];
+        this.#held.delete(shardKey(held.shardCount, held.shard));
+        return [{ ...held, state: stateOf.get(slot) }];
+      });
+      this.#sendReleased(shards);
+    };
+    const releaseExcept = (slots: readonly ShardId[]): void => {
+      const kept = new Set(slots);
+      finish([...rest.keys()].filter((slot) => !kept.has(slot)));
+    };
+    try {
+      const states = await hook({ ...call, releaseExcept });
+      finish([...rest.keys()], states);
+      return [];
+    } catch (error) {
+      // The application may still be working, so its shards must not move before its lease has expired.
+      if ([...rest.values()].some((held) => held !== undefined) && !call.signal.aborted) stream?.cancel();
+      throw error;
+    }
+  }
+
+  /** The shards of one release belong to one set. */
+  #sendReleased(shards: readonly HeldShard[]): void {
+    for (let from = 0, to = 0; from < shards.length; from = to) {
+      for (let bytes = 0; to < shards.length && bytes < REQUEST_BYTES; to++)
+        bytes += SHARD_BYTES + (shards[to]?.state?.length ?? 0);
+      const part = shards.slice(from, to).map(({ shard, epoch, state }) => ({ shard, epoch, ...(state && { state }) }));
+      this.#stream?.write({ released: { shardCount: (shards[from] as HeldShard).shardCount, shards: part } });
+    }
+  }
+
+  /** Reports a lease that has started or expired, and schedules the next check. */
+  #checkLease(): void {
+    clearTimeout(this.#leaseTimer);
+    const leftMs = this.#leaseUntil - this.#leaseClock();
+    this.#leaseTimer = leftMs > 0 ? setTimeout(() => this.#checkLease(), Math.ceil(leftMs)) : undefined;
+    if (leftMs > 0) this.#ownerships.onLeaseValid();
+    else this.#ownerships.onLeaseEnded();
+  }
+
+  #leaseClock(): number {
+    this.#jumpedMs += this.#watch.take();
+    return this.#clock.monotonic() + this.#jumpedMs;
+  }
+
+  #hasLease(): boolean {
+    return this.#leaseClock() < this.#leaseUntil;
+  }
+
+  #servedEpoch(slot: ShardId): LogIndex | undefined {
+    const held = this.#heldIn(slot);
+    return held?.status === 'serving' && this.#hasLease() ? held.epoch : undefined;
+  }
+
+  #heldIn(slot: ShardId): HeldShard | undefined {
+    const { shardCount, shard } = shardInSlot(this.#layout, slot);
+    return this.#held.get(shardKey(shardCount, shard));
+  }
+
+  #slotOf({ shard, shardCount }: HeldShard): ShardId {
+    return slotOf(this.#layout, shard, shardCount) as ShardId;
+  }
+
+  #find({ shardCount, shards }: OwnAcquire__Output): (readonly [HeldShard, OwnedShard__Output])[] {
+    return shards.flatMap((named) => {
+      const held = this.#held.get(shardKey(shardCount, named.shard));
+      return held?.epoch === named.epoch ? [[held, named] as const] : [];
+    });
+  }
+
+  #describe(shards: readonly HeldShard[]): { readonly shards: ShardId[]; readonly epochs: LogIndex[] } {
+    return { shards: shards.map((held) => this.#slotOf(held)), epochs: shards.map(({ epoch }) => epoch) };
+  }
+
+  #emit(event: NodeEvent): void {
+    this.#ownerships.onEvent(event);
+    this.#calls.onEvent(event);
+  }
+
+  #report(problem: string): void {
+    if (problem !== this.#problem && problem !== '') this.#logger.log('warn', 'ownership', { text: problem });
+    this.#problem = problem;
+  }
+}
+
+const SERVING: Partial<HeldShard> = { status: 'serving', state: undefined };
+
+function toOwner({ nodeId, boot }: { readonly nodeId: string; readonly boot: number }): { node: NodeId; boot: Boot } {
+  return { node: nodeId as NodeId, boot: boot as Boot };
+}
+
+/** The node may be starting, or the previous process of this application may still be attached. */
+function isTransient(error: unknown): boolean {
+  if (error instanceof CallRefusedError) return error.status === 'UNAVAILABLE' || error.status === 'ALREADY_EXISTS';
+  return error instanceof UnreachableError || error instanceof TimedOutError;
+}
