@@ -16,6 +16,7 @@ import {
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { candidates, chooseInterface, thisHost } from '../../src/config/host-interface.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
+import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError, exitCodeOf } from './exit-codes.ts';
 import { rememberNodes } from './known-nodes.ts';
 import type { GlobalOptions } from './options.ts';
@@ -105,14 +106,15 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
 /**
  * Connects to a node on this machine at the default port, trying the loopback address and the addresses that a node
  * would select automatically. All addresses are tried concurrently, but the first one in the list that responds is
- * used, so that every command reaches the same node. On failure, it returns a string that describes what was tried, or
- * an error if it found a node that requires a credential.
+ * used, so that every command reaches the same node. Loopback comes first only for a node that runs there. On failure,
+ * it returns a string that describes what was tried, or an error if it found a node that requires a credential.
  */
 async function connectLocal(options: GlobalOptions): Promise<ManagementClient | NoCredentialError | string> {
   const endpoints = ownAddresses(options.interface).map((host) => ({ host, port: MANAGEMENT_PORT }));
   const tries = endpoints.map((endpoint) => connectAndVerify(endpoint, options, { timeoutMs: LOCAL_TIMEOUT_MS }));
   const results = await Promise.allSettled(tries);
-  const found = results.find((result) => result.status === 'fulfilled')?.value;
+  const clients = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  const found = clients.length > 1 && (await isAlsoOnLoopback(clients[0])) ? clients[1] : clients[0];
   if (found !== undefined) {
     closeOthers(tries, found);
     return found;
@@ -122,6 +124,14 @@ async function connectLocal(options: GlobalOptions): Promise<ManagementClient | 
   if (closed !== undefined && options.clusterName === undefined) return closed;
   const others = reasons.flatMap((reason) => (isNotInCluster(reason) ? [reason.message] : []));
   return others.length > 0 ? others.join(', ') : `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
+}
+
+/** Returns true if the client is connected through loopback to a node that runs on another address. */
+async function isAlsoOnLoopback(client: ManagementClient | undefined): Promise<boolean> {
+  if (client?.address.startsWith('127.') !== true) return false;
+  const answer = await client.status({ timeoutMs: LOCAL_TIMEOUT_MS }).catch(() => undefined);
+  const published = answer?.status.endpoints[TAG_EP_MANAGEMENT] ?? client.address;
+  return published !== client.address;
 }
 
 /** Returns true if a node responded but is not a member of the requested cluster. */

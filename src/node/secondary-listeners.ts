@@ -35,8 +35,7 @@ export class SecondaryListeners {
     if (isLoopback(on.address)) return;
     for (const server of this.#servers) {
       if (endpoints[server.name].follows?.bind !== true) continue;
-      // funkctl tries all local addresses, and relies on loopback to prefer a node that runs only there.
-      for (const host of [server.name === 'management' ? undefined : '127.0.0.1', on.defaultAddress])
+      for (const host of ['127.0.0.1', on.defaultAddress])
         if (host !== undefined && host !== on.address) await this.#listen(server, { host, port: server.local().port });
     }
   }

@@ -81,6 +81,7 @@ for (const secure of [false, true]) {
       assert.match(await site.curl(1, '127.0.0.1:7950/console/caller'), /"operate"/);
       await untilMatches('a put', () => site.etcdctl(1, '127.0.0.1', 'put', 'key', 'value'), /^OK/);
       await untilMatches('funkctl', () => site.funkctl(1, 'members'), /10\.91\.0\.1:7948/);
+      assert.match(await site.funkctl(1, '-e', '127.0.0.1:7948', 'members'), /10\.91\.0\.1:7948/);
     });
 
     it('ends routed requests whose connections a firewall has forgotten', {

@@ -75,7 +75,9 @@ async function requestCredential(token: string, options: GlobalOptions): Promise
 }
 
 async function* nodesNearby(options: GlobalOptions): AsyncGenerator<Endpoint> {
-  for (const host of ownAddresses(options.interface)) yield { host, port: MANAGEMENT_PORT };
+  // The address is stored with the credential, so loopback, which other machines cannot use, comes last.
+  const [loopback = '', ...others] = ownAddresses(options.interface);
+  for (const host of [...others, loopback]) yield { host, port: MANAGEMENT_PORT };
   if (!options.zeroconf) return;
   const { searchMdns: searchForNodes } = await import('../mdns.ts');
   const found = await searchForNodes(options, { forMs: MDNS_SEARCH_MS, wanted: 'everything', until: 'timeout' }).catch(
