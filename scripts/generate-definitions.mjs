@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { loadSync } from '@grpc/proto-loader';
 import { protoPath } from 'grpc-health-check';
 import protobuf from 'protobufjs';
+import descriptor from 'protobufjs/ext/descriptor/index.js';
 
 /** The files that define the management port's services. Reflection lists the services in this order. */
 const MANAGEMENT_FILES = [
@@ -53,5 +54,23 @@ function fileDescriptors(protoFolder) {
     ...loadSync(protoPath, { keepCase: true }),
   };
   const descriptors = Object.values(loaded).flatMap(({ fileDescriptorProtos }) => fileDescriptorProtos ?? []);
-  return [...new Set(descriptors.map((bytes) => bytes.toString('base64')))];
+  return [...new Set(descriptors.map((bytes) => bytes.toString('base64')))].map((text) => {
+    const file = descriptor.FileDescriptorProto.decode(Buffer.from(text, 'base64'));
+    file.messageType.forEach(nameMapEntries);
+    return Buffer.from(descriptor.FileDescriptorProto.encode(file).finish()).toString('base64');
+  });
+}
+
+/**
+ * protobufjs names the entry type of the map `foo_bar` `Foo_bar`. Other implementations reject the whole file unless it
+ * is `FooBarEntry`.
+ */
+function nameMapEntries(message) {
+  for (const nested of message.nestedType) {
+    nameMapEntries(nested);
+    if (nested.options?.mapEntry !== true) continue;
+    const field = message.field.find(({ typeName }) => typeName === nested.name);
+    nested.name = `${field.name.replaceAll(/(?:^|_)(.)/g, (_, letter) => letter.toUpperCase())}Entry`;
+    field.typeName = nested.name;
+  }
 }

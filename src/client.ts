@@ -82,6 +82,7 @@ export type {
   WatchChange,
 } from './client/client-messages.ts';
 export type {
+  LoadAnswer,
   ShardPlan,
   PlanShardsOptions,
   ShardQuestion,

@@ -22,6 +22,7 @@ import type { NodeState } from '../src/model/node-state.ts';
 import type { NodeStats } from '../src/model/node-stats.ts';
 import type { MemberView, NodeView } from '../src/model/node-view.ts';
 import type { RoutingReport } from '../src/model/routing-report.ts';
+import type { ShardLoad } from '../src/model/shard-load.ts';
 import type { Ownership, ShardMap } from '../src/model/shard-map.ts';
 import { TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_EP_SERF, TAG_ROLE, TAG_SERVICE_NAME } from '../src/model/tags.ts';
 import {
@@ -135,6 +136,12 @@ export class FakeNodeHandle extends NodeHandle {
 
   routed(report: RoutingReport): void {
     this.reports.push(report);
+  }
+
+  readonly loads: ShardLoad[] = [];
+
+  reportLoad(loads: readonly ShardLoad[]): void {
+    this.loads.push(...loads);
   }
 
   discovered(found: Discovered): void {

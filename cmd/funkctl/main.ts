@@ -212,11 +212,13 @@ function addShardVerbs(funkctl: Command): void {
     await showSettings(globals(command));
   });
   withSettings(verb(shards, 'set', 'change shard placement settings; shards move immediately'), '')
+    .option('--balance <count|load>', 'give nodes equal numbers of shards, or equal shares of the measured load')
     .option('--worker-quarantine <duration>', 'how long a worker ID stays unused before it can be reassigned')
     .action(async (flags: SetFlags, command) => {
       await configure(command, async () => (await import('./commands/shard-changes.ts')).setChange(flags));
     });
   verb(shards, 'unset', 'reset shard placement settings to their defaults')
+    .option('--balance', 'give nodes equal numbers of shards')
     .option('--replicas', 'keep no standbys')
     .option('--move-cap', 'remove the limit on moves per shard map update')
     .option('--worker-quarantine', 'use the default quarantine period for worker IDs')

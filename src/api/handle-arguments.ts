@@ -3,7 +3,7 @@ import { bytes, callback, type Check, fields, listOf, optional, text, booleanVal
 import { noEntityCounts } from '../model/entity-counts.ts';
 import type { MethodChecks } from './checked-methods.ts';
 import type { NodeHandle } from './node-handle.ts';
-import { count, endpoint, number } from './shared-checks.ts';
+import { count, endpoint, number, shardLoad } from './shared-checks.ts';
 
 const histogram: Check = fields({ sum: number, count, buckets: listOf(fields({ le: number, count })) });
 
@@ -44,6 +44,7 @@ export const HANDLE_ARGUMENTS: MethodChecks<ReadingMethods> = {
     owns: 'inside',
     released: { version: count, states: optional(listOf(fields({ shard: count, bytes }))) },
     routed: { report: routingReport },
+    reportLoad: { loads: listOf(fields({ shard: count, load: shardLoad })) },
     confirmShardMap: { node: text, version: count },
     discovered: { found: fields({ gossip: listOf(endpoint), searched: booleanValue }) },
   },

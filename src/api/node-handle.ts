@@ -12,6 +12,7 @@ import type { NodeEvent } from '../model/node-event.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { RoutingReport } from '../model/routing-report.ts';
+import type { ShardLoad } from '../model/shard-load.ts';
 import type { Ownership, ShardState } from '../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
 import type { ShardSettings } from '../model/shard-settings.ts';
@@ -71,6 +72,13 @@ export abstract class NodeHandle {
    * @internal
    */
   abstract routed(report: RoutingReport): void;
+  /**
+   * Adds to the load of shards (ownership.md PL-10). Shards that do not exist are ignored. Each call wakes up the node,
+   * so collect single requests with a `LoadCounter`.
+   * @throws {InvalidArgumentError} if an entry is invalid, in which case none is counted.
+   * @internal
+   */
+  abstract reportLoad(loads: readonly ShardLoad[]): void;
   /**
    * Handles a shard map acknowledgment received through the clusterfunk RPC.
    * @internal

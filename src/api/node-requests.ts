@@ -111,6 +111,7 @@ const shards = { from: count, to: count };
 const rules: Check = optional(listOf(fields({ ...shards, node: nodeId })));
 const nodes: Check = listOf(nodeId);
 const settingsChange: Check = fields({
+  balance: optional(oneOf('count', 'load')),
   replicas: optional(count),
   moveCap: optional(count),
   workerQuarantineMs: optional(count),

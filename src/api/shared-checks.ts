@@ -13,9 +13,14 @@ import {
   wholeNumber,
 } from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
+import { LOAD_MAX } from '../model/shard-load.ts';
 
 export const count: Check = wholeNumber();
 export const number: Check = kind('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
+export const shardLoad: Check = kind(
+  'a number from 0 to 1e12',
+  (value) => typeof value === 'number' && value >= 0 && value <= LOAD_MAX,
+);
 export const endpoint: Check = fields({ host: text, port: wholeNumber(0, 65_535) });
 export const address: Check = either('text (host:port) or { host, port }', [isText, text], [isObject, endpoint]);
 /** Checks the options of a call that can be aborted. */

@@ -62,6 +62,7 @@ export const CONNECT_OPTIONS: Check = optional(
 const shardRange: ArgumentChecks = { from: count, to: count };
 const rules: Check = optional(listOf(fields({ ...shardRange, node: text })));
 const shardSettings: Check = optionFields({
+  balance: optional(oneOf('count', 'load')),
   replicas: optional(count),
   moveCap: optional(count),
   workerQuarantineMs: optional(count),
@@ -97,6 +98,7 @@ export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
       options,
     },
     configureShards: { change: shardSettings, options },
+    load: { options },
     shardDistribution: { options },
     addNode: { node: text, options },
     removeNode: { node: text, options },

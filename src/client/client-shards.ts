@@ -1,4 +1,5 @@
 /** The management client's types for shard placement: settings, changes and plans. */
+import type { GetLoadResponse__Output } from '../gen/funk/v1/GetLoadResponse.ts';
 import type { PlanShardsRequest } from '../gen/funk/v1/PlanShardsRequest.ts';
 import type { PlanShardsResponse__Output } from '../gen/funk/v1/PlanShardsResponse.ts';
 import type { ShardSettings__Output } from '../gen/funk/v1/ShardSettings.ts';
@@ -10,6 +11,8 @@ import type { ShardRange } from '../model/shard-settings.ts';
  * `isFewestExact` is false.
  */
 export type ShardPlan = PlanShardsResponse__Output;
+/** The load per second of each owner and of the hottest shards, as the leader has measured it. */
+export type LoadAnswer = GetLoadResponse__Output;
 /** The shard placement settings. */
 export type ShardSettingsAnswer = ShardSettings__Output;
 
@@ -18,6 +21,8 @@ export interface ShardStretch extends ShardRange {}
 
 /** A change to the shard placement settings. Omitted fields stay unchanged. */
 export interface ShardSettingsChange {
+  /** Whether nodes get equal numbers of shards, or equal shares of the measured load. Default: unchanged. */
+  readonly balance?: 'count' | 'load';
   /** The number of standbys per shard, from 0 to 4. Default: unchanged. */
   readonly replicas?: number;
   /**
@@ -67,8 +72,9 @@ export function toPlanShardsRequest({ without = [], joined = [], change = {} }: 
 }
 
 export function changeMessage(change: ShardSettingsChange): ChangeMessage {
-  const { replicas, moveCap, workerQuarantineMs, resize } = change;
+  const { balance, replicas, moveCap, workerQuarantineMs, resize } = change;
   return {
+    ...(balance !== undefined && { balance }),
     ...(replicas !== undefined && { replicas }),
     ...(moveCap !== undefined && { moveCap }),
     ...(workerQuarantineMs !== undefined && { workerQuarantineMs }),

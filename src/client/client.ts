@@ -38,6 +38,7 @@ import {
 } from './client-messages.ts';
 import {
   changeMessage,
+  type LoadAnswer,
   type ShardPlan,
   type PlanShardsOptions,
   toPlanShardsRequest,
@@ -195,10 +196,21 @@ export class ManagementClient implements Disposable {
     change: ShardSettingsChange,
     options?: ManagementCallOptions,
   ): Promise<{ readonly leaderId: string; readonly settings: ShardSettingsAnswer }> {
+    // Older versions would ignore the field, apply the rest of the change, and report success.
+    const current = change.balance === 'load' ? await this.shardMap({ ownersOnly: true }, options) : undefined;
+    if (current?.settings?.balance === '') {
+      const message = `placement by load requires version 0.5.0 or newer on every node: upgrade ${current.nodeId}`;
+      throw new CallRefusedError({ message, status: 'FAILED_PRECONDITION', reason: 'FUNK_REFUSED' });
+    }
     const request = { change: changeMessage(change) };
     const { leaderId, settings } = await this.#call(this.#node.ConfigureShards, request, options);
     if (settings === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
     return { leaderId, settings };
+  }
+
+  /** Returns the load of each owner and of the hottest shards. It is measured only while `balance` is `load`. */
+  load(options?: ManagementCallOptions): Promise<LoadAnswer> {
+    return this.#call(this.#node.GetLoad, {}, options);
   }
 
   /**

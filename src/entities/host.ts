@@ -89,6 +89,7 @@ export class Host {
     const { placement, classes } = this.#runtime;
     const tenure = placement.tenureFor(job.request);
     if ('kind' in tenure) return tenure;
+    this.#runtime.node.reportLoad(tenure.ownership.shard);
     if (kind === 'call') {
       const name = classOf(entity);
       const type = classes.find(name);

@@ -4,6 +4,9 @@
 export const DEFINITIONS: object = {
  "nested": {
   "clusterpb": {
+   "options": {
+    "go_package": "funknode/proto/clusterpb"
+   },
    "nested": {
     "ClusterLeaderService": {
      "methods": {
@@ -53,6 +56,9 @@ export const DEFINITIONS: object = {
    }
   },
   "managepb": {
+   "options": {
+    "go_package": "funknode/proto/managepb"
+   },
    "nested": {
     "ClusterManagement": {
      "methods": {
@@ -376,6 +382,9 @@ export const DEFINITIONS: object = {
    }
   },
   "shardpb": {
+   "options": {
+    "go_package": "funknode/proto/shardpb"
+   },
    "nested": {
     "WireNodes": {
      "fields": {
@@ -428,6 +437,9 @@ export const DEFINITIONS: object = {
   "funk": {
    "nested": {
     "v1": {
+     "options": {
+      "go_package": "funknode/proto/funk/v1;funkv1"
+     },
      "nested": {
       "Kv": {
        "methods": {
@@ -910,6 +922,18 @@ export const DEFINITIONS: object = {
         "GetShardMap": {
          "requestType": "GetShardMapRequest",
          "responseType": "GetShardMapResponse"
+        },
+        "LocateKey": {
+         "requestType": "LocateKeyRequest",
+         "responseType": "LocateKeyResponse"
+        },
+        "ReportLoad": {
+         "requestType": "ReportLoadRequest",
+         "responseType": "ReportLoadResponse"
+        },
+        "GetLoad": {
+         "requestType": "GetLoadRequest",
+         "responseType": "GetLoadResponse"
         },
         "PlanShards": {
          "requestType": "PlanShardsRequest",
@@ -1726,6 +1750,126 @@ export const DEFINITIONS: object = {
         }
        }
       },
+      "LocateKeyRequest": {
+       "oneofs": {
+        "key": {
+         "oneof": [
+          "text",
+          "data",
+          "integer"
+         ]
+        }
+       },
+       "fields": {
+        "text": {
+         "type": "string",
+         "id": 1
+        },
+        "data": {
+         "type": "bytes",
+         "id": 2
+        },
+        "integer": {
+         "type": "string",
+         "id": 3
+        },
+        "shardCount": {
+         "type": "uint32",
+         "id": 4
+        }
+       }
+      },
+      "LocateKeyResponse": {
+       "fields": {
+        "shard": {
+         "type": "uint32",
+         "id": 1
+        },
+        "shardCount": {
+         "type": "uint32",
+         "id": 2
+        },
+        "owner": {
+         "type": "string",
+         "id": 3
+        },
+        "epoch": {
+         "type": "uint64",
+         "id": 4
+        },
+        "mapVersion": {
+         "type": "uint64",
+         "id": 5
+        }
+       }
+      },
+      "ShardLoad": {
+       "fields": {
+        "shard": {
+         "type": "uint32",
+         "id": 1
+        },
+        "load": {
+         "type": "double",
+         "id": 2
+        }
+       }
+      },
+      "ReportLoadRequest": {
+       "fields": {
+        "loads": {
+         "rule": "repeated",
+         "type": "ShardLoad",
+         "id": 1
+        }
+       }
+      },
+      "ReportLoadResponse": {
+       "fields": {}
+      },
+      "GetLoadRequest": {
+       "fields": {}
+      },
+      "GetLoadResponse": {
+       "fields": {
+        "leaderId": {
+         "type": "string",
+         "id": 1
+        },
+        "state": {
+         "type": "string",
+         "id": 2
+        },
+        "nodes": {
+         "rule": "repeated",
+         "type": "Rate",
+         "id": 3
+        },
+        "hottest": {
+         "rule": "repeated",
+         "type": "Rate",
+         "id": 4
+        }
+       },
+       "nested": {
+        "Rate": {
+         "fields": {
+          "nodeId": {
+           "type": "string",
+           "id": 1
+          },
+          "shard": {
+           "type": "uint32",
+           "id": 2
+          },
+          "load": {
+           "type": "double",
+           "id": 3
+          }
+         }
+        }
+       }
+      },
       "ShardRange": {
        "fields": {
         "from": {
@@ -1828,6 +1972,10 @@ export const DEFINITIONS: object = {
         "nextShardCount": {
          "type": "uint32",
          "id": 10
+        },
+        "balance": {
+         "type": "string",
+         "id": 11
         }
        }
       },
@@ -1918,6 +2066,10 @@ export const DEFINITIONS: object = {
         "resizeTo": {
          "type": "uint32",
          "id": 13
+        },
+        "balance": {
+         "type": "string",
+         "id": 14
         }
        }
       },

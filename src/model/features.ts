@@ -12,8 +12,9 @@ import type { NodeId } from './ids.ts';
  * `large-store` lets the store grow beyond 512 MiB.
  * `etcd-3.5` covers raised alarms, and requests that exceed etcd's default size and transaction limits.
  * `timing` covers changes of the lease, the heartbeat interval and the election timeout (timing.ts).
+ * `load` covers shard settings that select placement by load, and the load reports between nodes (shard-load.ts).
  */
-export type FeatureName = 'store' | 'pause' | 'large-store' | 'etcd-3.5' | 'timing';
+export type FeatureName = 'store' | 'pause' | 'large-store' | 'etcd-3.5' | 'timing' | 'load';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -28,6 +29,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'large-store', number: 3, since: '0.3.0' },
   { name: 'etcd-3.5', number: 4, since: '0.3.0' },
   { name: 'timing', number: 5, since: '0.3.0' },
+  { name: 'load', number: 6, since: '0.5.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

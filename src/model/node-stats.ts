@@ -5,6 +5,7 @@
 import type { EntityClassStats, EntityCounts } from './entity-counts.ts';
 import type { DestinationTrouble } from './destination-troubles.ts';
 import type { KvStats } from './kv.ts';
+import type { LoadSummary } from './shard-load.ts';
 
 export interface SwimStats {
   membersAlive: number;
@@ -132,6 +133,10 @@ export interface KvDeskStats extends KvStats {
 }
 
 export interface ShardingStats {
+  /** The sum of the load that has been reported to this node. */
+  loadReported?: number;
+  /** Set on the leader while shards are placed by load. */
+  load?: LoadSummary | undefined;
   shardCount: number;
   shardsOwned: number;
   /** The number of this node's shards that its application is still loading. */

@@ -7,6 +7,8 @@ import type { ShardCost, ShardRange, ShardRule, ShardSettings } from './shard-se
 
 /** A change to the shard settings. Omitted settings remain unchanged, and later fields override earlier ones. */
 export interface ShardSettingsChange {
+  /** Whether nodes get equal numbers of shards, or equal shares of the measured load. Default: unchanged. */
+  readonly balance?: 'count' | 'load';
   /** The number of standbys for each shard, from 0 to 4. Default: unchanged. */
   readonly replicas?: number;
   /** The maximum number of shards that one new map moves away from live nodes; 0 means no limit. Default: unchanged. */

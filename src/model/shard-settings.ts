@@ -48,6 +48,8 @@ export interface ShardSettings {
   readonly shardCount: number;
   /** The new number of shards during a resize, and 0 otherwise. */
   readonly nextShardCount: number;
+  /** Set if shards are placed by their measured load. By default, they are placed by count. */
+  readonly balance?: 'load';
 }
 
 /**

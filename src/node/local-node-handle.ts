@@ -13,6 +13,7 @@ import type { NodeEvent } from '../model/node-event.ts';
 import type { NodeStats, PeerStats, StorageStats } from '../model/node-stats.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { RoutingReport } from '../model/routing-report.ts';
+import type { ShardLoad } from '../model/shard-load.ts';
 import type { Ownership, ShardState } from '../model/shard-map.ts';
 import { HANDLE_ARGUMENTS, type ReadingMethods } from '../api/handle-arguments.ts';
 import {
@@ -166,6 +167,10 @@ export class LocalNodeHandle extends NodeHandle {
 
   routed(report: RoutingReport): void {
     this.#routing.add(report);
+  }
+
+  reportLoad(loads: readonly ShardLoad[]): void {
+    this.#loop.post({ kind: 'load', loads });
   }
 
   async ask<Name extends RequestName>(

@@ -4,6 +4,7 @@ import { parseDuration, SECOND_MS } from '../../../src/model/text/durations.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 
 export interface SetFlags {
+  readonly balance?: string;
   readonly replicas?: string;
   readonly moveCap?: string;
   readonly workerQuarantine?: string;
@@ -27,6 +28,7 @@ export interface PlanFlags {
 }
 
 export interface UnsetFlags {
+  readonly balance?: boolean;
   readonly replicas?: boolean;
   readonly moveCap?: boolean;
   readonly workerQuarantine?: boolean;
@@ -47,6 +49,7 @@ const WORKER_QUARANTINE_DEFAULT_MS = 3_600_000;
 
 export function setChange(flags: SetFlags): ShardSettingsChange {
   const change: ShardSettingsChange = {
+    ...(flags.balance !== undefined && { balance: parseBalance(flags.balance) }),
     ...(flags.replicas !== undefined && { replicas: parseCount(flags.replicas, '--replicas') }),
     ...(flags.moveCap !== undefined && { moveCap: parseCount(flags.moveCap, '--move-cap') }),
     ...(flags.workerQuarantine !== undefined && { workerQuarantineMs: parseQuarantine(flags.workerQuarantine) }),
@@ -75,6 +78,7 @@ export function plannedChange(flags: PlanFlags): ShardSettingsChange {
 
 export function unsetChange(flags: UnsetFlags): ShardSettingsChange {
   return requireChange({
+    ...(flags.balance === true && { balance: 'count' }),
     ...(flags.replicas === true && { replicas: 0 }),
     ...(flags.moveCap === true && { moveCap: 0 }),
     ...(flags.workerQuarantine === true && { workerQuarantineMs: WORKER_QUARANTINE_DEFAULT_MS }),
@@ -99,6 +103,11 @@ export function resizeChange(count: string | undefined, { done, abort }: ResizeF
 export function parseCount(text: string, what: string): number {
   if (!/^\d{1,9}$/.test(text)) throw usage(`${what} must be a whole number, not "${text}"`);
   return Number(text);
+}
+
+function parseBalance(text: string): 'count' | 'load' {
+  if (text !== 'count' && text !== 'load') throw usage(`--balance must be count or load, not "${text}"`);
+  return text;
 }
 
 function parseQuarantine(text: string): number {

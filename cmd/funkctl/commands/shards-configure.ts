@@ -40,6 +40,7 @@ function printSettings(settings: ShardSettingsAnswer): void {
   const rules = (list: ShardSettingsAnswer['pins']): string =>
     listed(list.map(({ from, to, nodeId }) => `${range(from, to)} on ${printable(nodeId)}`));
   printPairs([
+    ['Balanced by', printable(settings.balance || 'count')],
     ['Standbys per shard', String(settings.replicas)],
     ['Moves per shard map', settings.moveCap === 0 ? 'no limit' : `at most ${settings.moveCap}`],
     ['Worker id quarantine', formatDuration(settings.workerQuarantineMs)],

@@ -1,28 +1,57 @@
-/** `funkctl shards` shows the number of shards per node, and `funkctl shards show` shows the owner of one shard. */
+/** `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard. */
+import type { LoadAnswer, ManagementClient } from '../../../src/client.ts';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
+import { formatLoad } from '../../../src/model/shard-load.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printLine, printPairs, printTable } from '../output.ts';
+import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
 
 const NO_MAP = 'there is no shard map yet; run `funkctl status` to see why';
 
+/** The map is worth showing even if the leader, which has the load, does not respond. */
+const LOAD_TIMEOUT_MS = 3_000;
+
 export async function showShards(options: GlobalOptions): Promise<void> {
-  const { nodeId, map, pendingVersion } = await withNode(options, (client) => client.shardMap({ ownersOnly: true }));
+  const { nodeId, map, pendingVersion, load } = await withNode(options, async (client) => {
+    const answer = await client.shardMap({ ownersOnly: true });
+    return { ...answer, load: answer.settings?.balance === 'load' ? await readLoad(client) : undefined };
+  });
   if (map === null) throw new ExitError(EXIT_REFUSED, NO_MAP);
   const { version, committedAt, shardCount, nextShardCount, owners } = map;
   if (options.json)
-    return printJson({ nodeId, version, committedAt, pendingVersion, shardCount, nextShardCount, owners });
+    return printJson({ nodeId, version, committedAt, pendingVersion, shardCount, nextShardCount, owners, load });
   const total = shardCount + nextShardCount;
+  const loads = new Map(load?.nodes.map((one) => [one.nodeId, one.load]));
+  const mean = [...loads.values()].reduce((sum, one) => sum + one, 0) / loads.size;
+  const loadCells = (value: number): string[] => (mean > 0 ? [formatLoad(value), (value / mean).toFixed(2)] : []);
+  const loadHeads = mean > 0 ? ['Load/s', 'Load/mean'] : [];
   printTable([
-    ['Node ID', 'Shards', 'Percent'],
+    ['Node ID', 'Shards', 'Percent', ...loadHeads],
     ...owners.map((owner) => {
       const percent = total === 0 ? 0 : (owner.shardCount / total) * 100;
-      return [printable(owner.nodeId), String(owner.shardCount), `(${percent.toFixed(1)}%)`];
+      const cells = [printable(owner.nodeId), String(owner.shardCount), `(${percent.toFixed(1)}%)`];
+      return [...cells, ...loadCells(loads.get(owner.nodeId) ?? 0)];
     }),
   ]);
   printLine('');
+  if (load !== undefined && mean > 0) {
+    const rows = load.hottest.map((one) => [String(one.shard), printable(one.nodeId), ...loadCells(one.load)]);
+    printTable([['Hottest shards', 'Owner', ...loadHeads], ...rows]);
+    printLine('');
+  }
+  if (load !== undefined) printLine(`Placement by load: ${printable(load.state)}`);
   const change = nextShardCount === 0 ? '' : `, resizing to ${nextShardCount}`;
   printLine(`Reporting node: ${printable(nodeId)}    Total shards: ${shardCount}${change}`);
+}
+
+async function readLoad(client: ManagementClient): Promise<LoadAnswer | undefined> {
+  try {
+    return await client.load({ timeoutMs: LOAD_TIMEOUT_MS });
+  } catch (error) {
+    printNotice(`Warning: the load is not available: ${printable(errorMessage(error))}`);
+    return undefined;
+  }
 }
 
 /** Shows one shard. During a resize, `count` specifies whether `shard` refers to the old or the new set of shards. */

@@ -29,6 +29,8 @@ export type Permission = 'anybody' | 'known' | ManagementRight;
 export interface MethodPolicy {
   /** Calls that require `operate` or `admin` are written to the audit log. */
   readonly permission: Permission;
+  /** Set if applications call the method all the time. Only denials are then written to the audit log. */
+  readonly isRoutine?: true;
   /**
    * Whether the method changes anything. If so, the console does not offer it to read-only users, and unary calls that
    * require `operate` or `admin` are recorded in the event history.
@@ -74,6 +76,10 @@ export const METHODS: MethodTable = {
     ListMembers: { permission: 'read', mutates: false, console: 'any-node' },
     ListEndpoints: { permission: 'read', mutates: false },
     GetShardMap: { permission: 'read', mutates: false },
+    LocateKey: { permission: 'read', mutates: false },
+    // A report changes no state, but it influences where shards go.
+    ReportLoad: { permission: 'operate', mutates: false, isRoutine: true },
+    GetLoad: { permission: 'read', mutates: false, console: 'own-node' },
     GetShardDistribution: { permission: 'read', mutates: false },
     PlanShards: { permission: 'read', mutates: false, console: 'own-node' },
     ConfigureShards: { permission: 'operate', mutates: true, console: 'own-node' },

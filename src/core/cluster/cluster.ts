@@ -359,6 +359,9 @@ export class Cluster {
       case 'acquired':
         shardingDriver.onApplication(input, now, effects);
         return;
+      case 'load':
+        ownMember.loadReports.add(input.loads, now, effects);
+        return;
       case 'confirmed':
         shardingDriver.step({ kind: 'confirmed', node: input.node, version: input.version }, now, effects);
         return;
@@ -562,6 +565,7 @@ function isRoutine({ kind }: ClusterInput): boolean {
     kind === 'storeRequests' ||
     kind === 'kvRequests' ||
     kind === 'datagram' ||
+    kind === 'load' ||
     kind === 'loopDelay'
   );
 }

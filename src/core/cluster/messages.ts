@@ -18,6 +18,7 @@ import type { KvAnswer, KvRequest } from '../../model/kv.ts';
 import type { PersistBatch, SnapshotMeta } from '../../model/log.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { ShardState } from '../../model/shard-map.ts';
+import type { ShardLoad } from '../../model/shard-load.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
@@ -83,6 +84,8 @@ export type ClusterInput =
   | { readonly kind: 'releasedExcept'; readonly version: LogIndex; readonly held: readonly ShardId[] }
   /** The application is ready to serve these shards from a `shardsStarted` event. */
   | { readonly kind: 'acquired'; readonly shards: readonly ShardId[]; readonly epoch: LogIndex }
+  /** The application has done this work since its previous report. */
+  | { readonly kind: 'load'; readonly loads: readonly ShardLoad[] }
   /** An owner has acknowledged a shard map through clusterfunk's `ConfirmShardMap`. */
   | { readonly kind: 'confirmed'; readonly node: NodeId; readonly version: LogIndex }
   | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: ClusterRequest }

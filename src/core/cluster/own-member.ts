@@ -28,6 +28,7 @@ import { Features } from './replica/features.ts';
 import { NumberRecords } from './replica/number-records.ts';
 import { Replica } from './replica/replica.ts';
 import type { Applied } from './replica/replicated-state.ts';
+import { LoadReports } from './shards/load-reports.ts';
 import { ShardingDriver } from './shards/sharding-driver.ts';
 import { ClusterTiming } from './timing/cluster-timing.ts';
 import { QuietHeartbeats } from './timing/quiet-heartbeats.ts';
@@ -55,6 +56,7 @@ export class OwnMember {
   readonly quietHeartbeats: QuietHeartbeats;
   readonly kv: KvService;
   readonly watches: KvWatches;
+  readonly loadReports: LoadReports;
   readonly #context: ClusterContext;
   #shardingDriver: ShardingDriver;
 
@@ -73,6 +75,7 @@ export class OwnMember {
     this.quietHeartbeats = new QuietHeartbeats(context);
     this.kv = new KvService(context);
     this.watches = new KvWatches(context);
+    this.loadReports = new LoadReports(context);
     this.#shardingDriver = this.#createShardingDriver(boot, now);
   }
 

@@ -218,11 +218,16 @@ export class Requests {
   }
 
   #configure(requestId: RequestId, change: ShardSettingsChange, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { replica, shardingDriver } = this.#context.ownMember;
+    const { replica, shardingDriver, features } = this.#context.ownMember;
     const command = shardingDriver.sharding.configure(change);
     if (command === undefined || 'problem' in command) {
       const reason = command?.problem ?? NOT_READY;
       reply(requestId, refusal('REFUSED', reason), effects);
+      return;
+    }
+    const obstacle = change.balance === 'load' ? features.enable('load', now, effects) : undefined;
+    if (obstacle !== undefined) {
+      reply(requestId, refusal('REFUSED', obstacle), effects);
       return;
     }
     this.#settingsChanges.set(requestId, undefined);

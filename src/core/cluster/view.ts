@@ -89,7 +89,12 @@ export function makeStats({
             messagesDropped: replica.messagesDropped,
           },
     kv: kv.stats,
-    sharding: { ...shardingDriver.sharding.stats, ...shardingDriver.stateTransfer.stats },
+    sharding: {
+      ...shardingDriver.sharding.stats,
+      ...shardingDriver.stateTransfer.stats,
+      loadReported: ownMember.loadReports.total,
+      load: shardingDriver.sharding.load(),
+    },
     liveness: livenessWatch.liveness.stats,
   };
 }

@@ -23,6 +23,7 @@ import { countLoads, type Plan, type PlanRequest, planInSlices } from './planner
 import { type Arrivals, arrivalsAmong, rollingUpdate } from './deployments.ts';
 import type { OwnerStatus, Grants, Candidates } from './grants.ts';
 import { ApplicationHealth } from './failing-applications.ts';
+import { LoadBalancer } from './load-balancer.ts';
 import { findLosers, Losers, type ReleaseState } from './losers.ts';
 import type { MapState } from './map-state.ts';
 import type { ShardCommand, ShardingEffect, WrittenShardCommand } from './messages.ts';
@@ -71,6 +72,8 @@ export interface LocalOwner {
 }
 
 export class Coordinator {
+  /** Set while shards are placed by load. */
+  balancer: LoadBalancer | undefined;
   readonly #config: ShardingConfig;
   readonly #rules: OwnershipRules;
   readonly #stats: ShardingStats;
@@ -97,6 +100,7 @@ export class Coordinator {
   /** Whether the last proposal left out moves, which must be proposed as soon as it is committed (O-31). */
   #isRestDue = false;
   #planning: Planning | undefined;
+  #lastRequest: PlanRequest | undefined;
   /** The time at which a deferred plan is due. */
   #deferredUntil = NEVER;
   /** Whether a plan is deferred until the log has settled (O-22). */
@@ -206,18 +210,16 @@ export class Coordinator {
     const request = this.#planRequest({ ...candidates, settings: changed, now });
     const isLeft = (owner: number): boolean => !gone.has(owners[owner]?.node ?? ('' as NodeId));
     const newcomers = joined.filter((node) => !known.has(node)).map((node) => ({ node, boot: 0 as Boot }));
-    const report = yield* explainPlan({
-      active,
-      request: {
-        ...request,
-        isPaused: this.#isPaused,
-        candidates: [...candidates.eligible.filter(({ node }) => !gone.has(node)), ...newcomers].sort((a, b) =>
-          a.node < b.node ? -1 : 1,
-        ),
-        pinned: new Set([...request.pinned].filter(isLeft)),
-        leaving: new Set([...(request.leaving ?? [])].filter(isLeft)),
-      },
-    });
+    const assumed: PlanRequest = {
+      ...request,
+      candidates: [...candidates.eligible.filter(({ node }) => !gone.has(node)), ...newcomers].sort((a, b) =>
+        a.node < b.node ? -1 : 1,
+      ),
+      pinned: new Set([...request.pinned].filter(isLeft)),
+      leaving: new Set([...(request.leaving ?? [])].filter(isLeft)),
+    };
+    const balancer = changed.balance === 'load' ? this.balancer : undefined;
+    const report = yield* explainPlan({ active, request: balancer?.guide(assumed, now) ?? assumed });
     return report ?? { problem: 'no node would be left to take the shards' };
   }
 
@@ -239,11 +241,29 @@ export class Coordinator {
   evaluate(now: number, effects: ShardingEffect[]): void {
     this.#wakeAt = NEVER;
     if (!this.#grants.isReady || this.#grants.isSuspended) return;
+    this.#balanceLoad(now);
     this.#retryAppendIfDue(now);
     if (this.#inFlight !== undefined) return;
     if (this.#maps.pending !== undefined && this.#commitOrLeaveOut(now, effects)) return;
     if (this.#planning !== undefined) this.#continuePlan(this.#planning, now, effects);
     if (this.#planning === undefined && this.#inFlight === undefined) this.#planIfChanged(now, effects);
+  }
+
+  /** Starts, stops and drives placement by load (PL-10). A new set of shards needs a new measurement. */
+  #balanceLoad(now: number): void {
+    const { active, pending, settings } = this.#maps;
+    if (settings.balance !== 'load' || active === undefined) {
+      this.balancer = undefined;
+      return;
+    }
+    if (this.balancer?.meter.shares.length !== active.shardCount)
+      this.balancer = new LoadBalancer(active, this.#traits, settings, now);
+    const candidates = this.#candidates;
+    const isAtRest = (pending ?? this.#inFlight ?? this.#planning) === undefined && candidates !== undefined;
+    const getRequest = (): PlanRequest | undefined =>
+      isAtRest ? this.#planRequest({ ...candidates, settings, now }) : undefined;
+    if (this.balancer.tick(now, active, getRequest)) this.#grants.noteChange();
+    this.#wake(this.balancer.wakeAt);
   }
 
   #planIfChanged(now: number, effects: ShardingEffect[]): void {
@@ -418,6 +438,7 @@ export class Coordinator {
     if (next === undefined || (base !== undefined && isSameMap(next.map, base) && !this.#mustReplace)) {
       this.#isPlanDone = true;
       this.#isRestDue &&= pending !== undefined;
+      if (pending === undefined && this.#lastRequest !== undefined) this.balancer?.onPlanned(this.#lastRequest);
       return;
     }
     const losers = findLosers(active, next.map);
@@ -474,19 +495,17 @@ export class Coordinator {
     if (candidates.eligible.length === 0) return active;
     const mustMove = candidates.statuses.some((status) => status === 'gone' || status === 'leaving');
     const mayKeep = !mustMove && !this.#mustReplace && active !== undefined;
+    const request = this.#planRequest({ ...candidates, settings, now, releasing });
+    this.balancer?.onPlanning(request, now);
+    this.#lastRequest = request;
     if (this.#isPaused && mayKeep) return this.#maps.pending ?? active;
     const held = new Map<number, ReadonlySet<number>>();
     for (const owner of releasing ?? []) {
       const shards = this.#heldBy(active?.owners[owner] as Owner);
       if (shards !== undefined) held.set(owner, new Set(shards));
     }
-    const request = {
-      ...this.#planRequest({ ...candidates, settings, now, releasing }),
-      held,
-      isPaused: this.#isPaused,
-    };
     // If all nodes are excluded, the map is unchanged.
-    const plan = (yield* planInSlices(request)) ?? active;
+    const plan = (yield* planInSlices({ ...(this.balancer?.guide(request, now) ?? request), held })) ?? active;
     if (plan === undefined) return undefined;
     const { shardCount, nextShardCount } = request;
     return { shardCount, ...(nextShardCount !== undefined && { nextShardCount }), ...plan };
@@ -514,6 +533,7 @@ export class Coordinator {
       ...this.#numbering(settings, pinned.size > 0 || releasing !== undefined),
       ...(releasing !== undefined && { releasing }),
       previous: active,
+      isPaused: this.#isPaused,
       ...(this.#loads === undefined ? {} : { loads: this.#loads.counts }),
       pinned,
       leaving,

@@ -1,5 +1,6 @@
 /** The inputs, effects and events of shard ownership. The rules (`O-n`) are defined in docs/internals/ownership.md. */
 import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
+import type { LoadReport } from '../../model/shard-load.ts';
 import type { FormerOwner, OwnerPair, ReleaseEnd, ShardMap } from '../../model/shard-map.ts';
 import type { LeaseMessage, LeaseRefusalReason } from '../../wire/sharding/lease.ts';
 import type { ShardCommand, WrittenShardCommand } from '../../wire/sharding/map-entry.ts';
@@ -76,6 +77,8 @@ export type ShardingInput =
   | { readonly kind: 'received'; readonly message: LeaseMessage }
   /** The liveness checker's verdict. It speeds up planning, but never causes an owner to be considered gone (O-19). */
   | { readonly kind: 'livenessChanged'; readonly node: NodeId; readonly alive: boolean }
+  /** A node has reported its load to this leader (PL-10). */
+  | { readonly kind: 'load'; readonly node: NodeId; readonly report: LoadReport }
   /** The voters in the latest configuration. */
   | { readonly kind: 'votersChanged'; readonly nodes: readonly NodeId[] }
   /** The live members that should hold a lease before the first map is created. */

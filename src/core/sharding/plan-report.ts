@@ -21,7 +21,7 @@ import {
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
 import { AvoidTable } from './avoid-table.ts';
 import { rollingUpdate } from './deployments.ts';
-import { countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
+import { costsOf, countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
 import { NO_TRAITS, type NodeTraits } from './targets.ts';
 import { computeShares } from './quotas.ts';
 import { forEachIndex, type Sliced } from './slices.ts';
@@ -64,7 +64,7 @@ export function* explainPlan({ request, active }: ReportRequest): Sliced<ShardPl
     moved,
     // During a rolling update, fewer shards move than balancing requires.
     fewest: Math.min(least, moved),
-    isFewestExact: settings.shardCosts.length === 0,
+    isFewestExact: settings.shardCosts.length === 0 && request.costs === undefined,
     ...standbys,
     steps:
       settings.moveCap === 0
@@ -273,8 +273,7 @@ function* fewestMoves(comparison: Comparison): Sliced<number> {
   for (const { base, count } of numberings) {
     const stays = plan.owners.map((): number[] => []);
     const floors = plan.owners.map(() => 0);
-    const costs = new Uint32Array(count).fill(1);
-    for (const { from, to, cost } of base === 0 ? settings.shardCosts : []) costs.fill(cost, from, to + 1);
+    const costs = base === 0 ? costsOf(request) : new Uint32Array(count).fill(1);
     let total = 0;
     yield* forEachIndex(count, (shard) => {
       const slot = base + shard;
@@ -306,7 +305,7 @@ function aboveShare(given: {
   readonly total: number;
 }): number {
   const { plan, request, settings, keeps, stays, floors, total } = given;
-  const isWeighed = settings.shardCosts.length > 0;
+  const isWeighed = settings.shardCosts.length > 0 || request.costs !== undefined;
   const bounds = floors.map((floor, i) => (keeps[i] === true ? sum(stays[i] ?? []) + floor : floor));
   const weights = plan.owners.map(({ node }, i) =>
     keeps[i] === true ? 0 : (settings.nodeWeights.get(node) ?? request.traits?.get(node)?.weight ?? 1),

@@ -63,6 +63,10 @@ export interface PlanRequest {
   readonly atMs?: number | undefined;
   readonly arrivals?: Arrivals | undefined;
   readonly settings?: ShardSettings;
+  /** The cost of each of the `shardCount` shards. It replaces the costs in the settings (PL-10). */
+  readonly costs?: Uint32Array;
+  /** If this is set together with `costs`, these shards go to these nodes, and no others move for balance (PL-11). */
+  readonly onlyMoves?: ReadonlyMap<number, NodeId>;
   /** The owners in the pending map. A candidate that was assigned a worker ID in that map keeps the same ID. */
   readonly promised: readonly Owner[];
   readonly lastWorkerId: number;
@@ -220,7 +224,8 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Uint16
   const { settings, request } = context;
   // During a resize, costs and rules apply only to the old set of shards.
   const hasRules = settings.shardCosts.length + settings.pins.length + settings.avoided.length > 0;
-  const usesRules = hasRules && section.base === 0 && section.count === request.shardCount;
+  const usesRules =
+    (hasRules || request.costs !== undefined) && section.base === 0 && section.count === request.shardCount;
   if (usesRules) return yield* spreadWithRules(section, context);
   const ownerOf = spreadPlain(section, context);
   yield section.count * (2 + (context.previous.standbys?.length ?? 0));
@@ -268,19 +273,29 @@ function countStandbyClaims(
 
 function* spreadWithRules(
   section: Section,
-  { previous, settings, targets, isUpdating }: SpreadContext,
+  { request, previous, settings, targets, isUpdating }: SpreadContext,
 ): Sliced<Uint16Array> {
   const { count } = section;
-  const costs = new Uint32Array(count).fill(1);
-  for (const { from, to, cost } of settings.shardCosts) costs.fill(cost, from, to + 1);
+  const costs = costsOf(request);
   const open = new Map(targets.flatMap(({ pair, kind }, i) => (kind === 'candidate' ? [[pair.node, i]] : [])));
   const pinnedTo = new Int32Array(count).fill(-1);
+  for (const [shard, node] of request.onlyMoves ?? []) pinnedTo[shard] = open.get(node) ?? -1;
   for (const { from, to, node } of settings.pins) pinnedTo.fill(open.get(node) ?? -1, from, to + 1);
   const former = formerCopies({ sections: [section], targets, previous });
   yield count * (1 + former.standbys.length);
   const rules = { avoided: settings.avoided, shardCount: count, slots: count };
   const avoided = yield* AvoidTable.build(selectable(targets), { ...rules, as: 'owner' });
-  return yield* spreadByWeight({ targets, ...former, costs, pinnedTo, avoided, isUpdating });
+  // The shares for a rolling update are those under which no target loses a shard.
+  const keepsShards = isUpdating || request.onlyMoves !== undefined;
+  return yield* spreadByWeight({ targets, ...former, costs, pinnedTo, avoided, isUpdating: keepsShards });
+}
+
+/** Returns the cost of each of the `shardCount` shards. */
+export function costsOf({ costs, shardCount, settings = DEFAULT_SHARD_SETTINGS }: PlanRequest): Uint32Array {
+  if (costs !== undefined) return costs;
+  const configured = new Uint32Array(shardCount).fill(1);
+  for (const { from, to, cost } of settings.shardCosts) configured.fill(cost, from, to + 1);
+  return configured;
 }
 
 function selectable(targets: readonly Target[]): SelectableNode[] {

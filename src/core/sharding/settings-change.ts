@@ -37,8 +37,10 @@ export function changedSettings(
   if (problem !== undefined) return { problem };
   const resized = change.resize === undefined ? {} : resizedSettings(settings, change.resize, map);
   if (typeof resized === 'string') return { problem: resized };
+  const { balance, ...others } = settings;
   const changed: ShardSettings = {
-    ...settings,
+    ...others,
+    ...((change.balance ?? balance) === 'load' && { balance: 'load' }),
     replicas: change.replicas ?? settings.replicas,
     moveCap: change.moveCap ?? settings.moveCap,
     workerQuarantineMs: change.workerQuarantineMs ?? settings.workerQuarantineMs,

@@ -24,6 +24,7 @@ import type { Machine, MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
 import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
 import type { ShardingStats } from '../../model/node-stats.ts';
+import type { LoadSummary } from '../../model/shard-load.ts';
 import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
@@ -254,6 +255,12 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return this.#stats;
   }
 
+  /** Returns the measured load if this node is the leader and shards are placed by load. */
+  load(): LoadSummary | undefined {
+    const { active } = this.#maps;
+    return active && this.#leading?.coordinator.balancer?.summarize(active);
+  }
+
   /** The replicated shard settings, as configured by operators. */
   get settings(): ShardSettings {
     return this.#maps.settings;
@@ -378,6 +385,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#onMessage(input.message, now, effects);
       case 'livenessChanged':
         return this.#onLiveness(input.node, input.alive, now);
+      case 'load':
+        return this.#leading?.coordinator.balancer?.meter.onReport(input.node, input.report, now);
       case 'votersChanged':
         this.#voters = new Set(input.nodes);
         return this.#leading?.grants.onVoters(this.#voters);

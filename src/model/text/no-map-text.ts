@@ -10,3 +10,9 @@ export function yieldedText({ waiting, shardMap }: NodeView): string | undefined
     ? 'this cluster has stopped, because it has yielded to another cluster with the same name: see funkctl status'
     : undefined;
 }
+
+export function explainNoMap(view: NodeView): string {
+  if (view.kind === 'non-member')
+    return 'this node is a non-member, which does not track the shard map: use another node';
+  return yieldedText(view) ?? NO_MAP_YET;
+}

@@ -39,6 +39,8 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
+import { LoadCounter } from '../../api/load-counter.ts';
+import { checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import { OperatorWarnings, processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
@@ -103,6 +105,7 @@ export class FunkNode implements AsyncDisposable {
   #ownerships: Ownerships | undefined;
   #warnings: OperatorWarnings | undefined;
   #streams: NodeStreams | undefined;
+  #load: LoadCounter | undefined;
   /** The ID is cached because it never changes, and reading it from the node's thread takes tens of microseconds. */
   #id: NodeId | undefined;
   #starting: Promise<void> | undefined;
@@ -331,6 +334,21 @@ export class FunkNode implements AsyncDisposable {
    */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined {
     return checkOwnership(this.#runner?.handle, this.#ownerships, shard, of);
+  }
+
+  /**
+   * Adds to a shard's load, which decides its placement after `funkctl shards set --balance load`. The call is cheap
+   * enough for every request. Routers and entities already report 1 for each request, so use the same scale if you
+   * combine them with your own reports. It has no effect before `start`, on a non-member, or if there is no such shard.
+   * @throws {InvalidArgumentError} if `shard` is not a non-negative integer, or `load` is not a number from 0 to 1e12.
+   */
+  reportLoad(shard: number, load: number = 1): void {
+    checkShard(shard);
+    shardLoad(load, 'load');
+    const handle = this.#runner?.handle;
+    if (handle === undefined) return;
+    this.#load ??= new LoadCounter(handle);
+    this.#load.add(shard, load);
   }
 
   /**

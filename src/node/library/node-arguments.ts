@@ -50,6 +50,7 @@ export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
     endpoints: { name: endpointName },
     owns: 'inside',
     ownerOf: 'inside',
+    reportLoad: 'inside',
     subscribe: { listener: callback },
   },
 };

@@ -207,6 +207,9 @@ export class ThreadHost {
       case 'routed':
         this.#handle?.routed(message.report);
         return;
+      case 'load':
+        this.#handle?.reportLoad(message.loads);
+        return;
       case 'hookEnded':
         if (message.failure === undefined) this.#settleHook(message.id)?.resolve(message);
         else this.#settleHook(message.id)?.reject(new Error(message.failure));

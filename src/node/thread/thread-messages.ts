@@ -9,6 +9,7 @@ import type { NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { RoutingReport } from '../../model/routing-report.ts';
+import type { ShardLoad } from '../../model/shard-load.ts';
 import type { ShardState } from '../../model/shard-map.ts';
 import type { LogLevel } from '../../model/ports/logger.ts';
 import type { Discovered } from '../../api/node-handle.ts';
@@ -49,6 +50,7 @@ export type ToThread =
   | { readonly kind: 'released'; readonly version: number; readonly states: readonly ShardState[] }
   | { readonly kind: 'discovered'; readonly found: Discovered }
   | { readonly kind: 'routed'; readonly report: RoutingReport }
+  | { readonly kind: 'load'; readonly loads: readonly ShardLoad[] }
   /** An application hook has finished. `failure` is the error that it threw, if any. */
   | {
       readonly kind: 'hookEnded';

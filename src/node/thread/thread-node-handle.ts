@@ -13,6 +13,7 @@ import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { RoutingReport } from '../../model/routing-report.ts';
+import type { ShardLoad } from '../../model/shard-load.ts';
 import type { Ownership, ShardState } from '../../model/shard-map.ts';
 import { HANDLE_ARGUMENTS, type ReadingMethods } from '../../api/handle-arguments.ts';
 import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
@@ -155,6 +156,10 @@ export class ThreadNodeHandle extends NodeHandle {
 
   routed(report: RoutingReport): void {
     this.#post({ kind: 'routed', report });
+  }
+
+  reportLoad(loads: readonly ShardLoad[]): void {
+    this.#post({ kind: 'load', loads });
   }
 
   async ask<Name extends RequestName>(

@@ -43,12 +43,13 @@ export function nodePart(view: NodeView, { version, certificate }: NodeFacts, si
   };
 }
 
-function settingsPart({ pins, nodeWeights, shardCosts, excluded }: ShardSettings): SettingsPart {
+function settingsPart({ pins, nodeWeights, shardCosts, excluded, balance }: ShardSettings): SettingsPart {
   return {
     pins,
     weights: [...nodeWeights].map(([node, weight]) => ({ node, weight })),
     costs: shardCosts,
     excluded,
+    ...(balance !== undefined && { balance }),
   };
 }
 

@@ -66,7 +66,8 @@ export async function authorizeMethod(
   // users must remain manageable.
   const mayHaveNoUsers = decided?.kind === 'unready' && decided.isUnverifiable !== true;
   const refusal = mayHaveNoUsers && need.kind === 'manage' ? undefined : decided;
-  if (refusal !== undefined || isChange(need)) access.record(caller, path.slice(1), refusal);
+  const isAudited = isChange(need) && findPolicy(path.slice(1))?.isRoutine !== true;
+  if (refusal !== undefined || isAudited) access.record(caller, path.slice(1), refusal);
   return refusal;
 }
 

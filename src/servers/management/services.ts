@@ -21,11 +21,12 @@ import { configureShards } from './handlers/node/configure-shards.ts';
 import { drain, undrain } from './handlers/node/drain.ts';
 import { forceLeave } from './handlers/node/force-leave.ts';
 import { getShardDistribution } from './handlers/node/get-shard-distribution.ts';
-import { getShardMap } from './handlers/node/get-shard-map.ts';
+import { getShardMap, locateKey } from './handlers/node/get-shard-map.ts';
 import { getNodeStatus } from './handlers/node/get-status.ts';
 import { join } from './handlers/node/join.ts';
 import { listNodeEndpoints } from './handlers/node/list-endpoints.ts';
 import { listMembers } from './handlers/node/list-members.ts';
+import { getLoad, reportLoad } from './handlers/node/load.ts';
 import { manageKeys } from './handlers/node/manage-keys.ts';
 import { owns } from './handlers/node/owns.ts';
 import { planShards } from './handlers/node/plan-shards.ts';
@@ -111,6 +112,9 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
       ListMembers: listMembers,
       ListEndpoints: listNodeEndpoints,
       GetShardMap: getShardMap,
+      LocateKey: locateKey,
+      ReportLoad: reportLoad,
+      GetLoad: getLoad,
       GetShardDistribution: getShardDistribution,
       PlanShards: planShards,
       ConfigureShards: configureShards,

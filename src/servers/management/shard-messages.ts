@@ -21,6 +21,7 @@ export function settingsMessage(settings: ShardSettings): SettingsMessage {
     avoided: settings.avoided.map(ruleMessage),
     excluded: [...settings.excluded],
     nextShardCount: settings.nextShardCount,
+    balance: settings.balance ?? 'count',
   };
 }
 
@@ -39,7 +40,11 @@ export function planMessage(report: ShardPlanReport, leaderId: NodeId): PlanShar
 /** Parses a settings change. Throws {@link InvalidRequestError} if it is malformed. The leader validates the values. */
 export function parseSettingsChange(message: ShardSettingsChange__Output | null): ShardSettingsChange {
   if (message === null) return {};
+  const { balance } = message;
+  if (balance !== '' && balance !== 'count' && balance !== 'load')
+    throw new InvalidRequestError(`balance must be "count" or "load", not "${balance}"`);
   return {
+    ...(balance !== '' && { balance }),
     ...(message.replicas !== undefined && { replicas: message.replicas }),
     ...(message.moveCap !== undefined && { moveCap: message.moveCap }),
     ...(message.workerQuarantineMs !== undefined && { workerQuarantineMs: message.workerQuarantineMs }),

@@ -42,6 +42,27 @@ export function registerSharding(families: Families): void {
   );
   registerCoordination(families);
   registerHandOver(families);
+  registerLoad(families);
+}
+
+function registerLoad(families: Families): void {
+  families.counter(
+    'funknode_sharding_load_total',
+    'Load reported to this node by routers, entities and the application.',
+    ({ stats }) => stats.sharding.loadReported ?? 0,
+  );
+  families.gauges(
+    'funknode_sharding_owner_load',
+    "Smoothed load per second of each owner's shards. Only the leader exports it, while shards are placed by load.",
+    ['owner'],
+    ({ stats }) => stats.sharding.load?.nodes.map(({ node, load }) => [node, load] as const) ?? [],
+  );
+  families.gauges(
+    'funknode_sharding_hot_shard_load',
+    'Smoothed load per second of the ten hottest shards. Only the leader exports it, while shards are placed by load.',
+    ['shard'],
+    ({ stats }) => stats.sharding.load?.hottest.map(({ shard, load }) => [String(shard), load] as const) ?? [],
+  );
 }
 
 function registerHandOver(families: Families): void {

@@ -9,6 +9,7 @@ import { formatEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import { ShardKeyError } from '../../model/shard-functions.ts';
 import type { Ownership } from '../../model/shard-map.ts';
+import { LoadCounter } from '../../api/load-counter.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { RequestQueue } from '../../api/routing/request-queue.ts';
 import { HOPS_MAX, type RouteReason } from '../../api/routing/route-headers.ts';
@@ -101,6 +102,7 @@ export class ShardRouter implements Disposable {
   readonly #table: RouteTable;
   readonly #facts: RouteFacts;
   readonly #queue: RequestQueue;
+  readonly #load: LoadCounter;
   readonly #served: ServedRequests = new ServedRequests();
   readonly #goneListeners: Set<(address: string) => void> = new Set();
   readonly #waitMsMax: number;
@@ -120,6 +122,7 @@ export class ShardRouter implements Disposable {
     checkCall(ROUTER, node, options);
     const handle = node.handle;
     this.#handle = handle;
+    this.#load = new LoadCounter(handle);
     this.service = options.service.replace(/^ep\./, '');
     this.tls = options.tls;
     this.#waitMsMax = options.waitMsMax ?? WAIT_MS_MAX;
@@ -212,6 +215,7 @@ export class ShardRouter implements Disposable {
             endRequest();
           };
           this.counts.onRouted(this.#facts.self, ask.method);
+          this.#load.add(decision.ownership.shard, 1);
           ask.trace?.recordServedLocally({ ...decision.ownership, owner: this.self });
           return { kind: 'here', ownership: decision.ownership, end, endHold };
         }

@@ -9,6 +9,8 @@ import type { ClusterClaim } from '../../model/cluster-claim.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, ShardId, Term } from '../../model/ids.ts';
 import { isClusterId, isMemberId, isNodeId } from '../../model/ids.ts';
 import type { Entry, SnapshotMeta } from '../../model/log.ts';
+import { LOAD_MAX, LOAD_SPAN_MS, LOAD_SPAN_MS_MAX, type LoadReport } from '../../model/shard-load.ts';
+import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { readId, readOptionalId } from '../decoded.ts';
 import { type ForwardedResponse, readAnswer, writeAnswer } from '../kv/reply.ts';
 import { type ForwardedKvRequest, readCarried, writeForwardedRequest } from '../kv/request.ts';
@@ -118,6 +120,8 @@ export type PeerMessage =
       readonly pieces: readonly StatePiece[];
     }
   | { readonly kind: 'handOverAck'; readonly version: LogIndex; readonly seq: number }
+  /** A node's load, for the leader. `relayFor` is the originating node if a voter forwards the report. */
+  | { readonly kind: 'load'; readonly report: LoadReport; readonly relayFor: MemberId | undefined }
   | { readonly kind: 'request'; readonly id: number; readonly ask: PeerRequest }
   | { readonly kind: 'response'; readonly id: number; readonly answer: PeerResponse };
 
@@ -328,6 +332,9 @@ export function writeMessage(out: ByteWriter, message: PeerMessage): void {
     case 'handOverAck':
       out.u8(21).varint(message.version).varint(message.seq);
       return;
+    case 'load':
+      writeLoadReport(out.u8(22).text(message.relayFor ?? ''), message.report);
+      return;
   }
 }
 
@@ -387,6 +394,8 @@ function readMessage(reader: ByteReader): PeerMessage {
       return readHandOver(reader);
     case 21:
       return { kind: 'handOverAck', version: reader.varint() as LogIndex, seq: reader.varint() };
+    case 22:
+      return { kind: 'load', relayFor: readOptionalId(reader, isMemberId), report: readLoadReport(reader) };
     case 30:
       return {
         kind: 'kvAnswerPart',
@@ -442,6 +451,26 @@ function readHandOver(reader: ByteReader): PeerMessage {
     };
   });
   return { kind: 'handOver', version, seq, fromBoot, toBoot, pieces };
+}
+
+function writeLoadReport(out: ByteWriter, { shardCount, spanMs, shards, loads }: LoadReport): void {
+  out.varint(shardCount).varint(spanMs).varint(shards.length);
+  for (const [i, shard] of shards.entries()) out.u16(shard).f64(loads[i] as number);
+}
+
+function readLoadReport(reader: ByteReader): LoadReport {
+  const [shardCount, spanMs, count] = [reader.varint(), reader.varint(), reader.varint()];
+  if (shardCount > SHARD_COUNT_MAX || count > shardCount || spanMs < LOAD_SPAN_MS || spanMs > LOAD_SPAN_MS_MAX)
+    throw new DecodeError('the size or the duration of a load report is out of bounds');
+  const [shards, loads] = [new Uint16Array(count), new Float64Array(count)];
+  for (let i = 0; i < count; i++) {
+    const [shard, load] = [reader.u16(), reader.f64()];
+    if (shard >= shardCount || !(load >= 0 && load <= LOAD_MAX))
+      throw new DecodeError('a shard or its load is out of bounds');
+    shards[i] = shard;
+    loads[i] = load;
+  }
+  return { shardCount, spanMs, shards, loads };
 }
 
 function writeMeta(out: ByteWriter, meta: SnapshotMeta): void {

@@ -82,6 +82,8 @@ const COMMIT = 2;
 const PROPOSE = 3;
 const PROPOSE_CHANGE = 4;
 const CONFIGURE = 5;
+/** Settings that select placement by load. This type requires the feature `load`. */
+const CONFIGURE_BY_LOAD = 6;
 
 /**
  * Encodes a shard command. `base` is the map that will be active when the entry is applied. If it is given, a proposal
@@ -92,7 +94,8 @@ export function encodeShardCommand(command: WrittenShardCommand, base?: BaseMap)
     case 'shardCommit':
       return new ByteWriter(16).u8(COMMIT).varint(command.term).varint(command.version).finish();
     case 'shardConfigure': {
-      const writer = new ByteWriter(256).u8(CONFIGURE).varint(command.term).varint(command.expects);
+      const kind = command.settings.balance === 'load' ? CONFIGURE_BY_LOAD : CONFIGURE;
+      const writer = new ByteWriter(256).u8(kind).varint(command.term).varint(command.expects);
       writeSettings(writer, command.settings);
       return writer.finish();
     }
@@ -167,9 +170,11 @@ function readBody(
       if (version === 0) throw new DecodeError('a shard commit has no version');
       return { kind: 'shardCommit', term, version };
     }
-    case CONFIGURE: {
+    case CONFIGURE:
+    case CONFIGURE_BY_LOAD: {
       const expects = reader.varint() as LogIndex;
-      return { kind: 'shardConfigure', term, expects, settings: readSettings(reader, 0 as LogIndex) };
+      const settings = readSettings(reader, 0 as LogIndex, kind === CONFIGURE_BY_LOAD);
+      return { kind: 'shardConfigure', term, expects, settings };
     }
     default:
       throw new DecodeError(`shard command kind ${kind} is unknown`);

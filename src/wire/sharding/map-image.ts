@@ -1,6 +1,7 @@
 /**
  * Encodes the replicated shard map for a snapshot. The image contains the active map, the pending map, and the last
- * assigned worker ID. Format 2 adds the settings, the latest time in the log, and the quarantined worker IDs.
+ * assigned worker ID. Format 2 adds the settings, the latest time in the log, and the quarantined worker IDs. Format
+ * 3 has the same fields, and means that shards are placed by load.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -44,15 +45,16 @@ export interface MapImage {
 
 const FORMAT_PLAIN = 1;
 const FORMAT = 2;
+const FORMAT_BY_LOAD = 3;
 const HAS_ACTIVE = 1;
 const HAS_PENDING = 2;
 
 export function encodeMapImage(image: MapImage): Uint8Array {
   const { active, pending } = image;
-  const format = isPlain(image) ? FORMAT_PLAIN : FORMAT;
+  const format = image.settings.balance === 'load' ? FORMAT_BY_LOAD : isPlain(image) ? FORMAT_PLAIN : FORMAT;
   const writer = new ByteWriter(1024).u8(format).varint(image.lastWorkerId);
   writer.u8((active === undefined ? 0 : HAS_ACTIVE) | (pending === undefined ? 0 : HAS_PENDING));
-  const write = format === FORMAT ? writeMap : writePlainMap;
+  const write = format === FORMAT_PLAIN ? writePlainMap : writeMap;
   if (active !== undefined) {
     writer.varint(active.version).varint(active.committedAt);
     write(writer, active);
@@ -62,7 +64,7 @@ export function encodeMapImage(image: MapImage): Uint8Array {
     writer.varint(pending.version).varint(pending.term);
     write(writer, pending);
   }
-  if (format === FORMAT) {
+  if (format !== FORMAT_PLAIN) {
     writer.varint(image.settings.version);
     writeSettings(writer, image.settings);
     writer.varint(image.logTimeMs).varint(image.quarantined.size);
@@ -110,17 +112,17 @@ function isPlain({ active, pending, settings, logTimeMs, quarantined }: MapImage
 
 function readImage(reader: ByteReader): MapImage {
   const format = reader.u8();
-  if (format !== FORMAT_PLAIN && format !== FORMAT)
+  if (format < FORMAT_PLAIN || format > FORMAT_BY_LOAD)
     throw new DecodeError(`shard map image format ${format} is unknown`);
   const lastWorkerId = readWorkerId(reader);
   const flags = reader.u8();
-  const read = format === FORMAT ? readMap : readPlainMap;
+  const read = format === FORMAT_PLAIN ? readPlainMap : readMap;
   const active = (flags & HAS_ACTIVE) === 0 ? undefined : readActive(reader, read);
   const pending = (flags & HAS_PENDING) === 0 ? undefined : readPending(reader, read);
   const rest =
-    format === FORMAT
+    format !== FORMAT_PLAIN
       ? {
-          settings: readSettings(reader, reader.varint() as LogIndex),
+          settings: readSettings(reader, reader.varint() as LogIndex, format === FORMAT_BY_LOAD),
           logTimeMs: reader.varint(),
           quarantined: readQuarantined(reader),
         }

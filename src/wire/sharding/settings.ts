@@ -21,7 +21,10 @@ import {
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { readId } from '../decoded.ts';
 
-/** Writes all settings except the version, which is implied by the entry's log index. */
+/**
+ * Writes all settings except the version, which is implied by the entry's log index, and `balance`, which is implied by
+ * the type of the entry or image.
+ */
 export function writeSettings(writer: ByteWriter, settings: ShardSettings): void {
   writer.u8(settings.replicas).varint(settings.moveCap).varint(settings.workerQuarantineMs);
   writer.varint(settings.shardCount).varint(settings.nextShardCount);
@@ -39,7 +42,7 @@ export function writeSettings(writer: ByteWriter, settings: ShardSettings): void
 }
 
 /** Reads and validates the settings. Throws {@link DecodeError} if they are invalid. */
-export function readSettings(reader: ByteReader, version: LogIndex): ShardSettings {
+export function readSettings(reader: ByteReader, version: LogIndex, isByLoad: boolean): ShardSettings {
   const replicas = atMost(reader.u8(), REPLICAS_MAX, 'the number of standbys');
   const moveCap = atMost(reader.varint(), MOVE_CAP_MAX, 'the move cap');
   const workerQuarantineMs = atMost(reader.varint(), WORKER_QUARANTINE_MS_MAX, 'the worker id quarantine');
@@ -71,6 +74,7 @@ export function readSettings(reader: ByteReader, version: LogIndex): ShardSettin
     excluded,
     shardCount,
     nextShardCount,
+    ...(isByLoad && { balance: 'load' }),
   };
 }
 

@@ -73,6 +73,14 @@ describe('proto/', () => {
     assert.deepEqual(contractLines(), recorded);
   });
 
+  it('gives each package its own Go import path', () => {
+    for (const file of filesBelow(join(ROOT, 'proto'), '.proto')) {
+      const text = readFileSync(join(ROOT, 'proto', file), 'utf8');
+      const path = /^package (.+);$/m.exec(text)?.[1]?.replaceAll('.', '/');
+      assert.match(text, new RegExp(`^option go_package = "funknode/proto/${path}(;\\w+)?";$`, 'm'), file);
+    }
+  });
+
   it('uses no map fields, which reflection clients cannot read', () => {
     for (const file of filesBelow(join(ROOT, 'proto'), '.proto')) {
       assert.doesNotMatch(readFileSync(join(ROOT, 'proto', file), 'utf8'), /\bmap\s*</, file);

@@ -29,6 +29,7 @@ funk.v1.Node/Backup                             admin    audit  -        -      
 funk.v1.Node/ConfigureShards                    operate  audit  history  changes         9000
 funk.v1.Node/Drain                              operate  audit  history  changes         300000
 funk.v1.Node/ForceLeave                         operate  audit  history  changes         9000
+funk.v1.Node/GetLoad                            read     -      -        reads           9000
 funk.v1.Node/GetShardDistribution               read     -      -        -               9000
 funk.v1.Node/GetShardMap                        read     -      -        -               9000
 funk.v1.Node/GetStatus                          read     -      -        reads-any-node  9000
@@ -36,11 +37,13 @@ funk.v1.Node/GiveRestartPermit                  operate  audit  history  changes
 funk.v1.Node/Join                               operate  audit  history  -               9000
 funk.v1.Node/ListEndpoints                      read     -      -        -               9000
 funk.v1.Node/ListMembers                        read     -      -        reads-any-node  9000
+funk.v1.Node/LocateKey                          read     -      -        -               9000
 funk.v1.Node/ManageKeys                         admin    audit  history  -               60000
 funk.v1.Node/Owns                               read     -      -        -               9000
 funk.v1.Node/PlanShards                         read     -      -        reads           9000
 funk.v1.Node/Query                              operate  audit  -        -               stream
 funk.v1.Node/RemoveNode                         admin    audit  history  changes         9000
+funk.v1.Node/ReportLoad                         operate  -      -        -               9000
 funk.v1.Node/RoundTrip                          read     -      -        reads           9000
 funk.v1.Node/SendEvent                          operate  audit  history  -               9000
 funk.v1.Node/StepDown                           operate  audit  history  changes         9000

@@ -3,11 +3,13 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { connect as connectHttp2 } from 'node:http2';
 import { createServer, type Socket } from 'node:net';
+import { Client, credentials, type MethodDefinition, status as grpcStatus } from '@grpc/grpc-js';
 import {
   CallRefusedError,
   connectManagement,
   InvalidEndpointError,
   type ManagementClient,
+  shardOfString,
   TimedOutError,
   UnreachableError,
   type WatchChange,
@@ -174,6 +176,77 @@ describe('funk.v1.Node: Owns', () => {
       assert.deepEqual(await client.owns(100), { nodeId: 'n1', owned: false, epoch: 0, valid: false });
     });
     await node.server.close();
+  });
+});
+
+/** Calls a method as a client in another language would, without the checks of `ManagementClient`. */
+function callRaw(node: ServedNode, name: string, request: object): Promise<Record<string, unknown> | undefined> {
+  const { path, requestSerialize, responseDeserialize } = loadProtos().node[name] as MethodDefinition<
+    object,
+    Record<string, unknown>
+  >;
+  const client = new Client(node.address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
+  return new Promise((resolve, reject) => {
+    const options = { deadline: Date.now() + 20_000 };
+    client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, options, (error, answer) => {
+      client.close();
+      if (error) reject(error);
+      else resolve(answer);
+    });
+  });
+}
+
+describe('funk.v1.Node: LocateKey', () => {
+  it("returns a key's shard, owner and fencing token, and rejects invalid keys", async (t) => {
+    const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })));
+    t.after(() => node.server.close());
+    const map = node.handle.view().shardMap as ShardMap;
+    const { shardCount, version: mapVersion } = map;
+    const locate = (request: object) => callRaw(node, 'LocateKey', request);
+    const expected = (shard: number) => {
+      const owner = map.owners[map.ownerOf[shard] as number]?.node;
+      return { shard, shardCount, owner, epoch: map.epochs[shard], mapVersion };
+    };
+    for (const text of ['cart-17', 'blåbær', '']) {
+      assert.deepEqual(await locate({ text }), expected(shardOfString(text, shardCount)));
+      assert.deepEqual(await locate({ data: Buffer.from(text) }), expected(shardOfString(text, shardCount)));
+    }
+    assert.deepEqual(await locate({ integer: '18446744073709551615' }), expected(15));
+    for (const request of [{}, { integer: '-1' }, { integer: '18446744073709551616' }, { text: 'a', shardCount: 7 }])
+      await assert.rejects(locate(request), { code: grpcStatus.INVALID_ARGUMENT });
+
+    const ownerOf = Uint16Array.from([...map.ownerOf, 0, 0, 1]);
+    const epochs = Float64Array.from([...map.epochs, 77, 78, 79]);
+    node.handle.change({ shardMap: { ...map, nextShardCount: 3, ownerOf, epochs } });
+    const next = { shard: 2, shardCount: 3, owner: map.owners[1]?.node, epoch: 79, mapVersion };
+    assert.deepEqual(await locate({ integer: '5', shardCount: 3 }), next);
+    node.handle.change({ shardMap: undefined });
+    await assert.rejects(locate({ text: 'a' }), /no shard map yet/);
+  });
+});
+
+describe('funk.v1.Node: placement by load', () => {
+  it('passes on a valid report, and counts nothing of an invalid one', async (t) => {
+    const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })));
+    t.after(() => node.server.close());
+    const valid = { shard: 3, load: 2.5 };
+    const invalid = [Number.NaN, -1, Number.POSITIVE_INFINITY, 1e13].map((load) => ({ shard: 4, load }));
+    for (const entry of [...invalid, { shard: 100, load: 1 }, { shard: 65_539, load: 1 }]) {
+      const refusal = { code: grpcStatus.INVALID_ARGUMENT, details: new RegExp(`shard ${entry.shard}`) };
+      await assert.rejects(callRaw(node, 'ReportLoad', { loads: [valid, entry] }), refusal);
+    }
+    await callRaw(node, 'ReportLoad', { loads: [valid] });
+    assert.deepEqual(node.handle.loads, [valid]);
+  });
+
+  it('does not forward the setting to a leader that would ignore it', async () => {
+    await using cluster = await clusterOfTwo();
+    cluster.follower.handle.change({
+      features: [{ name: 'load', since: '0.5.0', isOn: false, lagging: ['n1' as NodeId] }],
+    });
+    const configure = (balance: string) => callRaw(cluster.follower, 'ConfigureShards', { change: { balance } });
+    await assert.rejects(configure('load'), /version 0\.5\.0 or newer on every node: upgrade n1/);
+    await assert.rejects(configure('heat'), /balance must be "count" or "load"/);
   });
 });
 

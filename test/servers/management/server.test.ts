@@ -137,7 +137,11 @@ describe('server reflection', () => {
   });
   const service = contract['grpc.reflection.v1.ServerReflection'] as ServiceDefinition;
 
-  type Reflected = { error_response: object | null; list_services_response: { service: { name: string }[] } | null };
+  type Reflected = {
+    error_response: object | null;
+    list_services_response: { service: { name: string }[] } | null;
+    file_descriptor_response: { file_descriptor_proto: Buffer[] } | null;
+  };
 
   function reflect(node: ServedNode, request: object): Promise<Reflected> {
     const method = service['ServerReflectionInfo'];
@@ -181,6 +185,15 @@ describe('server reflection', () => {
       assert.equal((await reflect(node, { file_containing_symbol: symbol })).error_response ?? null, null, symbol);
     }
     await node.server.close();
+  });
+
+  it("names a map's entry type as protoc does, because grpcurl rejects the file otherwise", async () => {
+    const node = await serve(aNode());
+    const answer = await reflect(node, { file_containing_symbol: 'grpc.health.v1.Health' });
+    await node.server.close();
+    const file = Buffer.concat(answer.file_descriptor_response?.file_descriptor_proto ?? []).toString('latin1');
+    // The name appears once in the field, and once in the nested type.
+    assert.deepEqual(file.match(/Statuses\w*/g), ['StatusesEntry', 'StatusesEntry']);
   });
 
   it('rejects malformed messages, and keeps serving', async () => {

@@ -98,7 +98,7 @@ export class PeerRouter {
   }
 
   #deliver(frame: PeerFrame, sender: NodeProof | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { replica, shardingDriver, kv } = this.#context.ownMember;
+    const { replica, shardingDriver, kv, loadReports } = this.#context.ownMember;
     const { message, from } = frame;
     const isOurs = frame.clusterId !== undefined && frame.clusterId === replica.clusterId;
     if (!isOurs || !isRoutine(message)) this.#context.hasChanged = true;
@@ -106,6 +106,7 @@ export class PeerRouter {
     else if (message.kind === 'response') this.#onResponse(from, message.answer, now, effects);
     else if (!isOurs || (isForRaft(message) && replica.raft === undefined)) this.#onForeign(frame, effects);
     else if (message.kind === 'lease') shardingDriver.onLeaseFrame(from, message, now, effects);
+    else if (message.kind === 'load') loadReports.onMessage(from, message, now, effects);
     else if (isKvMessage(message)) kv.onPeerMessage({ from, role: sender?.role }, message, now, effects);
     else if (message.kind === 'handOver') shardingDriver.onStateMessage(from, message, effects);
     else if (message.kind === 'handOverAck') shardingDriver.onStateAck(from, message, now, effects);
@@ -186,7 +187,14 @@ export class PeerRouter {
  */
 function isRoutine(message: PeerMessage): boolean {
   const { kind } = message;
-  return kind === 'raft' || kind === 'lease' || kind === 'follow' || kind === 'followEntries' || isKvMessage(message);
+  return (
+    kind === 'raft' ||
+    kind === 'lease' ||
+    kind === 'load' ||
+    kind === 'follow' ||
+    kind === 'followEntries' ||
+    isKvMessage(message)
+  );
 }
 
 /** Returns true for messages that only a member of the Raft group can process. */
@@ -206,6 +214,7 @@ function isUrgent(message: PeerMessage): boolean {
     case 'snapshotChunk':
     case 'snapshotAck':
     case 'digest':
+    case 'load':
       return false;
     default:
       return true;

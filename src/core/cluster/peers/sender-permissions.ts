@@ -19,6 +19,7 @@ const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
   lease: 'non-voter',
   handOver: 'non-voter',
   handOverAck: 'non-voter',
+  load: 'non-voter',
   // These messages give access to the log, which contains all keys.
   follow: 'non-voter',
   snapshotAck: 'non-voter',

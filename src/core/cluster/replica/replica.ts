@@ -43,7 +43,7 @@ import { applyEntry, unreadableEntry, unreadableSnapshot } from './unreadable-st
 /** The peer messages that {@link Replica.onPeerMessage} accepts. */
 export type ReplicaMessage = Exclude<
   PeerMessage,
-  { kind: 'lease' | 'handOver' | 'handOverAck' | `kv${string}` | 'request' | 'response' }
+  { kind: 'lease' | 'handOver' | 'handOverAck' | 'load' | `kv${string}` | 'request' | 'response' }
 >;
 
 /** The leader and its term, as learned from Raft or from the followed voter. */

@@ -11,6 +11,8 @@ import type { DrainRequest as _funk_v1_DrainRequest, DrainRequest__Output as _fu
 import type { DrainResponse as _funk_v1_DrainResponse, DrainResponse__Output as _funk_v1_DrainResponse__Output } from '../../funk/v1/DrainResponse.ts';
 import type { ForceLeaveRequest as _funk_v1_ForceLeaveRequest, ForceLeaveRequest__Output as _funk_v1_ForceLeaveRequest__Output } from '../../funk/v1/ForceLeaveRequest.ts';
 import type { ForceLeaveResponse as _funk_v1_ForceLeaveResponse, ForceLeaveResponse__Output as _funk_v1_ForceLeaveResponse__Output } from '../../funk/v1/ForceLeaveResponse.ts';
+import type { GetLoadRequest as _funk_v1_GetLoadRequest, GetLoadRequest__Output as _funk_v1_GetLoadRequest__Output } from '../../funk/v1/GetLoadRequest.ts';
+import type { GetLoadResponse as _funk_v1_GetLoadResponse, GetLoadResponse__Output as _funk_v1_GetLoadResponse__Output } from '../../funk/v1/GetLoadResponse.ts';
 import type { GetShardDistributionRequest as _funk_v1_GetShardDistributionRequest, GetShardDistributionRequest__Output as _funk_v1_GetShardDistributionRequest__Output } from '../../funk/v1/GetShardDistributionRequest.ts';
 import type { GetShardDistributionResponse as _funk_v1_GetShardDistributionResponse, GetShardDistributionResponse__Output as _funk_v1_GetShardDistributionResponse__Output } from '../../funk/v1/GetShardDistributionResponse.ts';
 import type { GetShardMapRequest as _funk_v1_GetShardMapRequest, GetShardMapRequest__Output as _funk_v1_GetShardMapRequest__Output } from '../../funk/v1/GetShardMapRequest.ts';
@@ -25,6 +27,8 @@ import type { ListEndpointsRequest as _funk_v1_ListEndpointsRequest, ListEndpoin
 import type { ListEndpointsResponse as _funk_v1_ListEndpointsResponse, ListEndpointsResponse__Output as _funk_v1_ListEndpointsResponse__Output } from '../../funk/v1/ListEndpointsResponse.ts';
 import type { ListMembersRequest as _funk_v1_ListMembersRequest, ListMembersRequest__Output as _funk_v1_ListMembersRequest__Output } from '../../funk/v1/ListMembersRequest.ts';
 import type { ListMembersResponse as _funk_v1_ListMembersResponse, ListMembersResponse__Output as _funk_v1_ListMembersResponse__Output } from '../../funk/v1/ListMembersResponse.ts';
+import type { LocateKeyRequest as _funk_v1_LocateKeyRequest, LocateKeyRequest__Output as _funk_v1_LocateKeyRequest__Output } from '../../funk/v1/LocateKeyRequest.ts';
+import type { LocateKeyResponse as _funk_v1_LocateKeyResponse, LocateKeyResponse__Output as _funk_v1_LocateKeyResponse__Output } from '../../funk/v1/LocateKeyResponse.ts';
 import type { ManageKeysRequest as _funk_v1_ManageKeysRequest, ManageKeysRequest__Output as _funk_v1_ManageKeysRequest__Output } from '../../funk/v1/ManageKeysRequest.ts';
 import type { ManageKeysResponse as _funk_v1_ManageKeysResponse, ManageKeysResponse__Output as _funk_v1_ManageKeysResponse__Output } from '../../funk/v1/ManageKeysResponse.ts';
 import type { OwnsRequest as _funk_v1_OwnsRequest, OwnsRequest__Output as _funk_v1_OwnsRequest__Output } from '../../funk/v1/OwnsRequest.ts';
@@ -35,6 +39,8 @@ import type { QueryRequest as _funk_v1_QueryRequest, QueryRequest__Output as _fu
 import type { QueryResponse as _funk_v1_QueryResponse, QueryResponse__Output as _funk_v1_QueryResponse__Output } from '../../funk/v1/QueryResponse.ts';
 import type { RemoveNodeRequest as _funk_v1_RemoveNodeRequest, RemoveNodeRequest__Output as _funk_v1_RemoveNodeRequest__Output } from '../../funk/v1/RemoveNodeRequest.ts';
 import type { RemoveNodeResponse as _funk_v1_RemoveNodeResponse, RemoveNodeResponse__Output as _funk_v1_RemoveNodeResponse__Output } from '../../funk/v1/RemoveNodeResponse.ts';
+import type { ReportLoadRequest as _funk_v1_ReportLoadRequest, ReportLoadRequest__Output as _funk_v1_ReportLoadRequest__Output } from '../../funk/v1/ReportLoadRequest.ts';
+import type { ReportLoadResponse as _funk_v1_ReportLoadResponse, ReportLoadResponse__Output as _funk_v1_ReportLoadResponse__Output } from '../../funk/v1/ReportLoadResponse.ts';
 import type { RoundTripRequest as _funk_v1_RoundTripRequest, RoundTripRequest__Output as _funk_v1_RoundTripRequest__Output } from '../../funk/v1/RoundTripRequest.ts';
 import type { RoundTripResponse as _funk_v1_RoundTripResponse, RoundTripResponse__Output as _funk_v1_RoundTripResponse__Output } from '../../funk/v1/RoundTripResponse.ts';
 import type { SendEventRequest as _funk_v1_SendEventRequest, SendEventRequest__Output as _funk_v1_SendEventRequest__Output } from '../../funk/v1/SendEventRequest.ts';
@@ -54,6 +60,7 @@ export interface NodeDefinition {
   ConfigureShards: MethodDefinition<_funk_v1_ConfigureShardsRequest, _funk_v1_ConfigureShardsResponse, _funk_v1_ConfigureShardsRequest__Output, _funk_v1_ConfigureShardsResponse__Output>
   Drain: MethodDefinition<_funk_v1_DrainRequest, _funk_v1_DrainResponse, _funk_v1_DrainRequest__Output, _funk_v1_DrainResponse__Output>
   ForceLeave: MethodDefinition<_funk_v1_ForceLeaveRequest, _funk_v1_ForceLeaveResponse, _funk_v1_ForceLeaveRequest__Output, _funk_v1_ForceLeaveResponse__Output>
+  GetLoad: MethodDefinition<_funk_v1_GetLoadRequest, _funk_v1_GetLoadResponse, _funk_v1_GetLoadRequest__Output, _funk_v1_GetLoadResponse__Output>
   GetShardDistribution: MethodDefinition<_funk_v1_GetShardDistributionRequest, _funk_v1_GetShardDistributionResponse, _funk_v1_GetShardDistributionRequest__Output, _funk_v1_GetShardDistributionResponse__Output>
   GetShardMap: MethodDefinition<_funk_v1_GetShardMapRequest, _funk_v1_GetShardMapResponse, _funk_v1_GetShardMapRequest__Output, _funk_v1_GetShardMapResponse__Output>
   GetStatus: MethodDefinition<_funk_v1_GetStatusRequest, _funk_v1_GetStatusResponse, _funk_v1_GetStatusRequest__Output, _funk_v1_GetStatusResponse__Output>
@@ -61,11 +68,13 @@ export interface NodeDefinition {
   Join: MethodDefinition<_funk_v1_JoinRequest, _funk_v1_JoinResponse, _funk_v1_JoinRequest__Output, _funk_v1_JoinResponse__Output>
   ListEndpoints: MethodDefinition<_funk_v1_ListEndpointsRequest, _funk_v1_ListEndpointsResponse, _funk_v1_ListEndpointsRequest__Output, _funk_v1_ListEndpointsResponse__Output>
   ListMembers: MethodDefinition<_funk_v1_ListMembersRequest, _funk_v1_ListMembersResponse, _funk_v1_ListMembersRequest__Output, _funk_v1_ListMembersResponse__Output>
+  LocateKey: MethodDefinition<_funk_v1_LocateKeyRequest, _funk_v1_LocateKeyResponse, _funk_v1_LocateKeyRequest__Output, _funk_v1_LocateKeyResponse__Output>
   ManageKeys: MethodDefinition<_funk_v1_ManageKeysRequest, _funk_v1_ManageKeysResponse, _funk_v1_ManageKeysRequest__Output, _funk_v1_ManageKeysResponse__Output>
   Owns: MethodDefinition<_funk_v1_OwnsRequest, _funk_v1_OwnsResponse, _funk_v1_OwnsRequest__Output, _funk_v1_OwnsResponse__Output>
   PlanShards: MethodDefinition<_funk_v1_PlanShardsRequest, _funk_v1_PlanShardsResponse, _funk_v1_PlanShardsRequest__Output, _funk_v1_PlanShardsResponse__Output>
   Query: MethodDefinition<_funk_v1_QueryRequest, _funk_v1_QueryResponse, _funk_v1_QueryRequest__Output, _funk_v1_QueryResponse__Output>
   RemoveNode: MethodDefinition<_funk_v1_RemoveNodeRequest, _funk_v1_RemoveNodeResponse, _funk_v1_RemoveNodeRequest__Output, _funk_v1_RemoveNodeResponse__Output>
+  ReportLoad: MethodDefinition<_funk_v1_ReportLoadRequest, _funk_v1_ReportLoadResponse, _funk_v1_ReportLoadRequest__Output, _funk_v1_ReportLoadResponse__Output>
   RoundTrip: MethodDefinition<_funk_v1_RoundTripRequest, _funk_v1_RoundTripResponse, _funk_v1_RoundTripRequest__Output, _funk_v1_RoundTripResponse__Output>
   SendEvent: MethodDefinition<_funk_v1_SendEventRequest, _funk_v1_SendEventResponse, _funk_v1_SendEventRequest__Output, _funk_v1_SendEventResponse__Output>
   StepDown: MethodDefinition<_funk_v1_StepDownRequest, _funk_v1_StepDownResponse, _funk_v1_StepDownRequest__Output, _funk_v1_StepDownResponse__Output>

@@ -16,6 +16,7 @@ export interface ShardSettings {
   'avoided'?: (_funk_v1_ShardRule)[];
   'excluded'?: (string)[];
   'nextShardCount'?: (number);
+  'balance'?: (string);
 }
 
 export interface ShardSettings__Output {
@@ -29,4 +30,5 @@ export interface ShardSettings__Output {
   'avoided': (_funk_v1_ShardRule__Output)[];
   'excluded': (string)[];
   'nextShardCount': (number);
+  'balance': (string);
 }

@@ -20,6 +20,7 @@ export interface ShardSettingsChange {
   'include'?: (string)[];
   'resize'?: (string);
   'resizeTo'?: (number);
+  'balance'?: (string);
   '_replicas'?: "replicas";
   '_moveCap'?: "moveCap";
   '_workerQuarantineMs'?: "workerQuarantineMs";
@@ -39,6 +40,7 @@ export interface ShardSettingsChange__Output {
   'include': (string)[];
   'resize': (string);
   'resizeTo': (number);
+  'balance': (string);
   '_replicas'?: "replicas";
   '_moveCap'?: "moveCap";
   '_workerQuarantineMs'?: "workerQuarantineMs";

@@ -1,6 +1,7 @@
-/** The shard placement view, which covers pauses, pinned shards, weights and the number of shards. */
+/** The shard placement view, which covers pauses, load, pinned shards, weights and the number of shards. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { formatLoad } from '../../../model/shard-load.ts';
 import type { SettingsPart } from '../view/messages.ts';
 import type { ClusterState } from '../view/cluster-state.ts';
 import {
@@ -20,8 +21,11 @@ import { countText } from '../view/times.ts';
 import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx';
 import { usePageState, useElapsedSince } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
+import { useLoad } from './use-vitals.ts';
 
 const SHARDS_MAX = 65_535;
+/** The maximum number of nodes in the list of loads, which starts with the busiest. */
+const LOADS_MAX = 60;
 /** The selectable durations in milliseconds, keyed by their `funkctl` notation. */
 const PAUSE_DURATIONS: Readonly<Record<string, number>> = {
   '15m': 900_000,
@@ -45,6 +49,7 @@ export function PlacementView(): JSX.Element | null {
         </p>
       ) : (
         <>
+          {settings.balance === 'load' && <Load />}
           <Pins picture={picture} settings={settings} />
           <Weights settings={settings} />
         </>
@@ -114,6 +119,44 @@ function Pauses({ picture: { node, now } }: { readonly picture: ClusterState }):
         </label>
         <ActionButton action={pauseAction(wanted)} isDisabled={wanted.reason === ''} />
       </Form>
+    </Part>
+  );
+}
+
+function Load(): JSX.Element {
+  const { state, nodes, hottest } = useLoad(true);
+  const mean = nodes.reduce((sum, { load }) => sum + load, 0) / nodes.length;
+  const cells = (load: number): JSX.Element => (
+    <>
+      <td>{formatLoad(load)}</td>
+      <td>{Math.round((100 * load) / mean)}%</td>
+    </>
+  );
+  const heads = ['Load per second', 'Of the mean node'];
+  const busiest = [...nodes].sort((a, b) => b.load - a.load).slice(0, LOADS_MAX);
+  return (
+    <Part title="Load" text={`Shards are placed by load: ${state}.`}>
+      {mean > 0 && (
+        <>
+          <PlainTable heads={['Node', ...heads]}>
+            {busiest.map(({ nodeId, load }) => (
+              <tr key={nodeId}>
+                <th scope="row">{nodeId}</th>
+                {cells(load)}
+              </tr>
+            ))}
+          </PlainTable>
+          <PlainTable heads={['Hottest shards', 'Owner', ...heads]}>
+            {hottest.map(({ shard, nodeId, load }) => (
+              <tr key={shard}>
+                <th scope="row">{shard}</th>
+                <td>{nodeId}</td>
+                {cells(load)}
+              </tr>
+            ))}
+          </PlainTable>
+        </>
+      )}
     </Part>
   );
 }

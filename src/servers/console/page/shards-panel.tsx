@@ -10,6 +10,7 @@ import { TAG_ZONE } from '../../../model/tags.ts';
 import { countText } from '../view/times.ts';
 import { usePageState, usePageContext } from './hooks.ts';
 import { ShardCanvas } from './shard-canvas.tsx';
+import { useLoad } from './use-vitals.ts';
 
 /** The maximum number of owners listed next to the grid. The members view lists all of them. */
 const OWNERS_MAX = 60;
@@ -27,6 +28,7 @@ export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JS
   const [lit, setLit] = useState<string>();
   const { past, broken } = usePageState();
   const { map } = picture;
+  const measured = useLoad(grouping === 'load' && picture.node.settings?.balance === 'load').nodes;
   const before = past.findLast(({ picture: { wall } }) => wall <= picture.wall - MOVED_MS) ?? past[0];
   const moved = useMemo(() => movedSince(before?.picture.map, map), [before?.picture.map, map]);
   if (map === undefined)
@@ -38,7 +40,7 @@ export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JS
         </p>
       </section>
     );
-  const groups = groupsOf(picture, map, grouping);
+  const groups = groupsOf(picture, map, grouping, measured);
   const grayed = findUnservingOwners(picture).map((isUnserving) => isUnserving || broken !== undefined);
   const colored = new Set(groups.filter((_, owner) => grayed[owner] !== true));
   const shard = shardFor(key, map);
@@ -104,8 +106,12 @@ function groupsOf(
   { members, node: { settings } }: ClusterState,
   map: ShardMapState,
   grouping: Grouping,
+  measured: readonly { readonly nodeId: string; readonly load: number }[],
 ): readonly string[] {
   if (grouping === 'owner') return map.owners.map(({ node }) => node);
+  const mean = measured.reduce((sum, { load }) => sum + load, 0) / measured.length;
+  const loads = new Map(measured.map(({ nodeId, load }) => [nodeId, load / mean]));
+  if (grouping === 'load' && mean > 0) return map.owners.map(({ node }) => loadText(loads.get(node) ?? 0));
   if (grouping === 'load') return relativeLoads(map, settings?.costs ?? []).map(loadText);
   const zones = new Map(members.map(({ name, tags }) => [name, tags[TAG_ZONE]]));
   return map.owners.map(({ node }) => zones.get(node) ?? 'no zone');

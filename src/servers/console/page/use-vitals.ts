@@ -1,8 +1,8 @@
-/** A hook that polls the vitals of the members that are being displayed. */
+/** Hooks that poll the vitals of the members that are being displayed, and their load. */
 import { useRef } from 'preact/hooks';
 import { type KnownVitals, type VitalsMessage, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { usePolled } from './use-polled.ts';
-import { fetchFromNode } from './calls.ts';
+import { callNode, fetchFromNode } from './calls.ts';
 
 /** The query string must stay short, because a node accepts only 8 KiB of headers. */
 const QUERY_LENGTH_MAX = 4_000;
@@ -34,4 +34,21 @@ function buildQuery(names: readonly string[]): string {
   const parts = names.slice(0, VITALS_NAMES_MAX).map((name) => new URLSearchParams({ name }).toString());
   while (parts.join('&').length > QUERY_LENGTH_MAX) parts.pop();
   return parts.sort().join('&');
+}
+
+/** The response to `GetLoad`. */
+interface MeasuredLoad {
+  readonly state: string;
+  readonly nodes: readonly { readonly nodeId: string; readonly load: number }[];
+  readonly hottest: readonly { readonly nodeId: string; readonly shard: number; readonly load: number }[];
+}
+
+/** Polls the load that the leader has measured. If it is not available, the lists are empty and `state` says why. */
+export function useLoad(isWanted: boolean): MeasuredLoad {
+  const read = async (): Promise<MeasuredLoad | undefined> =>
+    isWanted ? await callNode<MeasuredLoad>('funk.v1.Node/GetLoad', {}) : undefined;
+  const { answer, problem } = usePolled(read, { inputs: [isWanted], everyMs: isWanted ? 2_000 : 0 });
+  return problem === undefined && answer !== undefined
+    ? answer
+    : { state: problem ?? 'loading', nodes: [], hottest: [] };
 }

@@ -61,6 +61,7 @@ export interface SettingsPart {
   /** The shard ranges whose cost differs from the default of 1. */
   readonly costs: readonly { readonly from: number; readonly to: number; readonly cost: number }[];
   readonly excluded: readonly string[];
+  readonly balance?: 'load';
 }
 
 export interface MemberPart {
