@@ -383,6 +383,9 @@ export class Cluster {
         if (this.#isStarted) shardingDriver.onAttachment(input.state, now, effects);
         else this.#earlyRequests.push(input);
         return;
+      case 'load':
+        ownMember.loadReports.add(input.loads, now, effects);
+        return;
       case 'confirmed':
         shardingDriver.step({ kind: 'confirmed', node: input.node, version: input.version }, now, effects);
         return;
@@ -586,6 +589,7 @@ function isRoutine({ kind }: ClusterInput): boolean {
     kind === 'storeRequests' ||
     kind === 'kvRequests' ||
     kind === 'datagram' ||
+    kind === 'load' ||
     kind === 'loopDelay'
   );
 }
