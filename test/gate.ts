@@ -79,6 +79,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'install/tarball-cluster',
   'e2e/lost-writes',
   'e2e/shard-writers',
+  'e2e/own-shards',
   'e2e/secured',
   'e2e/backup',
   'entities/real-nodes',

@@ -8,12 +8,14 @@ import { timersOf } from './timers-of.ts';
 /** This is short compared to a node's report to the leader, so that it matters little which report a batch is in. */
 const BATCH_MS = 250;
 
+type LoadReceiver = Pick<NodeHandle, 'reportLoad' | 'timers'>;
+
 export class LoadCounter {
-  readonly #handle: NodeHandle;
+  readonly #handle: LoadReceiver;
   readonly #loads: Map<number, number> = new Map();
   #timer: Timer | undefined;
 
-  constructor(handle: NodeHandle) {
+  constructor(handle: LoadReceiver) {
     this.#handle = handle;
   }
 

@@ -2981,7 +2981,8 @@ export const DEFINITIONS: object = {
          "oneof": [
           "renew",
           "released",
-          "leave"
+          "leave",
+          "load"
          ]
         }
        },
@@ -2997,6 +2998,10 @@ export const DEFINITIONS: object = {
         "leave": {
          "type": "OwnLeave",
          "id": 3
+        },
+        "load": {
+         "type": "OwnLoad",
+         "id": 4
         }
        }
       },
@@ -3010,19 +3015,24 @@ export const DEFINITIONS: object = {
       },
       "OwnReleased": {
        "fields": {
-        "shardCount": {
-         "type": "uint32",
-         "id": 1
-        },
-        "shards": {
+        "groups": {
          "rule": "repeated",
-         "type": "OwnedShard",
-         "id": 2
+         "type": "ShardGroup",
+         "id": 1
         }
        }
       },
       "OwnLeave": {
        "fields": {}
+      },
+      "OwnLoad": {
+       "fields": {
+        "loads": {
+         "keyType": "uint32",
+         "type": "double",
+         "id": 1
+        }
+       }
       },
       "OwnResponse": {
        "oneofs": {
@@ -3093,82 +3103,66 @@ export const DEFINITIONS: object = {
       },
       "OwnAcquire": {
        "fields": {
-        "shardCount": {
-         "type": "uint32",
-         "id": 1
-        },
-        "shards": {
+        "groups": {
          "rule": "repeated",
-         "type": "OwnedShard",
-         "id": 2
+         "type": "ShardGroup",
+         "id": 1
         }
        }
       },
       "OwnRelease": {
        "fields": {
-        "shardCount": {
-         "type": "uint32",
-         "id": 1
-        },
-        "shards": {
+        "groups": {
          "rule": "repeated",
-         "type": "OwnedShard",
-         "id": 2
+         "type": "ShardGroup",
+         "id": 1
         },
         "timeoutMs": {
          "type": "uint32",
-         "id": 3
+         "id": 2
         },
         "version": {
          "type": "uint64",
-         "id": 4
+         "id": 3
         }
        }
       },
       "OwnLose": {
        "fields": {
+        "groups": {
+         "rule": "repeated",
+         "type": "ShardGroup",
+         "id": 1
+        }
+       }
+      },
+      "ShardGroup": {
+       "fields": {
         "shardCount": {
          "type": "uint32",
          "id": 1
         },
         "shards": {
          "rule": "repeated",
-         "type": "OwnedShard",
-         "id": 2
-        }
-       }
-      },
-      "OwnedShard": {
-       "oneofs": {
-        "_state": {
-         "oneof": [
-          "state"
-         ]
-        }
-       },
-       "fields": {
-        "shard": {
          "type": "uint32",
-         "id": 1
+         "id": 2
         },
         "epoch": {
          "type": "uint64",
-         "id": 2
+         "id": 3
         },
-        "state": {
+        "states": {
+         "keyType": "uint32",
          "type": "bytes",
-         "id": 3,
-         "options": {
-          "proto3_optional": true
-         }
+         "id": 4
         },
         "other": {
          "type": "OtherOwner",
-         "id": 4
+         "id": 5
         },
         "resumed": {
          "type": "bool",
-         "id": 5
+         "id": 6
         }
        }
       },

@@ -79,19 +79,6 @@ export function slotOf(
   return shardCount === map.nextShardCount ? map.shardCount + shard : undefined;
 }
 
-/** The inverse of {@link slotOf}. */
-export function shardInSlot(
-  { shardCount, nextShardCount = 0 }: Pick<ShardMap, 'shardCount' | 'nextShardCount'>,
-  slot: number,
-): { readonly shardCount: number; readonly shard: number } {
-  return slot < shardCount ? { shardCount, shard: slot } : { shardCount: nextShardCount, shard: slot - shardCount };
-}
-
-/** Returns a number that identifies a shard together with its set. Unlike a slot, it stays valid after a resize. */
-export function shardKey(shardCount: number, shard: number): number {
-  return shardCount * (SHARD_COUNT_MAX + 1) + shard;
-}
-
 /** The previous owner of a shard, and its fencing token. */
 export interface FormerOwner extends OwnerPair {
   readonly epoch: LogIndex;

@@ -4,26 +4,17 @@
  */
 import { RefusedError, StoppedError } from '../api/handle-errors.ts';
 import { AlreadyAttachedError, InvalidRequestError } from '../api/management/errors.ts';
-import type { OwnedShard } from '../gen/funk/v1/OwnedShard.ts';
 import type { OwnReleased__Output } from '../gen/funk/v1/OwnReleased.ts';
 import type { OwnRequest__Output } from '../gen/funk/v1/OwnRequest.ts';
-import { type Boot, isAttachedBoot, type LogIndex, type ShardId } from '../model/ids.ts';
+import { type Boot, isAttachedBoot, type ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ReleaseCall } from '../model/ports/shard-hooks.ts';
-import {
-  type FormerOwner,
-  HANDED_OVER_BYTES_MAX,
-  SHARD_STATE_BYTES_MAX,
-  type ShardMap,
-  type ShardState,
-  shardInSlot,
-  shardKey,
-  slotCount,
-  slotOf,
-} from '../model/shard-map.ts';
+import type { ShardLoad } from '../model/shard-load.ts';
+import { type FormerOwner, HANDED_OVER_BYTES_MAX, SHARD_STATE_BYTES_MAX, type ShardMap, type ShardState, slotCount, slotOf } from '../model/shard-map.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
 import type { ApplicationListener, ApplicationStream } from '../servers/management/handlers/node/own.ts';
+import { GroupedShards, HeldShards, NOT_HELD, RELEASED, RELEASING, SERVING } from './held-shards.ts';
 import type { LocalNodeHandle } from './local-node-handle.ts';
 import type { NodeLoop } from './node-loop.ts';
 
@@ -34,9 +25,6 @@ const RENEW_MS_MIN = 25;
 const PART_INTERVAL_MS = 100;
 /** How long an application that is leaving stays attached, so that the state of its shards can be handed over. */
 const HAND_OVER_MS = 2_500;
-/** A response is split at about this size, because gRPC clients accept 4 MiB by default. */
-const RESPONSE_BYTES = 1024 * 1024;
-const SHARD_BYTES = 128;
 
 export interface ApplicationHostOptions {
   readonly loop: NodeLoop;
@@ -111,13 +99,6 @@ export class ApplicationHost {
   }
 }
 
-/** A shard in one of the map's sets, which keeps its number when a resize ends. */
-interface SetShard extends OwnedShard {
-  readonly shardCount: number;
-  readonly shard: number;
-  readonly epoch: LogIndex;
-}
-
 /** A release that the node is waiting for. */
 interface PendingRelease {
   readonly call: ReleaseCall;
@@ -134,17 +115,19 @@ class Attachment implements ApplicationListener {
   readonly #options: ApplicationHostOptions;
   readonly #stream: ApplicationStream;
   #resolveOver: (isGraceful: boolean) => void = () => undefined;
-  /** The shards that the application holds, including those that it is releasing. All maps are keyed by `shardKey`. */
-  readonly #held: Map<number, SetShard> = new Map();
-  /** The deadline for each shard that the application is releasing. */
-  readonly #releasing: Map<number, number> = new Map();
-  /** The shards that the application has released and that have not moved yet, with any state that it handed over. */
-  readonly #released: Map<number, SetShard> = new Map();
-  /** What the node has learned about shards that it has started, by slot, until the application acquires them. */
-  readonly #started: Map<ShardId, { from: FormerOwner | undefined; state: Uint8Array | undefined }> = new Map();
+  readonly #held: HeldShards = new HeldShards();
+  /** The slots and deadlines of the releases that the application has been asked for, oldest first. */
+  #deadlines: { readonly slots: readonly ShardId[]; readonly at: number }[] = [];
+  /** The previous owners of shards that the node has started, and their state, until they have been sent. */
+  readonly #started: Map<ShardId, { readonly from: FormerOwner | undefined; readonly state: Uint8Array | undefined }> =
+    new Map();
+  /** The size of the states that have arrived since none were left. */
   #stateBytes = 0;
+  /** The first slot that may still have to be sent to the application. */
+  #nextSlot = 0;
+  /** Whether an acquisition is waiting for the connection. Only one does, so that leases can be sent in between. */
+  #isSending = false;
   #boot: Boot | undefined;
-  #layout: Pick<ShardMap, 'shardCount' | 'nextShardCount'> = { shardCount: 0 };
   /** The `servingEdition` that was last compared. */
   #edition: unknown;
   #release: PendingRelease | undefined;
@@ -174,6 +157,10 @@ class Attachment implements ApplicationListener {
     return this.#ended === undefined;
   }
 
+  get #holdsShards(): boolean {
+    return this.#held.count(SERVING) + this.#held.count(RELEASING) > 0;
+  }
+
   /** Called when the node has taken the boot ID of this attachment. */
   start(boot: Boot): void {
     if (!isAttachedBoot(boot)) return this.end(new StoppedError('the node is stopping'));
@@ -191,16 +178,17 @@ class Attachment implements ApplicationListener {
     clearInterval(this.#release?.parts);
   }
 
-  onMessage({ renew, released, leave }: OwnRequest__Output): boolean {
+  onMessage({ renew, released, leave, load }: OwnRequest__Output): boolean {
     if (released) return this.#onReleased(released);
     if (renew) this.#onRenew(renew.sentAtMs);
     else if (leave) this.#onLeave();
+    else if (load) this.#options.handle.reportLoad(Object.entries(load.loads).map(toShardLoad));
     else throw new InvalidRequestError('the message is empty, or requires a newer version of funknode');
     return false;
   }
 
   onEnd(error: Error | undefined): void {
-    const isGraceful = this.#held.size === 0 || error instanceof StoppedError;
+    const isGraceful = !this.#holdsShards || error instanceof StoppedError;
     this.#ended = { isGraceful };
     const who = `the application at ${this.peer}`;
     const [level, text] =
@@ -208,13 +196,15 @@ class Attachment implements ApplicationListener {
         ? (['info', `${who} has left`] as const)
         : (['warn', `${who} was detached: ${error.message}`] as const);
     this.#options.logger.log(level, 'application', { text });
-    if (this.#held.size === 0) this.#finish();
+    if (!this.#holdsShards) this.#finish();
   }
 
   onEvent(event: NodeEvent): void {
-    if (event.kind === 'shardsStarted' && this.isOpen)
-      for (const [i, slot] of event.shards.entries())
-        this.#started.set(slot, { from: event.from[i], state: this.#options.handle.takeState(slot, event.epoch) });
+    if (event.kind === 'shardsStarted' && this.isOpen) {
+      const { shards, epoch, from } = event;
+      for (const [i, slot] of shards.entries())
+        this.#started.set(slot, { from: from[i], state: this.#options.handle.takeState(slot, epoch) });
+    }
     // Wait for the other events of this turn.
     if (event.kind === 'shardsStarted' || event.kind === 'shardMapChanged') queueMicrotask(() => this.#sync());
   }
@@ -234,54 +224,62 @@ class Attachment implements ApplicationListener {
     const { loop, handle, onRenewal } = this.#options;
     this.#sync();
     const now = handle.now();
-    for (const deadline of this.#releasing.values())
-      if (now > deadline) throw new RefusedError('it did not release its shards in time (--release-timeout)');
+    this.#deadlines = this.#deadlines.filter(({ slots }) => slots.some((slot) => this.#held.statusOf(slot) === RELEASING));
+    if (this.#deadlines.some(({ at }) => now > at))
+      throw new RefusedError('it did not release its shards in time (--release-timeout)');
     if (!this.isOpen) return;
     const isStarted = this.#boot !== undefined && !loop.isStopped;
     const { leaseMs = 0, problem } = isStarted ? loop.cluster.applicationLease(now + loop.watch.peek()) : {};
-    const isServing = leaseMs > 0 && this.#held.size > 0;
+    const isServing = leaseMs > 0 && this.#holdsShards;
     const waitingFor = isServing ? '' : (problem ?? handle.view().waiting?.advice ?? '');
     const renewAfterMs = Math.max(RENEW_MS_MIN, Math.floor(leaseMs / RENEWALS_PER_LEASE));
-    this.#expiresAt = Math.max(this.#expiresAt, now + loop.cluster.leaseWaitMs);
+    this.#extend();
     this.#stream.send({ lease: { sentAtMs, durationMs: Math.floor(leaseMs), renewAfterMs, waitingFor } });
     onRenewal();
   }
 
-  /** Returns true if the message contains only shards that the application was asked to release. */
-  #onReleased({ shardCount, shards }: OwnReleased__Output): boolean {
-    const before = this.#releasing.size;
-    for (const { shard, epoch, state } of shards) {
-      const key = shardKey(shardCount, shard);
-      const held = this.#held.get(key);
-      // The message may have crossed an `OwnLose`.
-      if (held?.epoch !== epoch || held.shard !== shard) continue;
-      if (!this.#releasing.has(key))
-        throw new InvalidRequestError(`shard ${shard} was released, although the node had not asked for that`);
-      this.#released.set(key, { ...held, ...this.#accept(shard, state) });
-      this.#held.delete(key);
-      this.#releasing.delete(key);
-      // The node may have resumed the shard in the meantime.
-      if (this.#servedEpoch(held) === epoch) this.#edition = undefined;
-    }
-    const isAskedFor = shards.length > 0 && before - this.#releasing.size === shards.length;
-    this.#sync();
-    return isAskedFor;
+  #extend(): void {
+    const { handle, loop } = this.#options;
+    this.#expiresAt = Math.max(this.#expiresAt, handle.now() + loop.cluster.leaseWaitMs);
   }
 
-  #accept(shard: number, state: Uint8Array | undefined): Pick<SetShard, 'state'> {
-    if (state === undefined) return {};
+  /** Returns true if the message contains only shards that the application was asked to release. */
+  #onReleased({ groups }: OwnReleased__Output): boolean {
+    const held = this.#held;
+    const before = held.count(RELEASING);
+    for (const group of groups)
+      for (const shard of group.shards) {
+        const slot = held.find(group, shard);
+        // The message may have crossed an `OwnLose`.
+        if (slot === undefined || held.statusOf(slot) === RELEASED) continue;
+        if (held.statusOf(slot) !== RELEASING)
+          throw new InvalidRequestError(`shard ${shard} was released, although the node had not asked for that`);
+        const state = group.states[shard];
+        if (state !== undefined) this.#keepState(slot, shard, state);
+        held.set(slot, RELEASED);
+        // The node may have resumed the shard in the meantime.
+        this.#nextSlot = Math.min(this.#nextSlot, slot);
+      }
+    const released = before - held.count(RELEASING);
+    if (released > 0) this.#extend();
+    this.#sync();
+    return released > 0 && groups.length <= released && released === groups.reduce((sum, { shards }) => sum + shards.length, 0);
+  }
+
+  #keepState(slot: ShardId, shard: number, state: Uint8Array): void {
     if (state.length > SHARD_STATE_BYTES_MAX)
       throw new InvalidRequestError(
         `the state of shard ${shard} is ${state.length} bytes, but the limit is ${SHARD_STATE_BYTES_MAX}`,
       );
-    if (this.#stateBytes + state.length <= HANDED_OVER_BYTES_MAX) {
-      this.#stateBytes += state.length;
-      // The bytes are a view of the whole message.
-      return { state: Uint8Array.from(state) };
+    if (this.#held.states.size === 0) this.#stateBytes = 0;
+    const wasWithinLimit = this.#stateBytes <= HANDED_OVER_BYTES_MAX;
+    this.#stateBytes += state.length;
+    // The bytes are a view of the whole message.
+    if (this.#stateBytes <= HANDED_OVER_BYTES_MAX) this.#held.states.set(slot, new Uint8Array(state));
+    else if (wasWithinLimit) {
+      const text = `the state of some shards is discarded, because a release may hand over only ${HANDED_OVER_BYTES_MAX} bytes`;
+      this.#options.logger.log('warn', 'application', { text });
     }
-    const text = `the state of a shard was discarded, because a release may hand over only ${HANDED_OVER_BYTES_MAX} bytes`;
-    this.#options.logger.log('warn', 'application', { text, shard });
-    return {};
   }
 
   #onLeave(): void {
@@ -305,119 +303,109 @@ class Attachment implements ApplicationListener {
       this.#sendLosses(map);
       this.#sendLayout(map);
       this.#sendReleases();
-      if (!this.#isLeaving) this.#sendAcquisitions();
+      this.#nextSlot = 0;
     }
-    if (this.#releasing.size > 0) return;
+    if (!this.#isLeaving && !this.#isSending) this.#sendAcquisitions();
+    if (this.#held.count(RELEASING) > 0) return;
     if (this.#release !== undefined) this.#settleRelease(this.#takeStates(this.#release.call));
-    if (this.#isLeaving && this.#held.size === 0) this.#endAfterHandOver();
+    if (this.#isLeaving) this.#endAfterHandOver();
   }
 
   #endAfterHandOver(): void {
     const now = this.#options.handle.now();
     if (this.#stateBytes > 0) this.#handOverUntil ??= now + HAND_OVER_MS;
-    if (this.#released.size === 0 || now >= (this.#handOverUntil ?? now)) this.end();
+    if (this.#held.count(RELEASED) === 0 || now >= (this.#handOverUntil ?? now)) this.end();
   }
 
   #sendLosses(map: ShardMap): void {
-    const hasMoved = ({ shardCount, shard, epoch }: SetShard): boolean =>
-      map.epochs[slotOf(map, shard, shardCount) ?? -1] !== epoch;
-    for (const [key, shard] of this.#released) if (hasMoved(shard)) this.#takeReleased(key);
-    const lost = [...this.#held.values()].filter(hasMoved);
-    for (const { shardCount, shard } of lost) {
-      this.#held.delete(shardKey(shardCount, shard));
-      this.#releasing.delete(shardKey(shardCount, shard));
+    const held = this.#held;
+    const { shardCount, nextShardCount } = held.layout;
+    const lost = new GroupedShards(held);
+    for (const slot of held.list(SERVING, RELEASING, RELEASED)) {
+      const slotInMap = slot < shardCount ? slotOf(map, slot, shardCount) : slotOf(map, slot - shardCount, nextShardCount);
+      if (slotInMap !== undefined && map.epochs[slotInMap] === held.epochOf(slot)) continue;
+      if (held.statusOf(slot) !== RELEASED) lost.add(slot);
+      held.set(slot, NOT_HELD);
     }
-    for (const lose of toMessages(lost)) this.#stream.send({ lose });
+    for (const groups of lost.messages) this.#stream.send({ lose: { groups } });
   }
 
   #sendLayout({ shardCount, nextShardCount }: ShardMap): void {
-    if (shardCount === this.#layout.shardCount && nextShardCount === this.#layout.nextShardCount) return;
+    const before = this.#held.layout;
+    if (shardCount === before.shardCount && nextShardCount === before.nextShardCount) return;
+    this.#held.renumber({ shardCount, ...(nextShardCount !== undefined && { nextShardCount }) });
+    this.#stream.send({ layout: this.#held.layout });
+    if (before.nextShardCount !== shardCount) return;
     // The slots have changed their meaning.
-    if (this.#layout.nextShardCount === shardCount) this.#started.clear();
-    this.#layout = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
-    this.#stream.send({ layout: this.#layout });
+    this.#started.clear();
+    this.#deadlines = this.#deadlines.slice(-1).map(({ at }) => ({ slots: this.#held.list(RELEASING), at }));
   }
 
   #sendReleases(): void {
-    const shards = [...this.#held]
-      .filter(([key, held]) => !this.#releasing.has(key) && (this.#isLeaving || this.#servedEpoch(held) !== held.epoch))
-      .map(([, held]) => held);
-    if (shards.length === 0) return;
-    const now = this.#options.handle.now();
-    const { version = 0, deadlineMs = now + this.#options.loop.cluster.releaseTimeMs, shards: moves } = this.#release?.call ?? {};
-    const nextOwners = new Map(moves?.map(({ shard, to }) => [shard, to && { nodeId: to.node, boot: to.boot }]));
-    for (const { shardCount, shard } of shards) this.#releasing.set(shardKey(shardCount, shard), deadlineMs);
-    const timeoutMs = Math.max(0, Math.floor(deadlineMs - now));
-    for (const part of toMessages(shards.map((held) => ({ ...held, other: nextOwners.get(this.#slotOf(held)) ?? null }))))
-      this.#stream.send({ release: { ...part, timeoutMs, version } });
-  }
-
-  #sendAcquisitions(): void {
-    const acquired: SetShard[] = [];
-    for (let slot = 0 as ShardId; slot < slotCount(this.#layout); slot++) {
-      const epoch = this.#options.loop.cluster.serving(slot);
-      if (epoch === undefined) continue;
-      const held = { ...shardInSlot(this.#layout, slot), epoch };
-      const key = shardKey(held.shardCount, held.shard);
-      if (this.#held.has(key)) continue;
-      const [started, released] = [this.#started.get(slot), this.#takeReleased(key)];
-      const { from } = started ?? {};
-      const state = released?.state ?? started?.state;
-      const other = from === undefined ? null : { nodeId: from.node, boot: from.boot, epoch: from.epoch };
-      this.#held.set(key, held);
-      acquired.push({ ...held, other, resumed: released !== undefined, ...(state !== undefined && { state }) });
+    const [held, { loop, handle }] = [this.#held, this.#options];
+    const slots = held.list(SERVING).filter((slot) => this.#isLeaving || loop.cluster.serving(slot) === undefined);
+    if (slots.length === 0) return;
+    const now = handle.now();
+    const { version = 0, deadlineMs = now + loop.cluster.releaseTimeMs, shards = [] } = this.#release?.call ?? {};
+    const nextOwners = new Map(shards.map(({ shard, to }) => [shard, to]));
+    const released = new GroupedShards(held);
+    for (const slot of slots) {
+      held.set(slot, RELEASING);
+      released.add(slot, nextOwners.get(slot));
     }
-    this.#started.clear();
-    for (const acquire of toMessages(acquired)) this.#stream.send({ acquire });
+    this.#deadlines.push({ slots, at: deadlineMs });
+    const timeoutMs = Math.max(0, Math.floor(deadlineMs - now));
+    for (const groups of released.messages) this.#stream.send({ release: { groups, timeoutMs, version } });
   }
 
-  #takeReleased(key: number): SetShard | undefined {
-    const released = this.#released.get(key);
-    this.#released.delete(key);
-    this.#stateBytes -= released?.state?.length ?? 0;
-    return released;
+  /** Sends the next message with shards that the node serves and the application does not hold yet. */
+  #sendAcquisitions(): void {
+    const [held, { cluster }] = [this.#held, this.#options.loop];
+    const [acquired, slots] = [new GroupedShards(held), slotCount(held.layout)];
+    while (this.#nextSlot < slots && !acquired.isFull) {
+      const slot = this.#nextSlot++ as ShardId;
+      const [epoch, status] = [cluster.serving(slot), held.statusOf(slot)];
+      if (epoch === undefined || status === SERVING || status === RELEASING) continue;
+      const started = this.#started.get(slot);
+      held.set(slot, SERVING, epoch);
+      acquired.add(slot, started?.from, held.states.get(slot) ?? started?.state, status === RELEASED);
+      held.states.delete(slot);
+      this.#started.delete(slot);
+    }
+    if (this.#nextSlot >= slots) this.#started.clear();
+    const [groups] = acquired.messages;
+    if (groups === undefined) return;
+    this.#isSending = true;
+    this.#stream.send({ acquire: { groups } }, () => {
+      this.#isSending = false;
+      setImmediate(() => this.#sync());
+    });
   }
 
   /** Returns the states for a release. The node keeps them from then on. */
   #takeStates({ shards }: ReleaseCall): ShardState[] {
-    if (this.#stateBytes === 0) return [];
-    if (this.#isLeaving) this.#handOverUntil ??= this.#options.handle.now() + HAND_OVER_MS;
-    return shards.flatMap(({ shard: slot, epoch }) => {
-      const { shardCount, shard } = shardInSlot(this.#layout, slot);
-      const released = this.#released.get(shardKey(shardCount, shard));
-      if (!(released?.state instanceof Uint8Array) || released.epoch !== epoch) return [];
-      this.#takeReleased(shardKey(shardCount, shard));
-      this.#released.set(shardKey(shardCount, shard), { shardCount, shard, epoch });
-      return [{ shard: slot, bytes: released.state }];
+    const held = this.#held;
+    if (held.states.size === 0) return [];
+    return shards.flatMap(({ shard, epoch }) => {
+      const bytes = held.epochOf(shard) === epoch ? held.states.get(shard) : undefined;
+      return bytes !== undefined && held.states.delete(shard) ? [{ shard, bytes }] : [];
     });
   }
 
   /** Lets the finished shards of a slow release move, except those with state to hand over (O-33). */
   #releasePart(): void {
     this.#sync();
-    const release = this.#release;
-    if (release === undefined || !this.isOpen) return;
-    const waitedFor = [
-      ...Array.from(this.#releasing.keys(), (key) => this.#held.get(key) as SetShard),
-      ...[...this.#released.values()].filter(({ state }) => state !== undefined),
-    ];
-    if (waitedFor.length >= release.heldCount) return;
-    release.heldCount = waitedFor.length;
-    release.call.releaseExcept?.(waitedFor.map((shard) => this.#slotOf(shard)));
+    const [release, held] = [this.#release, this.#held];
+    const count = held.count(RELEASING) + held.states.size;
+    if (release === undefined || !this.isOpen || count >= release.heldCount) return;
+    release.heldCount = count;
+    release.call.releaseExcept?.([...held.list(RELEASING), ...held.states.keys()]);
   }
 
   #settleRelease(states: readonly ShardState[]): void {
     clearInterval(this.#release?.parts);
     this.#release?.resolve(states);
     this.#release = undefined;
-  }
-
-  #slotOf({ shard, shardCount }: SetShard): ShardId {
-    return (slotOf(this.#layout, shard, shardCount) ?? -1) as ShardId;
-  }
-
-  #servedEpoch(shard: SetShard): LogIndex | undefined {
-    return this.#options.loop.cluster.serving(this.#slotOf(shard));
   }
 
   #watchLease(): void {
@@ -440,19 +428,6 @@ class Attachment implements ApplicationListener {
   }
 }
 
-/** Groups shards into messages, each for one set and of limited size. */
-function toMessages(shards: readonly SetShard[]): { readonly shardCount: number; readonly shards: SetShard[] }[] {
-  const open = new Map<number, { readonly shards: SetShard[]; bytes: number }>();
-  const messages: ReturnType<typeof toMessages> = [];
-  for (const shard of shards) {
-    let message = open.get(shard.shardCount);
-    if (message === undefined || message.bytes >= RESPONSE_BYTES) {
-      message = { shards: [], bytes: 0 };
-      open.set(shard.shardCount, message);
-      messages.push({ shardCount: shard.shardCount, shards: message.shards });
-    }
-    message.shards.push(shard);
-    message.bytes += SHARD_BYTES + (shard.state?.length ?? 0);
-  }
-  return messages;
+function toShardLoad([shard, load]: readonly [string, number]): ShardLoad {
+  return { shard: Number(shard), load };
 }

@@ -168,7 +168,8 @@ export class ShardHookCalls {
 
 /** Returns a test for membership in `shards`, which is much cheaper to build than a `Set`. */
 function isAmong(shards: readonly ShardId[]): (shard: ShardId) => boolean {
-  const marks = new Uint8Array(SHARD_COUNT_MAX);
+  // A map has two sets of shards during a resize.
+  const marks = new Uint8Array(2 * SHARD_COUNT_MAX);
   for (const shard of shards) marks[shard] = 1;
   return (shard) => marks[shard] === 1;
 }

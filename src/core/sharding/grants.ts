@@ -543,7 +543,8 @@ export class Grants {
     this.#reportedGone.add(key);
     this.#stats.holdersGone += 1;
     effects.push({ kind: 'notify', event: { kind: 'holderGone', node: owner.node, boot: owner.boot } });
-    const isReplacedByApplication = !isAttachedBoot(owner.boot) && isAttachedBoot(this.#bootOf(owner.node) ?? owner.boot);
+    const isReplacedByApplication =
+      !isAttachedBoot(owner.boot) && isAttachedBoot(this.#bootOf(owner.node) ?? owner.boot);
     const isBlameless = this.#leftGracefully.has(key) || this.#massSilence.affects(owner) || isReplacedByApplication;
     const hold = isBlameless ? undefined : this.#flapping.onDeath(owner.node, now);
     if (hold !== undefined) effects.push({ kind: 'notify', event: { kind: 'held', ...hold } });

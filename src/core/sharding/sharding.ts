@@ -28,7 +28,14 @@ import type { LoadSummary } from '../../model/shard-load.ts';
 import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
-import { LEASE_MARGIN_MS, leaderWaitMs, releaseTimeMs, type ShardingConfig, type ShardingTiming, withClusterTiming } from './config.ts';
+import {
+  LEASE_MARGIN_MS,
+  leaderWaitMs,
+  releaseTimeMs,
+  type ShardingConfig,
+  type ShardingTiming,
+  withClusterTiming,
+} from './config.ts';
 import { Coordinator } from './coordinator.ts';
 import { Grants } from './grants.ts';
 import { HolderLease } from './lease.ts';

@@ -5,7 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClientDuplexStream, StatusObject } from '@grpc/grpc-js';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
-import { address as addressCheck, checkShard } from '../../api/shared-checks.ts';
+import { LoadCounter } from '../../api/load-counter.ts';
+import { address as addressCheck, checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { checkCall } from '../../base/arguments.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { CONNECT_OPTIONS } from '../../client/client-arguments.ts';
@@ -15,27 +16,20 @@ import { authorizationMetadata, type ConnectOptions } from '../../client/client-
 import { managementEndpoint } from '../../client/client.ts';
 import { openConnection, toClientError } from '../../client/management-calls.ts';
 import type { OwnAcquire__Output } from '../../gen/funk/v1/OwnAcquire.ts';
-import type { OwnedShard__Output } from '../../gen/funk/v1/OwnedShard.ts';
 import type { OwnLease__Output } from '../../gen/funk/v1/OwnLease.ts';
 import type { OwnRelease__Output } from '../../gen/funk/v1/OwnRelease.ts';
 import type { OwnRequest } from '../../gen/funk/v1/OwnRequest.ts';
 import type { OwnResponse__Output } from '../../gen/funk/v1/OwnResponse.ts';
+import type { ShardGroup__Output } from '../../gen/funk/v1/ShardGroup.ts';
 import { ClockWatch, SystemClock } from '../../io/system-clock.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Boot, LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import type { ReleaseCall, ShardHooks } from '../../model/ports/shard-hooks.ts';
-import {
-  type FormerOwner,
-  type Ownership,
-  type ShardMap,
-  type ShardState,
-  shardInSlot,
-  shardKey,
-  slotOf,
-} from '../../model/shard-map.ts';
+import type { ReleaseCall, ReleasedShard, ShardHooks } from '../../model/ports/shard-hooks.ts';
+import { type FormerOwner, type Ownership, type ShardState, slotOf } from '../../model/shard-map.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { GroupedShards, HeldShards, LOADING, NOT_HELD, RELEASING, SERVING } from '../held-shards.ts';
 import { Ownerships } from '../ownerships.ts';
 import { ShardHookCalls } from '../shard-hook-calls.ts';
 import { OWN_SHARDS_HOOKS } from './node-arguments.ts';
@@ -45,15 +39,12 @@ import { hookCalls } from './shard-hooks.ts';
 
 const RETRY_MS = 50;
 const RETRY_MS_MAX = 1_000;
-/** A stream is replaced if a renewal gets no response for this long after the lease has expired. */
+/** A stream is replaced if the node is silent for this much longer than the lease. */
 const RESPONSE_MS = 5_000;
 /** A connection problem is logged once it has lasted this long, so that a restart of the node is not. */
 const QUIET_MS = 3_000;
 /** The deadline that `onRelease` is given for shards that are already lost. */
 const CLEAN_UP_MS = 5_000;
-/** A message is split at about this size, because the node accepts 4 MiB. */
-const REQUEST_BYTES = 1024 * 1024;
-const SHARD_BYTES = 32;
 
 /** The hooks of {@link ownShards}, which work as they do for a `FunkNode`. */
 export interface OwnShardsHooks extends ShardHooks {
@@ -69,6 +60,11 @@ export interface OwnedShards extends AsyncDisposable {
    * @throws {InvalidArgumentError} if `shard` is not a non-negative integer.
    */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined;
+  /**
+   * Adds to a shard's load, as `FunkNode.reportLoad` does.
+   * @throws {InvalidArgumentError} if `shard` is not a non-negative integer, or `load` is not a number from 0 to 1e12.
+   */
+  reportLoad(shard: number, load?: number): void;
   /** The number of shards, or 0 until the node has a shard map. */
   readonly count: number;
   /** The new number of shards during a resize, and undefined otherwise. */
@@ -100,17 +96,8 @@ export async function ownShards(
   return shards;
 }
 
+type Started = Extract<NodeEvent, { kind: 'shardsStarted' }> & { shards: ShardId[]; from: (FormerOwner | undefined)[] };
 type Stream = ClientDuplexStream<OwnRequest, OwnResponse__Output>;
-
-interface HeldShard {
-  readonly shardCount: number;
-  readonly shard: number;
-  readonly epoch: LogIndex;
-  readonly from: FormerOwner | undefined;
-  readonly isResumed: boolean;
-  state: Uint8Array | undefined;
-  status: 'loading' | 'serving' | 'releasing';
-}
 
 class ShardOwner implements OwnedShards {
   readonly #endpoint: Endpoint;
@@ -121,11 +108,15 @@ class ShardOwner implements OwnedShards {
   readonly #ownerships: Ownerships;
   readonly #calls: ShardHookCalls;
   readonly #startsLoading: boolean;
-  /** The shards that the current stream has granted, keyed by `shardKey`. */
-  readonly #held: Map<number, HeldShard> = new Map();
+  readonly #held: HeldShards = new HeldShards();
   readonly #closing: AbortController = new AbortController();
-  #layout: Pick<ShardMap, 'shardCount' | 'nextShardCount'> = { shardCount: 0 };
+  readonly #load: LoadCounter = new LoadCounter({
+    reportLoad: (loads) =>
+      this.#stream?.write({ load: { loads: Object.fromEntries(loads.map(({ shard, load }) => [shard, load])) } }),
+  });
   #stream: Stream | undefined;
+  /** Resolves when the last release has been sent. They are sent one at a time, so that renewals can go in between. */
+  #sent: Promise<unknown> = Promise.resolve();
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
   /** The sum of the forward jumps of the wall clock. Leases count them, because the machine may have been suspended. */
   #jumpedMs = 0;
@@ -155,21 +146,21 @@ class ShardOwner implements OwnedShards {
       released: () => undefined,
       releaseFailed: () => undefined,
       acquired: (slots: readonly ShardId[], epoch: LogIndex) => {
-        for (const held of slots.map((slot) => this.#heldIn(slot)))
-          if (held?.epoch === epoch && held.status === 'loading') Object.assign(held, SERVING);
+        for (const slot of slots)
+          if (this.#held.statusOf(slot) === LOADING && this.#held.epochOf(slot) === epoch) this.#startServing(slot);
       },
-      takeState: (slot: ShardId) => this.#heldIn(slot)?.state,
+      takeState: (slot: ShardId) => this.#held.states.get(slot),
     };
     const calls = { onRelease: (call: ReleaseCall) => this.#release(call, onRelease), ...(onAcquire && { onAcquire }) };
     this.#calls = new ShardHookCalls(calls, results, this.#logger);
   }
 
   get count(): number {
-    return this.#layout.shardCount;
+    return this.#held.layout.shardCount;
   }
 
   get nextCount(): number | undefined {
-    return this.#layout.nextShardCount;
+    return this.#held.layout.nextShardCount;
   }
 
   now(): number {
@@ -178,11 +169,17 @@ class ShardOwner implements OwnedShards {
 
   owns(shard: number, of?: ShardNumbering): Ownership | undefined {
     checkShard(shard, of);
-    const slot = slotOf(this.#layout, shard, of?.shardCount) as ShardId | undefined;
+    const slot = slotOf(this.#held.layout, shard, of?.shardCount) as ShardId | undefined;
     const epoch = slot === undefined ? undefined : this.#servedEpoch(slot);
     if (epoch === undefined) return undefined;
     const ownerships = this.#ownerships;
     return slot === shard ? ownerships.of(slot, epoch) : ownerships.ofNext(shard as ShardId, epoch);
+  }
+
+  reportLoad(shard: number, load: number = 1): void {
+    checkShard(shard);
+    shardLoad(load, 'load');
+    if (shard < this.count) this.#load.add(shard, load);
   }
 
   /** Resolves when the first stream has attached. */
@@ -228,7 +225,9 @@ class ShardOwner implements OwnedShards {
       if (hasAttached && (failingMs >= QUIET_MS || !(error instanceof UnreachableError)))
         this.#report(`this application is detached from its node, and owns no shards: ${errorMessage(error)}`);
       // An abort is handled at the start of the next attempt.
-      await sleep(backoffMs(failures++, RETRY_MS, RETRY_MS_MAX), undefined, signal && { signal }).catch(() => undefined);
+      await sleep(backoffMs(failures++, RETRY_MS, RETRY_MS_MAX), undefined, signal && { signal }).catch(
+        () => undefined,
+      );
     }
   }
 
@@ -243,8 +242,7 @@ class ShardOwner implements OwnedShards {
       this.#stream = undefined;
       this.#leaseUntil = Number.NEGATIVE_INFINITY;
       this.#checkLease();
-      if (this.#closed === undefined) this.#lose([...this.#held.values()]);
-      this.#held.clear();
+      this.#lose(this.#held.list(LOADING, SERVING, RELEASING));
       connection.close();
     }
   }
@@ -254,8 +252,10 @@ class ShardOwner implements OwnedShards {
     const metadata = authorizationMetadata(credentials);
     const stream: Stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
     this.#stream = stream;
+    this.#sent = Promise.resolve();
     return new Promise((resolve) => {
       let timer: NodeJS.Timeout | undefined;
+      let isWaiting = false;
       const end = (reason: Error): void => {
         clearTimeout(timer);
         stream.removeAllListeners('data').cancel();
@@ -265,11 +265,13 @@ class ShardOwner implements OwnedShards {
         const sentAtMs = this.#leaseClock();
         const waitMs = Math.max(0, this.#leaseUntil - sentAtMs) + RESPONSE_MS;
         timer = setTimeout(() => end(new TimedOutError(`${address} did not respond in time`)), waitMs);
+        isWaiting = true;
         stream.write({ renew: { sentAtMs } });
       };
       stream.on('data', (response: OwnResponse__Output) => {
         this.#onResponse(response);
-        if (!response.lease) return;
+        if (!response.lease) return void (isWaiting && timer?.refresh());
+        isWaiting = false;
         clearTimeout(timer);
         timer = setTimeout(renew, response.lease.renewAfterMs);
         onLease();
@@ -287,7 +289,7 @@ class ShardOwner implements OwnedShards {
     else if (layout) this.#onLayout(layout.shardCount, layout.nextShardCount);
     else if (acquire) this.#onAcquire(acquire);
     else if (release) this.#onRelease(release);
-    else if (lose) this.#lose(this.#find(lose).map(([held]) => held));
+    else if (lose) this.#lose(lose.groups.flatMap((group) => this.#find(group)));
   }
 
   #onLease({ sentAtMs, durationMs, waitingFor }: OwnLease__Output): void {
@@ -297,97 +299,104 @@ class ShardOwner implements OwnedShards {
   }
 
   #onLayout(shardCount: number, nextShardCount: number): void {
-    const hasShifted = this.#layout.nextShardCount === shardCount;
-    this.#layout = { shardCount, ...(nextShardCount > 0 && { nextShardCount }) };
-    this.#ownerships.renumber(this.#layout);
+    const held = this.#held;
+    const hasShifted = held.layout.nextShardCount === shardCount;
+    held.renumber({ shardCount, ...(nextShardCount > 0 && { nextShardCount }) });
+    this.#ownerships.renumber(held.layout);
     // A hook that is still running would report these shards under their old slots.
-    if (hasShifted) this.#start([...this.#held.values()].filter(({ status }) => status === 'loading'));
+    if (hasShifted) this.#start(held.list(LOADING).map((slot) => ({ slot, from: undefined, isResumed: false })));
   }
 
-  #onAcquire({ shardCount, shards }: OwnAcquire__Output): void {
-    const acquired = shards.map(({ shard, epoch, state, other, resumed }): HeldShard => {
+  #onAcquire({ groups }: OwnAcquire__Output): void {
+    const held = this.#held;
+    const acquired = groups.flatMap(({ shardCount, shards, epoch, states, other, resumed }) => {
       const from = other ? { ...toOwner(other), epoch: other.epoch as LogIndex } : undefined;
-      return { shardCount, shard, epoch: epoch as LogIndex, from, isResumed: resumed, state, status: 'loading' };
+      return shards.map((shard) => {
+        const [slot, state] = [slotOf(held.layout, shard, shardCount) as ShardId, states[shard]];
+        held.set(slot, this.#startsLoading ? LOADING : SERVING, epoch as LogIndex);
+        if (state !== undefined) held.states.set(slot, state);
+        return { slot, from, isResumed: resumed };
+      });
     });
-    for (const held of acquired) this.#held.set(shardKey(shardCount, held.shard), held);
-    if (!this.#startsLoading) for (const held of acquired) held.status = 'serving';
     this.#start(acquired);
-    if (!this.#startsLoading) for (const held of acquired) held.state = undefined;
+    if (!this.#startsLoading) held.states.clear();
   }
 
   /** Announces shards, in one event for each epoch. */
-  #start(shards: readonly HeldShard[]): void {
-    const groups = new Map<number, HeldShard[]>();
-    for (const held of shards) {
-      const key = 2 * held.epoch + Number(held.isResumed);
-      if (groups.get(key)?.push(held) === undefined) groups.set(key, [held]);
+  #start(shards: readonly { slot: ShardId; from: FormerOwner | undefined; isResumed: boolean }[]): void {
+    const events = new Map<number, Started>();
+    for (const { slot, from, isResumed } of shards) {
+      const epoch = this.#held.epochOf(slot);
+      const key = 2 * epoch + Number(isResumed);
+      const event = events.get(key) ?? { kind: 'shardsStarted', epoch, isResumed, shards: [], from: [] };
+      events.set(key, event);
+      event.shards.push(slot);
+      event.from.push(from);
     }
-    for (const group of groups.values()) {
-      const { epoch, isResumed } = group[0] as HeldShard;
-      const [slots, from] = [group.map((held) => this.#slotOf(held)), group.map((held) => held.from)];
-      this.#emit({ kind: 'shardsStarted', shards: slots, epoch, from, isResumed });
-    }
+    for (const event of events.values()) this.#emit(event);
   }
 
-  #onRelease({ timeoutMs, version, ...message }: OwnRelease__Output): void {
-    const shards = this.#find(message);
-    const deadline = this.now() + timeoutMs;
-    for (const [held] of shards) held.status = 'releasing';
-    const to = shards.map(([, { other }]) => (other ? toOwner(other) : undefined));
-    const releasing = this.#describe(shards.map(([held]) => held));
-    this.#emit({ kind: 'shardsReleasing', ...releasing, to, version: version as LogIndex, deadline });
+  #startServing(slot: ShardId): void {
+    this.#held.set(slot, SERVING);
+    this.#held.states.delete(slot);
+  }
+
+  #onRelease({ groups, timeoutMs, version }: OwnRelease__Output): void {
+    const slots = groups.map((group) => this.#find(group));
+    const to = groups.flatMap(({ other }, i) => {
+      const owner = other ? toOwner(other) : undefined;
+      return (slots[i] ?? []).map(() => owner);
+    });
+    const shards = slots.flat();
+    for (const slot of shards) this.#held.set(slot, RELEASING);
+    const [epochs, deadline] = [shards.map((slot) => this.#held.epochOf(slot)), this.now() + timeoutMs];
+    this.#emit({ kind: 'shardsReleasing', shards, epochs, to, version: version as LogIndex, deadline });
   }
 
   /** Gives up shards without a release. As in an embedded node, `onRelease` follows, so that it can clean up. */
-  #lose(shards: readonly HeldShard[]): void {
-    const unreleased = shards.filter(({ status }) => status !== 'releasing');
-    const all = this.#describe(shards);
-    for (const { shardCount, shard } of shards) this.#held.delete(shardKey(shardCount, shard));
-    this.#ownerships.onReleased(all.shards.map((shard, i) => ({ shard, epoch: all.epochs[i] as LogIndex })));
-    this.#calls.abortReleasesOf(all.shards);
-    if (unreleased.length === 0) return;
-    const to = unreleased.map(() => undefined);
-    const deadline = this.now() + CLEAN_UP_MS;
-    this.#emit({ kind: 'shardsReleasing', ...this.#describe(unreleased), to, version: 0 as LogIndex, deadline });
+  #lose(slots: readonly ShardId[]): void {
+    const held = this.#held;
+    const shards = slots.filter((slot) => held.statusOf(slot) !== RELEASING);
+    for (const slot of slots) held.set(slot, NOT_HELD);
+    this.#ownerships.onReleased(slots.map((shard) => ({ shard, epoch: held.epochOf(shard) })));
+    this.#calls.abortReleasesOf(slots);
+    if (shards.length === 0 || this.#closed !== undefined) return;
+    const [epochs, deadline] = [shards.map((slot) => held.epochOf(slot)), this.now() + CLEAN_UP_MS];
+    const to = shards.map(() => undefined);
+    this.#emit({ kind: 'shardsReleasing', shards, epochs, to, version: 0 as LogIndex, deadline });
   }
 
   /** Calls the release hook, and tells the node which shards the application has finished with. */
   async #release(call: ReleaseCall, hook: (call: ReleaseCall) => Promise<readonly ShardState[]>): Promise<[]> {
-    const stream = this.#stream;
-    const rest = new Map(call.shards.map(({ shard: slot }) => [slot, this.#heldIn(slot)]));
-    const finish = (slots: readonly ShardId[], states: readonly ShardState[] = []): void => {
-      const stateOf = new Map(states.map(({ shard, bytes }) => [shard, bytes]));
-      const shards = slots.flatMap((slot) => {
-        const held = rest.get(slot);
-        rest.delete(slot);
-        if (held === undefined || this.#held.get(shardKey(held.shardCount, held.shard)) !== held) return [];
-        this.#held.delete(shardKey(held.shardCount, held.shard));
-        return [{ ...held, state: stateOf.get(slot) }];
-      });
-      this.#sendReleased(shards);
+    const [held, stream] = [this.#held, this.#stream];
+    const { shardCount, nextShardCount = 0 } = held.layout;
+    /** Returns the current slot of a shard that is still being released. A resize may have ended since the call. */
+    const locate = ({ shard, epoch }: ReleasedShard): ShardId | undefined => {
+      const isNext = shard >= shardCount;
+      const slot = held.find({ shardCount: isNext ? nextShardCount : shardCount, epoch }, isNext ? shard - shardCount : shard);
+      return slot !== undefined && held.statusOf(slot) === RELEASING ? slot : undefined;
     };
-    const releaseExcept = (slots: readonly ShardId[]): void => {
-      const kept = new Set(slots);
-      finish([...rest.keys()].filter((slot) => !kept.has(slot)));
+    let rest = call.shards;
+    const finish = (kept: ReadonlySet<ShardId>, states: readonly ShardState[] = []): void => {
+      const stateOf = new Map(states.map(({ shard, bytes }) => [shard, bytes]));
+      const released = new GroupedShards(held);
+      for (const one of rest) {
+        const slot = kept.has(one.shard) ? undefined : locate(one);
+        if (slot === undefined) continue;
+        released.add(slot, undefined, stateOf.get(one.shard));
+        held.set(slot, NOT_HELD);
+      }
+      rest = rest.filter(({ shard }) => kept.has(shard));
+      for (const groups of released.messages)
+        this.#sent = this.#sent.then(() => new Promise((resolve) => stream?.write({ released: { groups } }, resolve)));
     };
     try {
-      const states = await hook({ ...call, releaseExcept });
-      finish([...rest.keys()], states);
+      finish(new Set(), await hook({ ...call, releaseExcept: (slots) => finish(new Set(slots)) }));
       return [];
     } catch (error) {
       // The application may still be working, so its shards must not move before its lease has expired.
-      if ([...rest.values()].some((held) => held !== undefined) && !call.signal.aborted) stream?.cancel();
+      if (rest.some((one) => locate(one) !== undefined)) stream?.cancel();
       throw error;
-    }
-  }
-
-  /** The shards of one release belong to one set. */
-  #sendReleased(shards: readonly HeldShard[]): void {
-    for (let from = 0, to = 0; from < shards.length; from = to) {
-      for (let bytes = 0; to < shards.length && bytes < REQUEST_BYTES; to++)
-        bytes += SHARD_BYTES + (shards[to]?.state?.length ?? 0);
-      const part = shards.slice(from, to).map(({ shard, epoch, state }) => ({ shard, epoch, ...(state && { state }) }));
-      this.#stream?.write({ released: { shardCount: (shards[from] as HeldShard).shardCount, shards: part } });
     }
   }
 
@@ -410,28 +419,11 @@ class ShardOwner implements OwnedShards {
   }
 
   #servedEpoch(slot: ShardId): LogIndex | undefined {
-    const held = this.#heldIn(slot);
-    return held?.status === 'serving' && this.#hasLease() ? held.epoch : undefined;
+    return this.#held.statusOf(slot) === SERVING && this.#hasLease() ? this.#held.epochOf(slot) : undefined;
   }
 
-  #heldIn(slot: ShardId): HeldShard | undefined {
-    const { shardCount, shard } = shardInSlot(this.#layout, slot);
-    return this.#held.get(shardKey(shardCount, shard));
-  }
-
-  #slotOf({ shard, shardCount }: HeldShard): ShardId {
-    return slotOf(this.#layout, shard, shardCount) as ShardId;
-  }
-
-  #find({ shardCount, shards }: OwnAcquire__Output): (readonly [HeldShard, OwnedShard__Output])[] {
-    return shards.flatMap((named) => {
-      const held = this.#held.get(shardKey(shardCount, named.shard));
-      return held?.epoch === named.epoch ? [[held, named] as const] : [];
-    });
-  }
-
-  #describe(shards: readonly HeldShard[]): { readonly shards: ShardId[]; readonly epochs: LogIndex[] } {
-    return { shards: shards.map((held) => this.#slotOf(held)), epochs: shards.map(({ epoch }) => epoch) };
+  #find(group: ShardGroup__Output): ShardId[] {
+    return group.shards.map((shard) => this.#held.find(group, shard)).filter((slot) => slot !== undefined);
   }
 
   #emit(event: NodeEvent): void {
@@ -444,8 +436,6 @@ class ShardOwner implements OwnedShards {
     this.#problem = problem;
   }
 }
-
-const SERVING: Partial<HeldShard> = { status: 'serving', state: undefined };
 
 function toOwner({ nodeId, boot }: { readonly nodeId: string; readonly boot: number }): { node: NodeId; boot: Boot } {
   return { node: nodeId as NodeId, boot: boot as Boot };

@@ -43,7 +43,19 @@ export class CallServer implements Disposable {
     const { history, reload, manageEntities, probePeers, securing, reportFailure } = options;
     const protos = loadProtos();
     const [forwarder, counts] = [new LeaderForwarder(handle, identity), this.#counts];
-    const parts = { handle, forwarder, maps, protos, counts, access, logger, store, identity, issuer, attachApplication };
+    const parts = {
+      handle,
+      forwarder,
+      maps,
+      protos,
+      counts,
+      access,
+      logger,
+      store,
+      identity,
+      issuer,
+      attachApplication,
+    };
     const context: HandlerContext = { ...parts, history, reload, manageEntities, probePeers, securing, reportFailure };
     const interceptors = [
       createLargeResponseInterceptor(reportFailure),

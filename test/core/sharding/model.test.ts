@@ -4,7 +4,7 @@ import type { ShardId } from '../../../src/model/ids.ts';
 import { budget } from '../../budget.ts';
 import { Cluster, runSeed } from './model/cluster.ts';
 import type { Member } from './model/member.ts';
-import { PLANTED, plant } from './model/mistakes.ts';
+import { PLANTED, plant, WITH_APPLICATIONS } from './model/mistakes.ts';
 
 const SEEDS = budget({ quick: 20, full: 200, long: 20_000 });
 /**
@@ -65,9 +65,8 @@ describe('sharding: the model', () => {
   });
 
   it('maintains them, and SO-12, with attached applications (O-34 to O-38)', () => {
-    const options = { hasApplications: true, config: { releaseTimeoutMs: 2_000 }, calmMs: 12_000 };
     for (let seed = 1; seed <= SEEDS / 4; seed++)
-      assert.doesNotThrow(() => runSeed({ seed, ...options, changesTiming: seed % 4 === 0 }), `seed ${seed}`);
+      assert.doesNotThrow(() => runSeed({ seed, ...WITH_APPLICATIONS, changesTiming: seed % 4 === 0 }), `seed ${seed}`);
   });
 
   it('replays a seed exactly', () => {

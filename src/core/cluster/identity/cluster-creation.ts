@@ -5,7 +5,15 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Random, randomBelow } from '../../../base/random.ts';
-import { ATTACHED_BOOT_MIN, type Boot, type ClusterId, type LogIndex, type MemberId, type NodeId, type Term } from '../../../model/ids.ts';
+import {
+  ATTACHED_BOOT_MIN,
+  type Boot,
+  type ClusterId,
+  type LogIndex,
+  type MemberId,
+  type NodeId,
+  type Term,
+} from '../../../model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../../model/log.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { encodeConfiguration } from '../../../wire/raft/entry.ts';

@@ -1,13 +1,11 @@
 // Original file: proto/funk/v1/ownership.proto
 
-import type { OwnedShard as _funk_v1_OwnedShard, OwnedShard__Output as _funk_v1_OwnedShard__Output } from '../../funk/v1/OwnedShard.ts';
+import type { ShardGroup as _funk_v1_ShardGroup, ShardGroup__Output as _funk_v1_ShardGroup__Output } from '../../funk/v1/ShardGroup.ts';
 
 export interface OwnLose {
-  'shardCount'?: (number);
-  'shards'?: (_funk_v1_OwnedShard)[];
+  'groups'?: (_funk_v1_ShardGroup)[];
 }
 
 export interface OwnLose__Output {
-  'shardCount': (number);
-  'shards': (_funk_v1_OwnedShard__Output)[];
+  'groups': (_funk_v1_ShardGroup__Output)[];
 }

@@ -41,11 +41,17 @@ const SETTINGS: Readonly<Record<string, Partial<RunOptions>>> = {
   'section 1: nobody looks for a suspended guest': { ignoresJumps: true },
 };
 
+export const WITH_APPLICATIONS: Partial<RunOptions> = {
+  hasApplications: true,
+  config: { releaseTimeoutMs: 2_000 },
+  calmMs: 12_000,
+};
+
 export const PLANTED: readonly string[] = [...Object.keys(MISTAKES), ...Object.keys(SETTINGS)];
 
 /** Returns the run options that plant the given bug. */
 export function plant(mistake: string): Partial<RunOptions> {
   const rules = { ...OWNERSHIP_RULES, ...MISTAKES[mistake] };
   const [changesTiming, hasApplications] = [/^O-2[4-6]/.test(mistake), /^O-3[4-9]/.test(mistake)];
-  return { rules, hasInsideChecks: false, changesTiming, hasApplications, ...SETTINGS[mistake] };
+  return { rules, hasInsideChecks: false, changesTiming, ...(hasApplications && WITH_APPLICATIONS), ...SETTINGS[mistake] };
 }

@@ -13,7 +13,7 @@ const METHOD = 'funk.v1.Ownership/Own';
 const FIRST_MESSAGE_MS = 5_000;
 /** The limit on messages. One with a long list counts once for every `ITEMS_PER_MESSAGE` items. */
 const MESSAGES_PER_SECOND = 1_000;
-const ITEMS_PER_MESSAGE = 256;
+const ITEMS_PER_MESSAGE = 512;
 /** The number of responses that may wait for an application that does not read them. */
 const UNREAD_MAX = 1_000;
 
@@ -21,7 +21,8 @@ const UNREAD_MAX = 1_000;
 export interface ApplicationStream {
   /** The application's address. */
   readonly peer: string;
-  send(response: OwnResponse): void;
+  /** `onSent` is called when the response has been written to the connection. */
+  send(response: OwnResponse, onSent?: () => void): void;
   /** Ends the stream, with OK if there is no error. */
   end(error?: Error): void;
 }
@@ -72,7 +73,7 @@ export function own(
       if (kind !== 'renew') throw new InvalidRequestError('the first message must be a renewal');
       if (context.attachApplication === undefined)
         throw new RefusedError('this node is embedded in an application, which owns its shards');
-      const send = (response: OwnResponse): void => void (isOver || call.write(response));
+      const send: ApplicationStream['send'] = (response, onSent) => void (isOver || call.write(response, onSent));
       return context.attachApplication({ peer: caller.address, send, end });
     }
 
@@ -82,7 +83,7 @@ export function own(
       if (listener.onMessage(request)) return;
       const now = context.handle.now();
       if (now - rate.since >= 1_000) rate = { since: now, count: 0 };
-      rate.count += Math.max(1, (request.released?.shards.length ?? 0) / ITEMS_PER_MESSAGE);
+      rate.count += Math.max(1, countItems(request) / ITEMS_PER_MESSAGE);
       if (rate.count > MESSAGES_PER_SECOND)
         throw new BusyError(`the application sent more than ${MESSAGES_PER_SECOND} messages in a second`);
     }
@@ -97,4 +98,8 @@ export function own(
     for (const event of ['end', 'cancelled', 'error'])
       call.on(event, () => end(new CallerGoneError('the application closed the stream')));
   };
+}
+
+function countItems({ released, load }: OwnRequest__Output): number {
+  return released?.groups.reduce((sum, { shards }) => sum + 1 + shards.length, 0) ?? Object.keys(load?.loads ?? {}).length;
 }

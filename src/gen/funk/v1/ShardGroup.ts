@@ -3,20 +3,20 @@
 import type { OtherOwner as _funk_v1_OtherOwner, OtherOwner__Output as _funk_v1_OtherOwner__Output } from '../../funk/v1/OtherOwner.ts';
 import type { Long } from '@grpc/proto-loader';
 
-export interface OwnedShard {
-  'shard'?: (number);
+export interface ShardGroup {
+  'shardCount'?: (number);
+  'shards'?: (number)[];
   'epoch'?: (number | string | Long);
-  'state'?: (Buffer | Uint8Array | string);
+  'states'?: ({[key: number]: Buffer | Uint8Array | string});
   'other'?: (_funk_v1_OtherOwner | null);
   'resumed'?: (boolean);
-  '_state'?: "state";
 }
 
-export interface OwnedShard__Output {
-  'shard': (number);
+export interface ShardGroup__Output {
+  'shardCount': (number);
+  'shards': (number)[];
   'epoch': (number);
-  'state'?: (Buffer);
+  'states': ({[key: number]: Buffer});
   'other': (_funk_v1_OtherOwner__Output | null);
   'resumed': (boolean);
-  '_state'?: "state";
 }

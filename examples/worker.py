@@ -1,0 +1,217 @@
+"""Runs jobs for the tenants whose shards this worker owns. No two workers run jobs of one shard at the same time.
+
+Start one funknode program for each worker. docs/guides/other-languages.md explains the protocol.
+
+    sudo apt install python3-grpcio python3-protobuf protobuf-compiler
+    protoc -I proto --python_out=examples funk/v1/ownership.proto
+    python3 examples/worker.py 127.0.0.1:7948 [CREDENTIAL_FILE]
+"""
+
+import asyncio
+import json
+import signal
+import sys
+import time
+
+import grpc
+
+from funk.v1 import ownership_pb2 as pb
+
+TENANTS = [f"tenant-{number}" for number in range(12)]
+JOB_SECONDS = 1
+# Jobs are canceled this long before the lease expires, so that they have stopped when it does.
+STOP_MS = 150
+# A stream is replaced if the node has sent nothing for this long.
+SILENCE_SECONDS = 30
+RETRY_SECONDS_MAX = 2
+
+
+async def run_job(tenant, token):
+    """Your work goes here. Include the token in every write to a store, which must reject lower ones."""
+    await asyncio.sleep(JOB_SECONDS)
+
+
+def shard_of(key, shard_count):
+    """Returns the shard for a text key: the CRC-64/ISO of its UTF-8 encoding, modulo the number of shards."""
+    crc = 0xFFFF_FFFF_FFFF_FFFF
+    for byte in key.encode():
+        crc ^= byte
+        for _ in range(8):
+            crc = (crc >> 1) ^ (0xD800_0000_0000_0000 if crc & 1 else 0)
+    return (crc ^ 0xFFFF_FFFF_FFFF_FFFF) % shard_count
+
+
+def now_ms():
+    """Unlike the monotonic clock, Linux's boot clock also counts the time for which the machine was suspended."""
+    return 1000 * time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+
+def log(text):
+    print(f"{time.time():.3f} {text}", flush=True)
+
+
+class Attachment:
+    """One stream to the node. Its shards, lease and jobs all end with it."""
+
+    def __init__(self, channel):
+        self.requests = asyncio.Queue()
+        own = channel.stream_stream(
+            "/funk.v1.Ownership/Own", pb.OwnRequest.SerializeToString, pb.OwnResponse.FromString
+        )
+        self.stream = own(self.outgoing())
+        self.shard_count = 0
+        # A shard is identified by (shard_count, number), because there are two sets during a resize.
+        self.tokens = {}  # The fencing token of each shard on which jobs may start.
+        self.releasing = {}  # The same for the shards that are being released.
+        self.jobs = {}  # The shard and task of each tenant that has a running job.
+        self.lease_until = 0
+        self.expiry = None
+        self.waiting_for = ""
+
+    async def outgoing(self):
+        while True:
+            yield await self.requests.get()
+
+    def send(self, **message):
+        self.requests.put_nowait(pb.OwnRequest(**message))
+
+    def renew(self):
+        # The lease counts from here, so a delay anywhere can only shorten it.
+        self.send(renew=pb.OwnRenew(sent_at_ms=now_ms()))
+
+    async def run(self):
+        self.renew()
+        try:
+            while response := await asyncio.wait_for(self.stream.read(), SILENCE_SECONDS):
+                self.handle(response)
+                self.start_jobs()
+        finally:
+            self.stream.cancel()
+            self.tokens.clear()
+            await asyncio.gather(*self.cancel_jobs(), return_exceptions=True)
+
+    def handle(self, response):
+        # The timer may be late, and a new lease must not hide that the previous one has expired.
+        if not self.has_lease():
+            self.cancel_jobs()
+        kind = response.WhichOneof("kind")
+        if kind == "lease":
+            self.on_lease(response.lease)
+        elif kind == "layout":
+            self.shard_count = response.layout.shard_count
+        elif kind == "acquire":
+            self.tokens.update(shards_in(response.acquire))
+        elif kind == "release":
+            for shard in shards_in(response.release):
+                self.releasing[shard] = self.tokens.pop(shard)
+            self.acknowledge_releases()
+        elif kind == "lose":
+            lost = shards_in(response.lose)
+            for shard in lost:
+                self.tokens.pop(shard, None)
+                self.releasing.pop(shard, None)
+            self.cancel_jobs(lost)
+
+    def on_lease(self, lease):
+        loop = asyncio.get_running_loop()
+        loop.call_later(lease.renew_after_ms / 1000, self.renew)
+        self.lease_until = max(self.lease_until, lease.sent_at_ms + lease.duration_ms - STOP_MS)
+        if self.expiry:
+            self.expiry.cancel()
+        self.expiry = loop.call_later((self.lease_until - now_ms()) / 1000, self.cancel_jobs)
+        if lease.waiting_for and lease.waiting_for != self.waiting_for:
+            log(f"waiting: {lease.waiting_for}")
+        self.waiting_for = lease.waiting_for
+
+    def has_lease(self):
+        return now_ms() < self.lease_until
+
+    def start_jobs(self):
+        if not self.tokens or not self.has_lease():
+            return
+        for tenant in TENANTS:
+            shard = (self.shard_count, shard_of(tenant, self.shard_count))
+            if shard in self.tokens and tenant not in self.jobs:
+                task = asyncio.create_task(self.job(tenant, shard))
+                task.add_done_callback(lambda _, tenant=tenant: self.on_job_ended(tenant))
+                self.jobs[tenant] = (shard, task)
+
+    async def job(self, tenant, shard):
+        # Check right before the work starts, because the process may have been paused since the task was created.
+        if shard not in self.tokens or not self.has_lease():
+            return
+        token = self.tokens[shard]
+        name = f"{tenant} shard={shard[1]} token={token}"
+        log(f"started {name}")
+        try:
+            await run_job(tenant, token)
+            log(f"finished {name}")
+        except asyncio.CancelledError:
+            log(f"canceled {name}")
+            raise
+
+    def on_job_ended(self, tenant):
+        del self.jobs[tenant]
+        self.acknowledge_releases()
+
+    def cancel_jobs(self, shards=None):
+        tasks = [task for shard, task in self.jobs.values() if shards is None or shard in shards]
+        for task in tasks:
+            task.cancel()
+        return tasks
+
+    def acknowledge_releases(self):
+        """Gives back the shards on which no job is running any longer."""
+        busy = {shard for shard, _ in self.jobs.values()}
+        groups = {}
+        for shard_count, number in set(self.releasing) - busy:
+            token = self.releasing.pop((shard_count, number))
+            group = groups.setdefault((shard_count, token), pb.ShardGroup(shard_count=shard_count, epoch=token))
+            group.shards.append(number)
+        if groups:
+            self.send(released=pb.OwnReleased(groups=groups.values()))
+
+
+def shards_in(message):
+    return {(group.shard_count, number): group.epoch for group in message.groups for number in group.shards}
+
+
+def open_channel(address, credential_file):
+    """`credential_file` is the file that `funkctl login` writes for a secured cluster."""
+    # By default, gRPC would wait up to two minutes before it connects to a restarted node.
+    options = [("grpc.initial_reconnect_backoff_ms", 100), ("grpc.max_reconnect_backoff_ms", 1000)]
+    if credential_file is None:
+        return grpc.aio.insecure_channel(address, options)
+    with open(credential_file, encoding="utf-8") as file:
+        credential = json.load(file)
+    pems = ("".join(credential["authorities"]), credential["key"], credential["certificate"])
+    return grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(*(pem.encode() for pem in pems)), options)
+
+
+async def main(address="127.0.0.1:7948", credential_file=None):
+    stopping = asyncio.Event()
+    attachment = None
+
+    def stop():
+        stopping.set()
+        if attachment:
+            attachment.send(leave=pb.OwnLeave())
+
+    for name in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(name, stop)
+    retry_seconds = 0.1
+    async with open_channel(address, credential_file) as channel:
+        while not stopping.is_set():
+            attachment = Attachment(channel)
+            try:
+                await attachment.run()
+            except grpc.aio.AioRpcError as error:
+                log(f"detached: {error.code().name}: {error.details()}")
+            except asyncio.TimeoutError:
+                log("detached: the node does not respond")
+            retry_seconds = 0.1 if attachment.lease_until else min(2 * retry_seconds, RETRY_SECONDS_MAX)
+            await asyncio.sleep(retry_seconds)
+
+
+if __name__ == "__main__":
+    asyncio.run(main(*sys.argv[1:]))
