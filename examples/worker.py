@@ -23,7 +23,7 @@ JOB_SECONDS = 1
 STOP_MS = 150
 # A stream is replaced if the node has sent nothing for this long.
 SILENCE_SECONDS = 30
-RETRY_SECONDS_MAX = 2
+RETRY_SECONDS_MAX = 1
 
 
 async def run_job(tenant, token):
@@ -64,6 +64,7 @@ class Attachment:
         self.tokens = {}  # The fencing token of each shard on which jobs may start.
         self.releasing = {}  # The same for the shards that are being released.
         self.jobs = {}  # The shard and task of each tenant that has a running job.
+        self.canceled = set()
         self.lease_until = 0
         self.expiry = None
         self.waiting_for = ""
@@ -88,7 +89,8 @@ class Attachment:
         finally:
             self.stream.cancel()
             self.tokens.clear()
-            await asyncio.gather(*self.cancel_jobs(), return_exceptions=True)
+            self.cancel_jobs()
+            await asyncio.gather(*self.canceled, return_exceptions=True)
 
     def handle(self, response):
         # The timer may be late, and a new lease must not hide that the previous one has expired.
@@ -151,14 +153,16 @@ class Attachment:
             raise
 
     def on_job_ended(self, tenant):
-        del self.jobs[tenant]
+        _, task = self.jobs.pop(tenant)
+        self.canceled.discard(task)
         self.acknowledge_releases()
 
     def cancel_jobs(self, shards=None):
-        tasks = [task for shard, task in self.jobs.values() if shards is None or shard in shards]
-        for task in tasks:
-            task.cancel()
-        return tasks
+        """Cancels each job only once, because a second cancellation would interrupt its cleanup."""
+        for shard, task in self.jobs.values():
+            if (shards is None or shard in shards) and task not in self.canceled:
+                self.canceled.add(task)
+                task.cancel()
 
     def acknowledge_releases(self):
         """Gives back the shards on which no job is running any longer."""
@@ -178,14 +182,12 @@ def shards_in(message):
 
 def open_channel(address, credential_file):
     """`credential_file` is the file that `funkctl login` writes for a secured cluster."""
-    # By default, gRPC would wait up to two minutes before it connects to a restarted node.
-    options = [("grpc.initial_reconnect_backoff_ms", 100), ("grpc.max_reconnect_backoff_ms", 1000)]
     if credential_file is None:
-        return grpc.aio.insecure_channel(address, options)
+        return grpc.aio.insecure_channel(address)
     with open(credential_file, encoding="utf-8") as file:
         credential = json.load(file)
     pems = ("".join(credential["authorities"]), credential["key"], credential["certificate"])
-    return grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(*(pem.encode() for pem in pems)), options)
+    return grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(*(pem.encode() for pem in pems)))
 
 
 async def main(address="127.0.0.1:7948", credential_file=None):
@@ -200,8 +202,9 @@ async def main(address="127.0.0.1:7948", credential_file=None):
     for name in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(name, stop)
     retry_seconds = 0.1
-    async with open_channel(address, credential_file) as channel:
-        while not stopping.is_set():
+    while not stopping.is_set():
+        # A new channel connects at once, and presents the credential as it is now.
+        async with open_channel(address, credential_file) as channel:
             attachment = Attachment(channel)
             try:
                 await attachment.run()
@@ -209,8 +212,8 @@ async def main(address="127.0.0.1:7948", credential_file=None):
                 log(f"detached: {error.code().name}: {error.details()}")
             except asyncio.TimeoutError:
                 log("detached: the node does not respond")
-            retry_seconds = 0.1 if attachment.lease_until else min(2 * retry_seconds, RETRY_SECONDS_MAX)
-            await asyncio.sleep(retry_seconds)
+        retry_seconds = 0.1 if attachment.lease_until else min(2 * retry_seconds, RETRY_SECONDS_MAX)
+        await asyncio.sleep(retry_seconds)
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
  * shards that the application holds with those that the node serves, so that no sequence of maps can leave it behind.
  */
 import { RefusedError, StoppedError } from '../api/handle-errors.ts';
-import { AlreadyAttachedError, InvalidRequestError } from '../api/management/errors.ts';
+import { AlreadyAttachedError, InvalidRequestError, NotOperationalError } from '../api/management/errors.ts';
 import type { OwnReleased__Output } from '../gen/funk/v1/OwnReleased.ts';
 import type { OwnRequest__Output } from '../gen/funk/v1/OwnRequest.ts';
 import { type Boot, isAttachedBoot, type ShardId } from '../model/ids.ts';
@@ -11,7 +11,15 @@ import type { NodeEvent } from '../model/node-event.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ReleaseCall } from '../model/ports/shard-hooks.ts';
 import type { ShardLoad } from '../model/shard-load.ts';
-import { type FormerOwner, HANDED_OVER_BYTES_MAX, SHARD_STATE_BYTES_MAX, type ShardMap, type ShardState, slotCount, slotOf } from '../model/shard-map.ts';
+import {
+  type FormerOwner,
+  HANDED_OVER_BYTES_MAX,
+  SHARD_STATE_BYTES_MAX,
+  type ShardMap,
+  type ShardState,
+  slotCount,
+  slotOf,
+} from '../model/shard-map.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
 import type { ApplicationListener, ApplicationStream } from '../servers/management/handlers/node/own.ts';
 import { GroupedShards, HeldShards, NOT_HELD, RELEASED, RELEASING, SERVING } from './held-shards.ts';
@@ -23,6 +31,8 @@ const RENEWALS_PER_LEASE = 8;
 const RENEW_MS_MIN = 25;
 /** How long free shards wait for the others of their release. Each part costs the cluster another map (O-33). */
 const PART_INTERVAL_MS = 100;
+/** How long an application that is leaving waits for a proposal, which names the next owners of its shards. */
+const PROPOSAL_MS = 300;
 /** How long an application that is leaving stays attached, so that the state of its shards can be handed over. */
 const HAND_OVER_MS = 2_500;
 
@@ -30,6 +40,7 @@ export interface ApplicationHostOptions {
   readonly loop: NodeLoop;
   readonly handle: LocalNodeHandle;
   readonly logger: Logger;
+  readonly ownsShards: boolean;
   readonly onRenewal: () => void;
 }
 
@@ -46,8 +57,11 @@ export class ApplicationHost {
   }
 
   readonly attach = (stream: ApplicationStream): ApplicationListener => {
-    if (this.#isClosed || this.#options.handle.view().state === 'Stopping')
-      throw new StoppedError('the node is stopping');
+    const { state } = this.#options.handle.view();
+    if (!this.#options.ownsShards)
+      throw new RefusedError('this node owns no shards, because it is a non-member or was started with --no-shards');
+    if (state === 'Starting') throw new NotOperationalError('the node is starting');
+    if (this.#isClosed || state === 'Stopping') throw new StoppedError('the node is stopping');
     const other = [this.#current, this.#next].find((attachment) => attachment?.isOpen);
     if (other !== undefined)
       throw new AlreadyAttachedError(
@@ -69,10 +83,11 @@ export class ApplicationHost {
     return this.#current?.release(call);
   }
 
-  /** Ends the streams, and resolves when no application can be serving any longer. */
-  async dismiss(): Promise<void> {
+  /** Asks the application to release all shards, and resolves when it has stopped serving. */
+  async dismiss(keepsShards: boolean): Promise<void> {
     this.#isClosed = true;
-    for (const attachment of [this.#next, this.#current]) attachment?.end(new StoppedError('the node is stopping'));
+    for (const attachment of [this.#next, this.#current])
+      attachment?.leave(keepsShards, new StoppedError('the node is stopping'));
     await this.#current?.over;
   }
 
@@ -131,7 +146,8 @@ class Attachment implements ApplicationListener {
   /** The `servingEdition` that was last compared. */
   #edition: unknown;
   #release: PendingRelease | undefined;
-  #isLeaving = false;
+  /** Set once the application is leaving. The stream ends with `status` when it has released all shards. */
+  #leaving: { readonly releaseAt: number; readonly status: Error | undefined } | undefined;
   /** The time until which an application that has left may stay attached. */
   #handOverUntil: number | undefined;
   /** The time after which the application's lease has expired on every clock. */
@@ -165,8 +181,7 @@ class Attachment implements ApplicationListener {
   start(boot: Boot): void {
     if (!isAttachedBoot(boot)) return this.end(new StoppedError('the node is stopping'));
     this.#boot = boot;
-    if (this.#isLeaving) this.end();
-    else this.#sync();
+    this.#sync();
   }
 
   end(error?: Error): void {
@@ -181,7 +196,7 @@ class Attachment implements ApplicationListener {
   onMessage({ renew, released, leave, load }: OwnRequest__Output): boolean {
     if (released) return this.#onReleased(released);
     if (renew) this.#onRenew(renew.sentAtMs);
-    else if (leave) this.#onLeave();
+    else if (leave) this.leave(false);
     else if (load) this.#options.handle.reportLoad(Object.entries(load.loads).map(toShardLoad));
     else throw new InvalidRequestError('the message is empty, or requires a newer version of funknode');
     return false;
@@ -224,14 +239,19 @@ class Attachment implements ApplicationListener {
     const { loop, handle, onRenewal } = this.#options;
     this.#sync();
     const now = handle.now();
-    this.#deadlines = this.#deadlines.filter(({ slots }) => slots.some((slot) => this.#held.statusOf(slot) === RELEASING));
+    this.#deadlines = this.#deadlines.filter(({ slots }) =>
+      slots.some((slot) => this.#held.statusOf(slot) === RELEASING),
+    );
     if (this.#deadlines.some(({ at }) => now > at))
       throw new RefusedError('it did not release its shards in time (--release-timeout)');
     if (!this.isOpen) return;
     const isStarted = this.#boot !== undefined && !loop.isStopped;
     const { leaseMs = 0, problem } = isStarted ? loop.cluster.applicationLease(now + loop.watch.peek()) : {};
     const isServing = leaseMs > 0 && this.#holdsShards;
-    const waitingFor = isServing ? '' : (problem ?? handle.view().waiting?.advice ?? '');
+    const waiting = isServing ? undefined : handle.view().waiting;
+    // A cluster that yields to another stops serving at once, and not when its leases expire.
+    if (waiting?.reason === 'conflict' && this.#holdsShards) throw new StoppedError(waiting.advice);
+    const waitingFor = isServing ? '' : (problem ?? waiting?.advice ?? '');
     const renewAfterMs = Math.max(RENEW_MS_MIN, Math.floor(leaseMs / RENEWALS_PER_LEASE));
     this.#extend();
     this.#stream.send({ lease: { sentAtMs, durationMs: Math.floor(leaseMs), renewAfterMs, waitingFor } });
@@ -263,7 +283,11 @@ class Attachment implements ApplicationListener {
     const released = before - held.count(RELEASING);
     if (released > 0) this.#extend();
     this.#sync();
-    return released > 0 && groups.length <= released && released === groups.reduce((sum, { shards }) => sum + shards.length, 0);
+    return (
+      released > 0 &&
+      groups.length <= released &&
+      released === groups.reduce((sum, { shards }) => sum + shards.length, 0)
+    );
   }
 
   #keepState(slot: ShardId, shard: number, state: Uint8Array): void {
@@ -282,18 +306,19 @@ class Attachment implements ApplicationListener {
     }
   }
 
-  #onLeave(): void {
-    if (this.#isLeaving) return;
-    this.#isLeaving = true;
-    this.#edition = undefined;
-    if (this.#boot === undefined) return this.end();
-    this.#options.loop.post({ kind: 'attachment', state: 'leaving' });
+  /** Starts a graceful end. With `keepsShards`, the leader is not asked to move them. */
+  leave(keepsShards: boolean, status?: Error): void {
+    if (this.#leaving !== undefined || !this.isOpen) return;
+    if (!this.#holdsShards) return this.end(status);
+    this.#leaving = { releaseAt: this.#options.handle.now() + (keepsShards ? 0 : PROPOSAL_MS), status };
+    if (keepsShards) this.#handOverUntil = 0;
+    else this.#options.loop.post({ kind: 'attachment', state: 'leaving' });
     this.#sync();
   }
 
   /** Sends the changes to the node's shards, and completes what the application has finished. */
   #sync(): void {
-    const { cluster } = this.#options.loop;
+    const [{ handle }, { cluster }] = [this.#options, this.#options.loop];
     if (this.#boot === undefined || !this.isOpen) return;
     if (cluster.boot !== this.#boot)
       return this.end(new StoppedError('the node has given up its shards after it met another cluster'));
@@ -302,19 +327,22 @@ class Attachment implements ApplicationListener {
       this.#edition = servingEdition;
       this.#sendLosses(map);
       this.#sendLayout(map);
-      this.#sendReleases();
+      const unserved = this.#held.list(SERVING).filter((slot) => cluster.serving(slot) === undefined);
+      this.#sendRelease(unserved, this.#release?.call);
       this.#nextSlot = 0;
     }
-    if (!this.#isLeaving && !this.#isSending) this.#sendAcquisitions();
+    const leaving = this.#leaving;
+    if (leaving === undefined && !this.#isSending) this.#sendAcquisitions();
+    if (leaving !== undefined && handle.now() >= leaving.releaseAt) this.#sendRelease(this.#held.list(SERVING));
     if (this.#held.count(RELEASING) > 0) return;
     if (this.#release !== undefined) this.#settleRelease(this.#takeStates(this.#release.call));
-    if (this.#isLeaving) this.#endAfterHandOver();
+    if (leaving !== undefined && !this.#holdsShards) this.#endAfterHandOver(leaving.status);
   }
 
-  #endAfterHandOver(): void {
+  #endAfterHandOver(status: Error | undefined): void {
     const now = this.#options.handle.now();
     if (this.#stateBytes > 0) this.#handOverUntil ??= now + HAND_OVER_MS;
-    if (this.#held.count(RELEASED) === 0 || now >= (this.#handOverUntil ?? now)) this.end();
+    if (this.#held.count(RELEASED) === 0 || now >= (this.#handOverUntil ?? now)) this.end(status);
   }
 
   #sendLosses(map: ShardMap): void {
@@ -322,7 +350,8 @@ class Attachment implements ApplicationListener {
     const { shardCount, nextShardCount } = held.layout;
     const lost = new GroupedShards(held);
     for (const slot of held.list(SERVING, RELEASING, RELEASED)) {
-      const slotInMap = slot < shardCount ? slotOf(map, slot, shardCount) : slotOf(map, slot - shardCount, nextShardCount);
+      const slotInMap =
+        slot < shardCount ? slotOf(map, slot, shardCount) : slotOf(map, slot - shardCount, nextShardCount);
       if (slotInMap !== undefined && map.epochs[slotInMap] === held.epochOf(slot)) continue;
       if (held.statusOf(slot) !== RELEASED) lost.add(slot);
       held.set(slot, NOT_HELD);
@@ -341,12 +370,11 @@ class Attachment implements ApplicationListener {
     this.#deadlines = this.#deadlines.slice(-1).map(({ at }) => ({ slots: this.#held.list(RELEASING), at }));
   }
 
-  #sendReleases(): void {
+  #sendRelease(slots: readonly ShardId[], call?: ReleaseCall): void {
     const [held, { loop, handle }] = [this.#held, this.#options];
-    const slots = held.list(SERVING).filter((slot) => this.#isLeaving || loop.cluster.serving(slot) === undefined);
     if (slots.length === 0) return;
     const now = handle.now();
-    const { version = 0, deadlineMs = now + loop.cluster.releaseTimeMs, shards = [] } = this.#release?.call ?? {};
+    const { version = 0, deadlineMs = now + loop.cluster.releaseTimeMs, shards = [] } = call ?? {};
     const nextOwners = new Map(shards.map(({ shard, to }) => [shard, to]));
     const released = new GroupedShards(held);
     for (const slot of slots) {

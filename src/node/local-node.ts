@@ -14,7 +14,7 @@ import type { NodeMetrics } from '../servers/metrics/node-metrics.ts';
 import { ContainedFailures } from '../model/contained-failures.ts';
 import { type Endpoint, isLoopback } from '../model/endpoint.ts';
 import { EXIT_NOT_REPLACED } from '../model/exit-codes.ts';
-import type { Boot, NodeId } from '../model/ids.ts';
+import { type Boot, isAttachedBoot, type NodeId } from '../model/ids.ts';
 import type { History } from '../model/ports/history.ts';
 import type { ReleaseCall } from '../model/ports/shard-hooks.ts';
 import type { NodeEvent } from '../model/node-event.ts';
@@ -404,7 +404,13 @@ export class LocalNode implements NodeRunner {
     const { onAcquire, onRelease = async () => [] } = this.#hooks;
     const application =
       this.#given.attachment !== undefined
-        ? new ApplicationHost({ loop, handle, logger: this.#logger('application'), onRenewal: () => this.heartbeat() })
+        ? new ApplicationHost({
+            loop,
+            handle,
+            ownsShards: this.#config.wantsShards && this.#config.kind !== 'non-member',
+            logger: this.#logger('application'),
+            onRenewal: () => this.heartbeat(),
+          })
         : undefined;
     const hooks = application && {
       ...(onAcquire && { onAcquire }),
@@ -424,7 +430,8 @@ export class LocalNode implements NodeRunner {
     let written = Promise.resolve();
     loop.subscribe(({ kind }) => {
       const { boot } = loop.cluster;
-      if (kind !== 'leaseGained' || boot === recorded) return;
+      // An older version would report the exit of an attached application's node (O-36).
+      if (kind !== 'leaseGained' || boot === recorded || isAttachedBoot(boot)) return;
       recorded = boot;
       written = written.then(() => recordLockHolder(dataDir, boot));
     });
@@ -598,8 +605,8 @@ export class LocalNode implements NodeRunner {
   async #stop(): Promise<void> {
     await this.#starting?.catch(() => undefined);
     if (this.#loop !== undefined && !this.#loop.isStopped && !this.#isHalted) {
-      // The shards are not drained, and are reserved for this node only once its application has stopped (O-36).
-      if (this.#config.restartGraceMs > 0) await this.#application?.dismiss();
+      // The application finishes its work first, even if no other node can take the shards.
+      await this.#application?.dismiss(this.#config.restartGraceMs > 0);
       await this.#handle?.leave().catch((error: unknown) => {
         if (error instanceof OutcomeUnknownError) this.#loop?.stop(error.message, EXIT_NOT_REPLACED);
         else this.#hooks.logger?.log('warn', 'leave', { text: String(error) });

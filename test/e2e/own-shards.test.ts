@@ -191,11 +191,7 @@ describe('an application beside the program', () => {
       [status.FAILED_PRECONDITION, /has not renewed its lease/u, (one) => Object.assign(one, { renews: false })],
       [status.FAILED_PRECONDITION, /--release-timeout/u, ({ stream }) => stream.write({ leave: {} })],
       [status.INVALID_ARGUMENT, /message is empty/u, ({ stream }) => stream.write({})],
-      [
-        status.INVALID_ARGUMENT,
-        /had not asked/u,
-        ({ stream }, groups) => stream.write({ released: { groups } }),
-      ],
+      [status.INVALID_ARGUMENT, /had not asked/u, ({ stream }, groups) => stream.write({ released: { groups } })],
       [status.INVALID_ARGUMENT, /load/u, ({ stream }) => stream.write({ load: { loads: { 1: Number.NaN } } })],
       [
         status.RESOURCE_EXHAUSTED,
@@ -221,6 +217,36 @@ describe('an application beside the program', () => {
     }
     using rude = new RawApplication(address, { leave: {} });
     assert.match((await rude.ended).details, /first message must be a renewal/u);
+  });
+
+  it('releases its shards when the only node stops, and regains them after its own restart', SOAK_ONLY, async () => {
+    await using site = new Site();
+    const node = site.start('n1', '--bootstrap', '--wait-for-app', '--restart-grace', '5m', '--lease', '3s');
+    const first = await site.attach(node);
+    await untilOwned([first, SHARDS]);
+    await first.close();
+    const events: string[] = [];
+    await untilOwned([await site.attach(node, counting(new Map(), events)), SHARDS]);
+    const idle = await site.join('n2', node, '--no-shards');
+    await assert.rejects(site.attach(idle), /--no-shards/u);
+    node.signal('SIGTERM');
+    assert.equal(await node.exitCode(E2E_TIMEOUT_MS), 0);
+    assert.deepEqual(events, ['released']);
+  });
+
+  it('gets no shards for a while if it keeps crashing, even on the leader', SOAK_ONLY, async () => {
+    await using site = new Site();
+    const n1 = site.start('n1', '--bootstrap', '--wait-for-app', '--flap-hold', '10m');
+    const steady = await site.attach(await site.join('n2', n1));
+    for (let crash = 0; crash < 2; crash++) {
+      await untilOwned([steady, SHARDS]);
+      using crashing = new RawApplication(await addressOf(n1));
+      await crashing.received('acquire');
+    }
+    await untilOwned([steady, SHARDS]);
+    using held = new RawApplication(await addressOf(n1));
+    await until('the reason', () => held.responses.some(({ lease }) => lease?.waitingFor.includes('--flap-hold')));
+    assert.ok(!held.responses.some(({ acquire }) => acquire));
   });
 
   it('is refused by an embedded node', async () => {

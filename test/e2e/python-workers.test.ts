@@ -22,8 +22,8 @@ describe('the test vectors in other-languages.md', { skip: skipWithout('protoc')
     const folder = tempDir('python');
     await runProgram('protoc', ['-I', join(ROOT, 'proto'), `--python_out=${folder}`, 'funk/v1/ownership.proto']);
     const script = 'import sys; sys.path += sys.argv[1:3]; import worker; print(worker.shard_of(sys.argv[3], 2**64))';
-    for (const [, key = '', crc, ofSix, ofMany] of rows) {
-      assert.deepEqual([shardOfString(key, 6), shardOfString(key, 10_000)], [Number(ofSix), Number(ofMany)]);
+    for (const [, key = '', crc, ofSeven, ofMany] of rows) {
+      assert.deepEqual([shardOfString(key, 7), shardOfString(key, 10_000)], [Number(ofSeven), Number(ofMany)]);
       const printed = await runProgram('/usr/bin/python3', ['-B', '-c', script, folder, join(ROOT, 'examples'), key]);
       assert.equal(BigInt(printed), BigInt(`0x${crc}`));
     }

@@ -380,8 +380,7 @@ export class Cluster {
         shardingDriver.onApplication(input, now, effects);
         return;
       case 'attachment':
-        if (this.#isStarted) shardingDriver.onAttachment(input.state, now, effects);
-        else this.#earlyRequests.push(input);
+        shardingDriver.onAttachment(input.state, now, effects);
         return;
       case 'load':
         ownMember.loadReports.add(input.loads, now, effects);

@@ -294,11 +294,11 @@ export class Grants {
 
   /**
    * Handles clusterfunk's acknowledgement. It does not include a boot ID, so it is attributed to the process that this
-   * leader currently accepts for the node.
+   * leader currently accepts for the node. An attached application speaks only for itself (O-37).
    */
   confirm(node: NodeId, version: LogIndex): void {
     const holder = this.#holders.get(node);
-    if (holder !== undefined && version > holder.releasedVersion)
+    if (holder !== undefined && !isAttachedBoot(holder.boot) && version > holder.releasedVersion)
       this.#holders.noteRelease(holder, version, holder.isReleasing);
   }
 
@@ -349,7 +349,14 @@ export class Grants {
     }
     const candidates: OwnerPair[] = [];
     const held: OwnerPair[] = [];
-    if (this.#ownStatus(now) === 'candidate') candidates.push({ node: this.#self.node, boot: this.#self.boot });
+    const addCandidate = ({ node, boot }: OwnerPair, mayBeHeld: boolean): void => {
+      const heldUntil = mayBeHeld ? this.#flapping.heldUntil(node) : now;
+      if (heldUntil > now) nextChangeAt = Math.min(nextChangeAt, heldUntil);
+      (heldUntil > now ? held : candidates).push({ node, boot });
+    };
+    // A leader has not crashed, but its application may have.
+    if (this.#ownStatus(now) === 'candidate')
+      addCandidate(this.#self, isAttachedBoot(this.#self.boot) && !owned.has(keyOf(this.#self)));
     for (const holder of [...this.#holders.accepted()]) {
       const isOwner = owned.has(keyOf(holder));
       if (!isOwner && this.isGone(holder, now) && this.#isSilent(holder, now)) {
@@ -357,10 +364,7 @@ export class Grants {
         continue;
       }
       watch(holder);
-      if (!this.#mayReceiveShards(holder, isOwner, now)) continue;
-      const heldUntil = isOwner ? now : this.#flapping.heldUntil(holder.node);
-      if (heldUntil > now) nextChangeAt = Math.min(nextChangeAt, heldUntil);
-      (heldUntil > now ? held : candidates).push({ node: holder.node, boot: holder.boot });
+      if (this.#mayReceiveShards(holder, isOwner, now)) addCandidate(holder, !isOwner);
     }
     // A node is not assigned shards while an earlier process of that node may still be serving, because a map lists
     // each node only once.
@@ -576,6 +580,7 @@ export class Grants {
   #isAwaited(owner: OwnerPair, now: number): boolean {
     const until = this.#awaitedUntil.get(keyOf(owner));
     if (until === undefined || now >= until) return false;
+    if (owner.node === this.#self.node) return !this.#wantsShards;
     const successor = this.#holders.get(owner.node);
     return successor?.grantedAt === undefined || !successor.wantsShards;
   }

@@ -154,7 +154,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** Returns the lease for an attached application whose renewal is answered at `now`, or 0 if it gets none (O-35). */
   applicationLeaseMs(now: MonotonicMs): number {
     if (now >= this.#leaseUntil) return 0;
-    return this.#leading?.grants.isReady === true ? this.#config.leaseMs - LEASE_MARGIN_MS : this.#leaseUntil - now;
+    // A grant can be longer than the lease that this node has applied (O-24), which is all that it waits for (O-38).
+    const fullMs = this.#config.leaseMs - LEASE_MARGIN_MS;
+    return this.#leading?.grants.isReady === true ? fullMs : Math.min(fullMs, this.#leaseUntil - now);
   }
 
   get releaseTimeMs(): number {

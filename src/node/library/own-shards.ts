@@ -373,7 +373,10 @@ class ShardOwner implements OwnedShards {
     /** Returns the current slot of a shard that is still being released. A resize may have ended since the call. */
     const locate = ({ shard, epoch }: ReleasedShard): ShardId | undefined => {
       const isNext = shard >= shardCount;
-      const slot = held.find({ shardCount: isNext ? nextShardCount : shardCount, epoch }, isNext ? shard - shardCount : shard);
+      const slot = held.find(
+        { shardCount: isNext ? nextShardCount : shardCount, epoch },
+        isNext ? shard - shardCount : shard,
+      );
       return slot !== undefined && held.statusOf(slot) === RELEASING ? slot : undefined;
     };
     let rest = call.shards;
@@ -443,6 +446,7 @@ function toOwner({ nodeId, boot }: { readonly nodeId: string; readonly boot: num
 
 /** The node may be starting, or the previous process of this application may still be attached. */
 function isTransient(error: unknown): boolean {
-  if (error instanceof CallRefusedError) return error.status === 'UNAVAILABLE' || error.status === 'ALREADY_EXISTS';
+  if (error instanceof CallRefusedError)
+    return error.status === 'UNAVAILABLE' || ['FUNK_NOT_OPERATIONAL', 'FUNK_ALREADY_ATTACHED'].includes(error.reason);
   return error instanceof UnreachableError || error instanceof TimedOutError;
 }

@@ -39,6 +39,16 @@ describe('changing the lease', () => {
     assert.deepEqual(decodeLeaseMessage(encodeLeaseMessage(timed)), timed);
   });
 
+  it('O-35: gives an application no more of a long grant than this node would wait for', () => {
+    const rig = new Rig({ node: 'b' }).step(timing(undefined)).follow('a');
+    rig.step({ kind: 'attachment', isAttached: true, isGraceful: true });
+    const { seq, boot: attached } = rig.renewals().at(-1) as LeaseRenew;
+    const grant = { kind: 'grant', node: rig.id, boot: attached, seq, term: rig.term, leaderNow: 1 } as const;
+    rig.step({ kind: 'received', message: { ...grant, leaseMs: 9_000 } });
+    assert.equal(rig.machine.applicationLeaseMs(rig.now), 895);
+    assert.ok(rig.machine.leaseWaitMs > 895);
+  });
+
   it('O-24: measures a grant by its own duration, whatever the holder has applied', () => {
     for (const [stated, expected] of [
       [undefined, 895],

@@ -19,7 +19,8 @@ import { testRandom } from '../test-random.ts';
 const [prefix = '', rounds = '1', mode = 'plain'] = process.argv.slice(2);
 const random = testRandom('workers-under-faults');
 const ALL: readonly number[] = [1, 2, 3];
-const SHARDS = 6;
+/** Two of these have no tenant, so every worker has jobs. */
+const SHARDS = 9;
 const TENANTS = 12;
 /** Debian's packages are not visible to any other Python. */
 const PYTHON = '/usr/bin/python3';

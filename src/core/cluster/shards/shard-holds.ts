@@ -41,6 +41,7 @@ export class ShardHolds {
   onHeld(node: NodeId, hold: ShardHold, now: MonotonicMs): void {
     for (const [other, { until }] of this.#held) if (until <= now) this.#held.delete(other);
     this.#held.set(node, hold);
+    if (node === this.#context.config.nodeId) this.#own = hold;
   }
 
   /** Clears the holds, because a new leader does not inherit them from its predecessor. */

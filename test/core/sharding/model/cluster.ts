@@ -182,6 +182,7 @@ export class Cluster implements ModelEnvironment {
       } else if (draw < 0.1) member.application.host.pause(this.#duration());
       else if (draw < 0.2) member.application.disconnect();
       else if (draw < 0.3 && this.#members.length > 1) this.#stopAtOnce(member);
+      else if (draw < 0.4) this.#isolate(member.name, 1_200);
       this.runApplicationsUntil(end, mistake);
     });
   }
@@ -366,11 +367,7 @@ export class Cluster implements ModelEnvironment {
     },
     isolate: () => {
       const name = this.timeline.random.next() < 0.5 ? this.#leader().name : this.#any().name;
-      for (const other of NAMES) {
-        this.network.cut(name, other);
-        this.network.cut(other, name);
-      }
-      this.#healLater();
+      this.#isolate(name, this.#duration());
     },
     twin: () => this.#startTwin(),
     drain: () => this.#drain(this.#any()),
@@ -395,6 +392,14 @@ export class Cluster implements ModelEnvironment {
   #two(): readonly [string, string] {
     const [from, to] = shuffle(this.timeline.random, [...NAMES]);
     return [from as string, to as string];
+  }
+
+  #isolate(name: string, ms: number): void {
+    for (const other of NAMES) {
+      this.network.cut(name, other);
+      this.network.cut(other, name);
+    }
+    this.timeline.after(ms, () => this.network.heal());
   }
 
   #healLater(): void {
