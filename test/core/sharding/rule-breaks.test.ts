@@ -235,7 +235,7 @@ const BREAKS: readonly Break[] = [
   {
     id: 'O-23',
     mistake: 'an orderly stop goes without a word',
-    change: { file: 'src/core/sharding/sharding.js', rule: 'if (hasLeader)', broken: 'if (false)' },
+    change: { file: 'src/core/sharding/sharding.js', rule: 'if (hasLeader && !isOutlived)', broken: 'if (false)' },
   },
   {
     id: 'O-30',
