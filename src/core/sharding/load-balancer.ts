@@ -6,7 +6,8 @@
  * - Otherwise, all shards stay, except for the moves of a trial plan that has shown a clear gain.
  *
  * Moves for load happen only in a *round*, which starts with a new measurement. An average that mixes the load before
- * and after a change is good enough to notice the change, but would be a poor basis for a plan.
+ * and after a change is good enough to notice the change, but would be a poor basis for a plan. The first
+ * moves start another round, because a plan favors the shards that were overestimated, which the same samples cannot reveal.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { NodeId } from '../../model/ids.ts';
@@ -24,17 +25,18 @@ const AVERAGE_COST = 100;
 /** Sampling starts when every busy node has had time to send a report. */
 const WARM_UP_MS = 2 * LOAD_SPAN_MS;
 const TRIAL_MS = 5_000;
-const MOVE_SPACING_MS = 15_000;
 /** The number of samples in a round. It grows, up to the limit, while a round's error would exceed `ERROR_MAX`. */
-const ROUND_SAMPLES = 60;
-const ROUND_SAMPLES_MAX = 600;
+const ROUND_SAMPLES = 50;
+const ROUND_SAMPLES_MAX = 500;
 const ERROR_MAX = 0.04;
+/** The time constant of the average, in rounds. */
+const MEMORY = 0.7;
 /** The gain that justifies moves, both as a fraction of the mean node's load and in standard errors. */
 const CLEAR_GAIN = { fraction: 0.07, errors: 4.5 };
 /** The same for the correction at the end of a round that has moved shards. */
 const CORRECTION_GAIN = { fraction: 0.02, errors: 1 };
 /** One trial may move this fraction of the shards, or `BUDGET_MIN` shards if that is more. */
-const BUDGET = 0.1;
+const BUDGET = 0.2;
 const BUDGET_MIN = 32;
 
 /** The next owner of each shard that should move. */
@@ -114,7 +116,7 @@ export class LoadBalancer {
   tick(now: MonotonicMs, active: ShardMap, getRequest: () => PlanRequest | undefined): boolean {
     if (now >= this.#sampleAt) {
       this.#sampleAt = now + SAMPLE_MS;
-      this.meter.sample(now, this.#roundSamples(active.owners.length) / 2);
+      this.meter.sample(now, MEMORY * this.#roundSamples(active.owners.length));
       if (now >= this.#trialAt) this.#trial ??= this.#startTrial(now, active, getRequest());
     }
     const trial = this.#trial;
@@ -125,7 +127,7 @@ export class LoadBalancer {
     this.#trial = undefined;
     if (trial.active !== active || !this.#isWorthMoving(result.gain, trial.nodes)) return false;
     this.#moves = result.moves;
-    this.#trialAt = now + MOVE_SPACING_MS;
+    if (this.#isCorrectionDue) this.meter.restart();
     this.#state = `moving ${result.moves.size === 1 ? '1 shard' : `${result.moves.size} shards`}`;
     return true;
   }
@@ -249,17 +251,22 @@ function* tryPlan({ onlyMoves: _, ...request }: PlanRequest, active: ShardMap): 
   const renumbered = active.owners.map(({ node }) => indexOf.get(node) ?? plan.owners.length);
   const ownerOf = active.ownerOf.map((owner) => renumbered[owner] as number);
   const weights = plan.owners.map(({ node }) => weightOf(node, traits, settings));
-  const before = rankExcesses(sumByOwner(costs, ownerOf, weights.length), weights);
+  const before = excesses(sumByOwner(costs, ownerOf, weights.length), weights);
+  // A rarely used shard looks idle, so even idle shards leave a node that stays overloaded, such as by one hot shard.
+  const planned = excesses(sumByOwner(costs, plan.ownerOf, weights.length), weights);
   const moving: number[] = [];
-  for (let shard = 0; shard < costs.length; shard++)
-    if (ownerOf[shard] !== plan.ownerOf[shard] && costs[shard] !== 1) moving.push(shard);
+  for (let shard = 0; shard < costs.length; shard++) {
+    const owner = ownerOf[shard] as number;
+    const isIdle = costs[shard] === 1 && (planned[owner] as number) < CLEAR_GAIN.fraction;
+    if (owner !== plan.ownerOf[shard] && !isIdle) moving.push(shard);
+  }
   yield 10 * costs.length;
   moving.sort((a, b) => (costs[b] as number) - (costs[a] as number));
   for (const shard of moving.slice(0, Math.max(BUDGET_MIN, BUDGET * costs.length))) {
     ownerOf[shard] = plan.ownerOf[shard] as number;
     moves.set(shard, (plan.owners[ownerOf[shard] as number] as Owner).node);
   }
-  return { moves, gain: gainBetween(before, rankExcesses(sumByOwner(costs, ownerOf, weights.length), weights)) };
+  return { moves, gain: gainBetween(before, excesses(sumByOwner(costs, ownerOf, weights.length), weights)) };
 }
 
 function sumByOwner(values: ArrayLike<number>, ownerOf: Uint16Array, owners: number): Float64Array {
@@ -272,17 +279,16 @@ function sumByOwner(values: ArrayLike<number>, ownerOf: Uint16Array, owners: num
 }
 
 /**
- * Returns how far each node is above its share, as a fraction of the mean load, in descending order. A node's noise
- * grows with the square root of its share, so the excess is scaled to make nodes with different weights comparable.
+ * Returns how far each node is above its share, as a fraction of the mean load. A node's noise grows with the square
+ * root of its share, so the excess is scaled to make nodes with different weights comparable.
  */
-function rankExcesses(loads: Float64Array, weights: readonly number[]): Float64Array {
+function excesses(loads: Float64Array, weights: readonly number[]): Float64Array {
   const total = loads.reduce((sum, load) => sum + load, 0);
   const totalWeight = weights.reduce((sum, weight) => sum + weight, 0);
-  const excesses = loads.map((load, owner) => {
+  return loads.map((load, owner) => {
     const share = (total * (weights[owner] as number)) / totalWeight;
     return (load - share) / Math.sqrt((share * total) / loads.length);
   });
-  return excesses.sort().reverse();
 }
 
 /**
@@ -290,9 +296,10 @@ function rankExcesses(loads: Float64Array, weights: readonly number[]): Float64A
  * shard that is too hot for any node therefore does not keep the other nodes from being balanced.
  */
 function gainBetween(before: Float64Array, after: Float64Array): number {
+  const ranked = after.toSorted().reverse();
   let gain = 0;
-  for (const [rank, excess] of before.entries()) {
-    const relief = excess - Math.max(0, after[rank] as number);
+  for (const [rank, excess] of before.toSorted().reverse().entries()) {
+    const relief = excess - Math.max(0, ranked[rank] as number);
     if (relief < -CORRECTION_GAIN.fraction) break;
     gain = Math.max(gain, relief);
   }
