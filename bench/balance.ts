@@ -9,7 +9,6 @@ import { Agent, get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { connectManagement, type Endpoint, type ManagementClient, shardOfString } from '../src/client.ts';
-import { dataDirectoryFor } from './lib/funknode.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll, Program } from './lib/program.ts';
@@ -26,9 +25,9 @@ const flags = parseOptions({
 });
 
 const APPLICATION = fileURLToPath(new URL('lib/routed-application.js', import.meta.url));
-const FORM_MS = 120_000;
+const FORM_MS = 300_000;
 const CONVERGE_MS = 120_000;
-const CALL_MS = 10_000;
+const CALL_MS = 30_000;
 /** Calls beyond this number are counted as failed instead of being sent. */
 const IN_FLIGHT_MAX = 5_000;
 
@@ -134,12 +133,16 @@ async function startApplications(): Promise<Application[]> {
     const options = {
       nodeId,
       clusterName,
-      dataDir: dataDirectoryFor(clusterName, nodeId),
+      inMemory: true,
+      thread: 'caller',
+      voters: 3,
       interface: '127.0.0.1',
       zeroconf: true,
       shards: flags.shards,
       // With the short default lease, a stall of the shared machine could move shards too.
       raftProfile: 'steady',
+      lease: '30s',
+      ackTimeout: '15s',
     };
     const program = new Program([process.execPath, APPLICATION, JSON.stringify(options)], (line) => {
       if (line.startsWith('{')) ready.push(JSON.parse(line) as Application);
@@ -187,7 +190,7 @@ async function main(): Promise<void> {
   const { nodes, shards, tenants, exponent, rate } = flags;
   printHead(`balance: ${nodes} nodes, ${shards} shards, ${tenants} tenants, s = ${exponent}, ${rate} calls per second`);
   const applications = await startApplications();
-  using client = await connectManagement((applications[0] as Application).management);
+  using client = await connectManagement((applications[0] as Application).management, { timeoutMs: CALL_MS });
   // The last node's endpoint and shards need a moment to reach the others.
   await sleep(5_000);
   const callers = new Callers(applications);

@@ -28,7 +28,7 @@ const TRIAL_MS = 5_000;
 /** The number of samples in a round. It grows, up to the limit, while a round's error would exceed `ERROR_MAX`. */
 const ROUND_SAMPLES = 50;
 const ROUND_SAMPLES_MAX = 500;
-const ERROR_MAX = 0.04;
+const ERROR_MAX = 0.03;
 /** The time constant of the average, in rounds. */
 const MEMORY = 0.7;
 /** The gain that justifies moves, both as a fraction of the mean node's load and in standard errors. */

@@ -87,8 +87,8 @@ export class LoadMeter {
   #currentSenders(now: MonotonicMs): Sender[] {
     const current: Sender[] = [];
     for (const [node, sender] of this.#senders) {
-      if (now - sender.at <= 2 * sender.report.spanMs) current.push(sender);
-      else if (now - sender.at > 2 * LOAD_SPAN_MS_MAX) {
+      if (now - sender.at <= 3 * sender.report.spanMs) current.push(sender);
+      else if (now - sender.at > 3 * LOAD_SPAN_MS_MAX) {
         this.#entries -= sender.report.shards.length;
         this.#senders.delete(node);
       }
