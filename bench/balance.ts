@@ -28,6 +28,7 @@ const APPLICATION = fileURLToPath(new URL('lib/routed-application.js', import.me
 const FORM_MS = 300_000;
 const CONVERGE_MS = 120_000;
 const CALL_MS = 30_000;
+const BACKLOG_MS = 200;
 /** Calls beyond this number are counted as failed instead of being sent. */
 const IN_FLIGHT_MAX = 5_000;
 
@@ -78,11 +79,14 @@ class Callers {
   async run(signal: AbortSignal): Promise<void> {
     let total = 0;
     const bounds = this.#weights.map((weight) => (total += weight));
-    for (let dueAt = performance.now(); !signal.aborted; await sleep(10))
-      for (; dueAt < performance.now(); dueAt += (-1_000 * Math.log(1 - Math.random())) / flags.rate) {
+    for (let dueAt = performance.now(); !signal.aborted; await sleep(10)) {
+      const now = performance.now();
+      // After a stall, the missed calls are skipped, so that a busy machine lowers the rate instead of falling behind.
+      for (dueAt = Math.max(dueAt, now - BACKLOG_MS); dueAt < now; dueAt += (-1_000 * Math.log(1 - Math.random())) / flags.rate) {
         const point = Math.random() * total;
         this.#call(this.#keys[bounds.findIndex((bound) => point <= bound)] ?? '');
       }
+    }
     for (const end = performance.now() + CALL_MS; this.#inFlight > 0 && performance.now() < end; ) await sleep(10);
     this.#agent.destroy();
   }
@@ -90,14 +94,15 @@ class Callers {
   #call(path: string): void {
     if (this.#inFlight >= IN_FLIGHT_MAX) return add(this.failures, 'too many calls in flight', 1);
     const { port } = this.#applications[Math.floor(Math.random() * this.#applications.length)] as Application;
-    const options = { host: '127.0.0.1', port, path, agent: this.#agent, signal: AbortSignal.timeout(CALL_MS) };
+    const options = { host: '127.0.0.1', port, path, agent: this.#agent, timeout: CALL_MS };
     this.#inFlight += 1;
     new Promise<string>((resolve, reject) => {
-      get(options, (response) => {
+      const request = get(options, (response) => {
         let body = '';
         response.on('data', (bytes: Buffer) => (body += bytes.toString())).on('error', reject);
         response.on('end', () => (response.statusCode === 200 ? resolve(body) : reject(new Error(body))));
-      }).on('error', reject);
+      });
+      request.on('error', reject).on('timeout', () => request.destroy(new Error('the call timed out')));
     })
       .then(
         (node) => {
@@ -183,7 +188,8 @@ async function measure(name: string, client: ManagementClient, callers: Callers,
   callers.byShard.clear();
   const moves = await watchMoves(client, callers, steadySeconds * 1_000);
   print(`  in the next ${steadySeconds} s, ${moves} shards moved`);
-  print(`  calls counted in that time: ${describeBalance(callers.byNode, callers.byShard)}`);
+  const calls = [...callers.byNode.values()].reduce((sum, count) => sum + count, 0);
+  print(`  of the ${calls} calls in that time, the busiest node served ${describeBalance(callers.byNode, callers.byShard)}`);
 }
 
 async function main(): Promise<void> {

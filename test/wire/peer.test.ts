@@ -88,6 +88,16 @@ const message: fc.Arbitrary<PeerMessage> = fc.oneof(
   }),
   record({ kind: fc.constant('handOverAck' as const), version: index, seq: fc.nat() }),
   record({
+    kind: fc.constant('load' as const),
+    report: record({
+      shardCount: fc.integer({ min: 1_000, max: 65_535 }),
+      spanMs: fc.integer({ min: 5_000, max: 60_000 }),
+      shards: fc.uint16Array({ max: 999, minLength: 3, maxLength: 3 }),
+      loads: fc.float64Array({ min: 0, max: 1e12, noNaN: true, minLength: 3, maxLength: 3 }),
+    }),
+    relayFor: maybe(member),
+  }),
+  record({
     kind: fc.constant('request' as const),
     id: fc.nat(),
     ask: fc.constantFrom(
@@ -134,6 +144,17 @@ const message: fc.Arbitrary<PeerMessage> = fc.oneof(
   }),
 );
 const frame: fc.Arbitrary<PeerFrame> = record({ clusterId: maybe(clusterId), from: member, to: member, message });
+
+it('rejects a load report with a shard, a load or a duration that is out of bounds', () => {
+  const valid = { shardCount: 4, spanMs: 5_000, shards: Uint16Array.of(3), loads: Float64Array.of(1) };
+  const loads = [Number.NaN, -1, Number.POSITIVE_INFINITY].map((load) => ({ loads: Float64Array.of(load) }));
+  const [envelope] = fc.sample(frame, 1) as [PeerFrame];
+  for (const wrong of [...loads, { shardCount: 3 }, { shardCount: 65_536 }, { spanMs: 0 }]) {
+    const report = { ...valid, ...wrong };
+    const encoded = encodePeerFrame({ ...envelope, message: { kind: 'load', report, relayFor: undefined } });
+    assert.throws(() => decodePeerFrame(encoded), /out of bounds/);
+  }
+});
 
 const command: fc.Arbitrary<Command> = fc.oneof(
   record({

@@ -28,7 +28,12 @@ class Cluster {
     this.names = [...'abcdefghij'.slice(0, nodes)];
     this.rig = new Rig({ config: { shardCount, leaseMs: 10_000 }, wallOffsetMs: WALL_MS });
     const ownerOf = Array.from({ length: shardCount }, (_, shard) => shard % nodes);
-    this.rig.propose(this.names.map((name) => [name, 1]), ownerOf).commit();
+    this.rig
+      .propose(
+        this.names.map((name) => [name, 1]),
+        ownerOf,
+      )
+      .commit();
     this.rig.lead({ leaseUntil: Number.MAX_SAFE_INTEGER });
     this.run(1).configure({ balance: 'load' });
   }
@@ -114,7 +119,7 @@ class Cluster {
     for (const [shard, rate] of this.rates.entries()) {
       if (owners[shard] !== name || rate === 0) continue;
       let count = -1;
-      for (let time = 0; time < 5; time -= Math.log(1 - this.#random.next()) / rate) count += 1;
+      for (let time = 0; time < 5; time += -Math.log(1 - this.#random.next()) / rate) count += 1;
       if (count > 0) loads.set(shard, count);
     }
     if (loads.size > 0) this.send(name, loads);
@@ -228,7 +233,10 @@ describe('placement by load', () => {
 
   it('stores the setting in an entry type and an image format of its own, which it uses only while it is on', () => {
     const { rig } = new Cluster(2, 10);
-    for (const [balance, type, format] of [['load', 6, 3], ['count', 5, 2]] as const) {
+    for (const [balance, type, format] of [
+      ['load', 6, 3],
+      ['count', 5, 2],
+    ] as const) {
       const command = rig.machine.configure({ balance });
       assert(command !== undefined && 'settings' in command);
       const entry = encodeShardCommand(command);

@@ -135,6 +135,13 @@ describe('metrics: scrape contents', () => {
     metrics.close();
   });
 
+  it("the leader exports each owner's load and the hottest shards", async () => {
+    const scraped = await scrape(sampleNode());
+    assert.equal(scraped.get('funknode_sharding_load_total'), '99');
+    assert.equal(scraped.get('funknode_sharding_owner_load{owner="n1"}'), '12.5');
+    assert.equal(scraped.get('funknode_sharding_hot_shard_load{shard="7"}'), '3');
+  });
+
   it('exactly one state and one role have the value 1', async () => {
     const scraped = await scrape(sampleNode());
     const ones = [...scraped].filter(([name, value]) => /^funknode_node_(state|role)\{/.test(name) && value === '1');

@@ -93,7 +93,10 @@ export function sampleNode(): FakeNodeHandle {
   handle.change({
     members: members.map((one) => (one.name === 'n1' ? { ...one, tags: new Map([...one.tags, report]) } : one)),
   });
-  handle.setStats(countingStats());
+  const stats = countingStats();
+  const { id: node } = handle.view();
+  const load = { state: '', nodes: [{ node, load: 12.5 }], hottest: [{ shard: 7, node, load: 3 }] };
+  handle.setStats({ ...stats, sharding: { ...stats.sharding, loadReported: 99, load } });
   return handle;
 }
 

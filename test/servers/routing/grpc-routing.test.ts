@@ -410,6 +410,14 @@ describe('gRPC routing', () => {
     assert.deepEqual(report.refusals, [{ reason: 'bad-key', count: 1 }]);
     assert.equal(report.connections, 1);
   });
+
+  it('reports each call as load on the node that serves it', async () => {
+    for (const shard of [0, 1, 1]) await client.say(shard, 'a');
+    const loadsOf = (node: string): number[] =>
+      cluster.handle(node).loads.flatMap(({ shard, load }) => new Array<number>(load).fill(shard));
+    await until(() => loadsOf('n1').length + loadsOf('n2').length >= 3);
+    assert.deepEqual([loadsOf('n1'), loadsOf('n2')], [[0], [1, 1]]);
+  });
 });
 
 describe('gRPC routing with limits', () => {
