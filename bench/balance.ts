@@ -29,8 +29,8 @@ const FORM_MS = 300_000;
 const CONVERGE_MS = 120_000;
 const CALL_MS = 30_000;
 const BACKLOG_MS = 200;
-/** Calls beyond this number are counted as failed instead of being sent. */
-const IN_FLIGHT_MAX = 5_000;
+/** While this many calls are in flight, no more are sent, so that a busy machine lowers the rate. */
+const IN_FLIGHT_MAX = 100;
 
 interface Application {
   readonly port: number;
@@ -81,7 +81,7 @@ class Callers {
     const bounds = this.#weights.map((weight) => (total += weight));
     for (let dueAt = performance.now(); !signal.aborted; await sleep(10)) {
       const now = performance.now();
-      // After a stall, the missed calls are skipped, so that a busy machine lowers the rate instead of falling behind.
+      // After a stall, the missed calls are skipped, instead of being sent in one burst.
       for (dueAt = Math.max(dueAt, now - BACKLOG_MS); dueAt < now; dueAt += (-1_000 * Math.log(1 - Math.random())) / flags.rate) {
         const point = Math.random() * total;
         this.#call(this.#keys[bounds.findIndex((bound) => point <= bound)] ?? '');
@@ -92,7 +92,7 @@ class Callers {
   }
 
   #call(path: string): void {
-    if (this.#inFlight >= IN_FLIGHT_MAX) return add(this.failures, 'too many calls in flight', 1);
+    if (this.#inFlight >= IN_FLIGHT_MAX) return;
     const { port } = this.#applications[Math.floor(Math.random() * this.#applications.length)] as Application;
     const options = { host: '127.0.0.1', port, path, agent: this.#agent, timeout: CALL_MS };
     this.#inFlight += 1;
@@ -139,7 +139,6 @@ async function startApplications(): Promise<Application[]> {
       nodeId,
       clusterName,
       inMemory: true,
-      thread: 'caller',
       voters: 3,
       interface: '127.0.0.1',
       zeroconf: true,
@@ -184,6 +183,7 @@ async function measure(name: string, client: ManagementClient, callers: Callers,
   print(`${name}: the busiest node has ${callers.expected(await readOwners(client))}`);
   await watchMoves(client, callers, CONVERGE_MS);
   print(`  after two minutes: ${callers.expected(await readOwners(client))}`);
+  print(`  the leader says: ${(await client.load()).state}`);
   callers.byNode.clear();
   callers.byShard.clear();
   const moves = await watchMoves(client, callers, steadySeconds * 1_000);

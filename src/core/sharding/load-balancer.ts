@@ -28,7 +28,7 @@ const TRIAL_MS = 5_000;
 /** The number of samples in a round. It grows, up to the limit, while a round's error would exceed `ERROR_MAX`. */
 const ROUND_SAMPLES = 50;
 const ROUND_SAMPLES_MAX = 500;
-const ERROR_MAX = 0.03;
+const ERROR_MAX = 0.04;
 /** The time constant of the average, in rounds. */
 const MEMORY = 0.7;
 /** The gain that justifies moves, both as a fraction of the mean node's load and in standard errors. */
@@ -116,7 +116,7 @@ export class LoadBalancer {
   tick(now: MonotonicMs, active: ShardMap, getRequest: () => PlanRequest | undefined): boolean {
     if (now >= this.#sampleAt) {
       this.#sampleAt = now + SAMPLE_MS;
-      this.meter.sample(now, MEMORY * this.#roundSamples(active.owners.length));
+      this.meter.sample(now, active, MEMORY * this.#roundSamples(active.owners.length));
       if (now >= this.#trialAt) this.#trial ??= this.#startTrial(now, active, getRequest());
     }
     const trial = this.#trial;
@@ -148,12 +148,12 @@ export class LoadBalancer {
   }
 
   #shares(now: MonotonicMs): Float64Array {
-    const isUnknown = this.meter.allSamples === 0 && now <= this.#startedAt + 2 * WARM_UP_MS;
+    const isUnknown = this.meter.total === 0 && now <= this.#startedAt + 2 * WARM_UP_MS;
     return isUnknown ? this.#assumed : this.meter.shares;
   }
 
   #roundSamples(nodes: number): number {
-    const needed = (this.meter.noise * nodes) / ERROR_MAX ** 2;
+    const needed = ((this.meter.noise ?? 0) * nodes) / ERROR_MAX ** 2;
     return Math.min(ROUND_SAMPLES_MAX, Math.max(ROUND_SAMPLES, needed));
   }
 
@@ -161,7 +161,7 @@ export class LoadBalancer {
     if (request === undefined || this.#moves !== undefined) return undefined;
     this.#trialAt = now + TRIAL_MS;
     const nodes = active.owners.length;
-    const isEarly = this.meter.samples < this.#roundSamples(nodes) / 4;
+    const isEarly = this.meter.noise === undefined || this.meter.samples < this.#roundSamples(nodes) / 4;
     const lack = this.meter.total === 0 ? 'no load is being reported' : isEarly ? 'measuring the load' : undefined;
     const obstacle = findObstacle(request) ?? lack;
     if (obstacle !== undefined) this.#state = obstacle;
@@ -175,7 +175,9 @@ export class LoadBalancer {
     const isRoundOver = meter.samples >= this.#roundSamples(nodes);
     const isCorrection = isRoundOver && this.#isCorrectionDue;
     const { fraction, errors } = isCorrection ? CORRECTION_GAIN : CLEAR_GAIN;
-    const needed = Math.max(fraction, errors * Math.sqrt(meter.noise * nodes * meter.damping));
+    // A small remainder can wait for the correction, which more moves would postpone.
+    const factor = this.#isCorrectionDue && !isRoundOver ? 2 : 1;
+    const needed = factor * Math.max(fraction, errors * Math.sqrt((meter.noise ?? 0) * nodes * meter.damping));
     if (isCorrection) this.#isCorrectionDue = false;
     if (gain < needed) {
       const percent = Math.round(100 * needed);

@@ -4,23 +4,30 @@
  *
  * Reports arrive at unrelated times, so each one is treated as a rate that holds until the sender's next report, and
  * the sum of these rates is sampled once a second. Samples are averaged as shares of their total, so that one absurd
- * report cannot outweigh more than a few seconds.
+ * report cannot outweigh more than a few seconds, and a burst on all shards at once is not noise.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { LOAD_SPAN_MS_MAX, type LoadReport } from '../../model/shard-load.ts';
+import type { ShardMap } from '../../model/shard-map.ts';
 
 export const SAMPLE_MS = 1_000;
 /** The maximum number of entries in the latest reports of all senders. Further reports are dropped. */
 const ENTRIES_MAX = 1_000_000;
+/** Noise is estimated from how the owners' shares differ between successive blocks of this many samples. */
+const BLOCK_SAMPLES = 10;
+/** Reports straddle the blocks, so the blocks differ by only this fraction of the true variance. */
+const BLOCK_VARIANCE = 0.75;
+/** The number of blocks over which the noise is averaged. */
+const NOISE_BLOCKS = 8;
+/** Lets the estimate grow again after a time without any noise. */
+const NOISE_FLOOR = 0.001;
 
 interface Sender {
   readonly report: LoadReport;
   readonly at: MonotonicMs;
   /** The total load per second. */
   readonly rate: number;
-  /** The variance of one second's load, estimated from the difference to the previous report. */
-  readonly variance: number;
 }
 
 export class LoadMeter {
@@ -30,14 +37,15 @@ export class LoadMeter {
   total = 0;
   /** The number of samples since the last restart. Seconds without load do not count. */
   samples = 0;
-  /** The number of samples, regardless of restarts. */
-  allSamples = 0;
-  /** The variance of one sample's total, relative to its square. */
-  noise = 0;
+  /** The variance of the owners' shares within one second, summed over all owners. Undefined until it is known. */
+  noise: number | undefined;
   /** The variance of the average, relative to the variance of one sample. */
   damping = 1;
   readonly #senders: Map<NodeId, Sender> = new Map();
   #entries = 0;
+  /** The owners' shares in the current and the previous block, under `map`. */
+  #blocks: { readonly map: ShardMap; samples: number; current: Float64Array; previous?: Float64Array } | undefined;
+  #noiseCount = 0;
 
   constructor(shardCount: number) {
     this.shares = new Float64Array(shardCount);
@@ -47,11 +55,9 @@ export class LoadMeter {
     const before = this.#senders.get(node);
     const entries = this.#entries + report.shards.length - (before?.report.shards.length ?? 0);
     if (report.shardCount !== this.shares.length || entries > ENTRIES_MAX) return;
-    const seconds = report.spanMs / 1_000;
-    const rate = report.loads.reduce((sum, load) => sum + load, 0) / seconds;
-    const variance = (seconds * (rate - (before?.rate ?? rate)) ** 2) / 2;
+    const rate = (1_000 * report.loads.reduce((sum, load) => sum + load, 0)) / report.spanMs;
     this.#entries = entries;
-    this.#senders.set(node, { report, at: now, rate, variance });
+    this.#senders.set(node, { report, at: now, rate });
   }
 
   /** Makes the next sample replace the average. */
@@ -60,7 +66,7 @@ export class LoadMeter {
   }
 
   /** Adds a sample. The first `memory` samples count equally, and older ones then fade exponentially. */
-  sample(now: MonotonicMs, memory: number): void {
+  sample(now: MonotonicMs, map: ShardMap, memory: number): void {
     const current = this.#currentSenders(now);
     const total = current.reduce((sum, { rate }) => sum + rate, 0);
     this.total = total;
@@ -68,19 +74,31 @@ export class LoadMeter {
     const weight = 1 / Math.min(++this.samples, memory);
     const { shares } = this;
     for (let shard = 0; shard < shares.length; shard++) shares[shard] = (shares[shard] as number) * (1 - weight);
+    if (this.#blocks?.map !== map) this.#blocks = { map, samples: 0, current: new Float64Array(map.owners.length) };
+    const blocks = this.#blocks;
     for (const { report } of current) {
-      const scale = (weight * 1_000) / report.spanMs / total;
       for (let i = 0; i < report.shards.length; i++) {
         const shard = report.shards[i] as number;
-        shares[shard] = (shares[shard] as number) + (report.loads[i] as number) * scale;
+        const owner = map.ownerOf[shard] as number;
+        const share = (1_000 * (report.loads[i] as number)) / report.spanMs / total;
+        shares[shard] = (shares[shard] as number) + share * weight;
+        blocks.current[owner] = (blocks.current[owner] as number) + share / BLOCK_SAMPLES;
       }
     }
     this.damping = this.damping * (1 - weight) ** 2 + weight ** 2;
-    const noise = current.reduce((sum, { variance }) => sum + variance, 0) / total ** 2;
-    // A change of the load looks like noise for one report, so a single sample can raise the estimate only so far.
-    const isLearning = ++this.allSamples <= memory / 2 || this.noise === 0;
-    const bounded = Math.min(noise, isLearning ? 1 : 3 * this.noise);
-    this.noise += (bounded - this.noise) / Math.min(this.allSamples, memory);
+    if (++blocks.samples % BLOCK_SAMPLES !== 0) return;
+    if (blocks.previous !== undefined) this.#compareBlocks(blocks.previous, blocks.current);
+    blocks.previous = blocks.current;
+    blocks.current = new Float64Array(map.owners.length);
+  }
+
+  #compareBlocks(previous: Float64Array, current: Float64Array): void {
+    const squares = current.reduce((sum, share, owner) => sum + (share - (previous[owner] as number)) ** 2, 0);
+    const latest = ((squares / 2) * BLOCK_SAMPLES) / BLOCK_VARIANCE;
+    const { noise = latest } = this;
+    // A change of the load looks like noise once, so a single block can raise the estimate only so far.
+    const bounded = Math.min(latest, 4 * noise + NOISE_FLOOR);
+    this.noise = noise + (bounded - noise) / Math.min(++this.#noiseCount, NOISE_BLOCKS);
   }
 
   /** Returns the senders whose next report is not overdue, and forgets those that have stopped reporting. */
