@@ -1,8 +1,12 @@
 /** Helpers for the effects that many components emit. */
+import type { MonotonicMs } from '../../base/machine.ts';
 import type { NodeId, RequestId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { RaftOutcome } from '../raft/messages.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from './messages.ts';
+
+/** Called exactly once with the outcome of a request. */
+export type Done = (outcome: ClusterOutcome, now: MonotonicMs, effects: ClusterEffect[]) => void;
 
 export function notify(event: NodeEvent, effects: ClusterEffect[]): void {
   effects.push({ kind: 'notify', event });

@@ -26,6 +26,7 @@ import { KvWatches } from './kv/kv-watches.ts';
 import type { ClusterEffect } from './messages.ts';
 import { Features } from './replica/features.ts';
 import { NumberRecords } from './replica/number-records.ts';
+import { Proposals } from './replica/proposals.ts';
 import { Replica } from './replica/replica.ts';
 import type { Applied } from './replica/replicated-state.ts';
 import { LoadReports } from './shards/load-reports.ts';
@@ -45,6 +46,7 @@ const DATA_LOST =
 export class OwnMember {
   readonly self: MemberId;
   readonly replica: Replica;
+  readonly proposals: Proposals;
   readonly features: Features;
   readonly records: NumberRecords;
   readonly autopilot: Autopilot;
@@ -64,6 +66,7 @@ export class OwnMember {
     this.#context = context;
     this.self = self;
     this.replica = new Replica(context);
+    this.proposals = new Proposals(context);
     this.features = new Features(context);
     this.records = new NumberRecords(context);
     this.autopilot = new Autopilot(context);
@@ -173,8 +176,7 @@ export class OwnMember {
     if (this.kv.onRaftReply(requestId, outcome, now)) return;
     this.#context.hasChanged = true;
     if (this.features.onRaftReply(requestId, outcome)) return;
-    if (this.pauses.onRaftReply(requestId, outcome, now, effects)) return;
-    if (this.timingChanges.onRaftReply(requestId, outcome, now, effects)) return;
+    if (this.proposals.onRaftReply(requestId, outcome, now, effects)) return;
     if (this.autopilot.onRaftReply(requestId, outcome, now, effects)) return;
     this.#context.requests.onRaftReply(requestId, outcome, effects);
   }
@@ -195,7 +197,7 @@ export class OwnMember {
   onApplied(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#shardingDriver.onApplied(index, now, effects);
     this.kv.onApplied(index, now);
-    this.#context.requests.onApplied(effects);
+    this.proposals.onApplied(now, effects);
   }
 
   /**
@@ -207,6 +209,7 @@ export class OwnMember {
     this.timing.adopt(now, effects);
     this.#shardingDriver.step({ kind: 'imageInstalled', index, image: shardImage }, now, effects);
     this.kv.onSnapshot(index, now);
+    this.proposals.onApplied(now, effects);
     this.#context.gossip.onRemovals(now, effects);
   }
 }

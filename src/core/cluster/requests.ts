@@ -2,7 +2,7 @@
 import { InvariantError, unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
-import { type LogIndex, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
+import { NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
 import type { RaftOutcome } from '../raft/messages.ts';
 import type { ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import {
@@ -19,16 +19,16 @@ import {
   TAG_ENTITIES,
   TRUST_TAGS,
 } from '../../model/tags.ts';
-import { encodeCommand } from '../../wire/command/command.ts';
 import { encodeShardCommand } from '../../wire/sharding/map-entry.ts';
 import type { ClusterContext } from './context.ts';
-import { toFailedOutcome, refusal, reply } from './effects.ts';
+import { type Done, toFailedOutcome, refusal, reply } from './effects.ts';
 import { yieldedMessage } from './identity/conflict-advice.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from './messages.ts';
 import type { StateCopy } from './replica/snapshots.ts';
 import { PlanReports } from './shards/plan-reports.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
+const CHANGED_CONCURRENTLY = 'the settings were changed concurrently by another request: review them and try again';
 const LOADING = 'this node is loading a snapshot: try again, or use another node';
 const REPLAYING =
   'this node has had no leader since it restarted, so a backup would miss its latest changes: ' +
@@ -77,8 +77,6 @@ export class Requests {
   readonly planReports: PlanReports = new PlanReports();
   /** The leadership transfers in progress. */
   readonly #transfers: Set<RequestId> = new Set();
-  /** The changes to shard settings that are in progress, each with its log index once it is committed. */
-  readonly #settingsChanges: Map<RequestId, LogIndex | undefined> = new Map();
 
   constructor(context: ClusterContext) {
     this.#context = context;
@@ -160,10 +158,6 @@ export class Requests {
   }
 
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, effects: ClusterEffect[]): void {
-    if (this.#settingsChanges.has(requestId)) {
-      this.#onConfigured(requestId, outcome, effects);
-      return;
-    }
     if (!this.#transfers.delete(requestId)) return;
     const isDone = outcome.kind === 'transferred';
     reply(requestId, isDone ? { kind: 'done', count: 1 } : toFailedOutcome(outcome), effects);
@@ -191,7 +185,7 @@ export class Requests {
       done(refusal('STORAGE_FULL', reason), now, effects);
     } else if (request.kind === 'addNode') autopilot.addNode(request.node, done, now, effects);
     else if (request.kind === 'removeNode') autopilot.removeNode(request.node, done, now, effects);
-    else if (request.kind === 'configureShards') this.#configure(requestId, request.change, now, effects);
+    else if (request.kind === 'configureShards') this.#configure(request.change, done, now, effects);
     else if (request.kind === 'takePermit') permits.take(request, done, now, effects);
     else if (request.kind === 'releasePermit') permits.release(request.holder, done, now, effects);
     else if (request.kind === 'pause' || request.kind === 'resume') pauses.request(request, done, now, effects);
@@ -217,49 +211,18 @@ export class Requests {
     else this.planReports.add(requestId, steps, now, effects);
   }
 
-  #configure(requestId: RequestId, change: ShardSettingsChange, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const { replica, shardingDriver, features } = this.#context.ownMember;
-    const command = shardingDriver.sharding.configure(change);
-    if (command === undefined || 'problem' in command) {
-      const reason = command?.problem ?? NOT_READY;
-      reply(requestId, refusal('REFUSED', reason), effects);
-      return;
-    }
-    const obstacle = change.balance === 'load' ? features.enable('load', now, effects) : undefined;
-    if (obstacle !== undefined) {
-      reply(requestId, refusal('REFUSED', obstacle), effects);
-      return;
-    }
-    this.#settingsChanges.set(requestId, undefined);
-    const bytes = encodeCommand({ kind: 'shard', bytes: encodeShardCommand(command) });
-    replica.step({ kind: 'propose', requestId, items: [bytes] }, now, effects);
-  }
-
-  /** Replies to requests to change the shard settings, once this node has applied the committed change. */
-  onApplied(effects: ClusterEffect[]): void {
-    if (this.#settingsChanges.size === 0) return;
-    const { replica, shardingDriver } = this.#context.ownMember;
-    for (const [requestId, index] of this.#settingsChanges) {
-      if (index === undefined || index > replica.state.appliedIndex) continue;
-      this.#settingsChanges.delete(requestId);
-      const { settings } = shardingDriver.sharding;
+  #configure(change: ShardSettingsChange, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { ownMember } = this.#context;
+    const refuse = (reason: string): void => done(refusal('REFUSED', reason), now, effects);
+    const command = ownMember.shardingDriver.sharding.configure(change);
+    if (command === undefined || 'problem' in command) return refuse(command?.problem ?? NOT_READY);
+    const obstacle = change.balance === 'load' ? ownMember.features.enable('load', now, effects) : undefined;
+    if (obstacle !== undefined) return refuse(obstacle);
+    ownMember.proposals.submit({ kind: 'shard', bytes: encodeShardCommand(command) }, done, now, effects, (index) => {
+      const { settings } = ownMember.shardingDriver.sharding;
       // If two changes are based on the same settings, only the first takes effect.
-      const isOurs = settings.version >= index;
-      const outcome: ClusterOutcome = isOurs
-        ? { kind: 'shardSettings', settings }
-        : refusal('REFUSED', 'the settings were changed concurrently by another request: review them and try again');
-      reply(requestId, outcome, effects);
-    }
-  }
-
-  #onConfigured(requestId: RequestId, outcome: RaftOutcome, effects: ClusterEffect[]): void {
-    if (outcome.kind === 'committed') {
-      this.#settingsChanges.set(requestId, outcome.indexes[0]);
-      this.onApplied(effects);
-      return;
-    }
-    this.#settingsChanges.delete(requestId);
-    reply(requestId, toFailedOutcome(outcome), effects);
+      return settings.version >= index ? { kind: 'shardSettings', settings } : refusal('REFUSED', CHANGED_CONCURRENTLY);
+    });
   }
 
   #copy(requestId: RequestId, inParts: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {

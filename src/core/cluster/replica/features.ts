@@ -173,7 +173,7 @@ export class Features {
     return this.#tooOld !== undefined && now < this.#tooOld.until ? this.#tooOld.since : undefined;
   }
 
-  /** Runs after every input. On the leader, reports the nodes that are locked out. */
+  /** Runs after a change, or every 250 ms. On the leader, reports the nodes that are locked out. */
   evaluate(effects: ClusterEffect[]): void {
     const { needed } = this;
     if (needed === 0) return;

@@ -49,7 +49,7 @@ export class ShardHolds {
     this.#held.clear();
   }
 
-  /** Runs after every input. */
+  /** Runs after a change, or every 250 ms. */
   evaluate(input: NodeStateInput, effects: ClusterEffect[]): void {
     const { leader, isLeader, now } = input;
     if (leader === undefined || isLeader || !isLeftOut(input) || now - this.#askedAt < QUERY_INTERVAL_MS) return;

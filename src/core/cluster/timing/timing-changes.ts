@@ -3,7 +3,7 @@
  * section 12). Only one timing entry is in flight at a time, so each entry is based on the previous one.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { type LogIndex, type MemberId, nodeIdOf, type RequestId, type Term } from '../../../model/ids.ts';
+import { type MemberId, nodeIdOf, type Term } from '../../../model/ids.ts';
 import {
   changedRecord,
   completedRecord,
@@ -15,13 +15,10 @@ import {
   type TimingRecord,
   timingProblem,
 } from '../../../model/timing.ts';
-import { encodeCommand } from '../../../wire/command/command.ts';
 import { leaderLeaseMs } from '../../raft/config.ts';
-import type { RaftOutcome } from '../../raft/messages.ts';
 import type { ClusterContext } from '../context.ts';
-import { refusal, toFailedOutcome, warn } from '../effects.ts';
+import { type Done, refusal, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Done } from '../voters/autopilot.ts';
 import { Adaptation, hasManyIncidents } from './adaptation.ts';
 
 /** The interval between the leader's decisions. */
@@ -37,16 +34,9 @@ const NO_ELECTIONS =
   'this cluster stores its log in etcd, so it has no heartbeat interval or election timeout: ' +
   'only the lease can be changed';
 
-interface InFlight {
-  readonly requestId: RequestId;
-  readonly done: Done | undefined;
-  /** The entry's index, once it is committed. */
-  index?: LogIndex | undefined;
-}
-
 export class TimingChanges {
   readonly #context: ClusterContext;
-  #inFlight: InFlight | undefined;
+  #isInFlight = false;
   /** An operator's request that is waiting for the entry in flight. */
   #queued: { readonly change: TimingChange; readonly done: Done } | undefined;
   #leading: { readonly term: Term; readonly adaptation: Adaptation; changedMs: number | undefined } | undefined;
@@ -64,7 +54,7 @@ export class TimingChanges {
     const { replica, features, timing } = this.#context.ownMember;
     const refuse = (reason: string): void => done(refusal('REFUSED', reason), now, effects);
     if (replica.raft?.isReady !== true) return refuse('this node has just become the leader: try again in a second');
-    if (this.#inFlight !== undefined) {
+    if (this.#isInFlight) {
       if (this.#queued !== undefined) return refuse('another change of the timing is in progress: try again');
       this.#queued = { change, done };
       return;
@@ -84,24 +74,12 @@ export class TimingChanges {
     this.#propose(this.#recordFor(next, { isAdaptive, cause: 'operator' }, now), done, now, effects);
   }
 
-  /** Returns true if the reply belongs to a proposal from this component. */
-  onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    const inFlight = this.#inFlight;
-    if (inFlight?.requestId !== requestId) return false;
-    if (outcome.kind === 'committed') inFlight.index = outcome.indexes[0];
-    else {
-      this.#inFlight = undefined;
-      inFlight.done?.(toFailedOutcome(outcome), now, effects);
-    }
-    return true;
-  }
-
   /** Runs after every change, and at least four times a second on the leader. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#finishRequests(now, effects);
+    this.#startQueued(now, effects);
     const { replica, timing, shardingDriver } = this.#context.ownMember;
     const { raft } = replica;
-    if (raft?.isReady !== true || this.#inFlight !== undefined || replica.yieldsTo !== undefined) return;
+    if (raft?.isReady !== true || this.#isInFlight || replica.yieldsTo !== undefined) return;
     this.#markNewCluster(now, effects);
     if (now < this.#evaluateAt) return;
     this.#evaluateAt = now + EVALUATE_MS;
@@ -111,14 +89,9 @@ export class TimingChanges {
     else if (timing.isAdaptive) this.#adapt(raft.term, now, effects);
   }
 
-  #finishRequests(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const inFlight = this.#inFlight;
-    if (inFlight?.index !== undefined && inFlight.index <= this.#context.ownMember.replica.state.appliedIndex) {
-      this.#inFlight = undefined;
-      inFlight.done?.({ kind: 'done', count: 1 }, now, effects);
-    }
+  #startQueued(now: MonotonicMs, effects: ClusterEffect[]): void {
     const queued = this.#queued;
-    if (queued === undefined || this.#inFlight !== undefined) return;
+    if (queued === undefined || this.#isInFlight) return;
     this.#queued = undefined;
     if (this.#context.ownMember.replica.isLeader) this.request(queued.change, queued.done, now, effects);
     else queued.done(refusal('NOT_LEADER', 'this node is not the leader'), now, effects);
@@ -233,9 +206,11 @@ export class TimingChanges {
   }
 
   #propose(record: TimingRecord, done: Done | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const requestId = this.#context.nextRequestId();
-    this.#inFlight = { requestId, done };
-    const items = [encodeCommand({ kind: 'timing', record })];
-    this.#context.ownMember.replica.step({ kind: 'propose', requestId, items }, now, effects);
+    this.#isInFlight = true;
+    const finish: Done = (...result) => {
+      this.#isInFlight = false;
+      done?.(...result);
+    };
+    this.#context.ownMember.proposals.submit({ kind: 'timing', record }, finish, now, effects);
   }
 }

@@ -10,7 +10,7 @@ import type { Configuration } from '../../../model/log.ts';
 import type { MembershipChange, RaftEvent, RaftOutcome } from '../../raft/messages.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { ClusterContext } from '../context.ts';
-import { notify, refusal } from '../effects.ts';
+import { type Done, notify, refusal } from '../effects.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from '../messages.ts';
 import { type AutopilotInput, nextChange, type Presence, successor } from './autopilot-plan.ts';
 import { LearnerWatch } from './learner-watch.ts';
@@ -38,9 +38,6 @@ type PendingRequest =
       readonly deadline: MonotonicMs;
       readonly done: Done;
     };
-
-/** Called exactly once with the outcome. */
-export type Done = (outcome: ClusterOutcome, now: MonotonicMs, effects: ClusterEffect[]) => void;
 
 export class Autopilot {
   readonly #context: ClusterContext;

@@ -5,7 +5,6 @@
  */
 import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { LogIndex, RequestId } from '../../../model/ids.ts';
 import {
   type Pause,
   PAUSE_HOLDER_BYTES_MAX,
@@ -14,19 +13,15 @@ import {
   PAUSE_REASON_BYTES_MAX,
   PAUSES_MAX,
 } from '../../../model/pause.ts';
-import { type Command, encodeCommand } from '../../../wire/command/command.ts';
-import type { RaftOutcome } from '../../raft/messages.ts';
+import type { Command } from '../../../wire/command/command.ts';
 import type { ClusterContext } from '../context.ts';
-import { toFailedOutcome, refusal } from '../effects.ts';
+import { type Done, refusal } from '../effects.ts';
 import type { ClusterEffect, ClusterRequest } from '../messages.ts';
-import type { Done } from './autopilot.ts';
 
 const VOTERS_MIN = 3;
 
 export class Pauses {
   readonly #context: ClusterContext;
-  /** The requests in progress, each with its log index once it is committed. */
-  readonly #pendingRequests: Map<RequestId, { readonly index: LogIndex | undefined; readonly done: Done }> = new Map();
   #isActive = false;
   #endAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -62,7 +57,7 @@ export class Pauses {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    const { replica, features } = this.#context.ownMember;
+    const { replica, features, proposals } = this.#context.ownMember;
     const problem = this.#validate(request, now) ?? features.enable('pause', now, effects);
     if (problem !== undefined) {
       done(refusal('REFUSED', problem), now, effects);
@@ -81,34 +76,12 @@ export class Pauses {
             endsAt: timeMs + request.forMs,
             voters: Math.max(this.votersKept(now) ?? 0, replica.configuration.voters.length),
           };
-    const requestId = this.#context.nextRequestId();
-    this.#pendingRequests.set(requestId, { index: undefined, done });
-    replica.step({ kind: 'propose', requestId, items: [encodeCommand(command)] }, now, effects);
+    proposals.submit(command, done, now, effects);
   }
 
-  /** Returns true if the reply belongs to a request from this component. */
-  onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): boolean {
-    const wait = this.#pendingRequests.get(requestId);
-    if (wait === undefined) return false;
-    if (outcome.kind === 'committed') this.#pendingRequests.set(requestId, { ...wait, index: outcome.indexes[0] });
-    else {
-      this.#pendingRequests.delete(requestId);
-      wait.done(toFailedOutcome(outcome), now, effects);
-    }
-    return true;
-  }
-
-  /**
-   * Runs after every input. Responds to applied requests, and notifies the sharding core when the first pause starts or
-   * the last one ends.
-   */
+  /** Notifies the sharding core when the first pause starts or the last one ends. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, shardingDriver } = this.#context.ownMember;
-    for (const [requestId, { index, done }] of this.#pendingRequests) {
-      if (index === undefined || index > replica.state.appliedIndex) continue;
-      this.#pendingRequests.delete(requestId);
-      done({ kind: 'done', count: 1 }, now, effects);
-    }
     if (!this.#isActive && replica.state.pauses.length === 0) return;
     const active = this.active(now);
     const endsAt = Math.min(...active.map((pause) => pause.endsAt));

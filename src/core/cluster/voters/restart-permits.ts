@@ -17,9 +17,8 @@ import {
 import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { ClusterContext } from '../context.ts';
-import { notify, refusal } from '../effects.ts';
+import { type Done, notify, refusal } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Done } from './autopilot.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** The interval at which the leader checks whether the node has restarted. */
