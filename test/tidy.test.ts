@@ -9,6 +9,8 @@ import { codeOnly, importsOf, lineAt } from './tools/source-text.ts';
 import { packageOf, readTracked, resolveRelative, type SourceFile, trackedPaths } from './tools/source-tree.ts';
 import { testFiles } from './tools/test-files.ts';
 
+const CYCLE_FILES_MAX = 15;
+
 /**
  * Maps each directory in `src/` to the directories that it may import from. The public entry points, which are the
  * files directly in `src/`, may import anything.
@@ -196,6 +198,22 @@ describe('tidy: directories', () => {
     assert.deepEqual(
       importers.map(([folder]) => folder),
       ['node', 'testing'],
+    );
+  });
+
+  it(`has no cycle of more than ${CYCLE_FILES_MAX} files in the node core, counting the imports of types`, () => {
+    const files = inSrc.filter(({ path }) => path.startsWith('src/core/cluster/'));
+    const imports = new Map(files.map((file) => [file.path, relativeImports(file).map(({ to }) => to)]));
+    const reachedFrom = (start: string): Set<string> => {
+      const reached = new Set([start]);
+      for (const path of reached) for (const to of imports.get(path) ?? []) reached.add(to);
+      return reached;
+    };
+    const reach = new Map(files.map(({ path }) => [path, reachedFrom(path)]));
+    const cycles = [...reach].map(([path, reached]) => [...reached].filter((to) => reach.get(to)?.has(path)).sort());
+    none(
+      [...new Set(cycles.filter((cycle) => cycle.length > CYCLE_FILES_MAX).map((cycle) => cycle.join(' ')))],
+      "spell out the members in a component's context, instead of importing the class that has them",
     );
   });
 

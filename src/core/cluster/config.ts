@@ -11,7 +11,6 @@ import type { SerfConfig } from '../serf/config.ts';
 import type { ShardingConfig } from '../sharding/config.ts';
 import type { CreationMode } from './identity/cluster-creation.ts';
 import type { SnapshotPolicy } from './replica/snapshot-schedule.ts';
-import type { DiscoveryMethods } from './identity/start-check.ts';
 
 /** Returns this node's values for the timing settings that must be the same on all nodes in a cluster. */
 export function ownTiming({ sharding, raft }: ClusterConfig): Timing {
@@ -127,3 +126,11 @@ export interface ClusterConfig {
 
 /** Together with the time to leave gossip, this fits Kubernetes' default grace period of 30 s. */
 export const REPLACEMENT_TIMEOUT_MS = 20_000;
+
+/** The discovery mechanisms that will report other nodes to this one. */
+interface DiscoveryMethods {
+  /** Whether an mDNS search runs. It ends with a `discovered` input that has `searched` set. */
+  readonly zeroconf: boolean;
+  /** Whether `--join` is used. Its addresses arrive in the first `discovered` input that has `named`. */
+  readonly join: boolean;
+}

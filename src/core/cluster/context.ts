@@ -1,6 +1,7 @@
 /**
  * The context shared by a node's components. It holds the settings and the components themselves. Each component
- * receives the context when it is created, and uses it to call the other components synchronously.
+ * receives the context when it is created, and uses it to call the other components synchronously. It sees only the
+ * members that it declares (base-context.ts).
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -9,6 +10,7 @@ import { memberId, type RequestId } from '../../model/ids.ts';
 import type { RecoveredLog } from '../../model/log.ts';
 import type { Timing } from '../../model/timing.ts';
 import { Serf } from '../serf/serf.ts';
+import type { BaseContext } from './base-context.ts';
 import type { ClusterConfig } from './config.ts';
 import { DiskSpaceWatch } from './health/disk-space.ts';
 import { LeaderHealth } from './health/leader-health.ts';
@@ -27,7 +29,7 @@ import { Requests } from './requests.ts';
 import { ShardHolds } from './shards/shard-holds.ts';
 import { GracefulLeave } from './voters/graceful-leave.ts';
 
-export class ClusterContext {
+export class ClusterContext implements BaseContext {
   readonly config: ClusterConfig;
   readonly random: Random;
   /** The log that was found at startup. Once the log has been opened, only its outline is kept. */

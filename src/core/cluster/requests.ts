@@ -2,8 +2,7 @@
 import { InvariantError, unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
-import { NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
-import type { RaftOutcome } from '../raft/messages.ts';
+import { type MemberId, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
 import type { ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import {
   TAG_CERTIFICATE,
@@ -20,12 +19,25 @@ import {
   TRUST_TAGS,
 } from '../../model/tags.ts';
 import { encodeShardCommand } from '../../wire/sharding/map-entry.ts';
-import type { ClusterContext } from './context.ts';
+import type { RaftOutcome } from '../raft/messages.ts';
+import type { BaseContext } from './base-context.ts';
 import { type Done, toFailedOutcome, refusal, reply } from './effects.ts';
 import { yieldedMessage } from './identity/conflict-advice.ts';
+import type { StartCheck } from './identity/start-check.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from './messages.ts';
+import type { Gossip } from './peers/gossip.ts';
+import type { Peers } from './peers/peers.ts';
+import type { Features } from './replica/features.ts';
+import type { Proposals } from './replica/proposals.ts';
+import type { Replica } from './replica/replica.ts';
 import type { StateCopy } from './replica/snapshots.ts';
 import { PlanReports } from './shards/plan-reports.ts';
+import type { ShardingDriver } from './shards/sharding-driver.ts';
+import type { TimingChanges } from './timing/timing-changes.ts';
+import type { Autopilot } from './voters/autopilot.ts';
+import type { GracefulLeave } from './voters/graceful-leave.ts';
+import type { Pauses } from './voters/pauses.ts';
+import type { RestartPermits } from './voters/restart-permits.ts';
 
 const NOT_READY = 'this node has just become the leader: try again in a second';
 const CHANGED_CONCURRENTLY = 'the settings were changed concurrently by another request: review them and try again';
@@ -72,13 +84,42 @@ type LeaderRequest =
   | 'resume'
   | 'setTiming';
 
+interface RequestsContext extends Pick<BaseContext, 'check' | 'serf'> {
+  readonly gossip: Pick<Gossip, 'join' | 'readdress' | 'request' | 'step'>;
+  readonly gracefulLeave: Pick<GracefulLeave, 'drain' | 'leave' | 'undrain'>;
+  readonly ownMember: {
+    readonly autopilot: Pick<Autopilot, 'addNode' | 'removeNode'>;
+    readonly features: Pick<Features, 'enable'>;
+    readonly pauses: Pick<Pauses, 'request'>;
+    readonly permits: Pick<RestartPermits, 'release' | 'take'>;
+    readonly proposals: Pick<Proposals, 'submit'>;
+    readonly replica: Pick<
+      Replica,
+      | 'configuration'
+      | 'hasVoters'
+      | 'isLeader'
+      | 'isShortOfDiskSpace'
+      | 'knownLeader'
+      | 'snapshots'
+      | 'state'
+      | 'step'
+      | 'yieldsTo'
+    >;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
+    readonly timingChanges: Pick<TimingChanges, 'request'>;
+  };
+  readonly peers: Pick<Peers, 'addressLost' | 'setTags' | 'tags' | 'tagsWith' | 'unfit'>;
+  readonly startCheck: Pick<StartCheck, 'isReplaying'>;
+}
+
 export class Requests {
-  readonly #context: ClusterContext;
+  readonly #context: RequestsContext;
   readonly planReports: PlanReports = new PlanReports();
   /** The leadership transfers in progress. */
   readonly #transfers: Set<RequestId> = new Set();
 
-  constructor(context: ClusterContext) {
+  constructor(context: RequestsContext) {
     this.#context = context;
   }
 

@@ -6,17 +6,25 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { DiskSpace } from '../../../model/disk-space.ts';
 import { TAG_STORAGE } from '../../../model/tags.ts';
-import type { ClusterContext } from '../context.ts';
 import { notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Gossip } from '../peers/gossip.ts';
+import type { Replica } from '../replica/replica.ts';
+
+interface DiskSpaceContext {
+  readonly gossip: Pick<Gossip, 'changeTags'>;
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'raft' | 'setDiskSpace' | 'snapshots'>;
+  };
+}
 
 export class DiskSpaceWatch {
-  readonly #context: ClusterContext;
+  readonly #context: DiskSpaceContext;
   /** The state that the disk last reported. */
   state: DiskSpace = 'enough';
   #published: DiskSpace = 'enough';
 
-  constructor(context: ClusterContext) {
+  constructor(context: DiskSpaceContext) {
     this.#context = context;
   }
 

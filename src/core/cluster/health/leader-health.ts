@@ -8,9 +8,14 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { HealthProblem } from '../../../model/health-problem.ts';
 import { type MemberId, nodeIdOf, type Term } from '../../../model/ids.ts';
 import { TAG_HEALTH_PROBLEM } from '../../../model/tags.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { notify, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Gossip } from '../peers/gossip.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
+import type { Pauses } from '../voters/pauses.ts';
 import { slowDiskAdvice, SlowDiskWarning } from './slow-disk.ts';
 
 /** The disk is considered stalled if a write is still not durable after this time (raft.md 12.4). */
@@ -47,8 +52,19 @@ interface Preference {
   at: MonotonicMs;
 }
 
+interface LeaderHealthContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'timing'> {
+  readonly gossip: Pick<Gossip, 'changeTags'>;
+  readonly ownMember: {
+    readonly pauses: Pick<Pauses, 'active'>;
+    readonly replica: Pick<Replica, 'configuration' | 'isLeader' | 'isShortOfDiskSpace' | 'raft' | 'step'>;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
+  };
+  readonly peers: Pick<Peers, 'isLeaving' | 'mostPreferred' | 'peer' | 'unfit'>;
+}
+
 export class LeaderHealth {
-  readonly #context: ClusterContext;
+  readonly #context: LeaderHealthContext;
   readonly #slowDisk: SlowDiskWarning = new SlowDiskWarning();
   #isLoopDelayed = false;
   #problem: HealthProblem | undefined;
@@ -57,7 +73,7 @@ export class LeaderHealth {
   #lastTryAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #preference: Preference | undefined;
 
-  constructor(context: ClusterContext) {
+  constructor(context: LeaderHealthContext) {
     this.#context = context;
   }
 

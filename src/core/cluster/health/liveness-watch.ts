@@ -1,24 +1,35 @@
 /** Chooses which members to probe for liveness, and notifies the sharding driver when one is dead. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
-import { Liveness, LIVENESS_SECRET_BYTES } from '../../liveness/liveness.ts';
-import type { LivenessEffect, LivenessInput } from '../../liveness/messages.ts';
 import { type Endpoint, formatEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
 import { FAST_PACE } from '../../../model/follow-pace.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
-import type { ClusterContext } from '../context.ts';
+import { Liveness, LIVENESS_SECRET_BYTES } from '../../liveness/liveness.ts';
+import type { LivenessEffect, LivenessInput } from '../../liveness/messages.ts';
+import type { BaseContext } from '../base-context.ts';
 import { drop, notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Peers, Peer } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
+
+interface LivenessWatchContext extends Pick<BaseContext, 'config' | 'hasChanged' | 'random'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'isInGroup' | 'isLeader' | 'pace' | 'raft'>;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'step'>;
+  };
+  readonly peers: Pick<Peers, 'all' | 'since'>;
+}
 
 export class LivenessWatch {
   readonly liveness: Liveness;
-  readonly #context: ClusterContext;
+  readonly #context: LivenessWatchContext;
   readonly #watched: Map<MemberId, Endpoint> = new Map();
   #isStale = true;
 
-  constructor(context: ClusterContext) {
+  constructor(context: LivenessWatchContext) {
     this.#context = context;
     const secret = Uint8Array.from({ length: LIVENESS_SECRET_BYTES }, () => randomBelow(context.random, 256));
     this.liveness = new Liveness(context.config.liveness, secret);
@@ -121,7 +132,7 @@ export class LivenessWatch {
  * Maps each address to the live node that most recently appeared at it. A response from that address must not be
  * attributed to a node that had the address earlier.
  */
-function newestByAddress(peers: Peers): ReadonlyMap<string, Peer> {
+function newestByAddress(peers: Pick<Peers, 'all' | 'since'>): ReadonlyMap<string, Peer> {
   const newest = new Map<string, Peer>();
   for (const peer of peers.all()) {
     const other = newest.get(keyOf(peer));

@@ -6,12 +6,20 @@ import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { NodeKind, NodeRole, NodeState } from '../../../model/node-state.ts';
 import { applicationState, TAG_ATTACHMENT } from '../../../model/tags.ts';
-import type { ClusterContext } from '../context.ts';
-import type { Conflict } from '../identity/cluster-identity.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { ClusterCreation } from '../identity/cluster-creation.ts';
+import type { ClusterIdentity, Conflict } from '../identity/cluster-identity.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { CatchUpProgress } from '../replica/catch-up.ts';
-import type { ShardHold } from '../shards/shard-holds.ts';
+import type { Features } from '../replica/features.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardHold, ShardHolds } from '../shards/shard-holds.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
+import type { ClusterTiming } from '../timing/cluster-timing.ts';
+import type { GracefulLeave } from '../voters/graceful-leave.ts';
 import type { LeavePhase } from '../voters/leave-steps.ts';
+import type { Pauses } from '../voters/pauses.ts';
+import type { NodeStateTracker } from './node-state-tracker.ts';
 
 /** This node's view of the standalone etcd that stores the log. */
 export interface EtcdStatus {
@@ -100,8 +108,45 @@ export interface NodeStateInput {
   readonly refusals: () => readonly string[];
 }
 
+interface NodeStateContext extends Pick<BaseContext, 'config'> {
+  readonly clusterCreation: Pick<ClusterCreation, 'expect' | 'founders' | 'mayCreate'>;
+  readonly clusterIdentity: Pick<ClusterIdentity, 'awaited' | 'conflict'>;
+  readonly gracefulLeave: Pick<GracefulLeave, 'isDraining' | 'phase'>;
+  readonly nodeState: Pick<NodeStateTracker, 'leader' | 'leaderChangedAt' | 'stateSince'>;
+  readonly ownMember: {
+    readonly features: Pick<Features, 'requiredUpgrade'>;
+    readonly pauses: Pick<Pauses, 'active'>;
+    readonly replica: Pick<
+      Replica,
+      | 'catchUp'
+      | 'clusterId'
+      | 'configuration'
+      | 'isInGroup'
+      | 'isLeader'
+      | 'isShortOfDiskSpace'
+      | 'raft'
+      | 'sharedLog'
+      | 'state'
+    >;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'boot' | 'sharding'>;
+    readonly timing: Pick<ClusterTiming, 'current'>;
+  };
+  readonly peers: Pick<Peers, 'alive' | 'answers' | 'refusals' | 'tags' | 'unreached'>;
+  readonly shardHolds: Pick<ShardHolds, 'own'>;
+}
+
 export function buildNodeStateInput(
-  { config, ownMember, nodeState, gracefulLeave, clusterIdentity, clusterCreation, peers, shardHolds }: ClusterContext,
+  {
+    config,
+    ownMember,
+    nodeState,
+    gracefulLeave,
+    clusterIdentity,
+    clusterCreation,
+    peers,
+    shardHolds,
+  }: NodeStateContext,
   { isStarted, holdsLease }: Pick<NodeStateInput, 'isStarted' | 'holdsLease'>,
   now: MonotonicMs,
 ): NodeStateInput {
@@ -165,7 +210,7 @@ export function buildNodeStateInput(
  * Returns true if an operator has excluded this node, or if the active map lists this node's current boot ID without
  * assigning it any shards.
  */
-function isAssignedNoShards(self: NodeId, { sharding, boot }: ShardingDriver): boolean {
+function isAssignedNoShards(self: NodeId, { sharding, boot }: Pick<ShardingDriver, 'boot' | 'sharding'>): boolean {
   if (sharding.ownedCount > 0) return false;
   if (sharding.settings.excluded.includes(self)) return true;
   return sharding.activeMap()?.owners.some((owner) => owner.node === self && owner.boot === boot) === true;

@@ -3,8 +3,9 @@
  * reports them. See "Two clusters with the same name" in duplicates.md.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import type { ClusterClaim } from '../../../model/cluster-claim.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
-import { type ClusterId, isClusterId, isNodeId } from '../../../model/ids.ts';
+import { type ClusterId, isClusterId, isNodeId, type MemberId } from '../../../model/ids.ts';
 import {
   areRelated,
   areStrangers,
@@ -17,14 +18,21 @@ import type { NameClaim } from '../../../model/name-claim.ts';
 import { TAG_CLUSTER_ID, TAG_MERGE, TAG_SERVICE_NAME } from '../../../model/tags.ts';
 import { isKvCommand } from '../../../wire/command/command.ts';
 import type { ClusterRelations, Relation } from '../../serf/serf.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { notify } from '../effects.ts';
+import type { NodeStateTracker } from '../health/node-state-tracker.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer } from '../peers/peers.ts';
+import type { Gossip } from '../peers/gossip.ts';
+import type { Peer, Peers } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
 import { findCreationRecord } from '../replica/replicated-state.ts';
-import type { Conflict } from './cluster-identity.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
+import type { ClusterSize } from '../voters/cluster-size.ts';
+import type { ClusterIdentity, Conflict } from './cluster-identity.ts';
+import type { ClusterJoin } from './cluster-join.ts';
 import { strangerAdvice } from './conflict-advice.ts';
 import { isSuccessor, prevails } from './other-clusters.ts';
+import type { StartCheck } from './start-check.ts';
 
 type Tags = ReadonlyMap<string, string>;
 
@@ -35,8 +43,24 @@ const INTRODUCED_MAX = 16;
 /** In every version, a restored or forced cluster starts above this log index. */
 const RESTORED_INDEX_MIN = 1_000_000;
 
+interface ClusterBoundaryContext extends Pick<BaseContext, 'config' | 'recovered'> {
+  readonly clusterIdentity: Pick<ClusterIdentity, 'clusterId' | 'hasLeft' | 'isBound' | 'mayCreate' | 'onReplaced'>;
+  readonly clusterJoin: Pick<ClusterJoin, 'isCreating'>;
+  readonly gossip: Pick<Gossip, 'changeTags' | 'publishUrgently' | 'step'>;
+  readonly nodeState: Pick<NodeStateTracker, 'leader' | 'state'>;
+  readonly ownMember: {
+    claim(now: MonotonicMs): ClusterClaim | undefined;
+    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'state' | 'yieldsTo'>;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
+    readonly size: Pick<ClusterSize, 'votersMin'>;
+  };
+  readonly peers: Pick<Peers, 'isFirstJoinPending' | 'isJoinAddress' | 'peer' | 'synchronizeSoon' | 'withVoterRole'>;
+  readonly startCheck: Pick<StartCheck, 'isOver'>;
+}
+
 export class ClusterBoundary implements ClusterRelations {
-  readonly #context: ClusterContext;
+  readonly #context: ClusterBoundaryContext;
   /** What the log on disk shows before it has been applied, which requires a leader. */
   #recovered: { readonly createdMs: number | undefined; readonly hasKeys: boolean } | undefined;
   /** The clusters that were found at a `--join` address. */
@@ -50,7 +74,7 @@ export class ClusterBoundary implements ClusterRelations {
   #hasNamesake = false;
   #reportAt: MonotonicMs = 0;
 
-  constructor(context: ClusterContext) {
+  constructor(context: ClusterBoundaryContext) {
     this.#context = context;
     const hasKeys = context.recovered.entries.some(({ kind, data }) => kind === 'command' && isKvCommand(data));
     this.#recovered = { createdMs: findCreationRecord(context.recovered)?.createdMs, hasKeys };

@@ -5,15 +5,18 @@
  * clusters with the same name" in duplicates.md.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterClaim } from '../../../model/cluster-claim.ts';
 import { type AbandonedCluster, ABANDONED_MAX } from '../../../model/abandoned-cluster.ts';
+import type { ClusterClaim } from '../../../model/cluster-claim.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
+import type { MergeStatus } from '../../../model/merge-status.ts';
 import type { Yielded } from '../../../model/yielded-cluster.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { Peers, Peer } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ClusterCreation } from './cluster-creation.ts';
 import { type ClaimRequest, type ClusterDescription, OtherClusters } from './other-clusters.ts';
 
 /**
@@ -70,8 +73,24 @@ export interface Conflict {
   readonly goesOn: 'ours' | 'theirs' | undefined;
 }
 
+interface ClusterIdentityContext extends Pick<BaseContext, 'config'> {
+  readonly boundary: {
+    readonly status: MergeStatus;
+  };
+  readonly clusterCreation: Pick<ClusterCreation, 'evaluate' | 'isBootstrap' | 'mayCreate'>;
+  readonly ownMember: {
+    claim(now: MonotonicMs): ClusterClaim | undefined;
+    readonly replica: Pick<Replica, 'configuration' | 'isLeader' | 'raft'>;
+    readonly self: MemberId;
+  };
+  readonly peers: Pick<
+    Peers,
+    'alive' | 'all' | 'gossipOf' | 'hasLeft' | 'hasOtherCluster' | 'isSearchAnswered' | 'peer'
+  >;
+}
+
 export class ClusterIdentity {
-  readonly #context: ClusterContext;
+  readonly #context: ClusterIdentityContext;
   /** Whether the data directory is bound to `clusterId`. */
   #isBound = false;
   #clusterId: ClusterId | undefined;
@@ -95,7 +114,7 @@ export class ClusterIdentity {
   #askedFormer: MemberId | undefined;
   #nextAt: MonotonicMs = 0;
 
-  constructor(context: ClusterContext) {
+  constructor(context: ClusterIdentityContext) {
     this.#context = context;
     this.#abandoned = [...(context.config.abandoned ?? [])];
     this.#others = new OtherClusters(context.config.yielded);
@@ -438,7 +457,7 @@ function largestCluster(peers: readonly Peer[]): ClusterId | undefined {
  * Returns true if every voter in the known configuration is alive and is a member of another cluster, which means that
  * this cluster has ceased to exist.
  */
-function haveAllMoved(voters: readonly MemberId[], peers: Peers, ours: ClusterId | undefined): boolean {
+function haveAllMoved(voters: readonly MemberId[], peers: Pick<Peers, 'peer'>, ours: ClusterId | undefined): boolean {
   if (voters.length === 0) return false;
   return voters.every((voter) => {
     const peer = peers.peer(nodeIdOf(voter));
@@ -447,7 +466,7 @@ function haveAllMoved(voters: readonly MemberId[], peers: Peers, ours: ClusterId
 }
 
 /** Returns true if so many voters have moved to other clusters that the rest are not a majority. */
-function hasLostQuorum(voters: readonly MemberId[], peers: Peers, ours: ClusterId | undefined): boolean {
+function hasLostQuorum(voters: readonly MemberId[], peers: Pick<Peers, 'peer'>, ours: ClusterId | undefined): boolean {
   const moved = voters.filter((voter) => {
     const peer = peers.peer(nodeIdOf(voter));
     return peer !== undefined && hasMoved(peer, voter, ours);

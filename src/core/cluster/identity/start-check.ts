@@ -8,11 +8,14 @@
  * a process with this name is running (core/serf/name-claim-exchange.ts).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { dataIdOf } from '../../../model/ids.ts';
+import { dataIdOf, type MemberId, type NodeId } from '../../../model/ids.ts';
+import type { NameClaim } from '../../../model/name-claim.ts';
+import type { NodeState } from '../../../model/node-state.ts';
 import type { OwnClaim } from '../../serf/messages.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer } from '../peers/peers.ts';
+import type { Peer, Peers } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /**
  * The connection timeout. A running machine accepts or refuses a TCP connection within this time. Once the connection
@@ -23,22 +26,32 @@ const CONNECT_TIMEOUT_MS = 750;
 const RESOLVE_TIMEOUT_MS = 2_000;
 const EVALUATE_MS = 50;
 
-/** The discovery mechanisms that will report other nodes to this one. */
-export interface DiscoveryMethods {
-  /** Whether an mDNS search runs. It ends with a `discovered` input that has `searched` set. */
-  readonly zeroconf: boolean;
-  /** Whether `--join` is used. Its addresses arrive in the first `discovered` input that has `named`. */
-  readonly join: boolean;
+interface StartCheckContext extends Pick<BaseContext, 'config' | 'recovered' | 'serf'> {
+  readonly boundary: {
+    readonly ownClaim: NameClaim['cluster'];
+  };
+  readonly clusterJoin: {
+    openInitialLog(now: MonotonicMs, effects: ClusterEffect[]): void;
+  };
+  readonly nodeState: {
+    readonly leader: NodeId | undefined;
+    readonly state: NodeState;
+  };
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'clusterId' | 'raft' | 'state'>;
+    readonly self: MemberId;
+  };
+  readonly peers: Pick<Peers, 'alive' | 'areJoinNamesResolved' | 'hasJoined' | 'isAwaiting' | 'isSearchOver'>;
 }
 
 export class StartCheck {
-  readonly #context: ClusterContext;
+  readonly #context: StartCheckContext;
   #startedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #isOver = true;
   #hasServed = false;
   #evaluatedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: ClusterContext) {
+  constructor(context: StartCheckContext) {
     this.#context = context;
   }
 

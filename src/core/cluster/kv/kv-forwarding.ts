@@ -9,10 +9,17 @@ import type { MemberId } from '../../../model/ids.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import { estimateSize } from '../../../wire/kv/request.ts';
 import type { ForwardedAnswer, ForwardedRequest, PeerMessage } from '../../../wire/peer/peer-message.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
-import { announcePreparing, FIRST_PULLING_ID, FIRST_REPLICA_ID, PulledAnswers } from './large-answers.ts';
+import type { Replica } from '../replica/replica.ts';
 import type { KvReads } from './kv-reads.ts';
+import {
+  announcePreparing,
+  FIRST_PULLING_ID,
+  FIRST_REPLICA_ID,
+  type LargeAnswersContext,
+  PulledAnswers,
+} from './large-answers.ts';
 import type { MonotonicReads } from './monotonic-reads.ts';
 import { Pace } from './pace.ts';
 import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
@@ -39,8 +46,15 @@ interface Sent {
   extendsUntil: MonotonicMs;
 }
 
+export type KvForwardingContext = Pick<BaseContext, 'random' | 'router'> &
+  LargeAnswersContext & {
+    readonly ownMember: {
+      readonly replica: Pick<Replica, 'backlog' | 'links'>;
+    };
+  };
+
 export class KvForwarding {
-  readonly #context: ClusterContext;
+  readonly #context: KvForwardingContext;
   readonly #pending: PendingRequests;
   readonly #reads: KvReads;
   readonly #monotonic: MonotonicReads;
@@ -60,7 +74,7 @@ export class KvForwarding {
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   count = 0;
 
-  constructor(context: ClusterContext, pending: PendingRequests, reads: KvReads, monotonic: MonotonicReads) {
+  constructor(context: KvForwardingContext, pending: PendingRequests, reads: KvReads, monotonic: MonotonicReads) {
     this.#monotonic = monotonic;
     this.#reads = reads;
     this.#context = context;

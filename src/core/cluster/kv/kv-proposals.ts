@@ -10,21 +10,23 @@ import type { Steps, Work } from '../../../base/steps.ts';
 import type { LogIndex, RequestId, Term } from '../../../model/ids.ts';
 import type { KvAnswer, KvReply, LeaseId } from '../../../model/kv.ts';
 import type { Entry } from '../../../model/log.ts';
-import { ResultLimits, SLICE_WORK, type WantedResults } from '../../kv/kv.ts';
-import type { RaftOutcome } from '../../raft/messages.ts';
 import { encodeKvCommand } from '../../../wire/command/command.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, isPlainPut } from '../../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX } from '../../../wire/kv/limits.ts';
 import { isEtcd35Request, isEtcdApiRequest } from '../../../wire/kv/request.ts';
-import type { ClusterContext } from '../context.ts';
+import { ResultLimits, SLICE_WORK, type WantedResults } from '../../kv/kv.ts';
+import type { RaftOutcome } from '../../raft/messages.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Features } from '../replica/features.ts';
+import type { Replica } from '../replica/replica.ts';
 import { assessWrite } from './admission.ts';
 import { refusalByAlarm } from './alarm-checks.ts';
 import { HISTORY } from './history.ts';
 import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { beyondQuota } from './quota.ts';
-import { StoreSpace } from './store-space.ts';
+import { StoreSpace, type StoreSpaceContext } from './store-space.ts';
 
 /** The maximum total size of the requests in one entry, unless a single request is larger. */
 const BATCH_BYTES = 512 * 1024;
@@ -39,8 +41,16 @@ interface Batch {
   revoked?: ReadonlySet<LeaseId>;
 }
 
+export type KvProposalsContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'wallMs'> &
+  StoreSpaceContext & {
+    readonly ownMember: {
+      readonly features: Pick<Features, 'enable'>;
+      readonly replica: Pick<Replica, 'backlog' | 'raft' | 'state' | 'step'>;
+    };
+  };
+
 export class KvProposals {
-  readonly #context: ClusterContext;
+  readonly #context: KvProposalsContext;
   readonly #pending: PendingRequests;
   readonly #pace: Pace = new Pace();
   readonly limits: ResultLimits;
@@ -65,7 +75,7 @@ export class KvProposals {
   batches = 0;
   items = 0;
 
-  constructor(context: ClusterContext, pending: PendingRequests) {
+  constructor(context: KvProposalsContext, pending: PendingRequests) {
     this.#context = context;
     this.#pending = pending;
     this.limits = new ResultLimits(context.config.resultKeysMax);

@@ -12,11 +12,12 @@ import { validateStoreRequest } from '../../../wire/kv/store-checks.ts';
 import { resultLimitText } from '../../../wire/kv/store-errors.ts';
 import { ResultLimits } from '../../kv/kv.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { LeaseClock } from './lease-clock.ts';
+import type { Replica } from '../replica/replica.ts';
 import { FIRST_REPLICA_ID } from './large-answers.ts';
-import { LongReads } from './long-reads.ts';
+import type { LeaseClock } from './lease-clock.ts';
+import { LongReads, type LongReadsContext } from './long-reads.ts';
 import { Pace } from './pace.ts';
 import { invalid, type KvCaller, type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { hashRead, leaseKeysRead, operationRead } from './read-steps.ts';
@@ -31,8 +32,15 @@ const CATCH_UP_MS = 1_000;
 
 type KeyRead = Extract<OpenRequest['request'], { kind: 'read' | 'store' }>;
 
+export type KvReadsContext = Pick<BaseContext, 'config' | 'nextRequestId'> &
+  LongReadsContext & {
+    readonly ownMember: {
+      readonly replica: Pick<Replica, 'backlog' | 'raft' | 'state' | 'step'>;
+    };
+  };
+
 export class KvReads {
-  readonly #context: ClusterContext;
+  readonly #context: KvReadsContext;
   readonly #pending: PendingRequests;
   readonly #leases: LeaseClock;
   readonly #pace: Pace = new Pace();
@@ -52,7 +60,7 @@ export class KvReads {
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   readonly counts = { quorum: 0, lease: 0, stale: 0 };
 
-  constructor(context: ClusterContext, pending: PendingRequests, leases: LeaseClock) {
+  constructor(context: KvReadsContext, pending: PendingRequests, leases: LeaseClock) {
     this.#context = context;
     this.#pending = pending;
     this.#leases = leases;

@@ -10,14 +10,12 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
 import type { LogIndex, MemberId, RequestId } from '../../../model/ids.ts';
 import type { Reader } from '../../../model/item-list.ts';
+import type { KvReply, KvRequest } from '../../../model/kv.ts';
+import type { Entry } from '../../../model/log.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
 import type { KvDeskStats } from '../../../model/node-stats.ts';
-import type { KvReply, KvRequest } from '../../../model/kv.ts';
 import type { StoreRequest } from '../../../model/store-request.ts';
-import type { Entry } from '../../../model/log.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
-import type { WantedResults } from '../../kv/kv.ts';
-import type { RaftOutcome } from '../../raft/messages.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import {
@@ -28,22 +26,28 @@ import {
   isEtcdApiRequest,
 } from '../../../wire/kv/request.ts';
 import type { KvMessage } from '../../../wire/peer/peer-message.ts';
-import type { ClusterContext } from '../context.ts';
+import type { WantedResults } from '../../kv/kv.ts';
+import type { RaftOutcome } from '../../raft/messages.ts';
+import type { BaseContext } from '../base-context.ts';
 import { yieldedMessage } from '../identity/conflict-advice.ts';
 import type { ClusterEffect, KvCall, StoreCall } from '../messages.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Features } from '../replica/features.ts';
+import type { Replica } from '../replica/replica.ts';
 import { HISTORY } from './history.ts';
-import { KvForwarding } from './kv-forwarding.ts';
-import { KvProposals } from './kv-proposals.ts';
-import { KvReads } from './kv-reads.ts';
-import { announcePreparing, FIRST_PULLING_ID } from './large-answers.ts';
-import { LeaseClock } from './lease-clock.ts';
-import { MonotonicReads } from './monotonic-reads.ts';
+import { KvForwarding, type KvForwardingContext } from './kv-forwarding.ts';
+import { KvProposals, type KvProposalsContext } from './kv-proposals.ts';
+import { KvReads, type KvReadsContext } from './kv-reads.ts';
+import { announcePreparing, FIRST_PULLING_ID, type LargeAnswersContext } from './large-answers.ts';
+import { LeaseClock, type LeaseClockContext } from './lease-clock.ts';
+import { MonotonicReads, type MonotonicReadsContext } from './monotonic-reads.ts';
 import {
-  type KvCaller,
   invalid,
+  type KvCaller,
   NODE_REMOVED,
   type OpenRequest,
   PendingRequests,
+  type PendingRequestsContext,
   refused,
   type WriteKind,
 } from './pending-requests.ts';
@@ -67,8 +71,27 @@ const SLOW_COMMIT_MS_MAX = 8_000;
 
 const PULLING_READER: Reader = { isOver: false, delivery: 'transferred' };
 
+type KvServiceContext = Pick<BaseContext, 'config' | 'pool' | 'random' | 'wallMs'> &
+  PendingRequestsContext &
+  KvProposalsContext &
+  LeaseClockContext &
+  KvReadsContext &
+  MonotonicReadsContext &
+  KvForwardingContext &
+  LargeAnswersContext & {
+    readonly ownMember: {
+      readonly features: Pick<Features, 'refusalBy'>;
+      readonly replica: Pick<
+        Replica,
+        'clusterId' | 'isInGroup' | 'isLeader' | 'knownLeader' | 'raft' | 'state' | 'yieldsTo'
+      >;
+      readonly self: MemberId;
+    };
+    readonly peers: Pick<Peers, 'peer' | 'votersOf'>;
+  };
+
 export class KvService {
-  readonly #context: ClusterContext;
+  readonly #context: KvServiceContext;
   readonly #leaderTimeoutMs: number;
   readonly #pending: PendingRequests;
   readonly #proposals: KvProposals;
@@ -82,7 +105,7 @@ export class KvService {
   /** The leader as of the last turn. */
   #leader: MemberId | undefined;
 
-  constructor(context: ClusterContext) {
+  constructor(context: KvServiceContext) {
     this.#context = context;
     this.#leaderTimeoutMs = context.config.requestPatienceMs ?? LEADER_TIMEOUT_MS;
     this.#pending = new PendingRequests(context);

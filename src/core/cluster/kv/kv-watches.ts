@@ -5,11 +5,13 @@
  */
 import { unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
+import type { MemberId } from '../../../model/ids.ts';
 import type { Revision } from '../../../model/kv.ts';
-import type { WatchId } from '../../kv/messages.ts';
 import type { Kv } from '../../kv/kv.ts';
-import type { ClusterContext } from '../context.ts';
+import type { WatchId } from '../../kv/messages.ts';
 import type { ClusterEffect, WatchChange } from '../messages.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { KvService } from './kv-service.ts';
 import { NODE_REMOVED } from './pending-requests.ts';
 
 /** The number of events processed in one step. A step takes about half a millisecond. */
@@ -22,8 +24,16 @@ const STEP_INTERVAL_MS = 1;
  */
 const HISTORY_RETRY_MS = 1_000;
 
+interface KvWatchesContext {
+  readonly ownMember: {
+    readonly kv: Pick<KvService, 'beginHistory' | 'keysMax'>;
+    readonly replica: Pick<Replica, 'state'>;
+    readonly self: MemberId;
+  };
+}
+
 export class KvWatches {
-  readonly #context: ClusterContext;
+  readonly #context: KvWatchesContext;
   #stepAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #historyAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /**
@@ -32,7 +42,7 @@ export class KvWatches {
    */
   hasOpenedWatch = false;
 
-  constructor(context: ClusterContext) {
+  constructor(context: KvWatchesContext) {
     this.#context = context;
   }
 

@@ -8,13 +8,14 @@ import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
-import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import { ListExpiredError } from '../../../model/item-list.ts';
 import { AnswerAssembler, answerChunks } from '../../../wire/kv/answer-chunks.ts';
+import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /**
  * Request IDs at or above this value indicate that the sender supports pulling responses. Version 0.2.0 uses lower IDs.
@@ -68,9 +69,15 @@ interface KeptForPeer {
   activeAt: MonotonicMs;
 }
 
+export interface LargeAnswersContext extends Pick<BaseContext, 'router'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'links'>;
+  };
+}
+
 /** Notifies the node that forwarded a request that it is still running, so that the node does not time out. */
 export function announcePreparing(
-  { router }: ClusterContext,
+  { router }: LargeAnswersContext,
   { from, id }: { readonly from: MemberId; readonly id: number },
   effects: ClusterEffect[],
 ): void {
@@ -80,7 +87,7 @@ export function announcePreparing(
 
 /** The sending side, which stores large responses until they are pulled. */
 export class KeptAnswers {
-  readonly #context: ClusterContext;
+  readonly #context: LargeAnswersContext;
   readonly #peers: Map<MemberId, KeptForPeer> = new Map();
   #bytes = 0;
   #ordinaryBytes = 0;
@@ -88,7 +95,7 @@ export class KeptAnswers {
   #now: MonotonicMs = 0;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: ClusterContext) {
+  constructor(context: LargeAnswersContext) {
     this.#context = context;
   }
 
@@ -202,10 +209,10 @@ interface TransfersFromPeer {
 
 /** The receiving side, which pulls large responses from other nodes. */
 export class PulledAnswers {
-  readonly #context: ClusterContext;
+  readonly #context: LargeAnswersContext;
   readonly #peers: Map<MemberId, TransfersFromPeer> = new Map();
 
-  constructor(context: ClusterContext) {
+  constructor(context: LargeAnswersContext) {
     this.#context = context;
   }
 

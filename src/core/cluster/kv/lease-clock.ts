@@ -13,14 +13,15 @@
  */
 import { DeadlineHeap } from '../../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { LeaseResult } from '../../../model/item-list.ts';
 import type { Term } from '../../../model/ids.ts';
+import type { LeaseResult } from '../../../model/item-list.ts';
 import type { Lease, LeaseId } from '../../../model/kv.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, type LeaseCheckpoint } from '../../../wire/kv/batch.ts';
 import { LEASE_CHECKPOINTS_MAX } from '../../../wire/kv/limits.ts';
 import type { StoreOnlyResult } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest, LeaderLeaseRequest } from '../../../wire/kv/request.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { Replica } from '../replica/replica.ts';
 import type { KvProposals } from './kv-proposals.ts';
 import type { OpenRequest, PendingRequests } from './pending-requests.ts';
 
@@ -65,8 +66,14 @@ interface HeldLease {
   isEnding: boolean;
 }
 
+export interface LeaseClockContext extends Pick<BaseContext, 'timing'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'backlog' | 'raft' | 'state' | 'yieldsTo'>;
+  };
+}
+
 export class LeaseClock {
-  readonly #context: ClusterContext;
+  readonly #context: LeaseClockContext;
   readonly #pending: PendingRequests;
   readonly #proposals: KvProposals;
   /** The term for which this node is tracking leases, or undefined while it is not the leader. */
@@ -85,7 +92,7 @@ export class LeaseClock {
   #expiring = 0;
   #expiringUntil = 0;
 
-  constructor(context: ClusterContext, pending: PendingRequests, proposals: KvProposals) {
+  constructor(context: LeaseClockContext, pending: PendingRequests, proposals: KvProposals) {
     this.#context = context;
     this.#pending = pending;
     this.#proposals = proposals;

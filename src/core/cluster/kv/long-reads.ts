@@ -8,9 +8,8 @@ import type { Steps } from '../../../base/steps.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import type { PinnedRead } from '../../kv/kv.ts';
-import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
-import { announcePreparing } from './large-answers.ts';
+import { announcePreparing, type LargeAnswersContext } from './large-answers.ts';
 import { invalid, type KvCaller, listsOf, type PendingRequests, refused } from './pending-requests.ts';
 
 /** The work in one slice, measured in keys that are examined. It takes one or two milliseconds. */
@@ -45,8 +44,10 @@ interface Job extends LongRead {
   readonly number: number;
 }
 
+export type LongReadsContext = LargeAnswersContext;
+
 export class LongReads {
-  readonly #context: ClusterContext;
+  readonly #context: LongReadsContext;
   readonly #pending: PendingRequests;
   /** The unfinished reads, in the order in which they get their next step. */
   readonly #jobs: Set<Job> = new Set();
@@ -59,7 +60,7 @@ export class LongReads {
   #isBlocked = false;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: ClusterContext, pending: PendingRequests) {
+  constructor(context: LongReadsContext, pending: PendingRequests) {
     this.#context = context;
     this.#pending = pending;
   }

@@ -7,12 +7,12 @@
  *   an upper bound from one linearizable read.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterId } from '../../../model/ids.ts';
+import type { ClusterId, MemberId } from '../../../model/ids.ts';
 import type { Revision } from '../../../model/kv.ts';
 import { decodeKvItem, isCompactItem } from '../../../wire/kv/batch.ts';
 import type { ForwardedResponse } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
-import type { ClusterContext } from '../context.ts';
+import type { Replica } from '../replica/replica.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 
 /** The longest time that the response to a compaction waits for this node to apply it. */
@@ -38,8 +38,15 @@ interface Waiter {
   readonly onTimeout: () => void;
 }
 
+export interface MonotonicReadsContext {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'clusterId' | 'knownLeader' | 'state'>;
+    readonly self: MemberId;
+  };
+}
+
 export class MonotonicReads {
-  readonly #context: ClusterContext;
+  readonly #context: MonotonicReadsContext;
   readonly #pending: PendingRequests;
   readonly #waiters: Waiter[] = [];
   /** The cluster that the revisions below belong to. */
@@ -52,7 +59,7 @@ export class MonotonicReads {
   #attemptAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #timeoutMs = FIRST_TIMEOUT_MS;
 
-  constructor(context: ClusterContext, pending: PendingRequests) {
+  constructor(context: MonotonicReadsContext, pending: PendingRequests) {
     this.#context = context;
     this.#pending = pending;
   }

@@ -2,15 +2,15 @@
 import { ByteWriter } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
+import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/item-list.ts';
 import type { KvAnswer, KvRefusal, Revision } from '../../../model/kv.ts';
 import type { StoreAnswer, StoreResult } from '../../../model/store-request.ts';
-import { type PinnedLists, type Reader, sizeOfResult } from '../../../model/item-list.ts';
-import type { ForwardedAnswer } from '../../../wire/peer/peer-message.ts';
 import { type ForwardedResponse, type StoreOnlyResult, writeAnswer } from '../../../wire/kv/reply.ts';
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
-import type { ClusterContext } from '../context.ts';
+import type { ForwardedAnswer } from '../../../wire/peer/peer-message.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect, KvOutcome, StoreOutcome } from '../messages.ts';
-import { FIRST_PULLING_ID, KeptAnswers } from './large-answers.ts';
+import { FIRST_PULLING_ID, KeptAnswers, type LargeAnswersContext } from './large-answers.ts';
 
 /**
  * The maximum size of a response to a version 0.2.0 node. That version cannot pull responses, so the response must fit
@@ -79,8 +79,10 @@ export interface OpenRequest {
   readonly rejects?: { readonly original: OpenRequest; readonly answer: KvAnswer };
 }
 
+export type PendingRequestsContext = Pick<BaseContext, 'router'> & LargeAnswersContext;
+
 export class PendingRequests {
-  readonly #context: ClusterContext;
+  readonly #context: PendingRequestsContext;
   /** The requests that are held until a leader is known. */
   #held: OpenRequest[] = [];
   /** The time at which the held requests are retried. */
@@ -94,7 +96,7 @@ export class PendingRequests {
   open = 0;
   readonly counts = { refused: 0, unknown: 0 };
 
-  constructor(context: ClusterContext) {
+  constructor(context: PendingRequestsContext) {
     this.#context = context;
     this.kept = new KeptAnswers(context);
   }

@@ -11,7 +11,7 @@ import { KV_TXN_PARTS_MAX, LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts'
 import type { ForwardedKvRequest } from '../../../wire/kv/request.ts';
 import { isReadOnly, markIfLarge, validateStoreRequest } from '../../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 
 export interface ForwardedStoreRequest {
   readonly request: ForwardedKvRequest;
@@ -30,7 +30,7 @@ const DONE: StoreResult = { kind: 'done' };
 export function toForwardedStoreRequest(
   request: Exclude<StoreRequest, { kind: 'hash' }>,
   ttlMin: number,
-  { random, pool, config }: Pick<ClusterContext, 'random' | 'pool' | 'config'>,
+  { random, pool, config }: Pick<BaseContext, 'random' | 'pool' | 'config'>,
 ): ForwardedStoreRequest | string {
   switch (request.kind) {
     case 'store': {

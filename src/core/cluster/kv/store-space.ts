@@ -8,9 +8,12 @@ import { featureNumber } from '../../../model/features.ts';
 import { type KvAnswer, sizeLimitReason } from '../../../model/kv.ts';
 import { decodeKvItem, encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_LARGE_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Features } from '../replica/features.ts';
+import type { Replica } from '../replica/replica.ts';
 import { CompactionSchedule, fallbackLimits, HISTORY, UNLIMITED_HISTORY } from './history.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { RESERVE_BYTES_MAX, reserveBytes } from './reserve.ts';
@@ -22,8 +25,16 @@ const RETRY_MS = 1_000;
 const WARNING_INTERVAL_MS = 600_000;
 const QUOTA_BYTES_MAX: number = KV_LARGE_BYTES_MAX - RESERVE_BYTES_MAX;
 
+export interface StoreSpaceContext extends Pick<BaseContext, 'config'> {
+  readonly ownMember: {
+    readonly features: Pick<Features, 'enable' | 'isSupported'>;
+    readonly replica: Pick<Replica, 'configuration' | 'isLeader' | 'raft' | 'state' | 'yieldsTo'>;
+  };
+  readonly peers: Pick<Peers, 'peer'>;
+}
+
 export class StoreSpace {
-  readonly #context: ClusterContext;
+  readonly #context: StoreSpaceContext;
   readonly #pending: PendingRequests;
   readonly #propose: (request: OpenRequest) => void;
   readonly #schedule: CompactionSchedule;
@@ -32,7 +43,7 @@ export class StoreSpace {
   #proposed = { revision: 0, retryAt: Number.NEGATIVE_INFINITY };
   #warnAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: ClusterContext, pending: PendingRequests, propose: (request: OpenRequest) => void) {
+  constructor(context: StoreSpaceContext, pending: PendingRequests, propose: (request: OpenRequest) => void) {
     this.#context = context;
     this.#pending = pending;
     this.#propose = propose;

@@ -6,15 +6,19 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
 import type { GossipRequest } from '../../../model/gossip-request.ts';
 import type { RequestId } from '../../../model/ids.ts';
-import type { SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../serf/messages.ts';
 import { ESSENTIAL_TAGS, TAG_DRAINED, TAG_REMOVED } from '../../../model/tags.ts';
-import type { ClusterContext } from '../context.ts';
+import type { SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../serf/messages.ts';
+import type { BaseContext } from '../base-context.ts';
 import { drop, notify, refusal, reply, warn } from '../effects.ts';
+import type { LivenessWatch } from '../health/liveness-watch.ts';
+import type { ClusterIdentity } from '../identity/cluster-identity.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from '../messages.ts';
+import type { Autopilot } from '../voters/autopilot.ts';
+import type { GracefulLeave } from '../voters/graceful-leave.ts';
 import { EndpointChanges } from './endpoint-changes.ts';
-import type { JoinFailure } from './peers.ts';
-import { MemberViews } from './member-views.ts';
-import { RemovedMembers } from './removed-members.ts';
+import { MemberViews, type MemberViewsContext } from './member-views.ts';
+import type { JoinFailure, Peers } from './peers.ts';
+import { RemovedMembers, type RemovedMembersContext } from './removed-members.ts';
 
 /** Membership changes are batched for this long before the members' addresses are written to disk. */
 const REMEMBER_EVERY_MS = 2_000;
@@ -25,8 +29,31 @@ const COPIED_DATA_ADVICE =
 
 type JoinRequest = ClusterRequest & { readonly kind: 'join' };
 
+type GossipContext = Pick<BaseContext, 'hasChanged' | 'nextRequestId' | 'serf'> &
+  RemovedMembersContext &
+  MemberViewsContext & {
+    readonly clusterIdentity: Pick<ClusterIdentity, 'hasten'>;
+    readonly gracefulLeave: Pick<GracefulLeave, 'onLeftGossip'>;
+    readonly livenessWatch: Pick<LivenessWatch, 'refreshSoon'>;
+    readonly ownMember: {
+      readonly autopilot: Pick<Autopilot, 'evaluateSoon'>;
+      tags(): ReadonlyMap<string, string | undefined>;
+    };
+    readonly peers: Pick<
+      Peers,
+      | 'addressesToRemember'
+      | 'memberChanged'
+      | 'nextJoin'
+      | 'onJoinEnded'
+      | 'readdress'
+      | 'setTags'
+      | 'tags'
+      | 'tagsWith'
+    >;
+  };
+
 export class Gossip {
-  readonly #context: ClusterContext;
+  readonly #context: GossipContext;
   /**
    * The joins in progress. The value is the address if the node started the join itself, and undefined if a caller
    * requested it.
@@ -45,7 +72,7 @@ export class Gossip {
   #leaving: RequestId | undefined;
   #rememberAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: ClusterContext) {
+  constructor(context: GossipContext) {
     this.#context = context;
     this.removed = new RemovedMembers(context);
     this.views = new MemberViews(context);

@@ -7,17 +7,28 @@ import type { MemberId, NodeId } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { Member } from '../../../model/member.ts';
 import type { MemberView } from '../../../model/node-view.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { Gossip } from './gossip.ts';
+import type { Peers } from './peers.ts';
+
+export interface MemberViewsContext extends Pick<BaseContext, 'serf'> {
+  readonly gossip: Pick<Gossip, 'removed'>;
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'configuration'>;
+  };
+  readonly peers: Pick<Peers, 'peer'>;
+}
 
 export class MemberViews {
-  readonly #context: ClusterContext;
+  readonly #context: MemberViewsContext;
   /** The members and the configuration that `#views` was built from. */
   #members: readonly Member[] = [];
   #configuration: Configuration | undefined;
   #views: readonly MemberView[] = [];
   #isStale = true;
 
-  constructor(context: ClusterContext) {
+  constructor(context: MemberViewsContext) {
     this.#context = context;
   }
 

@@ -6,15 +6,29 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
+import type { ClusterClaim } from '../../../model/cluster-claim.ts';
+import type { NodeProof } from '../../../model/identity.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import { FrameCodec } from '../../../wire/peer/frame-codec.ts';
 import { isKvMessage, type PeerFrame, type PeerMessage, type PeerResponse } from '../../../wire/peer/peer-message.ts';
 import { isEncodedAppend } from '../../../wire/raft/rpc.ts';
-import type { RespondToStop } from '../voters/stop-requests.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { drop } from '../effects.ts';
+import type { LivenessWatch } from '../health/liveness-watch.ts';
+import type { ClusterIdentity } from '../identity/cluster-identity.ts';
+import type { ClusterJoin } from '../identity/cluster-join.ts';
+import type { StartCheck } from '../identity/start-check.ts';
+import type { KvService } from '../kv/kv-service.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
-import type { NodeProof } from '../../../model/identity.ts';
+import type { Features } from '../replica/features.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { LoadReports } from '../shards/load-reports.ts';
+import type { ShardHolds } from '../shards/shard-holds.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
+import type { Autopilot } from '../voters/autopilot.ts';
+import type { GracefulLeave } from '../voters/graceful-leave.ts';
+import type { RespondToStop } from '../voters/stop-requests.ts';
+import type { Peers } from './peers.ts';
 import { checkSenderPermission } from './sender-permissions.ts';
 
 /** A peer's response proves for this many heartbeat intervals that the link to it works. */
@@ -22,12 +36,35 @@ const PROOF_HEARTBEATS = 3;
 /** Only members of the Raft group respond, so more entries than this are left over from former members. */
 const ANSWERING_MAX = 64;
 
+interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'timing'> {
+  readonly clusterIdentity: Pick<ClusterIdentity, 'abandonedCluster'>;
+  readonly clusterJoin: Pick<ClusterJoin, 'bind' | 'onAnswer'>;
+  readonly gracefulLeave: Pick<GracefulLeave, 'onEndDrain' | 'onRetired' | 'onVoteKept'>;
+  readonly livenessWatch: Pick<LivenessWatch, 'onHeardFrom'>;
+  readonly ownMember: {
+    readonly autopilot: Pick<Autopilot, 'onStopRequest'>;
+    claim(now: MonotonicMs): ClusterClaim | undefined;
+    readonly features: Pick<Features, 'onTooOld'>;
+    readonly kv: Pick<KvService, 'onPeerMessage'>;
+    readonly loadReports: Pick<LoadReports, 'onMessage'>;
+    readonly replica: Pick<
+      Replica,
+      'clusterId' | 'configuration' | 'isLeader' | 'knownLeader' | 'onPeerMessage' | 'raft' | 'state'
+    >;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'onLeaseFrame' | 'onRaftFrame' | 'onStateAck' | 'onStateMessage'>;
+  };
+  readonly peers: Pick<Peers, 'onHeardFrom' | 'peer' | 'raftEndpoint'>;
+  readonly shardHolds: Pick<ShardHolds, 'answerTo' | 'onAnswer'>;
+  readonly startCheck: Pick<StartCheck, 'isWaiting'>;
+}
+
 export class PeerRouter {
-  readonly #context: ClusterContext;
+  readonly #context: PeerRouterContext;
   readonly #codec: FrameCodec = new FrameCodec();
   readonly #answeredAt: Map<MemberId, MonotonicMs> = new Map();
 
-  constructor(context: ClusterContext) {
+  constructor(context: PeerRouterContext) {
     this.#context = context;
   }
 

@@ -12,6 +12,7 @@ import type { JoinName } from '../../../model/join-name.ts';
 import { isPresent, type Member } from '../../../model/member.ts';
 import { type MergeStatus, mergeStatusOf } from '../../../model/merge-status.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
+import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../../model/shard-settings.ts';
 import {
   applicationState,
   TAG_HEALTH_PROBLEM,
@@ -31,11 +32,10 @@ import {
   TAG_YIELDS,
   TAG_ZONE,
 } from '../../../model/tags.ts';
-import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../../model/shard-settings.ts';
 import type { Serf } from '../../serf/serf.ts';
-import type { ClusterContext } from '../context.ts';
-import type { ClusterInput } from '../messages.ts';
 import type { Deployment, NodeTraits } from '../../sharding/messages.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { ClusterInput } from '../messages.ts';
 import { PeerTable } from './peer-table.ts';
 
 /** The maximum number of discovered addresses to track that do not belong to a member yet. */
@@ -93,6 +93,8 @@ interface DiscoveredAddress {
   nextAt: MonotonicMs;
 }
 
+type PeersContext = Pick<BaseContext, 'config' | 'random' | 'serf'>;
+
 export class Peers {
   readonly #serf: Serf;
   readonly #random: Random;
@@ -114,7 +116,7 @@ export class Peers {
   #isTableStale = false;
   #compareAt: MonotonicMs = 0;
 
-  constructor({ serf, random, config }: ClusterContext) {
+  constructor({ serf, random, config }: PeersContext) {
     this.#serf = serf;
     this.#random = random;
     this.#self = config.nodeId;

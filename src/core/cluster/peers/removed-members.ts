@@ -2,20 +2,29 @@
  * Tracks members that an operator has removed from the cluster. They stay in gossip as long as they run, so that they
  * can be added again, but they are reported to observers as having left.
  */
-import type { Member } from '../../../model/member.ts';
 import type { NodeId } from '../../../model/ids.ts';
+import type { Member } from '../../../model/member.ts';
 import type { NodeEvent } from '../../../model/node-event.ts';
 import { TAG_REMOVED } from '../../../model/tags.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { Peers } from './peers.ts';
 
 type MemberEvent = Extract<NodeEvent, { readonly member: Member }>;
 
+export interface RemovedMembersContext extends Pick<BaseContext, 'config' | 'serf'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'state'>;
+  };
+  readonly peers: Pick<Peers, 'peer'>;
+}
+
 export class RemovedMembers {
-  readonly #context: ClusterContext;
+  readonly #context: RemovedMembersContext;
   /** The members that have been reported as having left. */
   readonly #reportedAsLeft: Set<string> = new Set();
 
-  constructor(context: ClusterContext) {
+  constructor(context: RemovedMembersContext) {
     this.#context = context;
   }
 

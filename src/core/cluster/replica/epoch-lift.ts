@@ -5,13 +5,16 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBetween } from '../../../base/random.ts';
-import { type MemberId, memberId, nodeIdOf, type NodeId, type DataId } from '../../../model/ids.ts';
+import { type Boot, type DataId, memberId, type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import type { ShardMap } from '../../../model/shard-map.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import { mintBoot } from '../identity/cluster-creation.ts';
+import type { ClusterIdentity } from '../identity/cluster-identity.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
+import type { Replica } from './replica.ts';
 
 /** The number of entries in each proposal. */
 const BATCH = 500;
@@ -31,8 +34,18 @@ const NO_OP_COMMAND: Uint8Array = encodeCommand({
   member: memberId('-' as NodeId, '0'.repeat(16) as DataId),
 });
 
+interface EpochLiftContext extends Pick<BaseContext, 'random'> {
+  readonly clusterIdentity: Pick<ClusterIdentity, 'yieldedEpoch'>;
+  readonly ownMember: {
+    renewOwnership(boot: Boot, now: MonotonicMs, effects: ClusterEffect[]): void;
+    readonly replica: Pick<Replica, 'isLeader' | 'propose' | 'raft' | 'state' | 'yieldsTo'>;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'boot' | 'sharding'>;
+  };
+}
+
 export class EpochLift {
-  readonly #context: ClusterContext;
+  readonly #context: EpochLiftContext;
   #above = 0;
   #renewAt: MonotonicMs | undefined;
   #warnedOf = 0;
@@ -40,7 +53,7 @@ export class EpochLift {
     | { readonly map: ShardMap; readonly self: MemberId; readonly boot: number; readonly epoch: number }
     | undefined;
 
-  constructor(context: ClusterContext) {
+  constructor(context: EpochLiftContext) {
     this.#context = context;
   }
 

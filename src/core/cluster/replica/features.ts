@@ -14,14 +14,16 @@ import {
   LAST_FEATURE,
 } from '../../../model/features.ts';
 import { type MemberId, type NodeId, nodeIdOf, type RequestId, type Term } from '../../../model/ids.ts';
+import { shellOperand } from '../../../model/text/printed-text.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer } from '../peers/peers.ts';
+import type { Peer, Peers } from '../peers/peers.ts';
 import type { ConsensusEffect } from './consensus.ts';
-import { shellOperand } from '../../../model/text/printed-text.ts';
+import type { NumberRecords } from './number-records.ts';
+import type { Replica } from './replica.ts';
 
 /** The maximum number of nodes listed in a rejection message. */
 const LISTED_NODES_MAX = 5;
@@ -34,8 +36,16 @@ interface Laggard {
   readonly condition: 'alive' | 'down' | 'unknown';
 }
 
+interface FeaturesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'router'> {
+  readonly ownMember: {
+    readonly records: Pick<NumberRecords, 'read' | 'write'>;
+    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'isLeader' | 'raft' | 'state' | 'step'>;
+  };
+  readonly peers: Pick<Peers, 'all' | 'hasLeft' | 'peer'>;
+}
+
 export class Features {
-  readonly #context: ClusterContext;
+  readonly #context: FeaturesContext;
   readonly #known: readonly Feature[];
   /** The entry that enables a feature, if this leader has appended it but not yet applied it. */
   #appended: { readonly number: number; readonly term: Term } | undefined;
@@ -49,7 +59,7 @@ export class Features {
   #tooOld: { readonly since: string; readonly until: MonotonicMs } | undefined;
 
   /** Tests can pass `known` to replace the feature table. */
-  constructor(context: ClusterContext, known: readonly Feature[] = FEATURES) {
+  constructor(context: FeaturesContext, known: readonly Feature[] = FEATURES) {
     this.#context = context;
     this.#known = known;
   }

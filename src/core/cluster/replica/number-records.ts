@@ -6,8 +6,9 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type DataId, type LogIndex, type MemberId, memberId, type NodeId, type Term } from '../../../model/ids.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
-import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Consensus } from './consensus.ts';
+import type { ReplicatedState } from './replicated-state.ts';
 
 /**
  * The name of a record:
@@ -41,12 +42,22 @@ export function recordMembers(name: RecordName): readonly MemberId[] {
   return MEMBERS[name];
 }
 
+interface NumberRecordsContext {
+  readonly ownMember: {
+    readonly replica: {
+      propose(items: readonly Uint8Array[], now: MonotonicMs, effects: ClusterEffect[]): void;
+      readonly raft: Consensus | undefined;
+      readonly state: ReplicatedState;
+    };
+  };
+}
+
 export class NumberRecords {
-  readonly #context: ClusterContext;
+  readonly #context: NumberRecordsContext;
   /** The last log position after this leader's most recent write of a record. */
   #written: { readonly term: Term; readonly index: LogIndex } | undefined;
 
-  constructor(context: ClusterContext) {
+  constructor(context: NumberRecordsContext) {
     this.#context = context;
   }
 

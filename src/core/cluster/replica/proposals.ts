@@ -3,9 +3,10 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId } from '../../../model/ids.ts';
 import { type Command, encodeCommand } from '../../../wire/command/command.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { type Done, toFailedOutcome } from '../effects.ts';
 import type { ClusterEffect, ClusterOutcome } from '../messages.ts';
+import type { Replica } from './replica.ts';
 
 interface Proposal {
   readonly done: Done;
@@ -14,11 +15,17 @@ interface Proposal {
   index: LogIndex | undefined;
 }
 
+interface ProposalsContext extends Pick<BaseContext, 'nextRequestId'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'state' | 'step'>;
+  };
+}
+
 export class Proposals {
-  readonly #context: ClusterContext;
+  readonly #context: ProposalsContext;
   readonly #pending: Map<RequestId, Proposal> = new Map();
 
-  constructor(context: ClusterContext) {
+  constructor(context: ProposalsContext) {
     this.#context = context;
   }
 

@@ -7,25 +7,30 @@ import { assert, present, unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { inOneTurn, type Steps } from '../../../base/steps.ts';
-import type { EtcdLog } from '../../etcd-backend/etcd-backend.ts';
-import type { EtcdInput } from '../../etcd-backend/messages.ts';
-import type { FollowPace } from '../../../model/follow-pace.ts';
-import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../model/ids.ts';
-import { NO_INDEX, NO_TERM, nodeIdOf } from '../../../model/ids.ts';
-import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/log.ts';
-import type { BacklogChange } from '../../../model/link-backlog.ts';
-import { leaderSilentMs } from '../../../model/timing.ts';
 import type { DiskSpace } from '../../../model/disk-space.ts';
-import type { RaftInput } from '../../raft/messages.ts';
-import { Raft } from '../../raft/raft.ts';
+import type { FollowPace } from '../../../model/follow-pace.ts';
+import type { ClusterId, LogIndex, MemberId, NodeId, RequestId, Term } from '../../../model/ids.ts';
+import { NO_INDEX, NO_TERM, nodeIdOf } from '../../../model/ids.ts';
+import type { BacklogChange } from '../../../model/link-backlog.ts';
+import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../model/log.ts';
+import { leaderSilentMs } from '../../../model/timing.ts';
 import { decodeKvBatch, type KvBatch } from '../../../wire/kv/batch.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import { decodeRaftMessage, encodeRaftMessage } from '../../../wire/raft/rpc.ts';
-import type { ClusterContext } from '../context.ts';
+import type { EtcdLog } from '../../etcd-backend/etcd-backend.ts';
+import type { EtcdInput } from '../../etcd-backend/messages.ts';
+import type { WantedResults } from '../../kv/kv.ts';
+import type { RaftEvent, RaftInput, RaftOutcome } from '../../raft/messages.ts';
+import { Raft } from '../../raft/raft.ts';
+import type { Sharding } from '../../sharding/sharding.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { LinkBacklogs } from '../peers/link-backlogs.ts';
+import type { LeaseRelay } from '../shards/lease-relay.ts';
+import type { ClusterTiming } from '../timing/cluster-timing.ts';
 import { CatchUp } from './catch-up.ts';
 import type { Consensus, ConsensusEffect } from './consensus.ts';
+import type { Features } from './features.ts';
 import { entriesAfterApplied, type FollowChoice, FollowClient, FollowServer } from './following.ts';
 import {
   type Applied,
@@ -35,8 +40,8 @@ import {
   type ReadImage,
   ReplicatedState,
 } from './replicated-state.ts';
-import { Snapshots } from './snapshots.ts';
-import { ChecksumExchange } from './state-checksums.ts';
+import { Snapshots, type SnapshotsContext } from './snapshots.ts';
+import { ChecksumExchange, type StateChecksumsContext } from './state-checksums.ts';
 import { type Continuation, StoreBacklog } from './store-backlog.ts';
 import { applyEntry, unreadableEntry, unreadableSnapshot } from './unreadable-state.ts';
 
@@ -52,13 +57,48 @@ export interface KnownLeader {
   readonly term: Term;
 }
 
+type ReplicaContext = Pick<
+  BaseContext,
+  'config' | 'hasChanged' | 'nextRequestId' | 'pool' | 'random' | 'router' | 'timing'
+> &
+  SnapshotsContext &
+  StateChecksumsContext & {
+    readonly clusterJoin: {
+      onClusterIdentified(
+        input: Extract<ConsensusEffect, { kind: 'belongs' }>,
+        now: MonotonicMs,
+        effects: ClusterEffect[],
+      ): void;
+    };
+    readonly ownMember: {
+      readonly features: Pick<Features, 'isWithheld' | 'mayFollow' | 'readsFor'>;
+      readonly kv: {
+        wantedResults(entry: Entry): WantedResults;
+      };
+      onApplied(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void;
+      onCommand(entry: Entry, applied: Applied, now: MonotonicMs, effects: ClusterEffect[]): void;
+      onRaftEvent(event: RaftEvent, now: MonotonicMs, effects: ClusterEffect[]): void;
+      onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): void;
+      onSnapshot(index: LogIndex, shardImage: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void;
+      readonly quietHeartbeats: {
+        sendGrant(to: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void;
+      };
+      readonly shardingDriver: {
+        readonly relay: Pick<LeaseRelay, 'onPoll'>;
+        renewThrough(voter: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void;
+        readonly sharding: Sharding;
+      };
+      readonly timing: Pick<ClusterTiming, 'adopt' | 'raftInput'>;
+    };
+  };
+
 export class Replica {
   readonly state: ReplicatedState = new ReplicatedState();
   readonly backlog: StoreBacklog;
   readonly snapshots: Snapshots;
   readonly links: LinkBacklogs = new LinkBacklogs();
   readonly catchUp: CatchUp = new CatchUp(this.state);
-  readonly #context: ClusterContext;
+  readonly #context: ReplicaContext;
   readonly #followers: FollowServer = new FollowServer();
   readonly #client: FollowClient;
   readonly #checksums: ChecksumExchange;
@@ -83,7 +123,7 @@ export class Replica {
   messagesReceived = 0;
   messagesDropped = 0;
 
-  constructor(context: ClusterContext) {
+  constructor(context: ReplicaContext) {
     this.#context = context;
     this.#client = new FollowClient(context.random);
     this.backlog = new StoreBacklog(this.state.kv, context.config.sliceWork);

@@ -4,7 +4,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
 import type { SnapshotMeta } from '../../../model/log.ts';
 import type { PartRequest } from '../../../model/snapshot-parts.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { ImageDecoder, type ImageStream } from './image-stream.ts';
 import type { ReadImage } from './replicated-state.ts';
@@ -40,13 +40,15 @@ export interface ReceivedInParts {
   readonly hasKeys: boolean;
 }
 
+export type SnapshotDraftsContext = Pick<BaseContext, 'nextRequestId' | 'router'>;
+
 export class SnapshotDrafts {
-  readonly #context: ClusterContext;
+  readonly #context: SnapshotDraftsContext;
   readonly #waiting: Map<RequestId, Then<Uint8Array>> = new Map();
   #own: ImageStream | undefined;
   #incoming: Incoming | undefined;
 
-  constructor(context: ClusterContext) {
+  constructor(context: SnapshotDraftsContext) {
     this.#context = context;
   }
 

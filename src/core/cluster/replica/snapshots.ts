@@ -7,16 +7,16 @@ import { inOneTurn, type Steps } from '../../../base/steps.ts';
 import { type LogIndex, type MemberId, NO_INDEX, NO_TERM, nodeIdOf, type RequestId } from '../../../model/ids.ts';
 import type { SnapshotMeta } from '../../../model/log.ts';
 import { PART_BYTES, WHOLE_PARTS_MAX } from '../../../model/snapshot-parts.ts';
-import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import { KV_BYTES_MAX } from '../../../wire/kv/limits.ts';
-import type { ClusterContext } from '../context.ts';
+import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
+import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { ImageStream } from './image-stream.ts';
 import { LongWork } from './long-work.ts';
 import type { Replica } from './replica.ts';
 import { type OpenImage, type ReadImage, readImage } from './replicated-state.ts';
-import { SnapshotDrafts } from './snapshot-drafts.ts';
+import { SnapshotDrafts, type SnapshotDraftsContext } from './snapshot-drafts.ts';
 import { DEFAULT_SNAPSHOT_POLICY, SnapshotSchedule } from './snapshot-schedule.ts';
 import { close, type Outgoing, SnapshotSender, type TransferEvent } from './snapshot-sender.ts';
 import { isPlausible, type SnapshotChunk, SnapshotReceiver } from './snapshot-transfer.ts';
@@ -47,8 +47,10 @@ type Installed = (image: ReadImage | DecodeError, now: MonotonicMs, effects: Clu
 
 type Receiver = Pick<Outgoing, 'to' | 'forRaft' | 'term'>;
 
+export type SnapshotsContext = Pick<BaseContext, 'config' | 'random' | 'router'> & SnapshotDraftsContext;
+
 export class Snapshots {
-  readonly #context: ClusterContext;
+  readonly #context: SnapshotsContext;
   readonly #replica: Replica;
   readonly #schedule: SnapshotSchedule;
   readonly #sender: SnapshotSender;
@@ -77,7 +79,7 @@ export class Snapshots {
   /** The index of the last entry that came from the log, rather than from a followed voter. */
   #committedIndex: LogIndex = NO_INDEX;
 
-  constructor(context: ClusterContext, replica: Replica) {
+  constructor(context: SnapshotsContext, replica: Replica) {
     this.#context = context;
     this.#replica = replica;
     this.#sender = new SnapshotSender(replica.links);

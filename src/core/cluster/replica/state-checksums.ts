@@ -5,7 +5,7 @@
  */
 import type { LogIndex, MemberId } from '../../../model/ids.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from './replica.ts';
@@ -90,16 +90,18 @@ export class StateChecksums {
 
 type ChecksumMessage = Extract<PeerMessage, { kind: 'digest' | 'digestDiffers' }>;
 
+export type StateChecksumsContext = Pick<BaseContext, 'config' | 'router'>;
+
 /** Sends digests to the leader, which compares them and distributes the verdicts. */
 export class ChecksumExchange {
-  readonly #context: ClusterContext;
+  readonly #context: StateChecksumsContext;
   readonly #replica: Replica;
   readonly #entriesPerDigest: number;
   readonly #digests: StateChecksums = new StateChecksums();
   /** This node's own digests. */
   readonly #own: Map<LogIndex, number> = new Map();
 
-  constructor(context: ClusterContext, replica: Replica) {
+  constructor(context: StateChecksumsContext, replica: Replica) {
     this.#context = context;
     this.#replica = replica;
     this.#entriesPerDigest = context.config.snapshots?.digests ?? DIGEST_ENTRIES;

@@ -11,8 +11,9 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import type { LeaseRelease, LeaseRenew } from '../../../wire/sharding/lease.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /** The maximum number of tracked exchanges. Forgetting them only costs each follower one more packet. */
 const EXCHANGES_MAX = 4_096;
@@ -22,13 +23,20 @@ const HELD_MAX = 1_024;
 /** The progress of a routine renewal and its poll. The voter responds to the poll once both have been handled. */
 type Exchange = 'renewed' | 'answered' | { readonly poller: MemberId };
 
+export interface LeaseRelayContext extends Pick<BaseContext, 'router'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'answerPoll' | 'pace' | 'raft'>;
+    readonly self: MemberId;
+  };
+}
+
 export class LeaseRelay {
-  readonly #context: ClusterContext;
+  readonly #context: LeaseRelayContext;
   readonly #exchanges: Map<NodeId, Exchange> = new Map();
   #held: { readonly bytes: Uint8Array; readonly relayFor: NodeId }[] = [];
   #flushAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: ClusterContext) {
+  constructor(context: LeaseRelayContext) {
     this.#context = context;
   }
 

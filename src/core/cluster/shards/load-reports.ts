@@ -15,18 +15,28 @@ import {
   type ShardLoad,
 } from '../../../model/shard-load.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from './sharding-driver.ts';
 
 type LoadMessage = Extract<PeerMessage, { kind: 'load' }>;
+
+interface LoadReportsContext extends Pick<BaseContext, 'router'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'followed' | 'isInGroup' | 'isLeader' | 'raft'>;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'sharding' | 'step'>;
+  };
+}
 
 export class LoadReports {
   /** The load that has been reported to this node, whether or not shards are balanced by load. */
   total = 0;
-  readonly #context: ClusterContext;
+  readonly #context: LoadReportsContext;
   #open: { readonly since: MonotonicMs; readonly shardCount: number; readonly loads: Map<number, number> } | undefined;
 
-  constructor(context: ClusterContext) {
+  constructor(context: LoadReportsContext) {
     this.#context = context;
   }
 

@@ -7,7 +7,8 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { PeerResponse } from '../../../wire/peer/peer-message.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { NodeStateTracker } from '../health/node-state-tracker.ts';
 import type { NodeStateInput } from '../health/node-state.ts';
 import { isLeftOut } from '../health/waiting.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -21,14 +22,18 @@ export interface ShardHold {
   readonly until: MonotonicMs;
 }
 
+interface ShardHoldsContext extends Pick<BaseContext, 'config' | 'router'> {
+  readonly nodeState: Pick<NodeStateTracker, 'leader'>;
+}
+
 export class ShardHolds {
-  readonly #context: ClusterContext;
+  readonly #context: ShardHoldsContext;
   /** The holds that this leader has placed on nodes. */
   readonly #held: Map<NodeId, ShardHold> = new Map();
   #own: ShardHold | undefined;
   #askedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: ClusterContext) {
+  constructor(context: ShardHoldsContext) {
     this.#context = context;
   }
 

@@ -10,6 +10,7 @@
 import { concatBytes } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Boot, isAttachedBoot, type LogIndex, type NodeId, type ShardId } from '../../../model/ids.ts';
+import type { HandOverStats } from '../../../model/node-stats.ts';
 import {
   type FormerOwner,
   HANDED_OVER_BYTES_MAX,
@@ -17,10 +18,11 @@ import {
   SHARD_STATE_BYTES_MAX,
   type ShardState,
 } from '../../../model/shard-map.ts';
-import type { HandOverStats } from '../../../model/node-stats.ts';
 import type { PeerMessage, StatePiece } from '../../../wire/peer/peer-message.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /** The size of one message. It is small because heartbeats share the link. */
 const MESSAGE_BYTES = 256 * 1024;
@@ -68,8 +70,15 @@ interface Incoming {
   received: number;
 }
 
+export interface ShardStateTransferContext extends Pick<BaseContext, 'config' | 'router'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'links'>;
+  };
+  readonly peers: Pick<Peers, 'peer'>;
+}
+
 export class ShardStateTransfer {
-  readonly #context: ClusterContext;
+  readonly #context: ShardStateTransferContext;
   #boot: Boot;
   readonly #outgoing: Map<NodeId, Outgoing> = new Map();
   readonly #incoming: Map<ShardId, Incoming> = new Map();
@@ -97,7 +106,7 @@ export class ShardStateTransfer {
   #seq = 0;
   #incomingBytes = 0;
 
-  constructor(context: ClusterContext, boot: Boot) {
+  constructor(context: ShardStateTransferContext, boot: Boot) {
     this.#context = context;
     this.#boot = boot;
   }

@@ -13,6 +13,10 @@ import { isAttachedBoot, NO_INDEX, nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration, Entry } from '../../../model/log.ts';
 import type { ShardMap } from '../../../model/shard-map.ts';
 import { awaitsAdmission, TAG_ATTACHMENT } from '../../../model/tags.ts';
+import { formatExactDuration } from '../../../model/text/durations.ts';
+import { encodeCommand } from '../../../wire/command/command.ts';
+import { decodeLeaseMessage, encodeLeaseMessage } from '../../../wire/sharding/lease.ts';
+import { decodeShardCommand, encodeShardCommand } from '../../../wire/sharding/map-entry.ts';
 import type { RaftEvent } from '../../raft/messages.ts';
 import type {
   FailingApplications,
@@ -22,16 +26,26 @@ import type {
   WrittenShardCommand,
 } from '../../sharding/messages.ts';
 import type { Sharding } from '../../sharding/sharding.ts';
-import { encodeCommand } from '../../../wire/command/command.ts';
-import { decodeLeaseMessage, encodeLeaseMessage } from '../../../wire/sharding/lease.ts';
-import { decodeShardCommand, encodeShardCommand } from '../../../wire/sharding/map-entry.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { drop, notify, warn } from '../effects.ts';
+import type { LivenessWatch } from '../health/liveness-watch.ts';
+import type { StartCheck } from '../identity/start-check.ts';
+import type { KvService } from '../kv/kv-service.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
+import type { Gossip } from '../peers/gossip.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Features } from '../replica/features.ts';
+import type { Replica } from '../replica/replica.ts';
 import { unreadableEntry } from '../replica/unreadable-state.ts';
-import { LeaseRelay } from './lease-relay.ts';
-import { ShardStateTransfer, type StateAck, type StateMessage } from './shard-state-transfer.ts';
-import { formatExactDuration } from '../../../model/text/durations.ts';
+import type { QuietHeartbeats } from '../timing/quiet-heartbeats.ts';
+import { LeaseRelay, type LeaseRelayContext } from './lease-relay.ts';
+import type { ShardHolds } from './shard-holds.ts';
+import {
+  ShardStateTransfer,
+  type ShardStateTransferContext,
+  type StateAck,
+  type StateMessage,
+} from './shard-state-transfer.ts';
 
 /**
  * The maximum number of routes. Each owner has one route, which identifies the member that relays responses to it if it
@@ -50,11 +64,41 @@ interface LastInputs {
   isReady: boolean;
 }
 
+type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router'> &
+  ShardStateTransferContext &
+  LeaseRelayContext & {
+    readonly gossip: Pick<Gossip, 'publishUrgently'>;
+    readonly livenessWatch: Pick<LivenessWatch, 'onRenewal'>;
+    readonly ownMember: {
+      readonly features: Pick<Features, 'enable' | 'needed'>;
+      readonly kv: Pick<KvService, 'isLogSettled'>;
+      readonly quietHeartbeats: Pick<QuietHeartbeats, 'holdGrant'>;
+      readonly replica: Pick<
+        Replica,
+        | 'clusterId'
+        | 'configuration'
+        | 'followed'
+        | 'hasVoters'
+        | 'isInGroup'
+        | 'knownLeader'
+        | 'pace'
+        | 'propose'
+        | 'raft'
+        | 'sendThroughVoter'
+        | 'state'
+      >;
+      readonly self: MemberId;
+    };
+    readonly peers: Pick<Peers, 'peer' | 'shardCandidates' | 'tags' | 'traits'>;
+    readonly shardHolds: Pick<ShardHolds, 'onHeld'>;
+    readonly startCheck: Pick<StartCheck, 'isReplaying'>;
+  };
+
 export class ShardingDriver {
   readonly sharding: Sharding;
   readonly stateTransfer: ShardStateTransfer;
   readonly relay: LeaseRelay;
-  readonly #context: ClusterContext;
+  readonly #context: ShardingDriverContext;
   /** The latest map, while it may be older than one that this node reported before it restarted. */
   #unreportedMap: ShardMap | undefined;
   readonly #routes: Map<NodeId, MemberId> = new Map();
@@ -75,7 +119,7 @@ export class ShardingDriver {
   /** Whether this node was asked to drain and no longer appears in any shard map. */
   isDrained = false;
 
-  constructor(context: ClusterContext, sharding: Sharding) {
+  constructor(context: ShardingDriverContext, sharding: Sharding) {
     this.#context = context;
     this.sharding = sharding;
     this.stateTransfer = new ShardStateTransfer(context, sharding.boot);

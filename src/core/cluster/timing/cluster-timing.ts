@@ -14,13 +14,25 @@ import {
 } from '../../../model/timing.ts';
 import type { RaftInput } from '../../raft/messages.ts';
 import type { ShardingInput } from '../../sharding/messages.ts';
+import type { BaseContext } from '../base-context.ts';
 import { ownTiming } from '../config.ts';
-import type { ClusterContext } from '../context.ts';
 import { notify, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { NumberRecords } from '../replica/number-records.ts';
+import type { Replica } from '../replica/replica.ts';
+
+interface ClusterTimingContext extends Pick<BaseContext, 'config'> {
+  readonly ownMember: {
+    readonly records: Pick<NumberRecords, 'read'>;
+    readonly replica: Pick<Replica, 'pace' | 'state' | 'step'>;
+    readonly shardingDriver: {
+      step(input: ShardingInput, now: MonotonicMs, effects: ClusterEffect[]): void;
+    };
+  };
+}
 
 export class ClusterTiming {
-  readonly #context: ClusterContext;
+  readonly #context: ClusterTimingContext;
   readonly #own: Timing;
   /** The timing that the cluster was created with. Until that is known, it is the timing in this node's options. */
   #initial: Timing;
@@ -29,7 +41,7 @@ export class ClusterTiming {
   #reported: AppliedTiming | undefined;
   #hasComparedOptions = false;
 
-  constructor(context: ClusterContext) {
+  constructor(context: ClusterTimingContext) {
     this.#context = context;
     this.#own = ownTiming(context.config);
     this.#initial = this.#own;

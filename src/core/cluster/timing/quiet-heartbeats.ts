@@ -6,8 +6,12 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, MemberId } from '../../../model/ids.ts';
 import { leaderLeaseMs } from '../../raft/config.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { KvService } from '../kv/kv-service.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
+import type { ClusterTiming } from './cluster-timing.ts';
 
 /** The longest quiet interval. Voters renew their leases at this interval, with their heartbeat responses. */
 export const QUIET_HEARTBEAT_MS = 100;
@@ -16,8 +20,17 @@ const LATENESS_MS = 50;
 /** How long the leader must have been free of work and delays. */
 const QUIET_AFTER_MS = 10_000;
 
+interface QuietHeartbeatsContext extends Pick<BaseContext, 'router' | 'timing'> {
+  readonly ownMember: {
+    readonly kv: Pick<KvService, 'isIdle'>;
+    readonly replica: Pick<Replica, 'hasVoters' | 'isLeader' | 'raft' | 'step'>;
+    readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
+    readonly timing: Pick<ClusterTiming, 'current' | 'isAdaptive'>;
+  };
+}
+
 export class QuietHeartbeats {
-  readonly #context: ClusterContext;
+  readonly #context: QuietHeartbeatsContext;
   #quietFrom: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** The quiet interval, or undefined while the usual one is in use. */
   #intervalMs: number | undefined;
@@ -25,7 +38,7 @@ export class QuietHeartbeats {
   /** The grant that waits for each voter's next heartbeat. */
   readonly #grants: Map<MemberId, Uint8Array> = new Map();
 
-  constructor(context: ClusterContext) {
+  constructor(context: QuietHeartbeatsContext) {
     this.#context = context;
   }
 

@@ -3,7 +3,9 @@
  * process more than the work itself, and Node.js wakes up even for a timer that has been postponed in the meantime.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import { QUIET_HEARTBEAT_MS } from './quiet-heartbeats.ts';
 
 /** Timers are exact for this long after a change, because the components are probably still reacting to it. */
@@ -15,11 +17,18 @@ const OVERDUE_MS = 25;
 /** If the heartbeats stop, the deferred timers run at most this long after the last one. */
 const SILENCE_MS = 500;
 
+interface TimerCoalescingContext extends Pick<BaseContext, 'timing'> {
+  readonly ownMember: {
+    readonly replica: Pick<Replica, 'hasVoters' | 'isLeader' | 'leaderHeardAt'>;
+    readonly shardingDriver: Pick<ShardingDriver, 'relay' | 'sharding'>;
+  };
+}
+
 export class TimerCoalescing {
-  readonly #context: ClusterContext;
+  readonly #context: TimerCoalescingContext;
   #exactUntil: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: ClusterContext) {
+  constructor(context: TimerCoalescingContext) {
     this.#context = context;
   }
 

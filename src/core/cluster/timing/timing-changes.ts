@@ -16,10 +16,18 @@ import {
   timingProblem,
 } from '../../../model/timing.ts';
 import { leaderLeaseMs } from '../../raft/config.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { type Done, refusal, warn } from '../effects.ts';
+import type { ClusterJoin } from '../identity/cluster-join.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Features } from '../replica/features.ts';
+import type { NumberRecords } from '../replica/number-records.ts';
+import type { Proposals } from '../replica/proposals.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import { Adaptation, hasManyIncidents } from './adaptation.ts';
+import type { ClusterTiming } from './cluster-timing.ts';
 
 /** The interval between the leader's decisions. */
 const EVALUATE_MS = 250;
@@ -34,8 +42,25 @@ const NO_ELECTIONS =
   'this cluster stores its log in etcd, so it has no heartbeat interval or election timeout: ' +
   'only the lease can be changed';
 
+interface TimingChangesContext extends Pick<BaseContext, 'config' | 'nextRequestId' | 'wallMs'> {
+  readonly clusterJoin: Pick<ClusterJoin, 'createdMs'>;
+  readonly ownMember: {
+    readonly features: Pick<Features, 'enable'>;
+    readonly proposals: Pick<Proposals, 'submit'>;
+    readonly records: Pick<NumberRecords, 'isWriting' | 'write'>;
+    readonly replica: Pick<
+      Replica,
+      'clusterId' | 'configuration' | 'hasVoters' | 'isLeader' | 'raft' | 'state' | 'step' | 'yieldsTo'
+    >;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'sharding' | 'step'>;
+    readonly timing: Pick<ClusterTiming, 'current' | 'isAdaptive' | 'record'>;
+  };
+  readonly peers: Pick<Peers, 'peer' | 'shardCandidates' | 'unfit'>;
+}
+
 export class TimingChanges {
-  readonly #context: ClusterContext;
+  readonly #context: TimingChangesContext;
   #isInFlight = false;
   /** An operator's request that is waiting for the entry in flight. */
   #queued: { readonly change: TimingChange; readonly done: Done } | undefined;
@@ -45,7 +70,7 @@ export class TimingChanges {
   #distantHandOverAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #hasReportedLaggards = false;
 
-  constructor(context: ClusterContext) {
+  constructor(context: TimingChangesContext) {
     this.#context = context;
   }
 

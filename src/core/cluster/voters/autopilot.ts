@@ -7,14 +7,22 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, NodeId, RequestId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
-import type { MembershipChange, RaftEvent, RaftOutcome } from '../../raft/messages.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
-import type { ClusterContext } from '../context.ts';
+import type { MembershipChange, RaftEvent, RaftOutcome } from '../../raft/messages.ts';
+import type { BaseContext } from '../base-context.ts';
 import { type Done, notify, refusal } from '../effects.ts';
+import type { ClusterCreation } from '../identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from '../messages.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Features } from '../replica/features.ts';
+import type { NumberRecords } from '../replica/number-records.ts';
+import type { Replica } from '../replica/replica.ts';
 import { type AutopilotInput, nextChange, type Presence, successor } from './autopilot-plan.ts';
+import type { ClusterSize } from './cluster-size.ts';
+import type { GracefulLeave } from './graceful-leave.ts';
 import { LearnerWatch } from './learner-watch.ts';
-import { SmallNodes } from './small-nodes.ts';
+import type { Pauses } from './pauses.ts';
+import { SmallNodes, type SmallNodesContext } from './small-nodes.ts';
 import { planStops, type StoppingVoter } from './stop-plan.ts';
 import { type RespondToStop, StopRequests } from './stop-requests.ts';
 
@@ -39,8 +47,38 @@ type PendingRequest =
       readonly done: Done;
     };
 
+type AutopilotContext = Pick<BaseContext, 'config' | 'nextRequestId' | 'serf' | 'wallMs'> &
+  SmallNodesContext & {
+    readonly clusterCreation: Pick<ClusterCreation, 'founders'>;
+    readonly gracefulLeave: Pick<GracefulLeave, 'phase'>;
+    readonly ownMember: {
+      readonly features: Pick<Features, 'isLockedOut' | 'problemOf' | 'updateRecord'>;
+      readonly pauses: Pick<Pauses, 'active' | 'votersKept'>;
+      readonly records: Pick<NumberRecords, 'isWriting'>;
+      readonly replica: Pick<
+        Replica,
+        | 'clusterId'
+        | 'configuration'
+        | 'hasVoters'
+        | 'isLeader'
+        | 'isShortOfDiskSpace'
+        | 'propose'
+        | 'raft'
+        | 'state'
+        | 'step'
+        | 'yieldsTo'
+      >;
+      readonly self: MemberId;
+      readonly size: Pick<
+        ClusterSize,
+        'declaredSize' | 'recordShrink' | 'refreshRecords' | 'updateRecords' | 'votersMin'
+      >;
+    };
+    readonly peers: Pick<Peers, 'alive' | 'hasLeft' | 'isLeaving' | 'mostPreferred' | 'peer' | 'unfit'>;
+  };
+
 export class Autopilot {
-  readonly #context: ClusterContext;
+  readonly #context: AutopilotContext;
   readonly #absentSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #aliveSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #learners: LearnerWatch = new LearnerWatch();
@@ -60,7 +98,7 @@ export class Autopilot {
   /** Set if the leader was not ready yet, so that `tick` evaluates again as soon as it becomes ready. */
   #awaitsReadiness = false;
 
-  constructor(context: ClusterContext) {
+  constructor(context: AutopilotContext) {
     this.#context = context;
     this.#smallNodes = new SmallNodes(context);
   }

@@ -3,18 +3,28 @@
  * shrank it. The leader records them in the log, and every node warns when the cluster has shrunk (raft.md 9.6).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { NumberRecords } from '../replica/number-records.ts';
+import type { Replica } from '../replica/replica.ts';
 import { SCALED_IN_VOTERS_MIN } from './autopilot-plan.ts';
 
+interface ClusterSizeContext extends Pick<BaseContext, 'config'> {
+  readonly ownMember: {
+    readonly records: Pick<NumberRecords, 'read' | 'write'>;
+    readonly replica: Pick<Replica, 'clusterId' | 'configuration' | 'state'>;
+  };
+  readonly peers: Pick<Peers, 'peer' | 'withVoterRole'>;
+}
+
 export class ClusterSize {
-  readonly #context: ClusterContext;
+  readonly #context: ClusterSizeContext;
   /** The number of voters that was reported in the last warning. */
   #reported: number | undefined;
 
-  constructor(context: ClusterContext) {
+  constructor(context: ClusterSizeContext) {
     this.#context = context;
   }
 
@@ -110,7 +120,7 @@ export class ClusterSize {
     });
   }
 
-  #records(): NumberRecords {
+  #records(): Pick<NumberRecords, 'read' | 'write'> {
     return this.#context.ownMember.records;
   }
 }

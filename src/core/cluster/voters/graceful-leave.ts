@@ -2,10 +2,16 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { followPace } from '../../../model/follow-pace.ts';
 import { type MemberId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
+import type { BaseContext } from '../base-context.ts';
 import { REPLACEMENT_TIMEOUT_MS } from '../config.ts';
-import type { ClusterContext } from '../context.ts';
 import { refusal, reply, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
+import type { Gossip } from '../peers/gossip.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
+import type { Autopilot } from './autopilot.ts';
+import type { ClusterSize } from './cluster-size.ts';
 import { type LeavePhase, type LeaveStep, LeaveSteps } from './leave-steps.ts';
 
 /**
@@ -36,8 +42,33 @@ const SLOW_DISK_SYNCS = 3;
 const SLOW_DISK_MS_MAX = 6_000;
 const REPLACEMENT_COMMIT_MS = 3_000;
 
+interface GracefulLeaveContext extends Pick<BaseContext, 'config' | 'router' | 'timing'> {
+  readonly gossip: Pick<Gossip, 'leave' | 'publishDrained'>;
+  readonly ownMember: {
+    readonly autopilot: Pick<Autopilot, 'handOverAt' | 'handOverToStop' | 'isLast'>;
+    readonly replica: Pick<
+      Replica,
+      | 'clusterId'
+      | 'configuration'
+      | 'forgetMembership'
+      | 'hasVoters'
+      | 'isInGroup'
+      | 'isLeader'
+      | 'knownLeader'
+      | 'raft'
+      | 'shutDownRaft'
+      | 'state'
+      | 'wouldReturnToGroup'
+    >;
+    readonly self: MemberId;
+    readonly shardingDriver: Pick<ShardingDriver, 'isDrained' | 'sharding' | 'step' | 'undrain'>;
+    readonly size: Pick<ClusterSize, 'votersMin'>;
+  };
+  readonly peers: Pick<Peers, 'alive' | 'hasLeft' | 'isLeaving' | 'peer' | 'withVoterRole'>;
+}
+
 export class GracefulLeave {
-  readonly #context: ClusterContext;
+  readonly #context: GracefulLeaveContext;
   readonly #drains: Set<RequestId> = new Set();
   #steps: LeaveSteps | undefined;
   #startedAt: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -60,7 +91,7 @@ export class GracefulLeave {
   /** Whether a stopping leader, possibly this node, has determined that no node can take shards. */
   #isDrainFutile = false;
 
-  constructor(context: ClusterContext) {
+  constructor(context: GracefulLeaveContext) {
     this.#context = context;
   }
 

@@ -14,18 +14,31 @@ import {
   PAUSES_MAX,
 } from '../../../model/pause.ts';
 import type { Command } from '../../../wire/command/command.ts';
-import type { ClusterContext } from '../context.ts';
+import type { BaseContext } from '../base-context.ts';
 import { type Done, refusal } from '../effects.ts';
 import type { ClusterEffect, ClusterRequest } from '../messages.ts';
+import type { Features } from '../replica/features.ts';
+import type { Proposals } from '../replica/proposals.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
 
 const VOTERS_MIN = 3;
 
+interface PausesContext extends Pick<BaseContext, 'wallMs'> {
+  readonly ownMember: {
+    readonly features: Pick<Features, 'enable'>;
+    readonly proposals: Pick<Proposals, 'submit'>;
+    readonly replica: Pick<Replica, 'configuration' | 'state'>;
+    readonly shardingDriver: Pick<ShardingDriver, 'step'>;
+  };
+}
+
 export class Pauses {
-  readonly #context: ClusterContext;
+  readonly #context: PausesContext;
   #isActive = false;
   #endAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: ClusterContext) {
+  constructor(context: PausesContext) {
     this.#context = context;
   }
 

@@ -6,6 +6,7 @@
  * The permit prevents tools that restart nodes from stopping two at once. The safety of shards and votes does not
  * depend on it.
  */
+import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { isSameProcess, type LogIndex, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import {
@@ -14,12 +15,14 @@ import {
   PERMIT_LEASE_MS_MIN,
   type RestartPermit,
 } from '../../../model/restart-permit.ts';
-import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
+import { formatExactDuration } from '../../../model/text/durations.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
-import type { ClusterContext } from '../context.ts';
 import { type Done, notify, refusal } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
-import { formatExactDuration } from '../../../model/text/durations.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { ShardingDriver } from '../shards/sharding-driver.ts';
+import type { Autopilot } from './autopilot.ts';
 
 /** The interval at which the leader checks whether the node has restarted. */
 const CHECK_INTERVAL_MS = 250;
@@ -42,14 +45,23 @@ interface SeenPermit {
   readonly voters: readonly NodeId[];
 }
 
+interface RestartPermitsContext {
+  readonly ownMember: {
+    readonly autopilot: Pick<Autopilot, 'unsettled'>;
+    readonly replica: Pick<Replica, 'isLeader' | 'propose' | 'raft' | 'state'>;
+    readonly shardingDriver: Pick<ShardingDriver, 'sharding'>;
+  };
+  readonly peers: Pick<Peers, 'peer'>;
+}
+
 export class RestartPermits {
-  readonly #context: ClusterContext;
+  readonly #context: RestartPermitsContext;
   #pendingRequests: PendingRequest[] = [];
   #seen: SeenPermit | undefined;
   #isEnding = false;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: ClusterContext) {
+  constructor(context: RestartPermitsContext) {
     this.#context = context;
   }
 

@@ -1,15 +1,24 @@
 /** Finds nodes that have too little memory for the stored data. As voters, they would stop all writes. */
 import type { MemberId } from '../../../model/ids.ts';
-import type { ClusterContext } from '../context.ts';
 import { warn } from '../effects.ts';
+import type { KvService } from '../kv/kv-service.ts';
 import type { ClusterEffect } from '../messages.ts';
-import type { Peer } from '../peers/peers.ts';
+import type { Peer, Peers } from '../peers/peers.ts';
+import type { Replica } from '../replica/replica.ts';
+
+export interface SmallNodesContext {
+  readonly ownMember: {
+    readonly kv: Pick<KvService, 'quotaBytes' | 'stats'>;
+    readonly replica: Pick<Replica, 'configuration'>;
+  };
+  readonly peers: Pick<Peers, 'withVoterRole'>;
+}
 
 export class SmallNodes {
-  readonly #context: ClusterContext;
+  readonly #context: SmallNodesContext;
   #reported: readonly MemberId[] = [];
 
-  constructor(context: ClusterContext) {
+  constructor(context: SmallNodesContext) {
     this.#context = context;
   }
 

@@ -2,19 +2,25 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { LivenessWatch } from '../../../../src/core/cluster/health/liveness-watch.ts';
+import type { Peer } from '../../../../src/core/cluster/peers/peers.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../../../../src/core/liveness/config.ts';
-import { fakeContext } from '../fake-context.ts';
+import type { ClusterId, MemberId, NodeId } from '../../../../src/model/ids.ts';
+import { fakeContext, stub } from '../fake-context.ts';
 
-function peer(node: string, host: string, isAlive = true): object {
+const self = 'self' as MemberId;
+const clusterId = 'c' as ClusterId;
+
+function peer(node: string, host: string, isAlive = true): Peer {
   const liveness = { host, port: 7949 };
-  return { node, member: `${node}@0000000000000000`, kind: 'voter', clusterId: 'c', liveness, isAlive };
+  const member = `${node}@0000000000000000` as MemberId;
+  return stub<Peer>({ node: node as NodeId, member, kind: 'voter', clusterId, liveness, isAlive });
 }
 
 /** Returns the first characters of the IDs of the probed peers. `present` lists the peers in order of appearance. */
-function asked(present: readonly object[]): string[] {
-  const configuration = { voters: ['self', ...present.map((each) => (each as { member: string }).member)] };
-  const ownMember = { self: 'self', replica: { configuration, isLeader: true, clusterId: 'c', isInGroup: () => true } };
-  const peers = { all: () => present, since: (each: object) => present.indexOf(each) };
+function asked(present: readonly Peer[]): string[] {
+  const configuration = { voters: [self, ...present.map(({ member }) => member)] };
+  const ownMember = { self, replica: { configuration, isLeader: true, clusterId, isInGroup: () => true } };
+  const peers = { all: () => present, since: (each: Peer) => present.indexOf(each) };
   const watch = new LivenessWatch(fakeContext({ config: { liveness: DEFAULT_LIVENESS_CONFIG }, ownMember, peers }));
   watch.refresh(1_000, []);
   const ids = configuration.voters.filter((id) => watch.liveness.isAlive(id) !== undefined);

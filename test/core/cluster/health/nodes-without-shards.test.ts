@@ -7,14 +7,14 @@ import { describe, it } from 'node:test';
 import type { NodeStateInput } from '../../../../src/core/cluster/health/node-state.ts';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import { ShardHolds } from '../../../../src/core/cluster/shards/shard-holds.ts';
-import type { MemberId, NodeId } from '../../../../src/model/ids.ts';
+import type { ClusterId, MemberId, NodeId } from '../../../../src/model/ids.ts';
 import type { PeerMessage, PeerResponse } from '../../../../src/wire/peer/peer-message.ts';
 import { missing } from '../../../sim/health.ts';
 import { quietOptions } from '../../../sim/options.ts';
 import { type Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
-import { fakeContext } from '../fake-context.ts';
+import { fakeContext, stub } from '../fake-context.ts';
 
 function clusterOf(shards: number): Simulation {
   const simulation = new Simulation(quietOptions(3, { shards }), new Trace());
@@ -51,21 +51,21 @@ describe('a node that should own no shards', () => {
 describe('a node that failed repeatedly', () => {
   const LEADER = 'a@0000000000000000' as MemberId;
   const HELD = 'b@0000000000000000' as MemberId;
-  const waits = {
+  const waits = stub<NodeStateInput>({
     now: 20_000,
     leader: 'a' as NodeId,
     isLeader: false,
     isStarted: true,
     kind: 'voter',
-    clusterId: 'c',
+    clusterId: 'c' as ClusterId,
     hasMap: true,
     isInMap: false,
     ownsShards: true,
     stateSince: 10_000,
-  } as unknown as NodeStateInput;
+  });
 
   it('asks its leader how long its shards will be withheld', () => {
-    const leader = new ShardHolds(fakeContext({}));
+    const leader = new ShardHolds(fakeContext({ config: { nodeId: 'a' as NodeId } }));
     leader.onHeld('b' as NodeId, { deaths: 3, until: 70_000 }, 60_000);
     const answer = leader.answerTo(HELD, 62_500) as Extract<PeerResponse, { kind: 'shardHold' }>;
     assert.deepEqual(answer, { kind: 'shardHold', deaths: 3, leftMs: 7_500 });
@@ -74,7 +74,7 @@ describe('a node that failed repeatedly', () => {
 
     const sent: [NodeId, PeerMessage][] = [];
     const router = { sendToNode: (node: NodeId, message: PeerMessage) => sent.push([node, message]) };
-    const held = new ShardHolds(fakeContext({ router, nodeState: { leader: 'a' } }));
+    const held = new ShardHolds(fakeContext({ router, nodeState: { leader: 'a' as NodeId } }));
     const effects: ClusterEffect[] = [];
     held.evaluate({ ...waits, ownsShards: false }, effects);
     assert.deepEqual(sent, []);

@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { StartCheck } from '../../../../src/core/cluster/identity/start-check.ts';
-import { fakeContext } from '../fake-context.ts';
+import type { Peers } from '../../../../src/core/cluster/peers/peers.ts';
+import type { ClusterId, MemberId } from '../../../../src/model/ids.ts';
+import type { NodeState } from '../../../../src/model/node-state.ts';
+import { fakeContext, type Stub } from '../fake-context.ts';
 
 interface Environment {
   isNameInDoubt: boolean;
@@ -17,11 +20,11 @@ interface Environment {
 /** The returned `isOpen` reports whether the log is open at a given time. */
 function bench(seekers: { zeroconf: boolean; join: boolean }): {
   around: Environment;
-  nodeState: { state: string };
+  nodeState: { state: NodeState };
   check: StartCheck;
   isOpen: (now: number) => boolean;
 } {
-  const nodeState = { leader: undefined, state: 'Starting' };
+  const nodeState = { leader: undefined, state: 'Starting' as NodeState };
   const around: Environment = {
     isNameInDoubt: false,
     isSearchOver: false,
@@ -33,9 +36,9 @@ function bench(seekers: { zeroconf: boolean; join: boolean }): {
   const peers = Object.assign(Object.create(around), {
     alive: () => around.others,
     isAwaiting: (since: number) => since < around.awaitedUntil,
-  }) as object;
+  }) as Stub<Peers>;
   const context = fakeContext({
-    ownMember: { self: 'n1@0', replica: { clusterId: 'c' } },
+    ownMember: { self: 'n1@0' as MemberId, replica: { clusterId: 'c' as ClusterId } },
     peers,
     serf: around,
     nodeState,

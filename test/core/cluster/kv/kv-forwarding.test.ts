@@ -11,7 +11,7 @@ import type { MemberId } from '../../../../src/model/ids.ts';
 import { type ForwardedResponse, readAnswer, writeAnswer } from '../../../../src/wire/kv/reply.ts';
 import { PEER_FRAME_BYTES_MAX, type PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
 import { LinkBacklogs } from '../../../../src/core/cluster/peers/link-backlogs.ts';
-import { fakeContext } from '../fake-context.ts';
+import { fakeContext, stub } from '../fake-context.ts';
 
 const PEER = 'peer' as MemberId;
 const MIB = 1024 * 1024;
@@ -36,8 +36,8 @@ function deleted(value: Uint8Array): ForwardedResponse {
 describe('a forwarding node', () => {
   it('sends a request at once when the earlier ones were answered in one message, or timed out', () => {
     const { context, sent } = recordingContext();
-    const reads = { canServeLocally: () => false } as unknown as KvReads;
-    const monotonic = { answer: () => undefined } as unknown as MonotonicReads;
+    const reads = stub<KvReads>({ canServeLocally: () => false });
+    const monotonic = stub<MonotonicReads>({ answer: () => undefined });
     const forwarding = new KvForwarding(context, new PendingRequests(context), reads, monotonic);
     const forward = (now: number): number[] => {
       const request = { kind: 'item', item: utf8('x') } as const;

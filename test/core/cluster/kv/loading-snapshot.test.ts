@@ -10,7 +10,7 @@ import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import { Kv } from '../../../../src/core/kv/kv.ts';
 import type { KvItem, WatchId } from '../../../../src/core/kv/messages.ts';
 import type { LogIndex, Term } from '../../../../src/model/ids.ts';
-import { fakeContext } from '../fake-context.ts';
+import { fakeContext, stub } from '../fake-context.ts';
 import { one, putOperation } from './kv-calls.ts';
 
 describe('while a snapshot is being loaded', () => {
@@ -41,11 +41,11 @@ describe('while a snapshot is being loaded', () => {
   });
 
   it('a read of the users and roles waits, because an entry that changed them may have been discarded', () => {
-    const state = { kv: new Kv(), isLoading: true, appliedIndex: 5 };
+    const state = { kv: new Kv(), isLoading: true, appliedIndex: 5 as LogIndex };
     const context = fakeContext({ config: {}, ownMember: { replica: { state, backlog: { isBusy: false } } } });
     let answers = 0;
-    const pending = { answer: () => (answers += 1) } as unknown as PendingRequests;
-    const reads = new KvReads(context, pending, {} as LeaseClock);
+    const pending = stub<PendingRequests>({ answer: () => void answers++ });
+    const reads = new KvReads(context, pending, stub<LeaseClock>({}));
     reads.serveAt({ asker: { kind: 'nobody' }, request: { kind: 'readAuth' }, hops: 0, deadline: 9 }, 5 as LogIndex, 0);
     assert.equal(answers, 0);
     Object.assign(state, { isLoading: false, appliedIndex: 8 });

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { ClusterContext } from '../../../../src/core/cluster/context.ts';
 import { PendingRequests } from '../../../../src/core/cluster/kv/pending-requests.ts';
 import { Auth } from '../../../../src/core/kv/auth.ts';
 import type { MemberId } from '../../../../src/model/ids.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
+import { fakeContext } from '../fake-context.ts';
 
 it('a node without a replica receives the list of users without their passwords', () => {
   const sent: PeerMessage[] = [];
   const router = { send: (_to: MemberId, message: PeerMessage): void => void sent.push(message) };
-  const pending = new PendingRequests({ router } as unknown as ClusterContext);
+  const pending = new PendingRequests(fakeContext({ router }));
   const store = new Auth();
   store.apply({ kind: 'addUser', user: 'ann', passwordHash: '$scrypt$secret' });
   const answer = { kind: 'store', revision: 1, result: { kind: 'auth', auth: store.view } } as const;

@@ -65,7 +65,7 @@ class Harness {
 
   constructor() {
     this.replica = createReplica(OURS, {
-      features: { isWithheld: () => false, isKeptOut: () => false },
+      features: { isWithheld: () => false },
       onRaftReply: (requestId: RequestId, outcome: RaftOutcome) => this.features.onRaftReply(requestId, outcome),
     });
     const peers = {

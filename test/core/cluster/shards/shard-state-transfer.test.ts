@@ -28,7 +28,7 @@ class TransferPeer {
   constructor({ node, boot }: OwnerPair, takesStates = true) {
     const router = { sendToNode: (to: NodeId, message: PeerMessage) => this.sent.push({ to, message }) };
     const config = { nodeId: node, hasAcquireHook: takesStates, sharding: { ackTimeoutMs: 500 } };
-    const peers = { peer: (member: NodeId) => ({ member }) };
+    const peers = { peer: (id: NodeId | MemberId) => ({ member: id as MemberId }) };
     const ownMember = { replica: { links: this.links } };
     this.core = new ShardStateTransfer(fakeContext({ config, router, peers, ownMember }), boot);
   }

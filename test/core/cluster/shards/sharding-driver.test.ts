@@ -15,7 +15,7 @@ import { shardingConfig } from '../../../../src/core/sharding/config.ts';
 import type { ShardingEffect, ShardingInput } from '../../../../src/core/sharding/messages.ts';
 import { Sharding } from '../../../../src/core/sharding/sharding.ts';
 import { encodeLeaseMessage } from '../../../../src/wire/sharding/lease.ts';
-import { fakeContext, FIXED_TIMING } from '../fake-context.ts';
+import { fakeContext, FIXED_TIMING, type Stub } from '../fake-context.ts';
 
 const SELF = 'a@0123456789abcdef' as MemberId;
 const BOOT = 7 as Boot;
@@ -39,14 +39,14 @@ function rig(): {
   const identity = { node: 'a' as NodeId, boot: BOOT };
   const sharding = new RecordingSharding(shardingConfig({ shardCount: 4 }), identity, random, 0);
   const config = {
-    nodeId: 'a',
+    nodeId: identity.node,
     clusterName: 'test',
     raft: DEFAULT_RAFT_CONFIG,
     sharding: { leaseMs: 900, clockDrift: 0.02 },
     hasReleaseHook: false,
     hasAcquireHook: false,
   };
-  const ownMember: { [Part in keyof OwnMember]?: unknown } = {
+  const ownMember: Stub<OwnMember> = {
     self: SELF,
     features: { isWithheld: () => false },
     timing: FIXED_TIMING,
