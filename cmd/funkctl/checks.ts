@@ -2,7 +2,7 @@
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
-import { type Finding as HealthFinding, list } from '../../src/model/finding.ts';
+import { type Finding as HealthFinding, list } from '../../src/model/health/finding.ts';
 import {
   applyReports,
   factsFromTags,
@@ -11,10 +11,10 @@ import {
   isServing,
   markDispensable,
   type MemberFacts,
-} from '../../src/model/member-facts.ts';
-import { entityFindings, networkFindings, storeFindings } from '../../src/model/reported-findings.ts';
+} from '../../src/model/health/member-facts.ts';
+import { entityFindings, networkFindings, storeFindings } from '../../src/model/health/reported-problems.ts';
 import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
-import * as rules from '../../src/model/verdict.ts';
+import * as rules from '../../src/model/health/verdict.ts';
 
 /** The result of a check. The values are listed in the order of the standard monitoring plugin exit codes. */
 export type Grade = 'ok' | 'warning' | 'critical' | 'unknown';

@@ -3,9 +3,14 @@ import { stripVTControlCharacters } from 'node:util';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
 import { TAG_ZONE } from '../../src/model/tags.ts';
-import type { Severity } from '../../src/model/finding.ts';
-import { applyReports, countUnserved, factsFromTags, markDispensable } from '../../src/model/member-facts.ts';
-import { type ClusterFacts, FAILURE_CONFIRMATION_MS, diagnoseCluster, spareVoters } from '../../src/model/verdict.ts';
+import type { Severity } from '../../src/model/health/finding.ts';
+import { applyReports, countUnserved, factsFromTags, markDispensable } from '../../src/model/health/member-facts.ts';
+import {
+  type ClusterFacts,
+  FAILURE_CONFIRMATION_MS,
+  diagnoseCluster,
+  spareVoters,
+} from '../../src/model/health/verdict.ts';
 import { colors } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
 import { memberState } from './member-state.ts';

@@ -1,13 +1,13 @@
 /** `funkctl check`, `funkctl top` and the console give the same cluster the same severity and the same wording. */
-import { markDispensable, type MemberFacts } from '../../src/model/member-facts.ts';
+import { markDispensable, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { runChecks, type Thresholds, worstGrade } from '../../cmd/funkctl/checks.ts';
 import { TopState } from '../../cmd/funkctl/top-screen.ts';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
-import type { Finding } from '../../src/model/finding.ts';
-import { diagnoseCluster } from '../../src/model/verdict.ts';
+import type { Finding } from '../../src/model/health/finding.ts';
+import { diagnoseCluster } from '../../src/model/health/verdict.ts';
 import { toClusterFacts } from '../../src/servers/console/view/cluster-state.ts';
 import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
 import { ScrapeList } from '../../src/servers/metrics/scrape-list.ts';

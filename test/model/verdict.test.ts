@@ -1,9 +1,9 @@
 /** Tests the sentence that summarizes a cluster's health. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { factsFromTags, type MemberFacts } from '../../src/model/member-facts.ts';
+import { factsFromTags, type MemberFacts } from '../../src/model/health/member-facts.ts';
 import { TAG_EP_RAFT } from '../../src/model/tags.ts';
-import { type ClusterFacts, diagnoseCluster } from '../../src/model/verdict.ts';
+import { type ClusterFacts, diagnoseCluster } from '../../src/model/health/verdict.ts';
 
 function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
   return { name, status: 'alive', isVoter: true, room: '', ailment: '', ...given };

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import { diagnoseCluster } from '../../../src/model/verdict.ts';
+import { diagnoseCluster } from '../../../src/model/health/verdict.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printJson } from '../output.ts';

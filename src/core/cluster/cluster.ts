@@ -28,7 +28,7 @@ import {
   type ShardId,
 } from '../../model/ids.ts';
 import type { AuthView } from '../../model/auth.ts';
-import type { PeerContact } from '../../model/health-report.ts';
+import type { PeerContact } from '../../model/health/health-report.ts';
 import type { Revision } from '../../model/kv.ts';
 import type { RecoveredLog } from '../../model/log.ts';
 import type { NodeStats } from '../../model/node-stats.ts';

@@ -3,7 +3,7 @@
  * so a node is reported only if it still responds to mDNS queries after its gossip port was found to be unreachable.
  */
 import { formatEndpoint } from '../../model/endpoint.ts';
-import type { DiscoveredNode } from '../../model/health-report.ts';
+import type { DiscoveredNode } from '../../model/health/health-report.ts';
 import { isPresent } from '../../model/member.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { DiscoveredPeer } from '../../servers/discovery/other-networks.ts';

@@ -2,11 +2,11 @@
 import type { PortState } from '../../io/transport/tcp-probe.ts';
 import { endpointTag } from '../../model/cluster-source.ts';
 import { parseEndpoint } from '../../model/endpoint.ts';
-import type { HealthReport, NodePort, PeerContact, Service } from '../../model/health-report.ts';
+import type { HealthReport, NodePort, PeerContact, Service } from '../../model/health/health-report.ts';
 import { type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { storeProblem } from '../../model/store-problem.ts';
+import { storeProblem } from '../../model/health/store-problem.ts';
 import { TAG_CAPACITY, TAG_CLUSTER_ID, TAG_ENTITIES, TAG_EP_LIVENESS } from '../../model/tags.ts';
 import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
 import type { PortChecks } from './port-checks.ts';

@@ -1,6 +1,6 @@
 /** Chooses the peers and ports that a node tests. Their number is bounded, regardless of the size of the cluster. */
 import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
-import type { Service } from '../../model/health-report.ts';
+import type { Service } from '../../model/health/health-report.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import {
   TAG_CLUSTER_ID,

@@ -4,7 +4,7 @@
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Alarm } from '../../model/alarm.ts';
-import { isShortOfSpace } from '../../model/store-problem.ts';
+import { isShortOfSpace } from '../../model/health/store-problem.ts';
 import { etcdIdOf } from './reply-header.ts';
 
 export function activeAlarms(handle: NodeHandle): readonly Alarm[] {

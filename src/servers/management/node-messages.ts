@@ -8,7 +8,7 @@ import type { ShardMap as ShardMapMessage } from '../../gen/funk/v1/ShardMap.ts'
 import type { Status } from '../../gen/funk/v1/Status.ts';
 import type { Waiting as WaitingMessage } from '../../gen/funk/v1/Waiting.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
-import { isReplicating, memberFactsOf } from '../../model/member-facts.ts';
+import { isReplicating, memberFactsOf } from '../../model/health/member-facts.ts';
 import type { NodeRole } from '../../model/node-state.ts';
 import type { MemberView, NodeView, Waiting } from '../../model/node-view.ts';
 import type { RestartPermit } from '../../model/restart-permit.ts';

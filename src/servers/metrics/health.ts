@@ -1,8 +1,8 @@
 /** Metrics for what works in the cluster. They use the same observations as `funkctl check`. */
-import { type HealthReport, parseHealthReport, SERVICES } from '../../model/health-report.ts';
-import { countUnserved, isReplicating, memberFactsOf, shardCountsOf } from '../../model/member-facts.ts';
+import { type HealthReport, parseHealthReport, SERVICES } from '../../model/health/health-report.ts';
+import { countUnserved, isReplicating, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
 import type { NodeView } from '../../model/node-view.ts';
-import { storeProblem } from '../../model/store-problem.ts';
+import { storeProblem } from '../../model/health/store-problem.ts';
 import { TAG_HEALTH } from '../../model/tags.ts';
 import type { Families } from './families.ts';
 

@@ -3,7 +3,7 @@
  * so Prometheus needs only one address.
  */
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
-import { markDispensable, type MemberFacts, memberFactsOf, shardCountsOf } from '../../model/member-facts.ts';
+import { markDispensable, type MemberFacts, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
 import type { MemberStatus } from '../../model/member.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import { ENDPOINT_ALIASES, TAG_ROLE } from '../../model/tags.ts';

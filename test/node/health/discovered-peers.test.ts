@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { PortState } from '../../../src/io/transport/tcp-probe.ts';
-import { formatHealthReport, parseHealthReport } from '../../../src/model/health-report.ts';
+import { formatHealthReport, parseHealthReport } from '../../../src/model/health/health-report.ts';
 import { HealthObserver } from '../../../src/node/health/health-observer.ts';
 import { PortChecks } from '../../../src/node/health/port-checks.ts';
 import { type FakeMember, fakeView } from '../../fake-node-handle.ts';

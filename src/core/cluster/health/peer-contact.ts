@@ -1,5 +1,5 @@
 /** Reports how well this node's own protocols work with a peer. Reading it changes nothing. */
-import type { PeerContact } from '../../../model/health-report.ts';
+import type { PeerContact } from '../../../model/health/health-report.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { BaseContext } from '../base-context.ts';
 import type { Peers } from '../peers/peers.ts';

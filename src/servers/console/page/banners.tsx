@@ -1,7 +1,7 @@
 /** The status indicator and the banners, which every view shows. */
 import type { JSX } from 'preact';
 import { formatShortDuration } from '../../../model/text/durations.ts';
-import type { Finding } from '../../../model/finding.ts';
+import type { Finding } from '../../../model/health/finding.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { clockText } from '../view/times.ts';
 import { Advice } from './finding.tsx';

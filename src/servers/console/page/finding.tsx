@@ -1,7 +1,7 @@
 /** Renders the parts of a health finding that the overview and the outage banner share. */
 import type { JSX } from 'preact';
 import { formatShortDuration } from '../../../model/text/durations.ts';
-import type { Finding } from '../../../model/finding.ts';
+import type { Finding } from '../../../model/health/finding.ts';
 import { usePageState, useElapsedSince } from './hooks.ts';
 
 export function Advice({

@@ -1,7 +1,7 @@
 /** Lists all members. The filter is stored in the URL, so that it can be shared. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { factsFromTags } from '../../../model/member-facts.ts';
+import { factsFromTags } from '../../../model/health/member-facts.ts';
 import {
   type Column,
   displayedStatus,

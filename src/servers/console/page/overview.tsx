@@ -1,8 +1,8 @@
 /** The default view, which shows whether the cluster is healthy and, if not, what to do. */
 import type { JSX } from 'preact';
 import { TAG_FEATURES, TAG_ROLE } from '../../../model/tags.ts';
-import type { Finding } from '../../../model/finding.ts';
-import { type ClusterFacts, diagnoseCluster, spareVoters } from '../../../model/verdict.ts';
+import type { Finding } from '../../../model/health/finding.ts';
+import { type ClusterFacts, diagnoseCluster, spareVoters } from '../../../model/health/verdict.ts';
 import { toClusterFacts, type ClusterState } from '../view/cluster-state.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { countText, formatExpiry } from '../view/times.ts';

@@ -2,8 +2,8 @@
  * A snapshot of the cluster state as seen by the page. It is immutable, because the page keeps earlier snapshots as
  * history.
  */
-import { applyReports, countUnserved, factsFromTags, markDispensable } from '../../../model/member-facts.ts';
-import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/verdict.ts';
+import { applyReports, countUnserved, factsFromTags, markDispensable } from '../../../model/health/member-facts.ts';
+import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/health/verdict.ts';
 import { NO_STANDBY } from '../../../model/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
 

@@ -1,6 +1,6 @@
 /** Determines what the header, the banner and the shard map show during an outage. */
-import type { Finding } from '../../../model/finding.ts';
-import { diagnoseCluster } from '../../../model/verdict.ts';
+import type { Finding } from '../../../model/health/finding.ts';
+import { diagnoseCluster } from '../../../model/health/verdict.ts';
 import { toClusterFacts, type ClusterState } from './cluster-state.ts';
 
 /** Returns the most severe finding if it indicates an outage. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { toClusterFacts, shardAt, withMessage } from '../../../../src/servers/console/view/cluster-state.ts';
-import { diagnoseCluster } from '../../../../src/model/verdict.ts';
+import { diagnoseCluster } from '../../../../src/model/health/verdict.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { fakePicture, pictureOf } from './pictures.ts';
 

@@ -6,8 +6,8 @@ import { SystemClock } from '../../../../io/system-clock.ts';
 import { exchangeProgress } from '../../../../io/tls/authority-exchange.ts';
 import { certificateTime } from '../../../../io/tls/certificate-time.ts';
 import type { NodeId } from '../../../../model/ids.ts';
-import { memberFactsOf } from '../../../../model/member-facts.ts';
-import { observedFindings } from '../../../../model/verdict.ts';
+import { memberFactsOf } from '../../../../model/health/member-facts.ts';
+import { observedFindings } from '../../../../model/health/verdict.ts';
 import { statusMessage } from '../../node-messages.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 

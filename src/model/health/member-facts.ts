@@ -1,9 +1,9 @@
 /** What the health rules know about each member: its gossip state, corrected by what the nodes have observed. */
-import { parseEndpoint } from './endpoint.ts';
+import { parseEndpoint } from '../endpoint.ts';
 import { type HealthReport, parseHealthReport } from './health-report.ts';
-import { nodeIdOf } from './ids.ts';
-import type { MemberStatus } from './member.ts';
-import type { NodeView } from './node-view.ts';
+import { nodeIdOf } from '../ids.ts';
+import type { MemberStatus } from '../member.ts';
+import type { NodeView } from '../node-view.ts';
 import {
   applicationState,
   TAG_ATTACHMENT,
@@ -16,7 +16,7 @@ import {
   TAG_MIN_VOTERS,
   TAG_ROLE,
   TAG_STORAGE,
-} from './tags.ts';
+} from '../tags.ts';
 
 export interface MemberFacts {
   readonly name: string;

@@ -2,7 +2,7 @@
  * The problems that one node has observed. A node publishes them in its `fn.health` tag, such as
  * `stalled=n3 raft=n3:7947`, so that every node can assess the whole cluster. A healthy node has no such tag.
  */
-import { isNodeId } from './ids.ts';
+import { isNodeId } from '../ids.ts';
 
 /** The ports that nodes use among themselves. */
 export const SERVICES = {

@@ -1,5 +1,5 @@
 /** One statement about a cluster's health. */
-import { formatList } from './text/lists.ts';
+import { formatList } from '../text/lists.ts';
 
 /**
  * The severity of a finding. `fault` means that something is not being served, and `warning` means that this may happen

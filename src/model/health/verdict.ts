@@ -4,9 +4,9 @@
  */
 import { type Finding, list, type Severity } from './finding.ts';
 import { isMissing, isReplicating, isRunning, type MemberFacts } from './member-facts.ts';
-import { entityFindings, networkFindings, storeFindings } from './reported-findings.ts';
-import { formatDuration } from './text/durations.ts';
-import { shellOperand } from './text/printed-text.ts';
+import { entityFindings, networkFindings, storeFindings } from './reported-problems.ts';
+import { formatDuration } from '../text/durations.ts';
+import { shellOperand } from '../text/printed-text.ts';
 
 /** One node's view of its cluster. */
 export interface ClusterFacts {
