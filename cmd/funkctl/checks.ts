@@ -2,17 +2,17 @@
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
-import { type Finding as HealthFinding, list } from '../../src/model/health/finding.ts';
+import { type Finding, list } from '../../src/model/health/finding.ts';
 import {
-  applyReports,
-  factsFromTags,
+  buildMemberFacts,
   isMissing,
   isReplicating,
   isServing,
+  type ListedMember,
   markDispensable,
   type MemberFacts,
 } from '../../src/model/health/member-facts.ts';
-import { entityFindings, networkFindings, storeFindings } from '../../src/model/health/reported-problems.ts';
+import { REPORT_CHECKS, type ReportCheck, reportedFindings } from '../../src/model/health/reported-problems.ts';
 import { TAG_CLUSTER_ID } from '../../src/model/tags.ts';
 import * as rules from '../../src/model/health/verdict.ts';
 
@@ -52,7 +52,7 @@ export interface ClusterReading {
   readonly owners: readonly { readonly nodeId: string; readonly boot: number; readonly shardCount: number }[];
 }
 
-export interface Finding {
+export interface CheckResult {
   readonly name: string;
   readonly grade: Grade;
   readonly text: string;
@@ -60,7 +60,7 @@ export interface Finding {
   readonly value?: number;
 }
 
-export function runChecks(reading: ClusterReading, thresholds: Thresholds): readonly Finding[] {
+export function runChecks(reading: ClusterReading, thresholds: Thresholds): readonly CheckResult[] {
   const nodes = [...reading.nodes.values()];
   const owned = reading.owners.map(({ nodeId, shardCount }) => [nodeId, shardCount] as const);
   const members = markDispensable(memberFacts(reading), owned, leaderOf(nodes));
@@ -75,9 +75,9 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
     checkVersions(nodes),
     checkApplications(members),
     toCheck('replication', rules.replicationFindings(members), 'no running voter is behind the leader'),
-    toCheck('network', networkFindings(members), 'no node reports an unreachable port'),
-    toCheck('store', storeFindings(members), 'no quota or memory problem is reported'),
-    toCheck('entities', entityFindings(members), 'no node reports unreachable entities'),
+    ...Object.entries(REPORT_CHECKS).map(([name, healthy]) =>
+      toCheck(name, reportedFindings(members, name as ReportCheck), healthy),
+    ),
     checkWaiting(nodes),
   ];
 }
@@ -89,20 +89,21 @@ export function runChecks(reading: ClusterReading, thresholds: Thresholds): read
 export function memberFacts({ members, nodes, nodeId = '' }: Omit<ClusterReading, 'owners'>): MemberFacts[] {
   const leader = leaderOf([...nodes.values()]);
   const clusterId = members.find(({ name }) => name === nodeId)?.tags[TAG_CLUSTER_ID];
-  const gossiped = members.map(({ name, serfState, raftState, tags }) => {
+  const listed = members.map(({ name, serfState, raftState, tags }): ListedMember => {
     const { status, tags: ownTags = tags } = nodes.get(name) ?? {};
     const isVoter = raftState === 'Voter';
+    // A leader before version 0.4.0 does not report a voter that has lost contact with it.
+    const isStalled = isVoter && leader !== '' && status?.leaderId === '';
+    const known = status && { room: status.room, ailment: status.ailment, ...(isStalled && { isStalled }) };
     return {
       name,
       status: serfState as MemberStatus | '',
       isVoter,
-      ...factsFromTags((tag) => ownTags[tag], clusterId),
-      ...(status && { room: status.room, ailment: status.ailment }),
-      // A leader before version 0.4.0 does not report such a voter.
-      ...(isVoter && leader !== '' && status?.leaderId === '' && { isStalled: true }),
+      tag: (tag) => ownTags[tag],
+      ...(known && { known }),
     };
   });
-  return applyReports(gossiped, nodeId, leader);
+  return buildMemberFacts(listed, { node: nodeId, leader, clusterId });
 }
 
 /** Returns the leader, or an empty string. If funkctl cannot reach it, a lease that it granted proves that it works. */
@@ -113,12 +114,12 @@ function leaderOf(nodes: readonly NodeReading[]): string {
   return leader ?? all.find(({ holdsLease, leaderId }) => holdsLease && isUnasked(leaderId))?.leaderId ?? '';
 }
 
-function toCheck(name: string, found: readonly HealthFinding[], healthy: string): Finding {
+function toCheck(name: string, found: readonly Finding[], healthy: string): CheckResult {
   return { name, grade: gradeFor(found), text: joinSentences(found) || healthy };
 }
 
 /** Reports nodes that cannot make progress on their own, and clusters that share a name. */
-function checkWaiting(nodes: readonly NodeReading[]): Finding {
+function checkWaiting(nodes: readonly NodeReading[]): CheckResult {
   const hasLeader = leaderOf(nodes) !== '';
   const waits = nodes.flatMap(({ status: { nodeId, waiting } }) => (waiting ? [{ nodeId, ...waiting }] : []));
   const conflict = waits.find(({ reason }) => reason === 'conflict');
@@ -134,13 +135,13 @@ function checkWaiting(nodes: readonly NodeReading[]): Finding {
 }
 
 /** Returns the grade for findings that do not have a configurable threshold. */
-function gradeFor(found: readonly HealthFinding[]): Grade {
+function gradeFor(found: readonly Finding[]): Grade {
   if (found.some(({ severity }) => severity === 'fault')) return 'critical';
   return found.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
 }
 
 /** Joins the sentences and drops the final period, because the summary line separates findings with semicolons. */
-function joinSentences(sentences: readonly (string | HealthFinding)[]): string {
+function joinSentences(sentences: readonly (string | Finding)[]): string {
   return sentences
     .map((sentence) => (typeof sentence === 'string' ? sentence : sentence.text))
     .join(' ')
@@ -148,7 +149,7 @@ function joinSentences(sentences: readonly (string | HealthFinding)[]): string {
 }
 
 /** Returns the worst grade. `unknown` ranks below `warning` and `critical`, so that it cannot hide them. */
-export function worstGrade(findings: readonly Finding[]): Grade {
+export function worstGrade(findings: readonly CheckResult[]): Grade {
   const order: readonly Grade[] = ['ok', 'unknown', 'warning', 'critical'];
   return findings.reduce<Grade>(
     (worst, { grade }) => (order.indexOf(grade) > order.indexOf(worst) ? grade : worst),
@@ -168,7 +169,7 @@ function below(value: number, { warning, critical }: Limits): Grade {
  * Checks the voters as the leader sees them. If there is no leader, it uses the view of the node that reports the most
  * voters as down.
  */
-function checkVoters(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): Finding {
+function checkVoters(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): CheckResult {
   const all = nodes.map(({ status }) => status).filter(({ voterCount }) => voterCount > 0);
   const [first] = all.toSorted(
     (a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown,
@@ -181,7 +182,7 @@ function checkVoters(nodes: readonly NodeReading[], members: readonly MemberFact
   const down = members.filter(({ isVoter, status }) => isVoter && status !== 'alive').map(({ name }) => name);
   // A node that has lost quorum knows which voters are missing before gossip detects their failure.
   const missing = !hasLeader && first.waiting?.reason === 'quorum' ? first.waiting.nodes : spare < 0 ? down : [];
-  const sentences: (string | HealthFinding)[] = [];
+  const sentences: (string | Finding)[] = [];
   if (missing.length > 0) sentences.push(rules.noQuorumText(missing, voterCount));
   else {
     if (!hasLeader) sentences.push(rules.NO_LEADER_TEXT);
@@ -192,7 +193,7 @@ function checkVoters(nodes: readonly NodeReading[], members: readonly MemberFact
   return { name: 'voters', grade: hasLeader ? below(spare, limits) : 'critical', text, value: spare };
 }
 
-function checkShards({ owners, nodes }: ClusterReading, members: readonly MemberFacts[], limits: Limits): Finding {
+function checkShards({ owners, nodes }: ClusterReading, members: readonly MemberFacts[], limits: Limits): CheckResult {
   if (owners.length === 0) return { name: 'shards', grade: 'ok', text: 'there is no shard map', value: 0 };
   // The leader would have moved the shards of a node that had stopped renewing its lease.
   const hasLeader = leaderOf([...nodes.values()]) !== '';
@@ -212,7 +213,7 @@ function checkShards({ owners, nodes }: ClusterReading, members: readonly Member
   return { name: 'shards', grade: above(unserved, limits), text, value: unserved };
 }
 
-function checkNodes({ members, nodes }: ClusterReading, facts: readonly MemberFacts[]): Finding {
+function checkNodes({ members, nodes }: ClusterReading, facts: readonly MemberFacts[]): CheckResult {
   const failed = rules.failedMemberFindings(facts);
   const silent = members
     .filter(
@@ -231,13 +232,13 @@ function checkNodes({ members, nodes }: ClusterReading, facts: readonly MemberFa
   };
 }
 
-function checkDisks(members: readonly MemberFacts[]): Finding {
+function checkDisks(members: readonly MemberFacts[]): CheckResult {
   const found = rules.diskFindings(members);
   const value = members.flatMap((member) => rules.diskFindings([member])).length;
   return { name: 'disk', grade: gradeFor(found), text: joinSentences(found) || 'all disks have free space', value };
 }
 
-function checkClocks(nodes: readonly NodeReading[], limits: Limits): Finding {
+function checkClocks(nodes: readonly NodeReading[], limits: Limits): CheckResult {
   const ahead = nodes.toSorted((a, b) => a.aheadMs - b.aheadMs);
   const [slow, fast] = [ahead[0], ahead.at(-1)];
   if (slow === undefined || fast === undefined || slow === fast)
@@ -251,7 +252,7 @@ function checkClocks(nodes: readonly NodeReading[], limits: Limits): Finding {
   return { name: 'clocks', grade: above(apart, limits), text, value: apart };
 }
 
-function checkLoopDelay(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): Finding {
+function checkLoopDelay(nodes: readonly NodeReading[], members: readonly MemberFacts[], limits: Limits): CheckResult {
   const worst = nodes.toSorted((a, b) => b.status.loopDelayMs - a.status.loopDelayMs)[0];
   const delay = Math.round(worst?.status.loopDelayMs ?? 0);
   const where = worst === undefined ? '' : `, on ${worst.status.nodeId}`;
@@ -261,7 +262,7 @@ function checkLoopDelay(nodes: readonly NodeReading[], members: readonly MemberF
   return { name: 'loop', grade: above(delay, limits), text, value: delay };
 }
 
-function checkCertificates(nodes: readonly NodeReading[], limits: Limits): Finding {
+function checkCertificates(nodes: readonly NodeReading[], limits: Limits): CheckResult {
   const secured = nodes.filter(({ status }) => status.certificateEndsInMs !== 0);
   const first = secured.toSorted((a, b) => a.status.certificateEndsInMs - b.status.certificateEndsInMs)[0]?.status;
   if (first === undefined) return { name: 'certificates', grade: 'ok', text: 'the nodes do not use certificates' };
@@ -279,13 +280,13 @@ function checkCertificates(nodes: readonly NodeReading[], limits: Limits): Findi
   };
 }
 
-function checkVersions(nodes: readonly NodeReading[]): Finding {
+function checkVersions(nodes: readonly NodeReading[]): CheckResult {
   const versions = [...new Set(nodes.map(({ status }) => status.version || 'an older version'))].sort();
   const grade = versions.length > 1 ? 'warning' : 'ok';
   return { name: 'versions', grade, text: `nodes run ${versions.join(', ')}`, value: versions.length };
 }
 
-function checkApplications(members: readonly MemberFacts[]): Finding {
+function checkApplications(members: readonly MemberFacts[]): CheckResult {
   const found = rules.applicationFindings(members);
   const text = joinSentences(found) || 'no application check is failing';
   const value = members.flatMap((member) => rules.applicationFindings([member])).length;

@@ -4,7 +4,12 @@ import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts
 import type { MemberStatus } from '../../src/model/member.ts';
 import { TAG_ZONE } from '../../src/model/tags.ts';
 import type { Severity } from '../../src/model/health/finding.ts';
-import { applyReports, countUnserved, factsFromTags, markDispensable } from '../../src/model/health/member-facts.ts';
+import {
+  buildMemberFacts,
+  countUnserved,
+  type ListedMember,
+  markDispensable,
+} from '../../src/model/health/member-facts.ts';
 import {
   type ClusterFacts,
   FAILURE_CONFIRMATION_MS,
@@ -102,17 +107,22 @@ export class TopState {
     const status = this.#status;
     if (status === undefined) return undefined;
     const since = at - this.#lastChangeAt;
-    const gossiped = [...this.#members.values()].map(({ name, serfState, raftState, tags }) => ({
-      name,
-      status: serfState as MemberStatus | '',
-      isVoter: raftState === 'Voter',
-      ...factsFromTags((tag) => tags[tag], status.clusterId),
-      ...(serfState === 'alive' &&
-        at - (this.#lostShardsAt.get(name) ?? Number.NEGATIVE_INFINITY) < FAILURE_CONFIRMATION_MS && {
-          isDoubtful: true,
-        }),
-    }));
-    const reported = applyReports(gossiped, status.nodeId, status.leaderId);
+    const listed = [...this.#members.values()].map(({ name, serfState, raftState, tags }): ListedMember => {
+      const lostShardsMs = at - (this.#lostShardsAt.get(name) ?? Number.NEGATIVE_INFINITY);
+      const known = serfState === 'alive' && lostShardsMs < FAILURE_CONFIRMATION_MS ? { isDoubtful: true } : {};
+      return {
+        name,
+        status: serfState as MemberStatus | '',
+        isVoter: raftState === 'Voter',
+        tag: (tag) => tags[tag],
+        known,
+      };
+    });
+    const reported = buildMemberFacts(listed, {
+      node: status.nodeId,
+      leader: status.leaderId,
+      clusterId: status.clusterId,
+    });
     const members = markDispensable(reported, this.#shards, status.leaderId);
     const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, waiting } = status;
     return {

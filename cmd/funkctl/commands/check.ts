@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagementClient } from '../../../src/client.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import { type Finding, runChecks, type Grade, GRADES, type Thresholds, worstGrade } from '../checks.ts';
+import { type CheckResult, runChecks, type Grade, GRADES, type Thresholds, worstGrade } from '../checks.ts';
 import { ClusterSurvey, REQUEST_TIMEOUT_MS } from '../cluster-survey.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, EXIT_UNREACHABLE, ExitError, exitCodeOf } from '../exit-codes.ts';
@@ -17,7 +17,7 @@ const SETTLING_MS = 2_000;
 
 /** Runs the checks. The exit code is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). */
 export async function checkCluster(thresholds: Thresholds, format: CheckFormat, options: GlobalOptions): Promise<void> {
-  const findings = await collectFindings(thresholds, options).catch((error: unknown): readonly Finding[] => [
+  const findings = await collectFindings(thresholds, options).catch((error: unknown): readonly CheckResult[] => [
     { name: 'cluster', grade: 'unknown', text: abbreviated(errorMessage(error)) },
   ]);
   const grade = worstGrade(findings);
@@ -30,8 +30,8 @@ export async function checkCluster(thresholds: Thresholds, format: CheckFormat, 
  * Reads the cluster through the first of the listed endpoints that responds. One unreachable node says nothing about
  * the others, so the cluster is reported as down only if several were listed.
  */
-async function collectFindings(thresholds: Thresholds, options: GlobalOptions): Promise<readonly Finding[]> {
-  const check = async (client: ManagementClient): Promise<readonly Finding[]> => {
+async function collectFindings(thresholds: Thresholds, options: GlobalOptions): Promise<readonly CheckResult[]> {
+  const check = async (client: ManagementClient): Promise<readonly CheckResult[]> => {
     const survey = new ClusterSurvey(client);
     const first = runChecks(await survey.read({ probe: true }), thresholds);
     if (worstGrade(first) === 'ok') return first;
@@ -57,7 +57,7 @@ async function collectFindings(thresholds: Thresholds, options: GlobalOptions): 
  * Formats a summary line for a monitoring system, with performance data after the `|`, followed by one line per
  * finding.
  */
-export function plainLines(grade: Grade, findings: readonly Finding[]): readonly string[] {
+export function plainLines(grade: Grade, findings: readonly CheckResult[]): readonly string[] {
   const bad = findings.filter((finding) => finding.grade !== 'ok');
   // The `voters` value in the performance data is the number of voter failures that the cluster can tolerate. This is
   // not obvious, so the summary always explains it.
@@ -72,7 +72,7 @@ export function plainLines(grade: Grade, findings: readonly Finding[]): readonly
   return [`FUNKNODE ${grade.toUpperCase()} - ${escapeBars(summary)}${data}`, ...lines.map(escapeBars)];
 }
 
-function prometheusLines(grade: Grade, findings: readonly Finding[]): readonly string[] {
+function prometheusLines(grade: Grade, findings: readonly CheckResult[]): readonly string[] {
   const all = [{ name: 'all', grade }, ...findings];
   const values = findings.flatMap(({ name, value }) => (value === undefined ? [] : [{ name, value }]));
   return [

@@ -2,7 +2,7 @@
  * The problems that one node has observed. A node publishes them in its `fn.health` tag, such as
  * `stalled=n3 raft=n3:7947`, so that every node can assess the whole cluster. A healthy node has no such tag.
  */
-import { isNodeId } from '../ids.ts';
+import { isNodeId, type NodeId } from '../ids.ts';
 
 /** The ports that nodes use among themselves. */
 export const SERVICES = {
@@ -44,22 +44,25 @@ export interface PeerContact {
 const STORE_PROBLEMS = ['low', 'full', 'alarm'] as const;
 export type StoreProblem = (typeof STORE_PROBLEMS)[number];
 
-const NODE_LISTS = ['stalled', 'responsive', 'small', 'noEntities', 'noLease'] as const;
+/** The fields that list nodes, in their order in the tag. */
+const NODE_LISTS = [
+  // From the leader: the voters that do not respond to it, or that lack entries committed several seconds ago.
+  'stalled',
+  // From the leader: the nodes that respond to it, although gossip considers them failed.
+  'responsive',
+  // From the leader: the nodes that have too little memory to become voters.
+  'small',
+  // The shard owners that do not host this node's entities, including this node if they are failing.
+  'noEntities',
+  // This node, if it owns shards and knows the leader, but has no lease.
+  'noLease',
+] as const;
+export type NodeList = (typeof NODE_LISTS)[number];
 
-export interface HealthReport {
+export interface HealthReport extends Readonly<Record<NodeList, readonly string[]>> {
   readonly unreachable: readonly NodePort[];
   /** The nodes that respond to mDNS queries, but that this node cannot join. */
   readonly discovered: readonly DiscoveredNode[];
-  /** From the leader: the voters that do not respond to it, or that lack entries committed several seconds ago. */
-  readonly stalled: readonly string[];
-  /** From the leader: the nodes that respond to it, although gossip considers them failed. */
-  readonly responsive: readonly string[];
-  /** From the leader: the nodes that have too little memory to become voters. */
-  readonly small: readonly string[];
-  /** The shard owners that do not host this node's entities, including this node if they are failing. */
-  readonly noEntities: readonly string[];
-  /** This node, if it owns shards and knows the leader, but has no lease. */
-  readonly noLease: readonly string[];
   /** From the leader, whose quota is the one in force. */
   readonly store: StoreProblem | undefined;
 }
@@ -89,7 +92,7 @@ export function formatHealthReport(report: HealthReport): string | undefined {
 export function parseHealthReport(text: string): HealthReport {
   const fields = new Map(text.split(' ').map((field) => field.split('=', 2) as [string, string | undefined]));
   const items = (name: string): string[] => [...new Set(fields.get(name)?.split(',', ITEMS_MAX))];
-  const nodes = (name: (typeof NODE_LISTS)[number]): string[] => items(name).filter(isNodeId);
+  const lists = Object.fromEntries(NODE_LISTS.map((name) => [name, items(name).filter(isNodeId)]));
   return {
     unreachable: SERVICE_NAMES.flatMap((service) =>
       items(service).flatMap((item) => {
@@ -101,11 +104,7 @@ export function parseHealthReport(text: string): HealthReport {
       .map((item) => item.split('@'))
       .map(([node = '', address = '']) => ({ node, address }))
       .filter(isWellFormed),
-    stalled: nodes('stalled'),
-    responsive: nodes('responsive'),
-    small: nodes('small'),
-    noEntities: nodes('noEntities'),
-    noLease: nodes('noLease'),
+    ...(lists as Record<NodeList, NodeId[]>),
     store: STORE_PROBLEMS.find((problem) => problem === fields.get('store')),
   };
 }

@@ -52,23 +52,41 @@ export interface MemberFacts {
   readonly report?: HealthReport | undefined;
 }
 
+/** A member as a node lists it, in its view or through the management API. */
+export interface ListedMember extends Pick<MemberFacts, 'name' | 'status' | 'isVoter'> {
+  readonly tag: (name: string) => string | undefined;
+  /** What the caller knows better than the tags. */
+  readonly known?: Partial<MemberFacts>;
+}
+
+/** The node that has listed the members. */
+export interface Observer {
+  readonly node: string;
+  /** The leader, or an empty string while none is known. */
+  readonly leader: string;
+  readonly clusterId: string | undefined;
+  /** The voters. Any that gossip does not know are added to the members. */
+  readonly voters?: Iterable<string>;
+}
+
+/** Builds the input of all health rules. */
+export function buildMemberFacts(members: readonly ListedMember[], observer: Observer): MemberFacts[] {
+  const { node, leader, clusterId, voters = [] } = observer;
+  const unseenVoters = new Set(voters);
+  const facts = members.map(({ name, status, isVoter, tag, known }): MemberFacts => {
+    unseenVoters.delete(name);
+    return { name, status, isVoter, ...factsFromTags(tag, clusterId), ...known };
+  });
+  for (const name of unseenVoters)
+    facts.push({ name, status: name === node ? 'alive' : '', isVoter: true, room: '', ailment: '' });
+  return applyReports(facts, node, leader);
+}
+
 /** Extracts the facts that a member publishes. A report from outside the given cluster is ignored. */
 export function factsFromTags(
   tag: (name: string) => string | undefined,
   clusterId?: string,
-): Pick<
-  MemberFacts,
-  | 'mayVote'
-  | 'votersMin'
-  | 'host'
-  | 'room'
-  | 'ailment'
-  | 'isDrained'
-  | 'isApplicationDown'
-  | 'isApplicationAbsent'
-  | 'isDatabaseDown'
-  | 'report'
-> {
+): Omit<MemberFacts, 'name' | 'status' | 'isVoter'> {
   const isOurs = !clusterId || (tag(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
   const report = isOurs ? tag(TAG_HEALTH) : undefined;
   const host = parseEndpoint(tag(TAG_EP_RAFT) ?? '')?.host;
@@ -88,7 +106,7 @@ export function factsFromTags(
 }
 
 /** Corrects the members, as `node` sees them in gossip, with their reports. The reports of dead members are dropped. */
-export function applyReports(members: readonly MemberFacts[], node: string, leader: string): MemberFacts[] {
+function applyReports(members: readonly MemberFacts[], node: string, leader: string): MemberFacts[] {
   const running = members.filter(isRunning);
   const stalled = new Set(running.flatMap(({ report }) => report?.stalled ?? []));
   const responsive = new Set(running.flatMap(({ report }) => report?.responsive ?? []));
@@ -141,16 +159,16 @@ export function shardCountsOf({ shardMap }: NodeView): [node: string, shards: nu
 }
 
 export function memberFactsOf({ id, leader, clusterId, members, configuration }: NodeView): MemberFacts[] {
-  const unseenVoters = new Set<string>([...configuration.voters, ...configuration.votersOutgoing].map(nodeIdOf));
-  const facts: MemberFacts[] = members.map(({ name, status, tags }) => ({
-    name,
-    status: name === id ? 'alive' : status,
-    isVoter: unseenVoters.delete(name),
-    ...factsFromTags((tag) => tags.get(tag), clusterId),
-  }));
-  for (const name of unseenVoters)
-    facts.push({ name, status: name === id ? 'alive' : '', isVoter: true, room: '', ailment: '' });
-  return applyReports(facts, id, leader ?? '');
+  const voters = new Set<string>([...configuration.voters, ...configuration.votersOutgoing].map(nodeIdOf));
+  const listed = members.map(
+    ({ name, status, tags }): ListedMember => ({
+      name,
+      status: name === id ? 'alive' : status,
+      isVoter: voters.has(name),
+      tag: (tag) => tags.get(tag),
+    }),
+  );
+  return buildMemberFacts(listed, { node: id, leader: leader ?? '', clusterId, voters });
 }
 
 /** Returns true if the member has failed, and someone has to restart or remove it. */

@@ -1,7 +1,67 @@
-/** Describes the problems in the members' health reports. */
-import { type Finding, list } from './finding.ts';
-import { type HealthReport, type NodePort, SERVICES, type StoreProblem } from './health-report.ts';
+/** Describes the problems in the members' health reports. `NODE_PROBLEMS` has a row for each that concerns a node. */
+import { type Finding, list, type Severity } from './finding.ts';
+import { type HealthReport, type NodeList, type NodePort, SERVICES, type StoreProblem } from './health-report.ts';
 import { isRunning, type MemberFacts } from './member-facts.ts';
+
+/** The lines of `funkctl check` for reported problems, each with its text when there is none. */
+export const REPORT_CHECKS = {
+  network: 'no node reports an unreachable port',
+  store: 'no quota or memory problem is reported',
+  entities: 'no node reports unreachable entities',
+} as const;
+export type ReportCheck = keyof typeof REPORT_CHECKS;
+
+export interface NodeProblem {
+  /** The field of the `fn.health` tag that lists the affected nodes. */
+  readonly field: NodeList;
+  /** Selects among those nodes, if the field has several rows. */
+  readonly applies?: (member: MemberFacts) => boolean;
+  readonly check: ReportCheck;
+  readonly severity: Severity;
+  readonly text: (nodes: string, isOne: boolean) => string;
+  readonly advice: string;
+  /** The gauge that the reporting node exports for each node in the field, with the label `peer`. */
+  readonly metric?: { readonly name: string; readonly help: string };
+}
+
+export const NODE_PROBLEMS: readonly NodeProblem[] = [
+  {
+    field: 'noEntities',
+    applies: ({ isDatabaseDown }) => isDatabaseDown === true,
+    check: 'entities',
+    severity: 'fault',
+    text: (nodes) => `Entity calls fail: the entities on ${nodes} cannot use their database.`,
+    advice:
+      "Check that the database is reachable and writable, and that its synchronous standbys are running. The node's /readyz page has the error.",
+  },
+  {
+    field: 'noEntities',
+    applies: ({ isDatabaseDown }) => isDatabaseDown !== true,
+    check: 'entities',
+    severity: 'fault',
+    text: (nodes, isOne) =>
+      `Entity calls fail: ${nodes} ${isOne ? 'owns shards but runs' : 'own shards but run'} no entities.`,
+    advice:
+      'Call entities() on every shard owner, and start other nodes with --no-shards. If it is already called, check the database and the errors that it reports.',
+    metric: {
+      name: 'funknode_health_owner_without_entities',
+      help: 'A shard owner that does not run the entities that this node runs; always 1.',
+    },
+  },
+  {
+    field: 'small',
+    check: 'store',
+    severity: 'warning',
+    text: (nodes, isOne) => `${nodes} ${isOne ? 'has' : 'have'} too little memory for the stored data.`,
+    advice:
+      'Such a node is not promoted, and limits the quota if it is already a voter. Raise its memory limit, or set ' +
+      '--quota-backend-bytes on it.',
+    metric: {
+      name: 'funknode_health_node_too_small',
+      help: 'A node that has too little memory for the stored data; always 1. Only on the leader.',
+    },
+  },
+];
 
 /** The maximum number of sentences about unreachable ports, because a partition affects many pairs of nodes. */
 const SENTENCES_MAX = 6;
@@ -28,56 +88,35 @@ const STORE_FINDINGS: Readonly<Record<StoreProblem, Finding>> = {
   },
 };
 
-export function networkFindings(members: readonly MemberFacts[]): Finding[] {
-  const text = unreachableText(members, ({ service }) => service !== 'entities');
-  const found: Finding[] = text === '' ? [] : [{ severity: 'warning', text, advice: NETWORK_ADVICE }];
-  const discovered = discoveredText(members);
-  if (discovered !== '') found.push({ severity: 'warning', text: discovered, advice: DISCOVERED_ADVICE });
-  return found;
+/** Returns the findings for one line of `funkctl check`, or for all of them. */
+export function reportedFindings(members: readonly MemberFacts[], only?: ReportCheck): Finding[] {
+  const about = (check: ReportCheck, findings: readonly Finding[]): readonly Finding[] =>
+    (only ?? check) === check ? findings : [];
+  const storeProblems = new Set(members.flatMap(({ report }) => report?.store ?? []));
+  const entityPorts = unreachableText(members, ({ service }) => service === 'entities');
+  const otherPorts = unreachableText(members, ({ service }) => service !== 'entities');
+  return [
+    ...about(
+      'store',
+      [...storeProblems].map((problem) => STORE_FINDINGS[problem]),
+    ),
+    ...NODE_PROBLEMS.flatMap((problem) => about(problem.check, describe(problem, members))),
+    ...about('entities', ifAny('fault', entityPorts && `Entity calls fail: ${entityPorts}`, NETWORK_ADVICE)),
+    ...about('network', ifAny('warning', otherPorts, NETWORK_ADVICE)),
+    ...about('network', ifAny('warning', discoveredText(members), DISCOVERED_ADVICE)),
+  ];
 }
 
-export function entityFindings(members: readonly MemberFacts[]): Finding[] {
-  const found: Finding[] = [];
-  const failing = reportedNodes(members, 'noEntities');
-  const cutOff = failing.filter((node) => members.some(({ name, isDatabaseDown }) => name === node && isDatabaseDown));
-  const missing = failing.filter((node) => !cutOff.includes(node));
-  if (cutOff.length > 0)
-    found.push({
-      severity: 'fault',
-      text: `Entity calls fail: the entities on ${list(cutOff)} cannot use their database.`,
-      advice:
-        "Check that the database is reachable and writable, and that its synchronous standbys are running. The node's /readyz page has the error.",
-    });
-  if (missing.length > 0)
-    found.push({
-      severity: 'fault',
-      text: `Entity calls fail: ${list(missing)} ${missing.length === 1 ? 'owns shards but runs' : 'own shards but run'} no entities.`,
-      advice:
-        'Call entities() on every shard owner, and start other nodes with --no-shards. If it is already called, check the database and the errors that it reports.',
-    });
-  const text = unreachableText(members, ({ service }) => service === 'entities');
-  if (text !== '') found.push({ severity: 'fault', text: `Entity calls fail: ${text}`, advice: NETWORK_ADVICE });
-  return found;
+function describe({ field, applies, severity, text, advice }: NodeProblem, members: readonly MemberFacts[]): Finding[] {
+  const reported = new Set(members.flatMap(({ report }) => report?.[field] ?? []));
+  const nodes = members
+    .filter((member) => isRunning(member) && reported.has(member.name) && applies?.(member) !== false)
+    .map(({ name }) => name);
+  return nodes.length === 0 ? [] : [{ severity, text: text(list(nodes), nodes.length === 1), advice }];
 }
 
-export function storeFindings(members: readonly MemberFacts[]): Finding[] {
-  const problems = new Set(members.flatMap(({ report }) => report?.store ?? []));
-  const found = [...problems].map((problem) => STORE_FINDINGS[problem]);
-  const small = reportedNodes(members, 'small');
-  if (small.length > 0)
-    found.push({
-      severity: 'warning',
-      text: `${list(small)} ${small.length === 1 ? 'has' : 'have'} too little memory for the stored data.`,
-      advice:
-        'Such a node is not promoted, and limits the quota if it is already a voter. Raise its memory limit, or set ' +
-        '--quota-backend-bytes on it.',
-    });
-  return found;
-}
-
-function reportedNodes(members: readonly MemberFacts[], field: 'small' | 'noEntities'): string[] {
-  const names = new Set(members.flatMap(({ report }) => report?.[field] ?? []));
-  return members.filter((member) => isRunning(member) && names.has(member.name)).map(({ name }) => name);
+function ifAny(severity: Severity, text: string, advice: string): Finding[] {
+  return text === '' ? [] : [{ severity, text, advice }];
 }
 
 /** Returns sentences such as `n1, n2 cannot reach n3 on TCP port 7947 (Raft).` */

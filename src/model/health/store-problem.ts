@@ -25,3 +25,11 @@ export function storeProblem(stats: KvStats): StoreProblem | undefined {
 export function isShortOfSpace({ bytes, chargedBytes = bytes, bytesMax = Number.POSITIVE_INFINITY }: KvStats): boolean {
   return bytesMax - chargedBytes < Math.min(FREE_BYTES_MIN, bytesMax * THRESHOLD_FRACTION_MAX);
 }
+
+/**
+ * Returns true if a node with memory for `capacityBytes` must not become a voter. A full store can exceed its quota,
+ * and a node that is as large as the voters must still be able to replace one.
+ */
+export function isTooSmallToVote(capacityBytes: number, quotaBytes: number, chargedBytes: number): boolean {
+  return capacityBytes < quotaBytes && capacityBytes <= chargedBytes;
+}

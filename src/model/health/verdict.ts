@@ -4,7 +4,7 @@
  */
 import { type Finding, list, type Severity } from './finding.ts';
 import { isMissing, isReplicating, isRunning, type MemberFacts } from './member-facts.ts';
-import { entityFindings, networkFindings, storeFindings } from './reported-problems.ts';
+import { reportedFindings } from './reported-problems.ts';
 import { formatDuration } from '../text/durations.ts';
 import { shellOperand } from '../text/printed-text.ts';
 
@@ -86,12 +86,7 @@ export function toleratedFailures(voters: number, down: number): number {
 
 /** Returns the problems that the nodes have observed and gossip alone does not show. */
 export function observedFindings(members: readonly MemberFacts[]): Finding[] {
-  return [
-    ...replicationFindings(members),
-    ...storeFindings(members),
-    ...entityFindings(members),
-    ...networkFindings(members),
-  ];
+  return [...replicationFindings(members), ...reportedFindings(members)];
 }
 
 /** Returns true if this node has no leader although the cluster has one, whose report names this node. */

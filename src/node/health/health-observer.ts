@@ -6,7 +6,7 @@ import type { HealthReport, NodePort, PeerContact, Service } from '../../model/h
 import { type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
-import { storeProblem } from '../../model/health/store-problem.ts';
+import { isTooSmallToVote, storeProblem } from '../../model/health/store-problem.ts';
 import { TAG_CAPACITY, TAG_CLUSTER_ID, TAG_ENTITIES, TAG_EP_LIVENESS } from '../../model/tags.ts';
 import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
 import type { PortChecks } from './port-checks.ts';
@@ -188,7 +188,7 @@ function smallNodes({ view, stats: { kv } }: HealthSample): string[] {
   const isSmall = ({ status, tags, raft }: MemberView): boolean => {
     if (status !== 'alive' || (tags.get(TAG_CLUSTER_ID) ?? view.clusterId) !== view.clusterId) return false;
     const capacity = Number(tags.get(TAG_CAPACITY));
-    return raft === 'Voter' ? isShort && capacity <= bytesMax : capacity < bytesMax && capacity <= chargedBytes;
+    return raft === 'Voter' ? isShort && capacity <= bytesMax : isTooSmallToVote(capacity, bytesMax, chargedBytes);
   };
   return view.members.filter(isSmall).map(({ name }) => name);
 }

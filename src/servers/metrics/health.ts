@@ -1,6 +1,7 @@
 /** Metrics for what works in the cluster. They use the same observations as `funkctl check`. */
 import { type HealthReport, parseHealthReport, SERVICES } from '../../model/health/health-report.ts';
 import { countUnserved, isReplicating, memberFactsOf, shardCountsOf } from '../../model/health/member-facts.ts';
+import { NODE_PROBLEMS } from '../../model/health/reported-problems.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { storeProblem } from '../../model/health/store-problem.ts';
 import { TAG_HEALTH } from '../../model/tags.ts';
@@ -46,18 +47,11 @@ export function registerHealth(families: Families): void {
     ['peer', 'address'],
     ({ view }) => ownReport(view).discovered.map(({ node, address }) => [node, address, 1]),
   );
-  families.gauges(
-    'funknode_health_owner_without_entities',
-    'A shard owner that does not run the entities that this node runs; always 1.',
-    ['peer'],
-    ({ view }) => ownReport(view).noEntities.map((node) => [node, 1]),
-  );
-  families.gauges(
-    'funknode_health_node_too_small',
-    'A node that has too little memory for the stored data; always 1. Only on the leader.',
-    ['peer'],
-    ({ view }) => ownReport(view).small.map((node) => [node, 1]),
-  );
+  for (const { field, metric } of NODE_PROBLEMS)
+    if (metric !== undefined)
+      families.gauges(metric.name, metric.help, ['peer'], ({ view }) =>
+        ownReport(view)[field].map((node) => [node, 1]),
+      );
 }
 
 function ownReport({ id, members }: NodeView): HealthReport {

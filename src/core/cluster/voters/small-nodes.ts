@@ -1,4 +1,5 @@
 /** Finds nodes that have too little memory for the stored data. As voters, they would stop all writes. */
+import { isTooSmallToVote } from '../../../model/health/store-problem.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import { warn } from '../effects.ts';
 import type { KvService } from '../kv/kv-service.ts';
@@ -25,10 +26,9 @@ export class SmallNodes {
   /** Returns the reason why the node must not be promoted, if there is one. */
   problemOf({ node, member, capacityBytes }: Peer): string | undefined {
     const { replica, kv } = this.#context.ownMember;
-    // A full store can exceed its quota, and a node that is as large as the voters must still be able to replace one.
-    if (capacityBytes === undefined || capacityBytes >= kv.quotaBytes) return undefined;
+    if (capacityBytes === undefined || replica.configuration.voters.includes(member)) return undefined;
     const { chargedBytes = 0 } = kv.stats;
-    if (capacityBytes > chargedBytes || replica.configuration.voters.includes(member)) return undefined;
+    if (!isTooSmallToVote(capacityBytes, kv.quotaBytes, chargedBytes)) return undefined;
     return (
       `node ${node} cannot become a voter, because it has memory for only ${capacityBytes} bytes and the store ` +
       `holds ${chargedBytes}: raise its memory limit, or set --quota-backend-bytes on it`

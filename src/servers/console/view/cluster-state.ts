@@ -2,7 +2,12 @@
  * A snapshot of the cluster state as seen by the page. It is immutable, because the page keeps earlier snapshots as
  * history.
  */
-import { applyReports, countUnserved, factsFromTags, markDispensable } from '../../../model/health/member-facts.ts';
+import {
+  buildMemberFacts,
+  countUnserved,
+  type ListedMember,
+  markDispensable,
+} from '../../../model/health/member-facts.ts';
 import { type ClusterFacts, FAILURE_CONFIRMATION_MS } from '../../../model/health/verdict.ts';
 import { NO_STANDBY } from '../../../model/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
@@ -134,21 +139,14 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
     node.silent.includes(member.name) ? { ...member, status: 'failed' as const } : member,
   );
   const voters = new Set(node.voters);
-  const known = new Set(members.map(({ name }) => name));
-  const unknownVoters = node.voters.filter((name) => !known.has(name));
-  const gossiped = [
-    ...members.map(({ name, status, tags }) => ({
-      name,
-      status,
-      isVoter: voters.has(name),
-      ...factsFromTags((tag) => tags[tag], node.clusterId),
-      ...(status === 'alive' &&
-        now - (bare.get(name) ?? Number.NEGATIVE_INFINITY) < FAILURE_CONFIRMATION_MS && { isDoubtful: true }),
-    })),
-    ...unknownVoters.map((name) => ({ name, status: '' as const, isVoter: true, room: '', ailment: '' })),
-  ];
+  const listed = members.map(({ name, status, tags }): ListedMember => {
+    const lostShardsMs = now - (bare.get(name) ?? Number.NEGATIVE_INFINITY);
+    const known = status === 'alive' && lostShardsMs < FAILURE_CONFIRMATION_MS ? { isDoubtful: true } : {};
+    return { name, status, isVoter: voters.has(name), tag: (tag) => tags[tag], known };
+  });
+  const reported = buildMemberFacts(listed, { node: node.id, leader: node.leader, clusterId: node.clusterId, voters });
   const owned = map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0] as const) ?? [];
-  const facts = markDispensable(applyReports(gossiped, node.id, node.leader), owned, node.leader);
+  const facts = markDispensable(reported, owned, node.leader);
   const { waiting, certificate } = node;
   return {
     node: node.id,
