@@ -9,6 +9,7 @@ import { Agent, get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { connectManagement, type Endpoint, type ManagementClient, shardOfString } from '../src/client.ts';
+import type { NodeOptions } from '../src/index.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll, Program } from './lib/program.ts';
@@ -35,6 +36,7 @@ const IN_FLIGHT_MAX = 100;
 interface Application {
   readonly port: number;
   readonly management: Endpoint;
+  readonly gossip: Endpoint;
 }
 
 /** For each shard, the ID of its owner. */
@@ -129,33 +131,26 @@ function describeBalance(byNode: ReadonlyMap<string, number>, byShard: ReadonlyM
   return `${(busiest / mean).toFixed(2)} times the mean, ${above}% above the optimum of ${(optimum / mean).toFixed(2)}`;
 }
 
-async function startApplications(): Promise<Application[]> {
-  const clusterName = `balance-${process.pid}`;
-  const ready: Application[] = [];
-  const deadline = performance.now() + FORM_MS;
-  for (let i = 0; i < flags.nodes; i++) {
-    const nodeId = `n${i + 1}`;
-    const options = {
-      nodeId,
-      clusterName,
-      inMemory: true,
-      voters: 3,
-      interface: '127.0.0.1',
-      zeroconf: true,
-      shards: flags.shards,
-      // With the short default lease, a stall of the shared machine could move shards too.
-      raftProfile: 'steady',
-      lease: '30s',
-      ackTimeout: '15s',
-    };
-    const program = new Program([process.execPath, APPLICATION, JSON.stringify(options)], (line) => {
-      if (line.startsWith('{')) ready.push(JSON.parse(line) as Application);
-      else print(`  ${nodeId}: ${line}`);
-    });
-    for (; ready.length <= i; await sleep(100))
-      if (performance.now() > deadline || program.hasEnded) throw new Error(`${nodeId} did not become ready`);
-  }
-  return ready;
+/** Starts an application, which joins the cluster at `gossip`, or creates it if that is undefined. */
+async function startApplication(nodeId: string, gossip: string | undefined): Promise<Application> {
+  const options: NodeOptions = {
+    nodeId,
+    clusterName: `balance-${process.pid}`,
+    inMemory: true,
+    interface: '127.0.0.1',
+    shards: flags.shards,
+    voters: 3,
+    ackTimeout: '15s',
+    ...(gossip === undefined ? { bootstrap: true } : { join: [gossip] }),
+  };
+  const lines: string[] = [];
+  const program = new Program([process.execPath, APPLICATION, JSON.stringify(options)], (line) => {
+    if (line.startsWith('{')) lines.push(line);
+    else print(`  ${nodeId}: ${line}`);
+  });
+  for (const deadline = performance.now() + FORM_MS; lines[0] === undefined; await sleep(100))
+    if (performance.now() > deadline || program.hasEnded) throw new Error(`${nodeId} did not become ready`);
+  return JSON.parse(lines[0]) as Application;
 }
 
 async function readOwners(client: ManagementClient): Promise<Owners> {
@@ -168,8 +163,9 @@ async function watchMoves(client: ManagementClient, callers: Callers, ms: number
   const start = performance.now();
   let [owners, version, moves] = [await readOwners(client), 0, 0];
   for (; performance.now() < start + ms; await sleep(1_000)) {
-    const latest = (await client.shardMap({ ownersOnly: true })).map?.version ?? 0;
-    if (latest === version) continue;
+    // A stall can break the connection. The next poll then finds any map that this one has missed.
+    const latest = (await client.shardMap({ ownersOnly: true }).catch(() => undefined))?.map?.version;
+    if (latest === undefined || latest === version) continue;
     const next = await readOwners(client);
     const moved = next.filter((node, shard) => node !== owners[shard]).length;
     const seconds = ((performance.now() - start) / 1_000).toFixed(0);
@@ -195,10 +191,15 @@ async function measure(name: string, client: ManagementClient, callers: Callers,
 async function main(): Promise<void> {
   const { nodes, shards, tenants, exponent, rate } = flags;
   printHead(`balance: ${nodes} nodes, ${shards} shards, ${tenants} tenants, s = ${exponent}, ${rate} calls per second`);
-  const applications = await startApplications();
-  using client = await connectManagement((applications[0] as Application).management, { timeoutMs: CALL_MS });
+  const first = await startApplication('n1', undefined);
+  using client = await connectManagement(first.management, { timeoutMs: CALL_MS });
+  // With the default timing, a stall of the shared machine could move shards too.
+  await client.operations.setTiming({ leaseMs: 30_000, heartbeatMs: 500, electionMs: 8_000 });
+  const gossip = `${first.gossip.host}:${first.gossip.port}`;
+  const others = Array.from({ length: nodes - 1 }, (_, i) => startApplication(`n${i + 2}`, gossip));
+  const applications = [first, ...(await Promise.all(others))];
   // The last node's endpoint and shards need a moment to reach the others.
-  await sleep(5_000);
+  await sleep(10_000);
   const callers = new Callers(applications);
   const stop = new AbortController();
   const running = callers.run(stop.signal);

@@ -12,7 +12,7 @@ import { HttpRouting, ShardRouter, shardOfString } from '../../src/routing.ts';
 
 const node = new FunkNode(JSON.parse(process.argv[2] ?? '{}') as NodeOptions);
 await node.start();
-const routing = new HttpRouting(new ShardRouter(node, { service: 'tenants' }));
+const routing = new HttpRouting(new ShardRouter(node, { service: 'tenants', waitMsMax: 20_000 }));
 const handler = routing.handler(
   ({ url = '' }, shardCount) => shardOfString(url, shardCount),
   (_request, response) => response.end(node.id),
@@ -23,5 +23,6 @@ await once(server, 'listening');
 const { port } = server.address() as AddressInfo;
 await node.setEndpoint('tenants', { port });
 await node.ready();
-const management = node.view().endpoints.get('ep.clusterfunk.management');
-process.stdout.write(`${JSON.stringify({ port, management })}\n`);
+const { endpoints } = node.view();
+const [management, gossip] = [endpoints.get('ep.clusterfunk.management'), endpoints.get('ep.serf')];
+process.stdout.write(`${JSON.stringify({ port, management, gossip })}\n`);

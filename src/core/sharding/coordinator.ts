@@ -496,7 +496,7 @@ export class Coordinator {
     const mustMove = candidates.statuses.some((status) => status === 'gone' || status === 'leaving');
     const mayKeep = !mustMove && !this.#mustReplace && active !== undefined;
     const request = this.#planRequest({ ...candidates, settings, now, releasing });
-    this.balancer?.onPlanning(request, now);
+    if (this.balancer !== undefined) yield* this.balancer.prepare(request, now);
     this.#lastRequest = request;
     if (this.#isPaused && mayKeep) return this.#maps.pending ?? active;
     const held = new Map<number, ReadonlySet<number>>();

@@ -2,7 +2,7 @@
  * Placement by load, on the leader (ownership.md PL-10 to PL-13). It turns the measured load into the planner's costs,
  * and decides when the planner may move shards between live owners:
  *
- * - After a change of the nodes or the rules, the planner spreads the shards as it always does, with fixed costs.
+ * - After a change of the nodes or the rules, the planner spreads the shards once, as it always does.
  * - Otherwise, all shards stay, except for the moves of a trial plan that has shown a clear gain.
  *
  * Moves for load happen only in a *round*, which starts with a new measurement. An average that mixes the load before
@@ -11,19 +11,19 @@
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { HOTTEST_MAX, LOAD_SPAN_MS, type LoadSummary } from '../../model/shard-load.ts';
+import { HOTTEST_MAX, type LoadSummary } from '../../model/shard-load.ts';
 import type { Owner, ShardMap } from '../../model/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
 import { rollingUpdate } from './deployments.ts';
 import { LoadMeter, SAMPLE_MS } from './load-meter.ts';
-import { countLoads, type PlanRequest, planInSlices } from './planner.ts';
+import { countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
 import { runSlice, SLICE_PAUSE_MS, type Sliced } from './slices.ts';
 import type { NodeTraits } from './targets.ts';
 
 /** The cost of a shard with the average load, and so the factor for costs that are set by hand. */
 const AVERAGE_COST = 100;
-/** Sampling starts when every busy node has had time to send a report. */
-const WARM_UP_MS = 2 * LOAD_SPAN_MS;
+/** If there is no measurement after this time, there is no load, and all shards cost the same. */
+const ASSUMED_MS = 20_000;
 const TRIAL_MS = 5_000;
 /** The number of samples in a round. It grows, up to the limit, while a round's error would exceed `ERROR_MAX`. */
 const ROUND_SAMPLES = 50;
@@ -32,7 +32,7 @@ const ERROR_MAX = 0.04;
 /** The time constant of the average, in rounds. */
 const MEMORY = 0.7;
 /** The gain that justifies moves, both as a fraction of the mean node's load and in standard errors. */
-const CLEAR_GAIN = { fraction: 0.07, errors: 4.5 };
+const CLEAR_GAIN = { fraction: 0.08, errors: 5 };
 /** The same for the correction at the end of a round that has moved shards. */
 const CORRECTION_GAIN = { fraction: 0.02, errors: 1 };
 /** One trial may move this fraction of the shards, or `BUDGET_MIN` shards if that is more. */
@@ -57,9 +57,9 @@ export class LoadBalancer {
   readonly #startedAt: MonotonicMs;
   /** The nodes and rules that the shards were last spread for, or undefined if they have changed since. */
   #spreadFor: string | undefined;
-  /** The shares for a spread that is in progress. It may take several maps, which must agree on their goal. */
-  #fixedShares: Float64Array | undefined;
+  /** The moves that have been decided. They may take several maps. */
   #moves: Moves | undefined;
+  #isSpreading = false;
   #trial: Trial | undefined;
   #isCorrectionDue = false;
   #sampleAt: MonotonicMs;
@@ -71,13 +71,13 @@ export class LoadBalancer {
     const ownerOf = active.ownerOf.subarray(0, shardCount);
     const counts = countLoads(ownerOf, owners.length);
     const weights = owners.map(({ node }) => weightOf(node, traits, settings));
-    this.meter = new LoadMeter(shardCount);
+    this.meter = new LoadMeter(shardCount, now);
     this.#assumed = Float64Array.from(ownerOf, (owner) => (weights[owner] as number) / (counts[owner] as number));
     const nodes = owners.filter((_, owner) => counts[owner] !== 0);
     this.#spreadFor = describeGoal(nodes, traits, settings);
     this.#startedAt = now;
-    this.#sampleAt = now + WARM_UP_MS;
-    this.#trialAt = this.#sampleAt;
+    this.#sampleAt = now + SAMPLE_MS;
+    this.#trialAt = now + 2 * TRIAL_MS;
   }
 
   get wakeAt(): MonotonicMs {
@@ -87,26 +87,42 @@ export class LoadBalancer {
   /** Adds the costs and the permitted moves to a request. It has no side effects. */
   guide(request: PlanRequest, now: MonotonicMs): PlanRequest {
     if (request.shardCount !== this.#assumed.length) return request;
-    const costs = toCosts(this.#fixedShares ?? this.#shares(now), request.settings ?? DEFAULT_SHARD_SETTINGS);
+    const costs = toCosts(this.#shares(now), request.settings ?? DEFAULT_SHARD_SETTINGS);
     if (goalOf(request) !== this.#spreadFor) return { ...request, costs };
     return { ...request, costs, onlyMoves: (isUpdating(request) ? undefined : this.#moves) ?? new Map() };
   }
 
-  /** Called before the coordinator plans a map that it may propose. */
-  onPlanning(request: PlanRequest, now: MonotonicMs): void {
-    if (goalOf(request) === this.#spreadFor) return;
+  /**
+   * Called before the coordinator plans a map. If the nodes or the rules have changed, it decides all moves at once,
+   * because a planner whose costs keep changing might never be done.
+   */
+  *prepare(request: PlanRequest, now: MonotonicMs): Sliced<void> {
+    const goal = goalOf(request);
+    if (goal === this.#spreadFor || request.previous === undefined) return;
     this.#spreadFor = undefined;
     this.#moves = undefined;
     this.#trial = undefined;
-    this.#fixedShares ??= this.#shares(now).slice();
+    if (request.isPaused === true || isUpdating(request) || request.shardCount !== this.#assumed.length) return;
+    const plan = yield* planOwners(this.guide(request, now));
+    if (plan === undefined) return;
+    const { owners, ownerOf } = request.previous;
+    const moves = new Map<number, NodeId>();
+    for (let shard = 0; shard < request.shardCount; shard++) {
+      const { node } = plan.owners[plan.ownerOf[shard] as number] as Owner;
+      if (node !== owners[ownerOf[shard] as number]?.node) moves.set(shard, node);
+    }
+    this.#spreadFor = goal;
+    this.#moves = moves;
+    this.#isSpreading = true;
     this.#isCorrectionDue ||= this.meter.samples < ROUND_SAMPLES;
   }
 
   /** Called when the plan for this request has turned out to be the active map. */
   onPlanned(request: PlanRequest): void {
+    // A spread that was held up starts again later.
+    if (this.#isSpreading && findObstacle(request) !== undefined) this.#spreadFor = undefined;
+    this.#isSpreading = false;
     this.#moves = undefined;
-    this.#fixedShares = undefined;
-    if (findObstacle(request) === undefined) this.#spreadFor ??= goalOf(request);
   }
 
   /**
@@ -148,7 +164,7 @@ export class LoadBalancer {
   }
 
   #shares(now: MonotonicMs): Float64Array {
-    const isUnknown = this.meter.total === 0 && now <= this.#startedAt + 2 * WARM_UP_MS;
+    const isUnknown = this.meter.samples === 0 && now <= this.#startedAt + ASSUMED_MS;
     return isUnknown ? this.#assumed : this.meter.shares;
   }
 
@@ -242,11 +258,17 @@ function toCosts(shares: Float64Array, { shardCosts }: ShardSettings): Uint32Arr
   return costs;
 }
 
+/** Plans where the shards should be in the end, whatever holds up their moves. */
+function planOwners({ onlyMoves: _, releasing: __, ...request }: PlanRequest): Sliced<Plan | undefined> {
+  const { settings = DEFAULT_SHARD_SETTINGS } = request;
+  return planInSlices({ ...request, settings: { ...settings, replicas: 0, moveCap: 0 } });
+}
+
 /** Plans freely, keeps the most expensive moves within the budget, and computes their gain. Idle shards stay. */
-function* tryPlan({ onlyMoves: _, ...request }: PlanRequest, active: ShardMap): Trial['steps'] {
+function* tryPlan(request: PlanRequest, active: ShardMap): Trial['steps'] {
   const { traits, settings = DEFAULT_SHARD_SETTINGS } = request;
   const costs = request.costs ?? new Uint32Array(0);
-  const plan = yield* planInSlices({ ...request, settings: { ...settings, replicas: 0, moveCap: 0 } });
+  const plan = yield* planOwners(request);
   const moves = new Map<number, NodeId>();
   if (plan === undefined) return { moves, gain: 0 };
   const indexOf = new Map(plan.owners.map(({ node }, owner) => [node, owner]));

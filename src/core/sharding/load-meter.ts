@@ -8,10 +8,12 @@
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { LOAD_SPAN_MS_MAX, type LoadReport } from '../../model/shard-load.ts';
+import { LOAD_SPAN_MS, LOAD_SPAN_MS_MAX, type LoadReport } from '../../model/shard-load.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 
 export const SAMPLE_MS = 1_000;
+/** When load appears, samples count only once every busy node has had time to send a report. */
+const WARM_UP_MS = LOAD_SPAN_MS + SAMPLE_MS;
 /** The maximum number of entries in the latest reports of all senders. Further reports are dropped. */
 const ENTRIES_MAX = 1_000_000;
 /** Noise is estimated from how the owners' shares differ between successive blocks of this many samples. */
@@ -46,8 +48,10 @@ export class LoadMeter {
   /** The owners' shares in the current and the previous block, under `map`. */
   #blocks: { readonly map: ShardMap; samples: number; current: Float64Array; previous?: Float64Array } | undefined;
   #noiseCount = 0;
+  #idleAt: MonotonicMs;
 
-  constructor(shardCount: number) {
+  constructor(shardCount: number, now: MonotonicMs) {
+    this.#idleAt = now;
     this.shares = new Float64Array(shardCount);
   }
 
@@ -70,7 +74,8 @@ export class LoadMeter {
     const current = this.#currentSenders(now);
     const total = current.reduce((sum, { rate }) => sum + rate, 0);
     this.total = total;
-    if (total === 0) return;
+    if (total === 0) this.#idleAt = now;
+    if (now < this.#idleAt + WARM_UP_MS) return;
     const weight = 1 / Math.min(++this.samples, memory);
     const { shares } = this;
     for (let shard = 0; shard < shares.length; shard++) shares[shard] = (shares[shard] as number) * (1 - weight);
@@ -95,10 +100,11 @@ export class LoadMeter {
   #compareBlocks(previous: Float64Array, current: Float64Array): void {
     const squares = current.reduce((sum, share, owner) => sum + (share - (previous[owner] as number)) ** 2, 0);
     const latest = ((squares / 2) * BLOCK_SAMPLES) / BLOCK_VARIANCE;
-    const { noise = latest } = this;
-    // A change of the load looks like noise once, so a single block can raise the estimate only so far.
-    const bounded = Math.min(latest, 4 * noise + NOISE_FLOOR);
-    this.noise = noise + (bounded - noise) / Math.min(++this.#noiseCount, NOISE_BLOCKS);
+    // A change of the load looks like noise once, so no block counts for much more than the others, not even the first.
+    const bound = (value: number, others: number): number => Math.min(value, 4 * others + NOISE_FLOOR);
+    const { noise: before = latest } = this;
+    const noise = this.#noiseCount === 1 ? bound(before, latest) : before;
+    this.noise = noise + (bound(latest, noise) - noise) / Math.min(++this.#noiseCount, NOISE_BLOCKS);
   }
 
   /** Returns the senders whose next report is not overdue, and forgets those that have stopped reporting. */

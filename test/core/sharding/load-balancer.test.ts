@@ -207,6 +207,17 @@ describe('placement by load', () => {
     assert.equal(cluster.countMoves(60), 0);
   });
 
+  it('PL-11: finishes a spread that a rule makes uneven, a cap slows down and a pause interrupts', () => {
+    const cluster = balanced().configure({ avoid: [{ from: 0, to: 280, node: node('b') }], replicas: 2 });
+    assert.equal(cluster.run(5).countMoves(5), 0);
+
+    cluster.configure({ unavoid: [{ from: 0, to: 280, node: node('b') }], moveCap: 5 });
+    cluster.rig.step({ kind: 'paused', active: true });
+    assert(cluster.run(5).excess > 0.1);
+    cluster.rig.step({ kind: 'paused', active: false });
+    assert(cluster.run(10).excess < 0.1, `${cluster.excess}`);
+  });
+
   it('PL-10: follows weights and pins, and prefers costs that are set by hand', () => {
     const cluster = balanced().configure({ nodeWeights: new Map([[node('b'), 4]]) });
     assert(Math.abs(cluster.run(120).loadOf('b') - 250) < 25, `${cluster.loadOf('b')}`);

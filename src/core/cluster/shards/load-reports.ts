@@ -41,7 +41,7 @@ export class LoadReports {
     }
     if (open !== undefined && now < open.since + LOAD_SPAN_MS) return;
     // The first call only starts the span, because it is not known how long its load took to build up.
-    const isWanted = sharding.settings.balance === 'load';
+    const isWanted = sharding.settings.balance === 'load' && this.#context.config.kind !== 'non-member';
     this.#open = isWanted ? { since: now, shardCount, loads: new Map() } : undefined;
     if (open === undefined || !isWanted) return;
     const report: LoadReport = {
