@@ -28,7 +28,14 @@ import type { LoadSummary } from '../../model/shard-load.ts';
 import type { ServingEdition, ShardMap } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
-import { LEASE_MARGIN_MS, leaderWaitMs, releaseTimeMs, type ShardingConfig, type ShardingTiming, withClusterTiming } from './config.ts';
+import {
+  LEASE_MARGIN_MS,
+  leaderWaitMs,
+  releaseTimeMs,
+  type ShardingConfig,
+  type ShardingTiming,
+  withClusterTiming,
+} from './config.ts';
 import { Coordinator } from './coordinator.ts';
 import { Grants } from './grants.ts';
 import { HolderLease } from './lease.ts';
@@ -147,7 +154,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   /** Returns the lease for an attached application whose renewal is answered at `now`, or 0 if it gets none (O-35). */
   applicationLeaseMs(now: MonotonicMs): number {
     if (now >= this.#leaseUntil) return 0;
-    return this.#leading?.grants.isReady === true ? this.#config.leaseMs - LEASE_MARGIN_MS : this.#leaseUntil - now;
+    // A grant can be longer than the lease that this node has applied (O-24), which is all that it waits for (O-38).
+    const fullMs = this.#config.leaseMs - LEASE_MARGIN_MS;
+    return this.#leading?.grants.isReady === true ? fullMs : Math.min(fullMs, this.#leaseUntil - now);
   }
 
   get releaseTimeMs(): number {
