@@ -68,12 +68,13 @@ export function buildRoots(): Roots {
     ${addNode}
     ln -s ../bin "$OUT"/usr/bin`,
   );
-  return { server, tools, kubernetes, image, npm: buildNpmCache() };
+  return { server, tools, kubernetes, image, npm: buildNpmCache(node) };
 }
 
-function buildNpmCache(): string {
+function buildNpmCache(node: string): string {
   const lockfile = hashOf(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
   // The second installation resolves the version ranges again, as a user's does, and adds what the examples import.
+  // It runs on the roots' Node.js, because npm prefers versions that support the Node.js that it runs on.
   return build(
     'npm',
     `# ${lockfile}
@@ -82,7 +83,7 @@ function buildNpmCache(): string {
     cp "$CHECKOUT"/package{,-lock}.json .
     export npm_config_cache="$OUT" npm_config_ignore_scripts=true npm_config_audit=false npm_config_fund=false
     npm ci
-    npm install --global --prefix global "./$(npm pack --silent)" express fastify ws
+    "${node}/bin/node" "$(command -v npm)" install --global --prefix global "./$(npm pack --silent)" express fastify ws
     rm -rf "$OUT"/project`,
   );
 }
