@@ -22,6 +22,8 @@ interface Environment extends Pick<SandboxOptions, 'cgroupVersion' | 'limitMinut
 
 const ENVIRONMENTS: readonly Environment[] = [
   { name: 'sandbox', cgroupVersion: 2, limitMinutes: 2 },
+  { name: 'systemd', cgroupVersion: 2, limitMinutes: 40 },
+  { name: 'containers', cgroupVersion: 1, limitMinutes: 30 },
   { name: 'kubernetes', cgroupVersion: 1, limitMinutes: 120 },
 ];
 const OUTPUT = join(ROOT, 'dist/deploy');
