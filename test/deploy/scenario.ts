@@ -1,7 +1,7 @@
 /** What the environments' scenarios share. This code runs inside the sandbox. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { after, it, type TestContext } from 'node:test';
+import { it, type TestContext } from 'node:test';
 import { parseBlocks, splitTranscript } from '../examples/manual-blocks.ts';
 import { SpawnedProcess } from '../support/spawned-process.ts';
 
@@ -12,7 +12,10 @@ export const BASE_IMAGE = 'docker.io/library/node:22-alpine';
 
 const SCRIPT_TIMEOUT_MS = 300_000;
 const unmatched = new Set(process.argv.slice(2));
-after(() => assert.deepEqual([...unmatched], [], 'no scenario has this in its title'));
+process.on('exit', () => {
+  for (const part of unmatched) console.error(`no scenario has "${part}" in its title`);
+  if (unmatched.size > 0) process.exitCode = 2;
+});
 
 /** Declares a test, unless the command line selects only others. Scenarios run one after another. */
 export function scenario(title: string, run: (context: TestContext) => Promise<void>): void {
