@@ -3,10 +3,13 @@
  * with different values of `PORT`, and send `POST /users/ID/visits` to any of them.
  */
 import { createServer, type IncomingMessage } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
 import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter, shardOfString } from 'funknode/routing';
 
+/** Longer than a load balancer takes to remove this server, and than an idle connection stays open (5 to 6 s). */
+const DRAIN_MS = 10_000;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({ clusterName: 'express', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
 await node.start();
@@ -25,7 +28,19 @@ function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>, shardCount: number)
 
 const routing = new HttpRouting(new ShardRouter(node, { service: 'users' }));
 const server = createServer(routing.handler(shardOf, (request, response) => app(request, response)));
+
+async function shutDown(drainMs: number): Promise<void> {
+  // 1. Keep serving, but ask the clients to reconnect, which takes them to other servers.
+  server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'));
+  await sleep(drainMs);
+  // 2. Hand over the shards. The other nodes forward requests to this one until that is done.
+  await node.stop();
+  // 3. Finish the requests in progress. The process then exits.
+  server.close();
+}
+
+process.once('SIGTERM', () => void shutDown(DRAIN_MS));
+process.once('SIGINT', () => void shutDown(0));
 server.listen(port, node.config.interface.address);
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => server.close()));
 await node.setEndpoint('users', { port });
 console.log(`listening on port ${port}`);

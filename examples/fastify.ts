@@ -3,10 +3,13 @@
  * with different values of `PORT`, and send `POST /users/ID/visits` to any of them.
  */
 import { createServer, type IncomingMessage } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import Fastify from 'fastify';
 import { FunkNode } from 'funknode';
 import { HttpRouting, ShardRouter, shardOfString } from 'funknode/routing';
 
+/** Longer than a load balancer takes to remove this server, and than an idle connection stays open (5 to 6 s). */
+const DRAIN_MS = 10_000;
 const port = Number(process.env['PORT'] ?? 8080);
 const node = new FunkNode({ clusterName: 'fastify', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
 await node.start();
@@ -28,7 +31,18 @@ app.post<{ Params: { id: string } }>('/users/:id/visits', (request) => ({
   servedBy: node.id,
 }));
 
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop().then(() => app.close()));
+async function shutDown(drainMs: number): Promise<void> {
+  // 1. Keep serving, but ask the clients to reconnect, which takes them to other servers.
+  app.server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'));
+  await sleep(drainMs);
+  // 2. Hand over the shards. The other nodes forward requests to this one until that is done.
+  await node.stop();
+  // 3. Finish the requests in progress. The process then exits.
+  await app.close();
+}
+
+process.once('SIGTERM', () => void shutDown(DRAIN_MS));
+process.once('SIGINT', () => void shutDown(0));
 await app.listen({ host: node.config.interface.address, port });
 await node.setEndpoint('users', { port });
 console.log(`listening on port ${port}`);

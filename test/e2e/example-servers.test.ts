@@ -10,8 +10,8 @@ import { Namespaces, skipWithoutNamespaces } from './network-namespaces.ts';
 
 const PROGRAM = fileURLToPath(new URL('./programs/server-clients.js', import.meta.url));
 const EXAMPLES = {
-  express: 'forwards each request to the owner',
-  fastify: 'forwards each request to the owner',
+  express: 'forwards each request to the owner, and stops without failing one',
+  fastify: 'forwards each request to the owner, and stops without failing one',
   ws: 'joins the members of a room in one process, and disconnects them when it moves',
   chat: 'delivers bursts in order, and keeps its clients through reconnects, a graceful move and a kill',
 };

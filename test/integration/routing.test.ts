@@ -2,6 +2,9 @@
  * Tests routing on real nodes, both in their own threads and in this one. Shards move under load, and no call may fail.
  */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
 import { describe, it } from 'node:test';
 import { filter, firstValueFrom, timeout } from 'rxjs';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../../src/index.ts';
@@ -45,7 +48,7 @@ class RoutedWordNode {
 }
 
 /** Sends calls for each shard in turn through one node, until it is stopped. */
-function load(through: WordServer): { stop(): Promise<{ calls: number; errors: string[]; nodes: Set<string> }> } {
+function load(through: Pick<WordServer, 'endpoint'>): { stop(): Promise<{ calls: number; errors: string[]; nodes: Set<string> }> } {
   const client = new WordClient(through);
   const errors: string[] = [];
   const nodes = new Set<string>();
@@ -108,4 +111,28 @@ describe('routing on real nodes', { timeout: 120_000 }, () => {
       await a.stop();
     });
   }
+
+  it('loses no calls of a client that a load balancer has connected to the node that stops', async (context) => {
+    const a = new RoutedWordNode({ nodeId: 'a', bootstrap: true });
+    context.after(() => a.stop());
+    await a.start(1);
+    const b = new RoutedWordNode({ nodeId: 'b', join: formatEndpoint(a.node.view().endpoints.get('ep.serf') ?? assert.fail()) });
+    context.after(() => b.stop());
+    await b.start(2);
+    const [staying = assert.fail(), stopping = assert.fail()] = [a.server, b.server];
+    let backend = stopping;
+    let connections = 0;
+    const balancer = createServer({ noDelay: true }, (socket) => {
+      connections += 1;
+      pipeline(socket, connect({ ...backend.endpoint, noDelay: true }), socket, () => undefined);
+    }).listen(0, '127.0.0.1');
+    context.after(() => balancer.close());
+    await once(balancer, 'listening');
+    const calls = load({ endpoint: { host: '127.0.0.1', port: (balancer.address() as AddressInfo).port } });
+    await until(() => stopping.seen.length > 0 && staying.seen.length > 0);
+    backend = staying;
+    await stopping.shutDown(() => b.node.stop());
+    await until(() => connections > 1);
+    assert.deepEqual((await calls.stop()).errors, []);
+  });
 });

@@ -5,7 +5,11 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { Agent, type IncomingMessage, request } from 'node:http';
+import { createConnection } from 'node:net';
 import { join } from 'node:path';
+import { text as readText } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { connectManagement } from '../../../src/client.ts';
 import { shardOfString } from '../../../src/routing.ts';
@@ -77,6 +81,41 @@ async function checkHttp(): Promise<void> {
   assert.ok(owners.size > 1);
   assert.equal((await fetch(`http://${addressOf(1)}:8080/users/%ff/visits`, { method: 'POST' })).status, 400);
   assert.equal((await fetch(`http://${addressOf(1)}:8080/other`)).status, 404);
+  await checkShutdown();
+}
+
+/**
+ * Stops a server behind a load balancer such as a Kubernetes Service, which keeps existing connections, and stops
+ * sending new ones only some time after the signal. No request may fail, and the server must exit.
+ */
+async function checkShutdown(): Promise<void> {
+  const [stopping = assert.fail()] = servers;
+  const failures: string[] = [];
+  let backends = HOSTS;
+  let [connections, user] = [0, 0];
+  const hasExited = (): boolean => stopping.exitCode !== null || stopping.signalCode !== null;
+  const keepCalling = async (pauseMs: number): Promise<void> => {
+    const nextBackend = (): string => addressOf(backends[connections++ % backends.length] ?? 0);
+    const agent = Object.assign(new Agent({ keepAlive: true }), {
+      createConnection: () => createConnection(8080, nextBackend()),
+    });
+    const post = async (): Promise<void> => {
+      const options = { agent, method: 'POST', headers: { 'content-type': 'application/json' } };
+      const sent = request(`http://service/users/${user++}/visits`, options).end('{}');
+      const [response] = (await once(sent, 'response')) as [IncomingMessage];
+      const body = await readText(response);
+      if (response.statusCode !== 200) throw new Error(body);
+    };
+    for (; !hasExited(); await sleep(pauseMs)) await post().catch((error: unknown) => failures.push(String(error)));
+  };
+  const callers = [5, 5, 5, 5, 5, 5, 700, 700, 700].map(keepCalling);
+  await until(() => user > 100);
+  stopping.kill('SIGTERM');
+  await sleep(1_000);
+  backends = HOSTS.slice(1);
+  await until('the server exits', () => hasExited() || `${failures.length} requests have failed`, WAIT_MS);
+  await Promise.all(callers);
+  assert.deepEqual({ failures, exitCode: stopping.exitCode }, { failures: [], exitCode: 0 });
 }
 
 async function checkWs(): Promise<void> {
@@ -105,6 +144,12 @@ async function tryWsExchange(): Promise<boolean> {
   }
   servers[owner - 1]?.kill('SIGINT');
   assert.equal(await remote.closeCode, SERVICE_RESTART);
+  // After SIGTERM, a server accepts connections until its load balancer has noticed, and exits although they are open.
+  const next = (owner % 3) + 1;
+  servers[next - 1]?.kill('SIGTERM');
+  await sleep(3_000);
+  for (let room = 0; room < 10; room++) await connect(next, `/room-${room}`);
+  await until('the server exits', () => servers[next - 1]?.exitCode === 0, WAIT_MS);
   return true;
 }
 

@@ -109,6 +109,13 @@ export class WordServer {
     this.#server.forceShutdown();
   }
 
+  /** Runs `stopNode` in the order that docs/guides/routing.md gives for a server behind a load balancer. */
+  async shutDown(stopNode: () => Promise<unknown>): Promise<void> {
+    this.#server.drain(`127.0.0.1:${this.#port}`, 30_000);
+    await stopNode();
+    await new Promise((resolve) => this.#server.tryShutdown(resolve));
+  }
+
   async restart(): Promise<void> {
     this.#server = this.#make();
     await this.listen(this.#port);
@@ -199,7 +206,7 @@ export interface SayResult {
 export class WordClient {
   readonly client: Client;
 
-  constructor(server: WordServer, channelCredentials: ChannelCredentials = credentials.createInsecure()) {
+  constructor(server: Pick<WordServer, 'endpoint'>, channelCredentials: ChannelCredentials = credentials.createInsecure()) {
     const { host, port } = server.endpoint;
     this.client = new Client(`${host}:${port}`, channelCredentials, {
       'grpc.use_local_subchannel_pool': 1,
