@@ -20,6 +20,17 @@ spec:
     - { name: http, port: 7950 }
     - { name: etcd, port: 2379 }
 ---
+# Clients connect here. The address never changes, and leads only to pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: membership-client
+spec:
+  selector: { app: membership }
+  ports:
+    - { name: management, port: 7948 }
+    - { name: etcd, port: 2379 }
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -44,8 +44,9 @@ export function buildRoots(): Roots {
     cp -a "${node}" "$OUT"/opt/node
     rm -rf "$OUT"/opt/node/{include,share,conda-meta}
     ln -s /opt/node/bin/{node,npm,npx} "$OUT"/usr/local/bin/
+    mkdir -p "$OUT"/opt/node/etc
     printf '%s\\n' prefix=/usr/local cache=/var/cache/npm offline=true audit=false fund=false update-notifier=false \\
-      "registry=$(npm config get registry)" >"$OUT"/opt/node/lib/node_modules/npm/npmrc`;
+      "registry=$(npm config get registry)" >"$OUT"/opt/node/etc/npmrc`;
   const server = build('server', `${aptInstall(debian, SERVER_PACKAGES)}\n${addNode}\n: >"$OUT"/etc/machine-id`);
   const tools = build('tools', aptInstall(server, TOOL_PACKAGES));
   // Unlike Alpine's busybox, Debian's has neither `flock` nor `find -delete`.
@@ -67,12 +68,13 @@ export function buildRoots(): Roots {
     ${addNode}
     ln -s ../bin "$OUT"/usr/bin`,
   );
-  return { server, tools, kubernetes, image, npm: buildNpmCache() };
+  return { server, tools, kubernetes, image, npm: buildNpmCache(node) };
 }
 
-function buildNpmCache(): string {
+function buildNpmCache(node: string): string {
   const lockfile = hashOf(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
   // The second installation resolves the version ranges again, as a user's does, and adds what the examples import.
+  // It runs on the roots' Node.js, because npm prefers versions that support the Node.js that it runs on.
   return build(
     'npm',
     `# ${lockfile}
@@ -81,7 +83,7 @@ function buildNpmCache(): string {
     cp "$CHECKOUT"/package{,-lock}.json .
     export npm_config_cache="$OUT" npm_config_ignore_scripts=true npm_config_audit=false npm_config_fund=false
     npm ci
-    npm install --global --prefix global "./$(npm pack --silent)" express fastify ws
+    "${node}/bin/node" "$(command -v npm)" install --global --prefix global "./$(npm pack --silent)" express fastify ws
     rm -rf "$OUT"/project`,
   );
 }

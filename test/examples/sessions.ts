@@ -438,7 +438,7 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
     block: 'podman build',
     because: 'it needs a container engine and an image registry',
   },
-  { page: 'docs/guides/kubernetes.md', block: 'kubectl apply', because: 'it needs a Kubernetes cluster' },
+  { page: 'docs/guides/kubernetes.md', block: 'kubectl apply', because: 'test/deploy/ runs it on Kubernetes' },
   {
     page: SERVERS,
     block: 'useradd',
@@ -448,5 +448,5 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
 
 /** The path prefixes of files in examples/ that no program in the matrix uses. */
 export const EXCLUDED_FILES: Readonly<Record<string, string>> = {
-  'examples/deploy/': 'they need systemd, a container engine or Kubernetes',
+  'examples/deploy/': 'test/deploy/ runs them on systemd, podman and Kubernetes',
 };

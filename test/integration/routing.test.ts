@@ -48,7 +48,9 @@ class RoutedWordNode {
 }
 
 /** Sends calls for each shard in turn through one node, until it is stopped. */
-function load(through: Pick<WordServer, 'endpoint'>): { stop(): Promise<{ calls: number; errors: string[]; nodes: Set<string> }> } {
+function load(through: Pick<WordServer, 'endpoint'>): {
+  stop(): Promise<{ calls: number; errors: string[]; nodes: Set<string> }>;
+} {
   const client = new WordClient(through);
   const errors: string[] = [];
   const nodes = new Set<string>();
@@ -116,7 +118,10 @@ describe('routing on real nodes', { timeout: 120_000 }, () => {
     const a = new RoutedWordNode({ nodeId: 'a', bootstrap: true });
     context.after(() => a.stop());
     await a.start(1);
-    const b = new RoutedWordNode({ nodeId: 'b', join: formatEndpoint(a.node.view().endpoints.get('ep.serf') ?? assert.fail()) });
+    const b = new RoutedWordNode({
+      nodeId: 'b',
+      join: formatEndpoint(a.node.view().endpoints.get('ep.serf') ?? assert.fail()),
+    });
     context.after(() => b.stop());
     await b.start(2);
     const [staying = assert.fail(), stopping = assert.fail()] = [a.server, b.server];

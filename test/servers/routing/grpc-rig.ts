@@ -206,7 +206,10 @@ export interface SayResult {
 export class WordClient {
   readonly client: Client;
 
-  constructor(server: Pick<WordServer, 'endpoint'>, channelCredentials: ChannelCredentials = credentials.createInsecure()) {
+  constructor(
+    server: Pick<WordServer, 'endpoint'>,
+    channelCredentials: ChannelCredentials = credentials.createInsecure(),
+  ) {
     const { host, port } = server.endpoint;
     this.client = new Client(`${host}:${port}`, channelCredentials, {
       'grpc.use_local_subchannel_pool': 1,
