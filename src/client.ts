@@ -82,6 +82,7 @@ export type {
   WatchChange,
 } from './client/client-messages.ts';
 export type {
+  LoadAnswer,
   ShardPlan,
   PlanShardsOptions,
   ShardQuestion,
@@ -121,3 +122,4 @@ export {
   type ShardRequest,
 } from './client/routing/shard-fetch.ts';
 export { shardCalls, shardFetch } from './client/shard-clients.ts';
+export { type OwnedShards, type OwnShardsHooks, ownShards } from './node/library/own-shards.ts';

@@ -6,6 +6,7 @@ import type { ClusterLeaderServiceDefinition } from '../../gen/clusterpb/Cluster
 import type { KvDefinition } from '../../gen/funk/v1/Kv.ts';
 import type { NodeDefinition } from '../../gen/funk/v1/Node.ts';
 import type { OperationsDefinition } from '../../gen/funk/v1/Operations.ts';
+import type { OwnershipDefinition } from '../../gen/funk/v1/Ownership.ts';
 import type { SecurityDefinition } from '../../gen/funk/v1/Security.ts';
 import type { ClusterManagementDefinition } from '../../gen/managepb/ClusterManagement.ts';
 import type { ManagementRight } from '../../model/access.ts';
@@ -18,6 +19,7 @@ export interface Services {
   readonly 'funk.v1.Kv': KvDefinition;
   readonly 'funk.v1.Security': SecurityDefinition;
   readonly 'funk.v1.Operations': OperationsDefinition;
+  readonly 'funk.v1.Ownership': OwnershipDefinition;
 }
 
 /**
@@ -29,6 +31,8 @@ export type Permission = 'anybody' | 'known' | ManagementRight;
 export interface MethodPolicy {
   /** Calls that require `operate` or `admin` are written to the audit log. */
   readonly permission: Permission;
+  /** Set if applications call the method all the time. Only denials are then written to the audit log. */
+  readonly isRoutine?: true;
   /**
    * Whether the method changes anything. If so, the console does not offer it to read-only users, and unary calls that
    * require `operate` or `admin` are recorded in the event history.
@@ -74,6 +78,10 @@ export const METHODS: MethodTable = {
     ListMembers: { permission: 'read', mutates: false, console: 'any-node' },
     ListEndpoints: { permission: 'read', mutates: false },
     GetShardMap: { permission: 'read', mutates: false },
+    LocateKey: { permission: 'read', mutates: false },
+    // A report changes no state, but it influences where shards go.
+    ReportLoad: { permission: 'operate', mutates: false, isRoutine: true },
+    GetLoad: { permission: 'read', mutates: false, console: 'own-node' },
     GetShardDistribution: { permission: 'read', mutates: false },
     PlanShards: { permission: 'read', mutates: false, console: 'own-node' },
     ConfigureShards: { permission: 'operate', mutates: true, console: 'own-node' },
@@ -133,6 +141,9 @@ export const METHODS: MethodTable = {
     SetTiming: { permission: 'operate', mutates: true },
     Pause: { permission: 'operate', mutates: true, console: 'own-node' },
     Resume: { permission: 'operate', mutates: true, console: 'own-node' },
+  },
+  'funk.v1.Ownership': {
+    Own: { permission: 'operate', mutates: true },
   },
 };
 

@@ -18,6 +18,7 @@ import type { KvAnswer, KvRequest } from '../../model/kv.ts';
 import type { PersistBatch, SnapshotMeta } from '../../model/log.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { ShardState } from '../../model/shard-map.ts';
+import type { ShardLoad } from '../../model/shard-load.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
@@ -81,8 +82,12 @@ export type ClusterInput =
   | { readonly kind: 'releaseFailed'; readonly version: LogIndex }
   /** The application has finished with all shards of this release except `held` (O-33). */
   | { readonly kind: 'releasedExcept'; readonly version: LogIndex; readonly held: readonly ShardId[] }
+  /** An application has attached or wants to leave, or it has left or failed and has stopped serving (O-34, O-39). */
+  | { readonly kind: 'attachment'; readonly state: 'attached' | 'leaving' | 'left' | 'failed' }
   /** The application is ready to serve these shards from a `shardsStarted` event. */
   | { readonly kind: 'acquired'; readonly shards: readonly ShardId[]; readonly epoch: LogIndex }
+  /** The application has done this work since its previous report. */
+  | { readonly kind: 'load'; readonly loads: readonly ShardLoad[] }
   /** An owner has acknowledged a shard map through clusterfunk's `ConfirmShardMap`. */
   | { readonly kind: 'confirmed'; readonly node: NodeId; readonly version: LogIndex }
   | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: ClusterRequest }

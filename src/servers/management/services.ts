@@ -21,12 +21,14 @@ import { configureShards } from './handlers/node/configure-shards.ts';
 import { drain, undrain } from './handlers/node/drain.ts';
 import { forceLeave } from './handlers/node/force-leave.ts';
 import { getShardDistribution } from './handlers/node/get-shard-distribution.ts';
-import { getShardMap } from './handlers/node/get-shard-map.ts';
+import { getShardMap, locateKey } from './handlers/node/get-shard-map.ts';
 import { getNodeStatus } from './handlers/node/get-status.ts';
 import { join } from './handlers/node/join.ts';
 import { listNodeEndpoints } from './handlers/node/list-endpoints.ts';
 import { listMembers } from './handlers/node/list-members.ts';
+import { getLoad, reportLoad } from './handlers/node/load.ts';
 import { manageKeys } from './handlers/node/manage-keys.ts';
+import { own } from './handlers/node/own.ts';
 import { owns } from './handlers/node/owns.ts';
 import { planShards } from './handlers/node/plan-shards.ts';
 import { query } from './handlers/node/query.ts';
@@ -85,7 +87,7 @@ export type Handlers = ReadonlyMap<string, UnaryHandler<unknown, unknown> | Stre
 
 export interface StreamOptions {
   readonly streams: StreamRegistry;
-  /** The registry for key-value client streams, which have their own limit. */
+  /** The registry for the streams of key-value clients and applications, which have their own limit. */
   readonly exchanges: StreamRegistry;
   readonly watchLimits: WatchLimits | undefined;
 }
@@ -111,6 +113,9 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
       ListMembers: listMembers,
       ListEndpoints: listNodeEndpoints,
       GetShardMap: getShardMap,
+      LocateKey: locateKey,
+      ReportLoad: reportLoad,
+      GetLoad: getLoad,
       GetShardDistribution: getShardDistribution,
       PlanShards: planShards,
       ConfigureShards: configureShards,
@@ -162,6 +167,9 @@ export function createHandlers({ streams, exchanges, watchLimits }: StreamOption
       SetTiming: setTiming,
       Pause: pause,
       Resume: resume,
+    },
+    'funk.v1.Ownership': {
+      Own: { create: (context) => own(context, exchanges) },
     },
   };
   return indexByMethod<unknown>(table) as Handlers;
