@@ -4,12 +4,15 @@
  */
 import { once } from 'node:events';
 import { Agent, createServer, type IncomingMessage, request } from 'node:http';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 export interface HttpReport {
   readonly requests: number;
   readonly slowestMs: number;
+  /** The longest delay of this program's event loop. If it is high, the machine was overloaded. */
+  readonly starvedMs: number;
   /** The number of different nodes that have served a request. */
   readonly nodes: number;
   readonly failures: readonly string[];
@@ -23,6 +26,8 @@ const CALLERS = [
 ];
 const failures: string[] = [];
 const nodes = new Set<unknown>();
+const loopDelay = monitorEventLoopDelay({ resolution: 100 });
+loopDelay.enable();
 let requests = 0;
 let slowestMs = 0;
 let isRunning = true;
@@ -42,9 +47,10 @@ async function keepCalling({ name, keepAlive, pauseMs }: (typeof CALLERS)[number
   const agent = new Agent({ keepAlive });
   while (isRunning) {
     const startedAt = performance.now();
-    await send(agent, requests++).catch((error: unknown) =>
-      failures.push(`${new Date().toISOString()} ${name}: ${String(error)}`),
-    );
+    await send(agent, requests++).catch((error: unknown) => {
+      failures.push(`${new Date().toISOString()} ${name}: ${String(error)}`);
+      console.log(failures.at(-1), `after ${Math.round(performance.now() - startedAt)} ms`);
+    });
     slowestMs = Math.max(slowestMs, Math.round(performance.now() - startedAt));
     await sleep(pauseMs * Math.random());
   }
@@ -53,7 +59,8 @@ async function keepCalling({ name, keepAlive, pauseMs }: (typeof CALLERS)[number
 const callers = CALLERS.flatMap((caller) => Array.from({ length: caller.count }, () => keepCalling(caller)));
 createServer((_request, response) => {
   isRunning = false;
-  void Promise.all(callers).then(() =>
-    response.end(JSON.stringify({ requests, slowestMs, nodes: nodes.size, failures } satisfies HttpReport)),
-  );
+  void Promise.all(callers).then(() => {
+    const starvedMs = Math.round(loopDelay.max / 1e6);
+    response.end(JSON.stringify({ requests, slowestMs, starvedMs, nodes: nodes.size, failures } satisfies HttpReport));
+  });
 }).listen(8080);
