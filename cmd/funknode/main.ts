@@ -7,7 +7,13 @@ import { type Arguments, OFFLINE_COMMANDS, readArguments } from './arguments.ts'
 import { EXIT_DONE, EXIT_SETTINGS, EXIT_USAGE } from './exit-codes.ts';
 import { logsToJournal, withPriority } from './journal.ts';
 import { hasLostTerminal } from './signals.ts';
-import { configFileFromEnvironment, gatherSettings, resolveSettings, type Settings } from './settings.ts';
+import {
+  configFileFromEnvironment,
+  gatherSettings,
+  programOption,
+  resolveSettings,
+  type Settings,
+} from './settings.ts';
 import { printProblem } from '../terminal.ts';
 
 async function main(words: readonly string[]): Promise<number> {
