@@ -44,9 +44,8 @@ export function buildRoots(): Roots {
     cp -a "${node}" "$OUT"/opt/node
     rm -rf "$OUT"/opt/node/{include,share,conda-meta}
     ln -s /opt/node/bin/{node,npm,npx} "$OUT"/usr/local/bin/
-    mkdir -p "$OUT"/opt/node/etc
     printf '%s\\n' prefix=/usr/local cache=/var/cache/npm offline=true audit=false fund=false update-notifier=false \\
-      "registry=$(npm config get registry)" >"$OUT"/opt/node/etc/npmrc`;
+      "registry=$(npm config get registry)" >"$OUT"/opt/node/lib/node_modules/npm/npmrc`;
   const server = build('server', `${aptInstall(debian, SERVER_PACKAGES)}\n${addNode}\n: >"$OUT"/etc/machine-id`);
   const tools = build('tools', aptInstall(server, TOOL_PACKAGES));
   // Unlike Alpine's busybox, Debian's has neither `flock` nor `find -delete`.
