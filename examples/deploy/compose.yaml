@@ -1,5 +1,5 @@
-# Runs three nodes and Prometheus. Start it in a checkout, with podman or docker:
-# podman compose -f examples/deploy/compose.yaml up --build
+# Runs three nodes and Prometheus. Start it in this directory of a checkout, with podman or docker:
+# podman compose up --build
 name: funknode
 
 x-node: &node

@@ -8,7 +8,8 @@ import { attempt, guideBlock, guideCode, scenario, setUpPodman, sh } from '../sc
 
 const GUIDE = 'kubernetes.md';
 const [BUILD = '', UP = ''] = guideBlock(GUIDE, 'podman build').trim().split('\n');
-const COMPOSE = `cd /checkout && ${UP.replace(/ up$/u, '')}`;
+const IN_DIRECTORY = 'cd /checkout/examples/deploy &&';
+const COMPOSE = `${IN_DIRECTORY} podman compose`;
 const NODES = ['node1', 'node2', 'node3'];
 const BUILD_TIMEOUT_MS = 900_000;
 const WAIT_MS = 180_000;
@@ -82,8 +83,9 @@ scenario('a container stops on a SIGTERM that arrives while its node is starting
 scenario('compose.yaml forms a cluster that Prometheus scrapes, and that survives a kill and a restart', async () => {
   await importPrometheus();
   await using up = new SpawnedProcess('bash', ['-ec', UP], { name: 'compose', cwd: '/checkout', detached: true });
+  await up.waitUntil('a running node', () => /Operational/u.exec(up.output) ?? undefined, WAIT_MS);
   await untilHealthy();
-  const members = await sh(`cd /checkout && ${guideCode(GUIDE, 'exec node1')}`);
+  const members = await sh(`${IN_DIRECTORY} ${guideCode(GUIDE, 'exec node1')}`);
   for (const node of NODES) assert.match(members, new RegExp(`${node} .*alive`, 'u'));
   const prometheus = 'curl --silent http://127.0.0.1:9090/api/v1';
   await untilPrinted(`${prometheus}/query --data-urlencode 'query=sum(up{job="funknode"})'`, /,"3"\]/u);
@@ -98,7 +100,7 @@ scenario('compose.yaml forms a cluster that Prometheus scrapes, and that survive
   // The containers are created again, with new addresses.
   await sh(`${COMPOSE} down`);
   await up.endedOrKilled(30_000);
-  await sh(`${COMPOSE} up --detach`);
+  await sh(`${COMPOSE} up --build --detach`, BUILD_TIMEOUT_MS);
   await untilHealthy();
   assert.match(await sh(`podman exec ${containerOf('node3')} funkctl kv get kept`), /across-restarts/u);
   await sh(`${COMPOSE} down`);
