@@ -4,7 +4,8 @@ rule_files: [alerts.yaml]
 scrape_configs:
   - job_name: funknode
     honor_labels: true
+    # Prometheus may start before the nodes, and would then have no targets for a minute by default.
     http_sd_configs:
-      - url: http://node1:7950/sd
-      - url: http://node2:7950/sd
-      - url: http://node3:7950/sd
+      - { url: "http://node1:7950/sd", refresh_interval: 15s }
+      - { url: "http://node2:7950/sd", refresh_interval: 15s }
+      - { url: "http://node3:7950/sd", refresh_interval: 15s }
