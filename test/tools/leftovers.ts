@@ -34,7 +34,10 @@ export function startCleanup(): void {
   if (process.platform !== 'linux') return;
   process.env[RUN_VARIABLE] = String(randomInt(1, 2 ** 28));
   // It has its own session, so that a signal to the runner's process group does not reach it.
-  const cleaner = spawn(process.execPath, [PROGRAM], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+  const cleaner = spawn(process.execPath, [PROGRAM, String(process.pid)], {
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore'],
+  });
   cleaner.unref();
   (cleaner.stdin as Socket).unref();
   markProcess(0);
@@ -99,7 +102,7 @@ function readOrEmpty(path: string): string {
   }
 }
 
-async function cleanUpAfterRunner(): Promise<void> {
+async function cleanUpAfterRunner(runner: number): Promise<void> {
   await new Promise((resolve) => {
     process.stdin.resume().on('close', resolve);
   });
@@ -107,7 +110,8 @@ async function cleanUpAfterRunner(): Promise<void> {
   const deadline = performance.now() + GRACE_MS;
   signalAll(isFile, 'SIGTERM');
   while (signalAll(isFile, 0) > 0 && performance.now() < deadline) await sleep(POLL_MS);
-  await removeAll(() => true);
+  // Node.js closes the pipe shortly before it exits, and the runner must still deliver its exit code.
+  await removeAll((_owner, pid) => pid !== runner);
 }
 
-if (process.argv[1] === PROGRAM) void cleanUpAfterRunner();
+if (process.argv[1] === PROGRAM) void cleanUpAfterRunner(Number(process.argv[2]));
