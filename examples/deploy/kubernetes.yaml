@@ -48,6 +48,8 @@ spec:
   replicas: 3
   # The first start requires all pods. Updates still replace one pod at a time, each after the previous one is ready.
   podManagementPolicy: Parallel
+  # DNS caches the headless Service's addresses for 30 s. With this delay, an update does not replace them all that fast.
+  minReadySeconds: 15
   selector: { matchLabels: { app: membership } }
   template:
     metadata:
