@@ -40,8 +40,15 @@ export async function startKubernetes(): Promise<void> {
   await succeeds('kubectl wait --for=condition=Ready node/sandbox && kubectl get serviceaccount default');
 }
 
-/** Creates a namespace, and makes it the default of all later `kubectl` commands in this process. */
+let currentNamespace: string | undefined;
+
+/** Deletes the previous namespace, and creates one that all later `kubectl` commands in this process use. */
 export async function useNamespace(name: string): Promise<void> {
+  if (currentNamespace !== undefined)
+    await sh(`kubectl delete statefulsets,deployments --all
+      kubectl delete pods --all --grace-period 1
+      kubectl delete namespace --wait=false ${currentNamespace}`);
+  currentNamespace = name;
   process.env['KUBECONFIG'] = `${KUBECONFIG}-${name}`;
   await sh(`cp ${KUBECONFIG} "$KUBECONFIG"
     kubectl config set-context --current --namespace ${name}

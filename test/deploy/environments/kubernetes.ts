@@ -288,11 +288,18 @@ application('ten rollouts fail no request', (t) =>
 );
 
 application('scaling to five and back fails no request', (t) =>
-  failsNoRequest(t, 5, async () => {
-    for (const count of [5, 3]) {
+  failsNoRequest(t, 7, async () => {
+    const scale = async (count: number): Promise<void> => {
       await sh(`${code('shop --replicas 5').replace('5', String(count))} && kubectl rollout status deployment shop`);
       await hasReplicas(count);
-    }
+    };
+    await scale(5);
+    await scale(3);
+    // Kubernetes removes the newest pods first, which do not vote. This time, two of the three voters stop together.
+    await sh(`kubectl annotate $(kubectl get pods --selector app=shop -o name | head -n 2) \\
+      controller.kubernetes.io/pod-deletion-cost=-1`);
+    await scale(5);
+    await scale(3);
   }),
 );
 
