@@ -135,7 +135,7 @@ export class EtcdMembers {
   #credentials: grpc.ChannelCredentials;
   readonly #logger: Logger;
   readonly #onMoved: () => void;
-  /** It remains in use after its name has stopped listing it, until another member responds first. */
+  /** While it is connected, it remains in use even if its name has stopped listing it. */
   #current: EtcdMember;
   #returnAt = Number.POSITIVE_INFINITY;
   #isClosed = false;
@@ -323,6 +323,9 @@ export class EtcdMembers {
     const listed = new Set(this.#endpoints.flatMap(({ members }) => [...members.values()]));
     for (const member of this.all) if (!listed.has(member) && member !== this.#current) member.close();
     this.#all = [...new Set([...this.all.filter((member) => listed.has(member)), ...listed])];
+    // Leaving an address that is neither listed nor connected also ends the attempts that are waiting for it.
+    const successor = this.#order()[1];
+    if (successor !== undefined && !listed.has(this.#current) && this.#current.bytesRead === 0) this.#prefer(successor);
   }
 
   #prefer(member: EtcdMember): void {
