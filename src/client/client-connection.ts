@@ -76,7 +76,7 @@ export class ClientConnection {
   /** The node may have vanished, and a new connection may reach another node behind the same name or load balancer. */
   #disconnect(client: Client): void {
     if (this.#isClosed || client !== this.#cachedClient?.client) return;
-    // A channel that is still connecting already follows the name, and closing it would fail the calls that wait for it.
+    // A channel that is connecting already follows the name, and closing it would fail the calls that wait for it.
     if (client.getChannel().getConnectivityState(false) !== connectivityState.READY) return;
     this.#cachedClient = undefined;
     client.close();

@@ -2,8 +2,8 @@
  * Makes gRPC channels follow a host name to its current addresses.
  *
  * The resolver in grpc-js waits 30 s between lookups. A shorter interval would not be enough, because it does not look
- * a name up at all while a connection attempt is pending, and an attempt to reach an address that drops packets, such as
- * a deleted pod's, takes two minutes to fail. This resolver repeats the lookup for as long as the channel is connecting.
+ * a name up at all while a connection attempt is pending, and an attempt to reach an address that drops packets, such
+ * as a deleted pod's, takes two minutes to fail. This resolver repeats the lookup while the channel is connecting.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';

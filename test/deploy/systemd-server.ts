@@ -1,4 +1,4 @@
-/** Servers that boot Debian with systemd, under systemd-nspawn, and share a network. This code runs inside the sandbox. */
+/** Servers that boot Debian with systemd, under systemd-nspawn, and share a network inside the sandbox. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { SpawnedProcess } from '../support/spawned-process.ts';
 import { until } from '../support/until.ts';
@@ -7,7 +7,7 @@ import { attempt, sh } from './scenario.ts';
 const BOOT_TIMEOUT_MS = 180_000;
 /** systemd-nspawn exits with this code when the machine asks to be rebooted. */
 const EXIT_REBOOT = 133;
-const HOME = '/home/admin';
+const HOME = '/srv/admin';
 
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
@@ -89,7 +89,7 @@ export class SystemdServer {
     await sh(`cd /scratch/${name}
       mount -t overlay -o lowerdir=/roots/server,upperdir=upper,workdir=work overlay root
       systemd-machine-id-setup --root root
-      useradd --root $PWD/root --create-home --shell /bin/bash --groups systemd-journal admin
+      useradd --root $PWD/root --create-home --home-dir ${HOME} --shell /bin/bash --groups systemd-journal admin
       cp /input/*.tgz root${HOME}/
       ip netns add ${name}
       ip link add ${name} up master ${network} type veth peer name eth0 netns ${name}

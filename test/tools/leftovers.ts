@@ -17,7 +17,7 @@ import { fileURLToPath } from 'node:url';
 const RUN_VARIABLE = 'FUNK_TEST_RUN';
 /** Process IDs are smaller than this. A mark is the run's number times this, plus the ID of the file's process. */
 const PIDS = 2 ** 22;
-/** How often the runner looks for orphans. One that shares a file's output would keep the runner waiting for the file. */
+/** How often the runner looks for orphans. One that shares a file's output would keep the runner waiting. */
 const SWEEP_MS = 5_000;
 /** The time that the files have to remove their temporary directories after the runner has exited. */
 const GRACE_MS = 2_000;
