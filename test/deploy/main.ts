@@ -76,7 +76,8 @@ for (const { name, ...limits } of ENVIRONMENTS) {
   const startedAt = performance.now();
   const code = await runInSandbox([...(keep ? keeper : []), ...tests], { roots, input, logs, signal, ...limits });
   const seconds = Math.round((performance.now() - startedAt) / 1_000);
-  results.push(`${name}: ${code === 0 ? 'passed' : `FAILED (logs in ${logs})`} after ${seconds} s`);
+  const outcome = code === 0 ? 'passed' : `${signal.aborted ? 'interrupted' : 'FAILED'} (logs in ${logs})`;
+  results.push(`${name}: ${outcome} after ${seconds} s`);
   if (code !== 0) process.exitCode = 1;
 }
 console.log(results.join('\n'));
