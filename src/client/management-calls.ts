@@ -1,5 +1,5 @@
 /** The gRPC side of the management client: connecting, reading streams, and converting errors. */
-import { status as grpcStatus } from '@grpc/grpc-js';
+import { type ClientDuplexStream, status as grpcStatus } from '@grpc/grpc-js';
 import { deadlineIn, earlierDeadline } from '../io/deadlines.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { connected, ConnectionFailedError } from '../api/management/channel-ready.ts';
@@ -67,6 +67,15 @@ export async function* readStream<Request, Response>(
     signal?.removeEventListener('abort', onAbort);
     stream.cancel();
   }
+}
+
+export type DuplexCall<Request, Response> = ClientDuplexStream<Request, Response>;
+
+export function openDuplexCall<Request, Response>(
+  { client, credentials }: ClientConnection,
+  { path, requestSerialize, responseDeserialize }: CallableMethod<Request, Response>,
+): DuplexCall<Request, Response> {
+  return client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, authorizationMetadata(credentials));
 }
 
 export function toClientError(failure: unknown, address: string): Error {

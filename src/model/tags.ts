@@ -162,7 +162,7 @@ export function applicationState(
   return APPLICATION_STATES.find((known) => known === state);
 }
 
-/** Returns true if the node must not take shards, because it has no application or its entities have not been admitted. */
+/** Returns true if the node must not take shards, because its application is absent or not admitted. */
 export function awaitsAdmission(tags: ReadonlyMap<string, string>): boolean {
   const state = tags.get(TAG_ENTITIES);
   return state === 'checking' || state === 'refused' || tags.has(TAG_ATTACHMENT);

@@ -101,8 +101,8 @@ export type ShardingInput =
   | { readonly kind: 'releasedExcept'; readonly version: LogIndex; readonly held: readonly ShardId[] }
   /**
    * An application has attached, or none is attached any longer. An earlier one must have stopped serving, and
-   * `isGraceful` is true if it has not failed. This process continues under a new boot ID (O-34), and accepts shards only
-   * if it has an application (O-39).
+   * `isGraceful` is true if it has not failed. This process continues under a new boot ID (O-34), and accepts
+   * shards only if it has an application (O-39).
    */
   | { readonly kind: 'attachment'; readonly isAttached: boolean; readonly isGraceful: boolean }
   /** Whether the application cannot take shards, because it is absent or its entities have not been admitted. */

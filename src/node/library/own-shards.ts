@@ -1,9 +1,8 @@
 /**
- * The client of the `Own` stream (ownership.md 9.1). It turns the stream's messages into the events of an embedded node,
- * so that the same code calls the hooks in both cases.
+ * The client of the `Own` stream (ownership.md 9.1). It turns the stream's messages into the events of an embedded
+ * node, so that the same code calls the hooks in both cases.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClientDuplexStream, StatusObject } from '@grpc/grpc-js';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import { address as addressCheck, checkShard, shardLoad } from '../../api/shared-checks.ts';
@@ -12,9 +11,9 @@ import { backoffMs } from '../../base/backoff.ts';
 import { CONNECT_OPTIONS } from '../../client/client-arguments.ts';
 import type { ClientConnection } from '../../client/client-connection.ts';
 import { CallRefusedError, TimedOutError, UnreachableError } from '../../client/client-errors.ts';
-import { authorizationMetadata, type ConnectOptions } from '../../client/client-options.ts';
+import type { ConnectOptions } from '../../client/client-options.ts';
 import { managementEndpoint } from '../../client/client.ts';
-import { openConnection, toClientError } from '../../client/management-calls.ts';
+import { type DuplexCall, openConnection, openDuplexCall, toClientError } from '../../client/management-calls.ts';
 import type { OwnAcquire__Output } from '../../gen/funk/v1/OwnAcquire.ts';
 import type { OwnLease__Output } from '../../gen/funk/v1/OwnLease.ts';
 import type { OwnRelease__Output } from '../../gen/funk/v1/OwnRelease.ts';
@@ -97,7 +96,7 @@ export async function ownShards(
 }
 
 type Started = Extract<NodeEvent, { kind: 'shardsStarted' }> & { shards: ShardId[]; from: (FormerOwner | undefined)[] };
-type Stream = ClientDuplexStream<OwnRequest, OwnResponse__Output>;
+type Stream = DuplexCall<OwnRequest, OwnResponse__Output>;
 
 class ShardOwner implements OwnedShards {
   readonly #endpoint: Endpoint;
@@ -247,10 +246,9 @@ class ShardOwner implements OwnedShards {
     }
   }
 
-  #serve({ client, protos, credentials, address }: ClientConnection, onLease: () => void): Promise<Error> {
-    const { path, requestSerialize, responseDeserialize } = protos.ownership.Own;
-    const metadata = authorizationMetadata(credentials);
-    const stream: Stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
+  #serve(connection: ClientConnection, onLease: () => void): Promise<Error> {
+    const { address, protos } = connection;
+    const stream: Stream = openDuplexCall(connection, protos.ownership.Own);
     this.#stream = stream;
     this.#sent = Promise.resolve();
     return new Promise((resolve) => {
@@ -276,7 +274,7 @@ class ShardOwner implements OwnedShards {
         timer = setTimeout(renew, response.lease.renewAfterMs);
         onLease();
       });
-      stream.on('error', (error: StatusObject) => end(toClientError(error, address)));
+      stream.on('error', (error) => end(toClientError(error, address)));
       stream.on('end', () => end(new UnreachableError(`${address} ended the stream`)));
       renew();
     });

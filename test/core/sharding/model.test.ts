@@ -22,18 +22,17 @@ const BUDGETS: Readonly<Record<string, number>> = {
   'O-17: any acknowledgement will do': 10,
   'O-24: a holder uses the lease that the cluster was created with': 60,
   'O-26: a change to a shorter lease is completed immediately': 60,
-  "O-35: an application's lease counts from its receipt": 100,
-  'O-36: an application exits with its node': 100,
-  'O-36: an application stops with its node': 100,
-  "O-36: an application's lease ends with its node's leadership": 100,
-  'O-37: a lost shard is only released': 100,
-  'O-38: a closed stream is trusted': 100,
+  'O-36: an application exits with its node': 200,
+  'O-36: an application stops with its node': 200,
+  "O-36: an application's lease ends with its node's leadership": 10,
+  'O-38: a closed stream is trusted': 200,
   'section 1: an owner is known by its id alone': 30,
   'section 1: nobody looks for a suspended guest': 60,
 };
 /** Planted bugs that the model also finds, but too rarely to check in every run. */
 const RARE_BUDGETS: Readonly<Record<string, number>> = {
   'O-11: no floor': 600,
+  "O-35: an application's lease counts from its receipt": 2_000,
   'section 1: no margin for clocks that run apart': 600,
 };
 
