@@ -43,7 +43,8 @@ export function* spreadByWeight(spread: WeightedSpread): Sliced<Uint16Array> {
   yield* table.keepOwners();
   yield* table.placeOrphans();
   yield* table.fillUnderloaded();
-  return table.targetOf;
+  // Avoid rules can leave several targets above their quotas, which would pass shards back and forth for ever.
+  return table.isImprovement ? table.targetOf : spread.before.slice(0, spread.costs.length);
 }
 
 class Assignment {
@@ -64,6 +65,8 @@ class Assignment {
   readonly #allowed: Tournament;
   #allowedSegment = -1;
   #highestCost = 1;
+  /** The imbalance of the previous owners, or Infinity if a shard has to move. */
+  #imbalanceBefore = 0;
 
   constructor(spread: WeightedSpread) {
     const { targets, costs } = spread;
@@ -75,6 +78,14 @@ class Assignment {
     this.#movable = targets.map(() => new CostBuckets());
     this.#open = new Tournament(this.#excess);
     this.#allowed = new Tournament(this.#excess);
+  }
+
+  get isImprovement(): boolean {
+    return this.#imbalance() < this.#imbalanceBefore * (1 - ROUNDING);
+  }
+
+  #imbalance(): number {
+    return this.#excess.reduce((sum, excess) => sum + excess ** 2, 0);
   }
 
   /** Leaves each shard with its owner if the rules allow it, and computes the quotas. */
@@ -92,6 +103,7 @@ class Assignment {
     // The quotas are integers if all shards have the same cost.
     this.#quotas = this.#highestCost === 1 ? computeQuotas({ shares, total, held: this.#loads }) : shares;
     for (let target = 0; target < targets.length; target++) this.#addLoad(target, 0);
+    this.#imbalanceBefore += this.#imbalance();
     for (let target = 0; target < targets.length; target++) while (!this.#shed(target)) yield CHUNK_WORK;
     this.#open.fill((target) => this.#isOpen[target] === true);
   }
@@ -155,6 +167,7 @@ class Assignment {
     const hasOwner = owner !== NO_STANDBY;
     const fixed = hasOwner && targets[owner]?.kind === 'pinned' ? owner : (pinnedTo[shard] as number);
     const mayStay = hasOwner && this.#isOpen[owner] === true && !avoided.isForbidden(shard, owner);
+    if (fixed < 0 ? !mayStay : fixed !== owner) this.#imbalanceBefore = Number.POSITIVE_INFINITY;
     if (fixed < 0 && !mayStay) {
       this.#orphans.open(cost).push(shard);
       return;

@@ -374,3 +374,26 @@ describe('sharding: a plan with two numberings', () => {
     assert.deepEqual([...back.ownerOf], [...before.ownerOf]);
   });
 });
+
+describe('sharding: costs together with an avoid rule', () => {
+  it('settle, instead of moving shards with every plan', () => {
+    const cost = fc.integer({ min: 2, max: 10 });
+    const cases = fc.tuple(
+      fc.integer({ min: 6, max: 25 }),
+      fc.integer({ min: 3, max: 4 }),
+      fc.nat(),
+      fc.tuple(cost, cost, cost),
+    );
+    const settles = fc.property(cases, ([shardCount, nodes, last, costs]) => {
+      const settings = settingsOf({
+        avoided: [{ from: 0, to: last % shardCount, node: node('b') }],
+        shardCosts: costs.map((its, shard) => ({ from: shard, to: shard, cost: its })),
+      });
+      const request = { shardCount, settings, candidates: pairs(NAMES.slice(0, nodes)) };
+      const plans = [plan(request)];
+      while (plans.length < 10) plans.push(plan({ ...request, previous: plans.at(-1) }));
+      assert.deepEqual(plans.at(-1)?.ownerOf, plans.at(-2)?.ownerOf);
+    });
+    fc.assert(settles, { numRuns: 200, seed: 1 });
+  });
+});
