@@ -121,8 +121,8 @@ class Service implements Disposable {
 
 /** Removes address A while the name still lists only that address, as a cache does. Lists B once the client tries A. */
 async function moveDuring<T>(service: Service, call: () => Promise<T>): Promise<T> {
-  await service.remove(A);
   const before = service.connections;
+  await service.remove(A);
   const move = async (): Promise<void> => {
     await until(() => service.connections > before);
     await sleep(300);
