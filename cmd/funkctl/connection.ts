@@ -114,11 +114,14 @@ async function connectLocal(options: GlobalOptions): Promise<ManagementClient | 
   const tries = endpoints.map((endpoint) => connectAndVerify(endpoint, options, { timeoutMs: LOCAL_TIMEOUT_MS }));
   const results = await Promise.allSettled(tries);
   const clients = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
-  const found = clients.length > 1 && (await isAlsoOnLoopback(clients[0])) ? clients[1] : clients[0];
+  // With --interface, a node on another interface must not stand in for the one that was asked for.
+  const mayMislead = clients.length > 1 || options.interface !== undefined;
+  const found = mayMislead && (await isAlsoOnLoopback(clients[0])) ? clients[1] : clients[0];
   if (found !== undefined) {
     closeOthers(tries, found);
     return found;
   }
+  for (const client of clients) client.close();
   const reasons: readonly unknown[] = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
   const closed = reasons.find((reason) => reason instanceof NoCredentialError);
   if (closed !== undefined && options.clusterName === undefined) return closed;

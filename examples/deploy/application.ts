@@ -2,6 +2,7 @@
  * An HTTP service that embeds a node, for kubernetes-application.yaml. Any pod accepts `/users/ID`, and the pod that
  * owns the user serves the request. Node.js 22.18 and later run this file as it is.
  */
+import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode } from 'funknode';
@@ -11,6 +12,8 @@ const PORT = 8080;
 /** Longer than Kubernetes takes to remove a pod from its Service, and than an idle connection stays open (5 to 6 s). */
 const DRAIN_MS = 10_000;
 
+// As PID 1 in its container, the process would ignore a signal that has no handler yet.
+const stopRequested = once(process, 'SIGTERM');
 const node = new FunkNode(
   {
     clusterName: 'shop',
@@ -46,6 +49,7 @@ async function shutDown(): Promise<void> {
   server.close();
 }
 
-process.once('SIGTERM', () => void shutDown());
 server.listen(PORT);
 await node.setEndpoint('users', { port: PORT });
+await stopRequested;
+await shutDown();

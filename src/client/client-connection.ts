@@ -52,6 +52,7 @@ export class ClientConnection {
     const held = this.#cachedClient;
     if (held !== undefined && (held.version === version || this.#isClosed)) return held.client;
     const client = grpcClient(connect, grpcTarget(this.#at), this.#options);
+    if (this.#isClosed) client.close();
     this.#cachedClient = { client, version };
     // The old client closes after its pending calls finish.
     held?.client.close();

@@ -42,7 +42,7 @@ export async function lookUpAddresses(host: string): Promise<string[]> {
 
 /**
  * Creates a channel that connects on its first call. If the target is `dns:///NAME:PORT`, the channel uses the first of
- * the name's addresses that responds. The name is still what TLS verifies.
+ * the name's addresses that responds. Credentials that verify a host name are still given the name.
  */
 export function openChannel(
   target: string,

@@ -60,6 +60,8 @@ export class LoadBalancer {
   /** The moves that have been decided. They may take several maps. */
   #moves: Moves | undefined;
   #isSpreading = false;
+  /** Whether the map is still assumed to be balanced because this balancer found it that way. */
+  #isInherited = true;
   #trial: Trial | undefined;
   #isCorrectionDue = false;
   #sampleAt: MonotonicMs;
@@ -72,7 +74,7 @@ export class LoadBalancer {
     const counts = countLoads(ownerOf, owners.length);
     const weights = owners.map(({ node }) => weightOf(node, traits, settings));
     this.meter = new LoadMeter(shardCount, now);
-    this.#assumed = Float64Array.from(ownerOf, (owner) => (weights[owner] as number) / (counts[owner] as number));
+    this.#assumed = assumeBalanced(ownerOf, weights, settings);
     const nodes = owners.filter((_, owner) => counts[owner] !== 0);
     this.#spreadFor = describeGoal(nodes, traits, settings);
     this.#startedAt = now;
@@ -127,12 +129,18 @@ export class LoadBalancer {
 
   /**
    * Samples the load and runs trials. `getRequest` returns undefined while a map is being planned or is pending.
-   * Returns true if there are new moves.
+   * Returns true if there may be new moves.
    */
   tick(now: MonotonicMs, active: ShardMap, getRequest: () => PlanRequest | undefined): boolean {
     if (now >= this.#sampleAt) {
       this.#sampleAt = now + SAMPLE_MS;
       this.meter.sample(now, active, MEMORY * this.#roundSamples(active.owners.length));
+      // The previous leader may not have finished a spread, and without load no trial would notice.
+      if (this.#isInherited && now > this.#startedAt + ASSUMED_MS) {
+        this.#isInherited = false;
+        if (this.meter.noise === undefined && this.meter.samples === 0) this.#spreadFor = undefined;
+        if (this.#spreadFor === undefined) return true;
+      }
       if (now >= this.#trialAt) this.#trial ??= this.#startTrial(now, active, getRequest());
     }
     const trial = this.#trial;
@@ -210,6 +218,23 @@ export class LoadBalancer {
   }
 }
 
+/** Returns the shares under which each owner has its weighted part, given the costs that are set by hand. */
+function assumeBalanced(ownerOf: Uint16Array, weights: readonly number[], { shardCosts }: ShardSettings): Float64Array {
+  const byHand = new Float64Array(ownerOf.length);
+  for (const { from, to, cost } of shardCosts) byHand.fill(cost, from, to + 1);
+  const isMeasured = byHand.map((cost) => Number(cost === 0));
+  const [fixed, counts] = [
+    sumByOwner(byHand, ownerOf, weights.length),
+    sumByOwner(isMeasured, ownerOf, weights.length),
+  ];
+  const total = byHand.reduce((sum, cost) => sum + (cost || 1), 0);
+  const perWeight = total / (weights.reduce((sum, weight) => sum + weight, 0) || 1);
+  return Float64Array.from(ownerOf, (owner) => {
+    const rest = perWeight * (weights[owner] as number) - (fixed[owner] as number);
+    return Math.max(0, rest) / ((counts[owner] as number) || 1);
+  });
+}
+
 function weightOf(node: NodeId, traits: Traits | undefined, settings: ShardSettings): number {
   return settings.excluded.includes(node) ? 0 : (settings.nodeWeights.get(node) ?? traits?.get(node)?.weight ?? 1);
 }
@@ -229,9 +254,11 @@ function goalOf({ candidates, pinned, previous, traits, settings = DEFAULT_SHARD
   return describeGoal([...candidates, ...silent], traits, settings);
 }
 
-function isUpdating({ candidates, traits, atMs, arrivals }: PlanRequest): boolean {
+/** Like the planner, it ignores excluded nodes. */
+function isUpdating({ candidates, traits, atMs, arrivals, settings }: PlanRequest): boolean {
   if (traits === undefined || atMs === undefined) return false;
-  return rollingUpdate(candidates, traits, { atMs, arrivals }) !== undefined;
+  const included = candidates.filter(({ node }) => settings?.excluded.includes(node) !== true);
+  return rollingUpdate(included, traits, { atMs, arrivals }) !== undefined;
 }
 
 /** Returns the reason why shards must not move for load, if there is one. */

@@ -218,6 +218,24 @@ describe('placement by load', () => {
     assert(cluster.run(10).excess < 0.1, `${cluster.excess}`);
   });
 
+  it('PL-11: spreads once, and then rests, when the only node of a new deployment is excluded', () => {
+    const cluster = balanced();
+    const now = WALL_MS + cluster.rig.now;
+    cluster.setTraits((name) => ({
+      deployment: name === 'e' ? { name: '2', startedMs: now } : { name: '1', startedMs: WALL_MS },
+    }));
+    cluster.configure({ exclude: [node('e')] }).run(10);
+    assert.equal(cluster.loadOf('e'), 0);
+    assert.notEqual(cluster.run(30).state, 'waiting for a rolling update to finish');
+  });
+
+  it('PL-11: follows a weight that it has inherited, although no load is reported', () => {
+    const cluster = new Cluster(3, 40).configure({ balance: 'count' });
+    cluster.configure({ balance: 'load', nodeWeights: new Map([[node('c'), 2]]) }).run(30);
+    const c = cluster.map.owners.findIndex((owner) => owner.node === 'c');
+    assert.equal(cluster.map.ownerOf.filter((owner) => owner === c).length, 20);
+  });
+
   it('PL-10: follows weights and pins, and prefers costs that are set by hand', () => {
     const cluster = balanced().configure({ nodeWeights: new Map([[node('b'), 4]]) });
     assert(Math.abs(cluster.run(120).loadOf('b') - 250) < 25, `${cluster.loadOf('b')}`);
