@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ShardId } from '../../../src/model/ids.ts';
 import { budget } from '../../budget.ts';
+import { Application, type ApplicationMistake } from './model/application.ts';
 import { Cluster, runSeed } from './model/cluster.ts';
 import type { Member } from './model/member.ts';
 import { PLANTED, plant, WITH_APPLICATIONS } from './model/mistakes.ts';
@@ -68,6 +69,12 @@ describe('sharding: the model', () => {
       assert.doesNotThrow(() => runSeed({ seed, ...WITH_APPLICATIONS, changesTiming: seed % 4 === 0 }), `seed ${seed}`);
   });
 
+  it('O-37: does not let an application finish its work on a shard that moved while its node was cut off', () => {
+    const seeds = Array.from({ length: 10 }, (_, seed) => seed + 1);
+    assert.ok(!seeds.some((seed) => overlapsAfterPartition(seed, undefined)));
+    assert.ok(seeds.some((seed) => overlapsAfterPartition(seed, 'releasesLostShards')));
+  });
+
   it('replays a seed exactly', () => {
     assert.deepEqual(runSeed({ seed: 77 }), runSeed({ seed: 77 }));
   });
@@ -122,6 +129,25 @@ function killOne(seed: number, victim: 'the leader' | 'a follower' | 'a non-vote
     assert.deepEqual(lost, [], `seed ${seed}: shards that did not move are served all the while`);
   }
   return cluster.timeline.now - start;
+}
+
+function overlapsAfterPartition(seed: number, mistake: ApplicationMistake | undefined): boolean {
+  const cluster = new Cluster({ seed, config: { releaseTimeoutMs: 2_000 } });
+  const { timeline, network, voters } = cluster;
+  cluster.quiet();
+  timeline.runUntil(2_000);
+  const member = cluster.members().find(({ isVoter }) => !isVoter) as Member;
+  const application = new Application(timeline, member, 1, mistake, () => undefined);
+  timeline.runUntil(3_000);
+  for (const voter of voters) network.cut(member.name, voter);
+  timeline.runUntil(4_300);
+  network.heal();
+  const others = cluster.members().filter((other) => other !== member);
+  while (timeline.now < 5_000) {
+    timeline.runUntil(timeline.now + 5);
+    if (application.served().some((shard) => others.some((other) => other.owns(shard) !== undefined))) return true;
+  }
+  return false;
 }
 
 function firstSeed(mistake: string, budget: number): number | undefined {

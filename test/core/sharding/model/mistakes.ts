@@ -35,7 +35,6 @@ const MISTAKES: Readonly<Record<string, Partial<OwnershipRules>>> = {
 
 const SETTINGS: Readonly<Record<string, Partial<RunOptions>>> = {
   "O-35: an application's lease counts from its receipt": { applicationMistake: 'countsFromReceipt' },
-  'O-37: a lost shard is only released': { applicationMistake: 'releasesLostShards' },
   'O-38: a closed stream is trusted': { applicationMistake: 'trustsClosedStream' },
   'section 1: no margin for clocks that run apart': { config: { clockDrift: 0 } },
   'section 1: nobody looks for a suspended guest': { ignoresJumps: true },
