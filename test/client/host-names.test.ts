@@ -169,7 +169,8 @@ describe('a client with a host name', {
     it(`keeps a lock when one of the addresses that the name lists stops responding (${kind})`, async () => {
       using service = await Service.to(node, 'ep.client', [A, B, C]);
       service.crash(A);
-      await using shared = coordination([service.address], { namespace: service.host, ttlMs: WAIT_MS, ...options() });
+      // The default lease expires before a keepalive ping would reveal the failure.
+      await using shared = coordination([service.address], { namespace: service.host, ...options() });
       const lock = await shared.lock('held');
       await shared.transaction((tx) => tx.put('find the address', 'x'.repeat(20_000)));
       service.crash(service.busiest);
@@ -194,7 +195,7 @@ describe('a client with a host name', {
 
   it('keeps a lock when a load balancer has lost the server behind its connection', async () => {
     using service = await Service.to(plain, 'ep.client', [A]);
-    await using shared = coordination([service.address], { namespace: service.host, ttlMs: WAIT_MS });
+    await using shared = coordination([service.address], { namespace: service.host });
     const lock = await shared.lock('held');
     // Let the responses that are in flight arrive.
     await sleep(500);
