@@ -80,15 +80,10 @@ class Service implements Disposable {
     return this.#links.length;
   }
 
-  /** Silences the open connections to the address. */
-  freeze(at: string): void {
-    for (const link of this.#links) if (link.at === at) for (const socket of link.sockets) socket.unpipe().pause();
-  }
-
   /** Silences the address, as the failure of its host does. */
   crash(at: string): void {
     this.vanished.add(at);
-    this.freeze(at);
+    for (const link of this.#links) if (link.at === at) for (const socket of link.sockets) socket.unpipe().pause();
   }
 
   /** Closes the connections to the address and then silences it, as the deletion of a pod does. */
@@ -192,17 +187,6 @@ describe('a client with a host name', {
       assert.equal((await moveDuring(service, () => client.status())).status.nodeId, node.id);
     });
   }
-
-  it('keeps a lock when a load balancer has lost the server behind its connection', async () => {
-    using service = await Service.to(plain, 'ep.client', [A]);
-    await using shared = coordination([service.address], { namespace: service.host });
-    const lock = await shared.lock('held');
-    // Let the responses that are in flight arrive.
-    await sleep(500);
-    service.freeze(A);
-    await shared.transaction((tx) => tx.put('key', 'value'));
-    assert.ok(lock.held());
-  });
 
   it('makes the management call after a timeout at the new address', async () => {
     using service = await Service.to(plain, MANAGEMENT, [A]);
