@@ -20,6 +20,17 @@ spec:
     - { name: http, port: 7950 }
     - { name: etcd, port: 2379 }
 ---
+# Clients connect here. The address never changes, and leads only to pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: membership-client
+spec:
+  selector: { app: membership }
+  ports:
+    - { name: management, port: 7948 }
+    - { name: etcd, port: 2379 }
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -37,6 +48,8 @@ spec:
   replicas: 3
   # The first start requires all pods. Updates still replace one pod at a time, each after the previous one is ready.
   podManagementPolicy: Parallel
+  # DNS caches the headless Service's addresses for 30 s. With this delay, an update does not replace them all that fast.
+  minReadySeconds: 15
   selector: { matchLabels: { app: membership } }
   template:
     metadata:

@@ -22,6 +22,8 @@ interface Environment extends Pick<SandboxOptions, 'cgroupVersion' | 'limitMinut
 
 const ENVIRONMENTS: readonly Environment[] = [
   { name: 'sandbox', cgroupVersion: 2, limitMinutes: 2 },
+  { name: 'systemd', cgroupVersion: 2, limitMinutes: 40 },
+  { name: 'containers', cgroupVersion: 1, limitMinutes: 30 },
   { name: 'kubernetes', cgroupVersion: 1, limitMinutes: 120 },
 ];
 const OUTPUT = join(ROOT, 'dist/deploy');
@@ -74,7 +76,8 @@ for (const { name, ...limits } of ENVIRONMENTS) {
   const startedAt = performance.now();
   const code = await runInSandbox([...(keep ? keeper : []), ...tests], { roots, input, logs, signal, ...limits });
   const seconds = Math.round((performance.now() - startedAt) / 1_000);
-  results.push(`${name}: ${code === 0 ? 'passed' : `FAILED (logs in ${logs})`} after ${seconds} s`);
+  const outcome = code === 0 ? 'passed' : `${signal.aborted ? 'interrupted' : 'FAILED'} (logs in ${logs})`;
+  results.push(`${name}: ${outcome} after ${seconds} s`);
   if (code !== 0) process.exitCode = 1;
 }
 console.log(results.join('\n'));
