@@ -6,8 +6,8 @@
  * - Otherwise, all shards stay, except for the moves of a trial plan that has shown a clear gain.
  *
  * Moves for load happen only in a *round*, which starts with a new measurement. An average that mixes the load before
- * and after a change is good enough to notice the change, but would be a poor basis for a plan. The first
- * moves start another round, because a plan favors the shards that were overestimated, which the same samples cannot reveal.
+ * and after a change is good enough to notice the change, but would be a poor basis for a plan. The first moves start
+ * another round, because a plan favors the shards that were overestimated, which the same samples cannot reveal.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { NodeId } from '../../model/ids.ts';
