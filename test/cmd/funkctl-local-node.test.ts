@@ -25,12 +25,18 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
     await using scratch = new Scratch();
     const netns = namespaceOf(namespaces.prefix, 1);
     const start = (id: string, on: string | null): Promise<NodeProcess> => created(scratch, { id, on, netns });
-    const onCard = await start('n1', null);
+    const first = await start('n1', null);
     const status = await askIn(netns, 'status', '--json');
     assert.equal(status.code, 0, status.err);
     assert.deepEqual(JSON.parse(status.out).endpoints['ep.clusterfunk.management'], INTERFACE_ENDPOINT);
 
+    const alias = await askIn(netns, '--endpoint', '127.0.0.1:7948', 'status', '--json');
+    assert.equal(alias.code, 0, alias.err);
+
+    // The first node also has the port on loopback, so a node gets it there only by starting earlier.
+    await kill(first);
     const onLoopback = await start('n2', '127.0.0.1');
+    const onInterface = await start('n3', null);
     const both = await askIn(netns, 'status', '--json');
     assert.equal(JSON.parse(both.out).nodeId, 'n2', 'loopback comes first');
 
@@ -40,7 +46,7 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
       other.err,
       new RegExp(`^funkctl: 127\\.0\\.0\\.1:7948 is a node of cluster .*, ${INTERFACE_ENDPOINT} is a node of`),
     );
-    await Promise.all([onCard, onLoopback].map(kill));
+    await Promise.all([onInterface, onLoopback].map(kill));
     const silent = await askIn(netns, 'status');
     assert.equal(silent.code, 3);
     assert.match(
