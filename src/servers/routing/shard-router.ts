@@ -86,6 +86,11 @@ export class OwnerUnreachableError extends Error {
 }
 
 const WAIT_MS_MAX = 5_000;
+/**
+ * How often a request for one of this node's own shards is checked again. `owns` reads the clock, so a lease can lapse
+ * and be renewed between two turns of the node's loop, which then emits no event.
+ */
+const RECHECK_MS = 250;
 const WAITING_MAX = 10_000;
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -230,7 +235,7 @@ export class ShardRouter implements Disposable {
         }
         case 'wait':
           if (this.#isLeaving) throw stopping();
-          await this.#wait(ask, decision);
+          await this.#wait(ask, decision.reason === 'moving' ? { ...decision, atMostMs: RECHECK_MS } : decision);
       }
     }
   }

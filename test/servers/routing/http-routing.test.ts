@@ -350,6 +350,14 @@ describe('HTTP routing', () => {
     assert.deepEqual([n1.seen, n2.seen], [[], []]);
   });
 
+  it('serves a waiting request when a lapsed lease is renewed without an event', async () => {
+    cluster.handle('n1').change({ holdsLease: false });
+    const asked = ask('/0');
+    await until(() => n1.router.waiting === 1);
+    cluster.handle('n1').change({ holdsLease: true });
+    assert.equal((await asked).status, 200);
+  });
+
   it('waits for the first map, even if the shard function throws for a shard count of 0', async () => {
     const { shardMap } = cluster.handle('n1').view();
     cluster.handle('n1').change({ shardMap: undefined });
