@@ -43,6 +43,10 @@ const TEST_CLUSTER: Partial<Program> = {
   only: { placement: 'embedded', security: 'plain', because: 'a test cluster runs in one process, without TLS' },
 };
 
+const BESIDE_PROGRAM: Partial<Program> = {
+  only: { placement: 'remote', because: 'an application can attach only to the funknode program' },
+};
+
 /** test/e2e/example-servers.test.ts checks what these servers do. */
 const SERVER: Partial<Program> = { port: 8080, prints: [] };
 
@@ -80,6 +84,7 @@ export function readPrograms(root: string): Program[] {
       text,
       prints: promisedLines(text),
       ...(text.includes("'funknode/testing'") && TEST_CLUSTER),
+      ...(text.includes('ownShards(') && BESIDE_PROGRAM),
       // This is a module rather than a program. test/install/nextjs.test.ts runs it in Next.js.
       ...(text.includes('NEXT_PHASE') && {
         text: `${text}\nconsole.log(await app.get(Counter, 'a').add(7));\nawait node.stop();\n`,

@@ -448,5 +448,6 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
 
 /** The path prefixes of files in examples/ that no program in the matrix uses. */
 export const EXCLUDED_FILES: Readonly<Record<string, string>> = {
+  'examples/worker.py': 'test/e2e/python-workers.test.ts runs it',
   'examples/deploy/': 'test/deploy/ runs them on systemd, podman and Kubernetes',
 };

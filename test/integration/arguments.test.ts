@@ -128,6 +128,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   logIn: [['endpoint', '127.0.0.1:9', 'text'], ['token', 'x', 'text'], options],
   readCredential: [['path', '/nowhere/file', 'text']],
   connectManagement: [['endpoint', '127.0.0.1:9', 'text'], options],
+  ownShards: [['address', '127.0.0.1:9', 'text'], ['hooks', {}, 'undefined object'], options],
   openClusterReader: [['addresses', '127.0.0.1:9', 'text array'], options],
   serveClusterScheme: [['source', source, ''], options],
   shardCalls: [['options', { source, endpoint: 'shop', credentials: credentials.createInsecure() }, '']],

@@ -18,3 +18,6 @@ export const connectManagement: typeof real.connectManagement = (address, option
 
 export const connectKv: typeof real.connectKv = (addresses, options) =>
   real.connectKv(addresses, { ...clientOptions(), ...options });
+
+export const ownShards: typeof real.ownShards = (address, hooks, options) =>
+  real.ownShards(address, hooks, { ...clientOptions(), ...options });

@@ -59,6 +59,7 @@ funk.v1.Operations/ReadEvents                   read     -      -        -      
 funk.v1.Operations/Reload                       operate  audit  history  -               9000
 funk.v1.Operations/Resume                       operate  audit  history  changes         9000
 funk.v1.Operations/SetTiming                    operate  audit  history  -               9000
+funk.v1.Ownership/Own                           operate  audit  -        -               stream
 funk.v1.Security/ChangeRole                     admin    audit  history  -               9000
 funk.v1.Security/ChangeUser                     admin    audit  history  -               9000
 funk.v1.Security/CreateToken                    admin    audit  history  -               9000
