@@ -1,8 +1,7 @@
 #!/usr/bin/env node
 /** The `funkctl` program and its commands and options. Each command's code is loaded only when it runs. */
-import type { ShardSettingsChange } from '../../src/client.ts';
 import { errorMessage } from '../../src/model/text/error-text.ts';
-import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shard-changes.ts';
+import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shards.ts';
 import { Argument, Command, CommanderError, Option } from 'commander';
 import { addEntityVerbs } from './entity-verbs.ts';
 import { EXIT_DONE, EXIT_UNKNOWN, EXIT_USAGE, exitCodeOf } from './exit-codes.ts';
@@ -98,7 +97,7 @@ function addReadingVerbs(funkctl: Command): void {
   );
   verb(funkctl, 'leader', 'print the ID of the leader; exits with 1 if there is none').action(
     async (_options, command) => {
-      const { showLeader } = await import('./commands/leader.ts');
+      const { showLeader } = await import('./commands/status.ts');
       await showLeader(globals(command));
     },
   );
@@ -121,7 +120,7 @@ function addReadingVerbs(funkctl: Command): void {
     .argument('<kind>', 'must be "member"')
     .argument('[name]', 'show only this member')
     .action(async (kind: string, name: string | undefined, _options, command) => {
-      const { getResource } = await import('./commands/get.ts');
+      const { getResource } = await import('./commands/members.ts');
       await getResource(kind, name, globals(command));
     });
   verb(funkctl, 'endpoints', 'list the endpoints that the nodes publish')
@@ -133,20 +132,20 @@ function addReadingVerbs(funkctl: Command): void {
       new Option('--format <format>', 'output format').choices(['tree', 'plain', 'json', 'namevalue']).default('tree'),
     )
     .action(async (positional: string | undefined, given: EndpointFlags, command) => {
-      const { showEndpoints } = await import('./commands/endpoints.ts');
+      const { showEndpoints } = await import('./commands/members.ts');
       await showEndpoints({ ...globals(command), ...given, filter: positional ?? given.filter ?? '' });
     });
   addShardVerbs(funkctl);
   verb(funkctl, 'top', 'show a live view of cluster health, suggested fixes and shard owners; press q to quit').action(
     async (_options, command) => {
-      const { showTop } = await import('./commands/top.ts');
+      const { showTop } = await import('./commands/monitoring.ts');
       await showTop(globals(command));
     },
   );
   verb(funkctl, 'watch', 'print cluster changes as they happen, until Ctrl-C')
     .option('--full', 'with --json: include the owner of every shard')
     .action(async ({ full }: { full?: boolean }, command) => {
-      const { watchNode } = await import('./commands/watch.ts');
+      const { watchNode } = await import('./commands/monitoring.ts');
       await watchNode({ ...globals(command), full: full === true });
     });
   verb(funkctl, 'backup', 'save the replicated state (shard map, keys and values, settings) to a file')
@@ -162,7 +161,7 @@ function addReadingVerbs(funkctl: Command): void {
 }
 
 async function listNodes(_options: unknown, command: Command): Promise<void> {
-  const { showNodes } = await import('./commands/nodes.ts');
+  const { showNodes } = await import('./commands/members.ts');
   await showNodes(globals(command));
 }
 
@@ -170,7 +169,7 @@ function addShardVerbs(funkctl: Command): void {
   verb(funkctl, 'owner', "find a key's shard and the node that owns it")
     .argument('<key>', 'the key, as the service passes it to shardOfString')
     .action(async (key: string, _options, command) => {
-      const { showOwner } = await import('./commands/owner.ts');
+      const { showOwner } = await import('./commands/shards.ts');
       await showOwner(key, globals(command));
     });
   const shards = verb(
@@ -186,10 +185,7 @@ function addShardVerbs(funkctl: Command): void {
     .argument('<shard>', 'shard number, starting at 0')
     .option('--of <count>', 'during a resize: select the old or new set of shards by its shard count')
     .action(async (shard: string, { of }: { of?: string }, command) => {
-      const [{ showShard }, { parseCount }] = await Promise.all([
-        import('./commands/shards.ts'),
-        import('./commands/shard-changes.ts'),
-      ]);
+      const { showShard, parseCount } = await import('./commands/shards.ts');
       const count = of === undefined ? undefined : parseCount(of, '--of');
       await showShard(
         parseCount(shard, 'the shard number (to look up a key, use funkctl owner KEY)'),
@@ -201,21 +197,19 @@ function addShardVerbs(funkctl: Command): void {
     .option('--without <node>', 'assume that this node has failed; repeatable', collectValues, [])
     .option('--with <node>', 'assume that this node has joined; repeatable', collectValues, [])
     .action(async (flags: PlanFlags, command) => {
-      const [{ planShards }, { plannedChange }] = await Promise.all([
-        import('./commands/shards-plan.ts'),
-        import('./commands/shard-changes.ts'),
-      ]);
+      const { planShards, plannedChange } = await import('./commands/shards.ts');
       await planShards({ without: flags.without, joined: flags.with, change: plannedChange(flags) }, globals(command));
     });
   verb(shards, 'settings', 'show the shard placement settings').action(async (_options, command) => {
-    const { showSettings } = await import('./commands/shards-configure.ts');
+    const { showSettings } = await import('./commands/shards.ts');
     await showSettings(globals(command));
   });
   withSettings(verb(shards, 'set', 'change shard placement settings; shards move immediately'), '')
     .option('--balance <count|load>', 'give nodes equal numbers of shards, or equal shares of the measured load')
     .option('--worker-quarantine <duration>', 'how long a worker ID stays unused before it can be reassigned')
     .action(async (flags: SetFlags, command) => {
-      await configure(command, async () => (await import('./commands/shard-changes.ts')).setChange(flags));
+      const { configureShards, setChange } = await import('./commands/shards.ts');
+      await configureShards(setChange(flags), globals(command));
     });
   verb(shards, 'unset', 'reset shard placement settings to their defaults')
     .option('--balance', 'give nodes equal numbers of shards')
@@ -228,20 +222,17 @@ function addShardVerbs(funkctl: Command): void {
     .option('--avoid <shards=node>', 'allow these shards on the node again; repeatable', collectValues, [])
     .option('--exclude <node>', 'assign shards to the node again; repeatable', collectValues, [])
     .action(async (flags: UnsetFlags, command) => {
-      await configure(command, async () => (await import('./commands/shard-changes.ts')).unsetChange(flags));
+      const { configureShards, unsetChange } = await import('./commands/shards.ts');
+      await configureShards(unsetChange(flags), globals(command));
     });
   verb(shards, 'resize', 'change the number of shards in two steps: start with a count, then use --done or --abort')
     .argument('[count]', 'new number of shards; both the old and the new shards have owners until --done')
     .option('--done', 'finish: remove the old shards')
     .option('--abort', 'cancel: remove the new shards')
     .action(async (count: string | undefined, flags: ResizeFlags, command) => {
-      await configure(command, async () => (await import('./commands/shard-changes.ts')).resizeChange(count, flags));
+      const { configureShards, resizeChange } = await import('./commands/shards.ts');
+      await configureShards(resizeChange(count, flags), globals(command));
     });
-}
-
-async function configure(command: Command, loadChange: () => Promise<ShardSettingsChange>): Promise<void> {
-  const { configureShards } = await import('./commands/shards-configure.ts');
-  await configureShards(await loadChange(), globals(command));
 }
 
 /** Adds the options for the settings that `set` changes and `plan` previews. */
@@ -293,19 +284,19 @@ function addControlVerbs(funkctl: Command): void {
   verb(node, 'list', LIST_NODES).alias('ls').action(listNodes);
   withNodeId(verb(node, 'add', 'promote a node to voter')).action(
     async (positional, { id }: { id?: string }, command) => {
-      const { addNode } = await import('./commands/node-add.ts');
+      const { addNode } = await import('./commands/maintenance.ts');
       await addNode(requireNodeId(command, positional ?? id), globals(command));
     },
   );
   withNodeId(verb(node, 'rm', 'remove a node from the cluster, even if it is down'))
     .alias('remove')
     .action(async (positional, { id }: { id?: string }, command) => {
-      const { removeNode } = await import('./commands/node-rm.ts');
+      const { removeNode } = await import('./commands/maintenance.ts');
       await removeNode(requireNodeId(command, positional ?? id), globals(command));
     });
   verb(funkctl, 'step-down', 'make the leader transfer leadership to another voter').action(
     async (_options, command) => {
-      const { stepDown } = await import('./commands/step-down.ts');
+      const { stepDown } = await import('./commands/maintenance.ts');
       await stepDown(globals(command));
     },
   );
@@ -313,21 +304,21 @@ function addControlVerbs(funkctl: Command): void {
     .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .option('--cancel', 'the same as undrain')
     .action(async (id: string | undefined, { cancel }: { cancel?: boolean }, command) => {
-      const { drainNode, undrainNode } = await import('./commands/drain.ts');
+      const { drainNode, undrainNode } = await import('./commands/maintenance.ts');
       if (cancel === true) await undrainNode(id, globals(command));
       else await drainNode(id, globals(command, DRAIN_TIMEOUT_MS));
     });
   verb(funkctl, 'undrain', 'let a drained node own shards again')
     .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .action(async (id: string | undefined, _options, command) => {
-      const { undrainNode } = await import('./commands/drain.ts');
+      const { undrainNode } = await import('./commands/maintenance.ts');
       await undrainNode(id, globals(command));
     });
   addPermitVerbs(funkctl);
   verb(funkctl, 'join', 'make a node join the members at these gossip addresses')
     .addArgument(new Argument('<addresses...>', 'host:port; the default port is 7946'))
     .action(async (addresses: string[], _options, command) => {
-      const { joinAddresses } = await import('./commands/join.ts');
+      const { joinAddresses } = await import('./commands/gossip.ts');
       await joinAddresses(addresses, globals(command));
     });
 }
@@ -344,7 +335,7 @@ function addKeyVerbs(funkctl: Command): void {
     if (operation !== 'list') one.argument('<key>', 'key in base64');
     one.action(async (...args: unknown[]) => {
       const command = args.at(-1) as Command;
-      const { manageKeys } = await import('./commands/keys.ts');
+      const { manageKeys } = await import('./commands/gossip.ts');
       await manageKeys(operation, command.args[0], globals(command, KEYS_TIMEOUT_MS));
     });
   }
@@ -370,14 +361,14 @@ function addPermitVerbs(funkctl: Command): void {
       new Option('--wait [duration]', 'wait up to this long for the permit').preset('10m').argParser(parseTimeout),
     )
     .action(async ({ lease, wait, ...names }: PermitVerbFlags, command) => {
-      const { takePermit } = await import('./commands/restart-permit.ts');
+      const { takePermit } = await import('./commands/maintenance.ts');
       const times = { ...(lease !== undefined && { leaseMs: lease }), ...(wait !== undefined && { waitMs: wait }) };
       await takePermit({ ...names, ...times }, globals(command));
     });
   verb(permit, 'release', 'release the permit')
     .option('--holder <name>', 'name of the holder (default: the ID of the node that funkctl is connected to)')
     .action(async ({ holder }: PermitVerbFlags, command) => {
-      const { releasePermit: givePermit } = await import('./commands/restart-permit.ts');
+      const { releasePermit: givePermit } = await import('./commands/maintenance.ts');
       await givePermit(holder, globals(command));
     });
 }
@@ -395,7 +386,7 @@ function addGossipVerbs(funkctl: Command): void {
     .argument('[payload]', 'text to send with it', '')
     .option('--no-coalesce', 'deliver every event, not only the newest of each name')
     .action(async (name: string, payload: string, { coalesce }: { coalesce: boolean }, command) => {
-      const { sendEvent } = await import('./commands/event.ts');
+      const { sendEvent } = await import('./commands/gossip.ts');
       await sendEvent({ name, payload, coalesce }, globals(command));
     });
   verb(funkctl, 'query', 'send a Serf query to the members, and print acknowledgements and responses')
@@ -414,14 +405,14 @@ function addGossipVerbs(funkctl: Command): void {
       ).argParser(parseTimeout),
     )
     .action(async (name: string, payload: string, flags: QueryFlags, command) => {
-      const { queryMembers: askMembers } = await import('./commands/query.ts');
+      const { queryMembers: askMembers } = await import('./commands/gossip.ts');
       await askMembers({ name, payload, ...flags }, globals(command));
     });
   verb(funkctl, 'force-leave', 'mark a failed member as left')
     .argument('<name>', 'member name')
     .option('--prune', 'remove it from the member list completely', false)
     .action(async (name: string, { prune }: { prune: boolean }, command) => {
-      const { forceLeave } = await import('./commands/force-leave.ts');
+      const { forceLeave } = await import('./commands/gossip.ts');
       await forceLeave(name, prune, globals(command));
     });
 }
@@ -431,13 +422,13 @@ function addMeasuringVerbs(funkctl: Command): void {
     .argument('<from>', 'member name')
     .argument('[to]', 'member name; default: the node that funkctl is connected to')
     .action(async (from: string, to: string | undefined, _options, command) => {
-      const { showRoundTrip } = await import('./commands/rtt.ts');
+      const { showRoundTrip } = await import('./commands/gossip.ts');
       await showRoundTrip(from, to, globals(command));
     });
   verb(funkctl, 'reachability', 'check that every member that gossip lists as alive responds')
     .option('--verbose', 'print each response', false)
     .action(async ({ verbose }: { verbose: boolean }, command) => {
-      const { testReachability } = await import('./commands/reachability.ts');
+      const { testReachability } = await import('./commands/gossip.ts');
       await testReachability({ ...globals(command), verbose });
     });
 }

@@ -1,7 +1,7 @@
 /** Declares the commands for operating a running cluster. */
 import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import type { Limits } from './checks.ts';
-import type { TimingFlags } from './commands/timing.ts';
+import type { TimingFlags } from './commands/operations.ts';
 import { EXIT_UNKNOWN } from './exit-codes.ts';
 import { parseCount, parseTimeout } from './options.ts';
 import { collectValues, globals, verb } from './verbs.ts';
@@ -22,7 +22,7 @@ export function addOperationsVerbs(funkctl: Command): void {
   verb(funkctl, 'reload', "reload a node's settings, keys and certificates, and report what changed")
     .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .action(async (id: string | undefined, _options, command) => {
-      const { reloadNode } = await import('./commands/reload.ts');
+      const { reloadNode } = await import('./commands/operations.ts');
       await reloadNode(id, globals(command));
     });
   verb(funkctl, 'pause', 'pause voluntary shard moves and voter changes; without options, list the active pauses')
@@ -30,14 +30,14 @@ export function addOperationsVerbs(funkctl: Command): void {
     .option('--for <duration>', 'how long until the pause expires, such as 2h', parseTimeout)
     .option('--holder <name>', 'holder of the pause; default: your user name')
     .action(async ({ for: forMs, ...flags }: PauseFlags, command) => {
-      const { pauseMoves } = await import('./commands/pause.ts');
+      const { pauseMoves } = await import('./commands/operations.ts');
       await pauseMoves({ ...flags, ...(forMs !== undefined && { forMs }) }, globals(command));
     });
   verb(funkctl, 'resume', 'end a pause; moves resume once all pauses have ended')
     .option('--holder <name>', 'holder of the pause; default: your user name')
     .option('--all', 'end all pauses, regardless of holder', false)
     .action(async (flags: { readonly holder?: string; readonly all: boolean }, command) => {
-      const { resumeMoves } = await import('./commands/pause.ts');
+      const { resumeMoves } = await import('./commands/operations.ts');
       await resumeMoves(flags, globals(command));
     });
   verb(funkctl, 'timing', "change the cluster's lease, heartbeat and election timeout; without options, show them")
@@ -48,7 +48,7 @@ export function addOperationsVerbs(funkctl: Command): void {
     .option('--adaptive', 'let the cluster adapt its timing to its size and load; without it, the timing stays fixed')
     .option('--fixed', 'stop adapting, and keep the current values')
     .action(async (flags: TimingFlags, command) => {
-      const { showOrSetTiming } = await import('./commands/timing.ts');
+      const { showOrSetTiming } = await import('./commands/operations.ts');
       await showOrSetTiming(flags, globals(command));
     });
   addCheckVerb(funkctl);
@@ -62,7 +62,7 @@ export function addOperationsVerbs(funkctl: Command): void {
     )
     .option('--limit <n>', 'show at most this many of the newest events (default: 1000)', parseCount)
     .action(async ({ since, kind, limit }: EventFlags, command) => {
-      const { showEvents } = await import('./commands/events.ts');
+      const { showEvents } = await import('./commands/operations.ts');
       const eventFilter = { ...(since !== undefined && { sinceMs: since }), ...(limit !== undefined && { limit }) };
       await showEvents({ ...eventFilter, kinds: kind }, globals(command));
     });
@@ -149,7 +149,7 @@ function addCheckVerb(funkctl: Command): void {
     )
     .action(async ({ format, ...thresholds }: CheckFlags, command) => {
       const options = globals(command);
-      const { checkCluster } = await import('./commands/check.ts');
+      const { checkCluster } = await import('./commands/monitoring.ts');
       await checkCluster(thresholds, options.json ? 'json' : format, options);
     });
 }

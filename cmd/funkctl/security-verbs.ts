@@ -25,23 +25,23 @@ export function addSecurityVerbs(funkctl: Command): void {
       ),
     )
     .action(async ({ token }: { token?: string }, command) => {
-      const { login } = await import('./commands/login.ts');
+      const { login } = await import('./commands/credentials.ts');
       await login(token, globals(command));
     });
   verb(funkctl, 'logout', 'delete your credential from this machine').action(async (_options, command) => {
-    const { logout } = await import('./commands/login.ts');
+    const { logout } = await import('./commands/credentials.ts');
     logout(globals(command));
   });
   verb(funkctl, 'whoami', 'show your identity, your permissions and when your credential expires').action(
     async (_options, command) => {
-      const { showCaller } = await import('./commands/whoami.ts');
+      const { showCaller } = await import('./commands/credentials.ts');
       await showCaller(globals(command));
     },
   );
   verb(funkctl, 'audit', 'list the most recent requests that a node allowed or denied, and who made them')
     .option('--limit <n>', 'number of requests to list (default: 100)', parseCount)
     .action(async ({ limit }: { limit?: number }, command) => {
-      const { showAudit } = await import('./commands/audit.ts');
+      const { showAudit } = await import('./commands/users.ts');
       await showAudit(limit, globals(command));
     });
   const certificate = verb(
@@ -51,7 +51,7 @@ export function addSecurityVerbs(funkctl: Command): void {
   )
     .argument('<directory>')
     .action(async (folder: string, _options, command) => {
-      const { writeCertificate } = await import('./commands/certificate.ts');
+      const { writeCertificate } = await import('./commands/credentials.ts');
       await writeCertificate(folder, globals(command));
     });
   // `rotate-authority` is kept for compatibility with 0.2.0.
@@ -63,7 +63,7 @@ export function addSecurityVerbs(funkctl: Command): void {
         false,
       )
       .action(async ({ dropOld }: { dropOld: boolean }, command) => {
-        const { rotateAuthority } = await import('./commands/rotate-ca.ts');
+        const { rotateAuthority } = await import('./commands/credentials.ts');
         await rotateAuthority(dropOld, globals(command));
       });
   verb(
@@ -71,7 +71,7 @@ export function addSecurityVerbs(funkctl: Command): void {
     'secure',
     'finish securing a running cluster: once every node has a certificate, reject all callers without a credential',
   ).action(async (_options, command) => {
-    const { finishSecuring } = await import('./commands/secure.ts');
+    const { finishSecuring } = await import('./commands/credentials.ts');
     await finishSecuring(globals(command));
   });
   addTokenVerbs(funkctl);
@@ -99,22 +99,22 @@ function addTokenVerbs(funkctl: Command): void {
     .addOption(new Option('--for <duration>', 'how long the token is valid (default: 24h)').argParser(parseTimeout))
     .option('--once', 'allow the token to be used only once', false)
     .action(async (user: string | undefined, { for: lastsMs, ...flags }: TokenVerbFlags, command) => {
-      const { createToken } = await import('./commands/token.ts');
+      const { createToken } = await import('./commands/users.ts');
       const given = { ...flags, ...(user !== undefined && { user }), ...(lastsMs !== undefined && { lastsMs }) };
       await createToken(given, globals(command));
     });
   verb(token, 'list', 'list the valid tokens, without their secrets').action(async (_options, command) => {
-    const { listTokens } = await import('./commands/token.ts');
+    const { listTokens } = await import('./commands/users.ts');
     await listTokens(globals(command));
   });
   verb(token, 'revoke', 'revoke a token; certificates already obtained with it remain valid')
     .argument('<id>', 'ID from "funkctl token list", or the token itself')
     .action(async (id: string, _options, command) => {
-      const { revokeToken } = await import('./commands/token.ts');
+      const { revokeToken } = await import('./commands/users.ts');
       await revokeToken(id, globals(command));
     });
   verb(token, 'rotate', 'revoke all tokens and create a new node token').action(async (_options, command) => {
-    const { rotateTokens } = await import('./commands/token.ts');
+    const { rotateTokens } = await import('./commands/users.ts');
     await rotateTokens(globals(command));
   });
 }

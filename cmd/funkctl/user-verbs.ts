@@ -1,18 +1,18 @@
 /** Declares the commands for users and roles. */
 import { Argument, type Command } from 'commander';
-import type { UserFlags } from './commands/user.ts';
+import type { UserFlags } from './commands/users.ts';
 import { collectValues, globals, verb, withPermission } from './verbs.ts';
 
 export function addUserVerbs(funkctl: Command): void {
   const user = verb(funkctl, 'user', 'manage users and their permissions');
   verb(user, 'list', 'list users and their permissions').action(async (_options, command) => {
-    const { listUsers } = await import('./commands/user.ts');
+    const { listUsers } = await import('./commands/users.ts');
     await listUsers(globals(command));
   });
   withGrantOptions(verb(user, 'add', 'add a user; use "funkctl token create" to let the user log in'))
     .option('--password', 'prompt for a password, or read it from stdin; for etcd clients', false)
     .action(async (name: string, flags: UserFlags & { password: boolean }, command) => {
-      const { addUser } = await import('./commands/user.ts');
+      const { addUser } = await import('./commands/users.ts');
       await addUser(name, flags, globals(command));
     });
   verb(
@@ -22,7 +22,7 @@ export function addUserVerbs(funkctl: Command): void {
   )
     .argument('<user>')
     .action(async (name: string, _options, command) => {
-      const { deleteUser } = await import('./commands/user.ts');
+      const { deleteUser } = await import('./commands/users.ts');
       await deleteUser(name, globals(command));
     });
   for (const [kind, text] of [
@@ -30,14 +30,14 @@ export function addUserVerbs(funkctl: Command): void {
     ['revoke', 'revoke a permission or role from a user, with immediate effect'],
   ] as const)
     withGrantOptions(verb(user, kind, text)).action(async (name: string, flags: UserFlags, command) => {
-      const { changePermissions: changeRights } = await import('./commands/user.ts');
+      const { changePermissions: changeRights } = await import('./commands/users.ts');
       await changeRights(name, kind, flags, globals(command));
     });
   verb(user, 'password', "set a user's password from a prompt or stdin; logins with the old password become invalid")
     .argument('<user>')
     .option('--remove', 'remove the password', false)
     .action(async (name: string, flags: { remove: boolean }, command) => {
-      const { setPassword } = await import('./commands/user.ts');
+      const { setPassword } = await import('./commands/users.ts');
       await setPassword(name, flags, globals(command));
     });
   addRoleVerbs(funkctl);
@@ -52,7 +52,7 @@ function withGrantOptions(command: Command): Command {
 function addRoleVerbs(funkctl: Command): void {
   const role = verb(funkctl, 'role', 'manage roles, which grant read and write access to keys');
   verb(role, 'list', 'list roles with their keys and users').action(async (_options, command) => {
-    const { listRoles } = await import('./commands/user.ts');
+    const { listRoles } = await import('./commands/users.ts');
     await listRoles(globals(command));
   });
   for (const [change, text] of [
@@ -62,7 +62,7 @@ function addRoleVerbs(funkctl: Command): void {
     verb(role, change, text)
       .argument('<role>')
       .action(async (name: string, _options, command) => {
-        const { changeRole } = await import('./commands/user.ts');
+        const { changeRole } = await import('./commands/users.ts');
         await changeRole(name, { change }, globals(command));
       });
   verb(role, 'grant', 'grant a role access to a key or prefix')
@@ -71,7 +71,7 @@ function addRoleVerbs(funkctl: Command): void {
     .argument('<key>')
     .option('--prefix', 'treat the key as a prefix; "" matches all keys', false)
     .action(async (name: string, what: string, key: string, { prefix: isPrefix }: { prefix: boolean }, command) => {
-      const { changeRole } = await import('./commands/user.ts');
+      const { changeRole } = await import('./commands/users.ts');
       const allows = what === 'read' || what === 'write' ? what : 'readWrite';
       await changeRole(name, { change: 'grant', allows, key, isPrefix }, globals(command));
     });
@@ -80,7 +80,7 @@ function addRoleVerbs(funkctl: Command): void {
     .argument('<key>')
     .option('--prefix', 'treat the key as a prefix', false)
     .action(async (name: string, key: string, { prefix: isPrefix }: { prefix: boolean }, command) => {
-      const { changeRole } = await import('./commands/user.ts');
+      const { changeRole } = await import('./commands/users.ts');
       await changeRole(name, { change: 'revoke', key, isPrefix }, globals(command));
     });
 }

@@ -21,7 +21,7 @@ import {
   slotOf,
 } from '../model/shard-map.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
-import type { ApplicationListener, ApplicationStream } from '../servers/management/handlers/node/own.ts';
+import type { ApplicationListener, ApplicationStream } from '../servers/management/handlers/own.ts';
 import { GroupedShards, HeldShards, NOT_HELD, RELEASED, RELEASING, SERVING } from './held-shards.ts';
 import type { LocalNodeHandle } from './local-node-handle.ts';
 import type { NodeLoop } from './node-loop.ts';

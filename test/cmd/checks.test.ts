@@ -8,7 +8,7 @@ import {
   type Thresholds,
   worstGrade,
 } from '../../cmd/funkctl/checks.ts';
-import { plainLines } from '../../cmd/funkctl/commands/check.ts';
+import { plainLines } from '../../cmd/funkctl/commands/monitoring.ts';
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 
 const LIMITS: Thresholds = {

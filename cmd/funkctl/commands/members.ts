@@ -1,12 +1,12 @@
-/** `funkctl members`: lists all members with their role, age, state and last heartbeat. */
-import type { ClusterMember } from '../../../src/client.ts';
+/** The commands that list the members of a cluster and their endpoints. */
+import { CallRefusedError, type ClusterEndpoint, type ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/tags.ts';
-import { memberState } from '../member-state.ts';
+import { formatDuration, formatShortDuration } from '../../../src/model/text/durations.ts';
 import { withNode } from '../connection.ts';
-import { formatDuration } from '../../../src/model/text/durations.ts';
+import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
+import { memberState } from '../member-state.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
-import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
-import { type Cell, printable, printJson, printNotice, printTable } from '../output.ts';
+import { type Cell, printable, printJson, printLine, printNotice, printTable } from '../output.ts';
 
 export interface MembersOptions extends GlobalOptions {
   /** Whether to also show gossip addresses and tags. */
@@ -19,6 +19,7 @@ export interface MembersOptions extends GlobalOptions {
 
 const STATES: readonly string[] = ['alive', 'leaving', 'left', 'failed'];
 
+/** `funkctl members`: lists all members with their role, age, state and last heartbeat. */
 export async function showMembers(options: MembersOptions): Promise<void> {
   const { name = '', status = '', tag } = options;
   if (/^[a-z]+$/i.test(status) && !STATES.includes(status))
@@ -77,4 +78,136 @@ function addressAndTags(member: ClusterMember): string[] {
   const tags = Object.entries(member.tags).sort(([a], [b]) => (a < b ? -1 : 1));
   const shown = tags.map(([name, value]) => printable(`${name}=${value}`));
   return [printable(member.address), [...shown, ...(member.tagsIncomplete ? ['...'] : [])].join(',')];
+}
+
+/** `funkctl nodes`: lists the nodes as the leader sees them, in clusterfunk's format. */
+export async function showNodes(options: GlobalOptions): Promise<void> {
+  const [answer, { status }] = await withNode(options, (client) =>
+    Promise.all([client.nodes(), client.status()]),
+  ).catch((error: unknown) => {
+    if (!(error instanceof CallRefusedError) || error.reason !== 'NO_LEADER') throw error;
+    const advice = 'run `funkctl status` to see why; `funkctl members` works without a leader';
+    throw new ExitError(EXIT_REFUSED, `${error.message}; ${advice}`, { cause: error });
+  });
+  const { nodeId, leaderId } = answer;
+  const nodes = answer.nodes.map((node) => ({ ...node, isDrained: status.drainedNodes.includes(node.nodeId) }));
+  if (options.json) return printJson({ nodeId, leaderId, nodes });
+  printTable([
+    [' ', 'Node ID', 'Raft', 'Serf'],
+    ...nodes.map((node) => [node.leader ? '*' : ' ', printable(node.nodeId), node.raftState, memberState(node)]),
+  ]);
+  printLine('');
+  // `Staging` is a clusterfunk term that users may not know, so explain it.
+  if (nodes.some(({ raftState }) => raftState === 'Staging'))
+    printNotice(
+      'Staging: waiting to become a voter. The number of voters is kept odd, so another node must join or a voter must leave first.',
+    );
+  printLine(`Reporting node: ${printable(nodeId)}   Leader node: ${printable(leaderId)}`);
+}
+
+const MEMBER_NAMES: readonly string[] = ['member', 'members', 'mem', 'm'];
+
+/** `funkctl get member`: lists the members in the format that Easegress uses. */
+export async function getResource(kind: string, name: string | undefined, options: GlobalOptions): Promise<void> {
+  if (!MEMBER_NAMES.includes(kind))
+    throw new ExitError(
+      EXIT_USAGE,
+      `get ${printable(kind)}: only "get member" is supported; to read a key, use "funkctl kv get KEY"`,
+    );
+  const answer = await withNode(options, (client) => client.members());
+  // Skip members that only take part in gossip, such as seeds, services and Serf agents.
+  const nodes = answer.members.filter((member) => isNode(member) && (name ?? member.name) === member.name);
+  if (name !== undefined && nodes.length === 0)
+    throw new ExitError(
+      EXIT_REFUSED,
+      `member ${printable(name)} not found; run "funkctl get member" to list all members`,
+    );
+  if (options.json) return printJson({ ...answer, members: nodes });
+  printTable([['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT'], ...nodes.map(formatEasegressRow)]);
+}
+
+function isNode({ role, tags }: ClusterMember): boolean {
+  const kind = tags[TAG_ROLE];
+  return role !== 'NonMember' && (kind === 'voter' || kind === 'non-voter' || role === 'Leader' || role === 'Follower');
+}
+
+function formatEasegressRow(member: ClusterMember): Cell[] {
+  const isPrimary = member.tags[TAG_ROLE] === 'voter' || member.role === 'Leader' || member.role === 'Follower';
+  return [
+    printable(member.name),
+    isPrimary ? 'primary' : 'secondary',
+    member.serfState === '' ? 'unknown' : formatShortDuration(member.ageMs),
+    formatState(member),
+    member.managementAddress === '' ? '-' : printable(member.managementAddress),
+    member.heardMsAgo < 0 ? 'unknown' : `${formatShortDuration(member.heardMsAgo)} ago`,
+  ];
+}
+
+/** Formats the STATE column. In this column, `Standby` means that the node is not a voter. */
+function formatState({ role, serfState }: ClusterMember): Cell {
+  if (serfState === '') return { text: 'unknown', color: 'red' };
+  if (serfState === 'failed' || serfState === 'left') return { text: serfState, color: 'red' };
+  return role === 'Leader' || role === 'Follower' ? role : 'Standby';
+}
+
+export interface EndpointsOptions extends GlobalOptions {
+  /** A substring of the endpoint name. */
+  readonly filter: string;
+  /** Restricts the list to nodes with this service name. */
+  readonly service?: string;
+  readonly showInactive: boolean;
+  readonly format: string;
+}
+
+/** `funkctl endpoints`: lists the endpoints that nodes publish, in one of four formats. */
+export async function showEndpoints(options: EndpointsOptions): Promise<void> {
+  const { filter, service, showInactive } = options;
+  const answer = await withNode(options, (client) => client.endpoints({ filter, includeInactive: showInactive }));
+  const rows = answer.endpoints
+    .filter((endpoint) => service === undefined || endpoint.service === service)
+    // Aliases are listed only when a filter is given.
+    .filter((endpoint) => filter !== '' || endpoint.aliasOf === '');
+  if (options.json || options.format === 'json') return printJson(Object.fromEntries(byNode(rows)));
+  if (options.format === 'plain') return printPlain(rows);
+  if (options.format === 'namevalue') return printNameValue(rows);
+  printTree(rows);
+}
+
+interface NodeEndpoints {
+  readonly nodeId: string;
+  readonly service: string;
+  readonly endpoints: { readonly name: string; readonly listenAddress: string }[];
+}
+
+function byNode(rows: readonly ClusterEndpoint[]): ReadonlyMap<string, NodeEndpoints> {
+  const nodes = new Map<string, NodeEndpoints>();
+  for (const { nodeId, service, name, address } of rows) {
+    const node = nodes.get(nodeId) ?? { nodeId, service, endpoints: [] };
+    nodes.set(nodeId, node);
+    node.endpoints.push({ name, listenAddress: address });
+  }
+  return nodes;
+}
+
+function printTree(rows: readonly ClusterEndpoint[]): void {
+  for (const node of byNode(rows).values()) {
+    printLine('-'.repeat(48));
+    printLine(printable(`Node: ${node.nodeId}, Service: ${node.service}`));
+    node.endpoints.forEach((endpoint, at) => {
+      const branch = at === node.endpoints.length - 1 ? '\\-' : '|-';
+      printLine(`  ${branch} ${printable(`${endpoint.name} -> ${endpoint.listenAddress}`)}`);
+    });
+  }
+}
+
+function printPlain(rows: readonly ClusterEndpoint[]): void {
+  printTable([
+    ['Node', 'Service', 'Name', 'Endpoint'],
+    ...rows.map(({ nodeId, service, name, address }) => [nodeId, service, name, address].map(printable)),
+  ]);
+}
+
+function printNameValue(rows: readonly ClusterEndpoint[]): void {
+  for (const { nodeId, service, name, address } of rows)
+    printLine(printable(`${nodeId}.${service}.${name}=${address}`));
 }

@@ -1,11 +1,21 @@
-/** `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard. */
-import type { LoadAnswer, ManagementClient } from '../../../src/client.ts';
-import { errorMessage } from '../../../src/model/text/error-text.ts';
+/** The commands that show, plan and configure the placement of shards. */
+import {
+  type LoadAnswer,
+  type ManagementClient,
+  shardOfString,
+  type ShardPlan,
+  type ShardSettingsAnswer,
+  type ShardSettingsChange,
+} from '../../../src/client.ts';
 import { formatLoad } from '../../../src/model/shard-load.ts';
+import { formatDuration, parseDuration, SECOND_MS } from '../../../src/model/text/durations.ts';
+import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { withNode } from '../connection.ts';
-import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
+import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
+
+// `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard.
 
 const NO_MAP = 'there is no shard map yet; run `funkctl status` to see why';
 
@@ -76,4 +86,323 @@ export async function showShard(shard: number, count: number | undefined, option
     ['Standbys', standbys.length === 0 ? 'none' : standbys.map(printable).join(', ')],
     ['Reporting node', printable(nodeId)],
   ]);
+}
+
+/**
+ * `funkctl owner`: shows which node owns a key's shard. Maps the key to a shard with `shardOfString`, which services
+ * use by default.
+ */
+export async function showOwner(key: string, options: GlobalOptions): Promise<void> {
+  const { nodeId, map } = await withNode(options, (client) => client.shardMap());
+  if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` to see why');
+  const { shardCount, version: mapVersion } = map;
+  const shard = shardOfString(key, shardCount);
+  const owner = map.owners[map.ownerOf[shard] ?? -1];
+  const epoch = map.epochs[shard] ?? 0;
+  if (options.json) return printJson({ nodeId, key, shard, shardCount, owner, epoch, mapVersion });
+  printPairs([
+    ['Key', printable(key)],
+    ['Owner', printable(owner?.nodeId ?? 'none')],
+    ['Shard', `${shard} of ${shardCount}`],
+    ['Epoch', String(epoch)],
+  ]);
+}
+
+/** The maximum number of moves to list. The rest are summarized in one line. */
+const MOVES_SHOWN = 20;
+
+export interface PlanRequest {
+  readonly without: readonly string[];
+  readonly joined: readonly string[];
+  readonly change: ShardSettingsChange;
+}
+
+/** `funkctl shards plan`: previews the effect of a change to the nodes or settings, without applying it. */
+export async function planShards(request: PlanRequest, options: GlobalOptions): Promise<void> {
+  const plan = await withNode(options, (client) => client.planShards(request));
+  if (options.json) return printJson(plan);
+  const hasZones = plan.nodes.some((node) => node.zone !== '');
+  const hasStandbys = plan.nodes.some((node) => node.standbyBefore + node.standbyAfter > 0);
+  printTable([
+    [
+      'Node ID',
+      ...(hasZones ? ['Zone'] : []),
+      'Weight',
+      'Now',
+      'After',
+      ...(hasStandbys ? ['Standby now', 'Standby after'] : []),
+      'In',
+      'Out',
+    ],
+    ...plan.nodes.map((node) => [
+      printable(node.nodeId),
+      ...(hasZones ? [printable(node.zone === '' ? '-' : node.zone)] : []),
+      String(node.weight),
+      String(node.before),
+      String(node.after),
+      ...(hasStandbys ? [String(node.standbyBefore), String(node.standbyAfter)] : []),
+      node.movesIn === 0 ? '-' : `+${node.movesIn}`,
+      node.movesOut === 0 ? '-' : `-${node.movesOut}`,
+    ]),
+  ]);
+  printLine('');
+  for (const line of explainPlan(plan)) printLine(line);
+  printLine('');
+  printLine('This is a dry run: nothing was changed.');
+}
+
+function explainPlan(plan: ShardPlan): string[] {
+  const total = plan.shardCount + plan.nextShardCount;
+  const lines = [`${plan.moved} of ${total} shards would move; ${fewest(plan)}.`];
+  for (const move of plan.moves.slice(0, MOVES_SHOWN)) lines.push(`  ${moveLine(move)}`);
+  const rest = plan.moves.slice(MOVES_SHOWN);
+  if (rest.length > 0)
+    lines.push(`  and ${rest.reduce((sum, move) => sum + move.count, 0)} between ${rest.length} other pairs of nodes`);
+  if (plan.standbysMoved > 0) {
+    const zones =
+      plan.standbysMovedForZones > 0
+        ? `, ${plan.standbysMovedForZones} of them to avoid sharing a zone with another copy`
+        : '';
+    lines.push(`${plan.standbysMoved} standbys would be newly assigned${zones}.`);
+  }
+  if (plan.steps > 1)
+    lines.push(
+      `This would take ${plan.steps} shard map updates, with at most ${plan.settings?.moveCap ?? 0} moves each.`,
+    );
+  return [...lines, ...plan.notes.map((note) => `Note: ${note}.`)];
+}
+
+function fewest(plan: ShardPlan): string {
+  if (plan.moved === plan.fewest) return plan.moved === 0 ? 'all shards are in place' : 'that is the minimum';
+  return plan.isFewestExact ? `the minimum is ${plan.fewest}` : `at least ${plan.fewest} must move`;
+}
+
+function moveLine(move: ShardPlan['moves'][number]): string {
+  const way = move.from === '' ? `to ${printable(move.to)}` : `${printable(move.from)} to ${printable(move.to)}`;
+  const promoted = move.toStandby > 0 ? `, ${move.toStandby} of them to a standby` : '';
+  const examples = move.examples.length < move.count ? `${move.examples.join(', ')}, ...` : move.examples.join(', ');
+  return `${way}: ${move.count} (${REASONS[move.reason]?.(printable(move.from)) ?? move.reason}${promoted}): ${examples}`;
+}
+
+const REASONS: Readonly<Record<string, (from: string) => string>> = {
+  death: (from) => `${from} has failed`,
+  drain: (from) => `${from} is drained`,
+  excluded: (from) => `${from} is excluded`,
+  pin: () => 'pinned',
+  avoid: (from) => `avoids ${from}`,
+  balance: () => 'balance',
+  new: () => 'had no owner',
+};
+
+// `funkctl shards set`, `unset`, `resize` and `settings`: change and show the shard distribution settings.
+
+export async function showSettings(options: GlobalOptions): Promise<void> {
+  const { settings } = await withNode(options, (client) => client.shardMap({ ownersOnly: true }));
+  if (settings === null)
+    throw new ExitError(EXIT_REFUSED, 'this node has not joined a cluster yet, so there are no settings');
+  if (options.json) return printJson(settings);
+  printSettings(settings);
+}
+
+export async function configureShards(change: ShardSettingsChange, options: GlobalOptions): Promise<void> {
+  const { leaderId, settings, unknown } = await withNode(options, async (client) => {
+    const applied = await client.configureShards(change);
+    const memberNames = new Set((await client.members()).members.map(({ name }) => name));
+    return { ...applied, unknown: nodesIn(change).filter((node) => !memberNames.has(node)) };
+  });
+  // Settings may name nodes that will join later, so a mistyped name is not an error.
+  for (const node of unknown)
+    printNotice(`Warning: there is no node ${printable(node)}. The setting takes effect if it joins.`);
+  if (options.json) return printJson({ leaderId, settings });
+  printLine('The settings are now:');
+  printSettings(settings);
+}
+
+/** Returns the nodes that the change adds a setting for. Nodes whose settings are being removed are ignored. */
+function nodesIn({ nodeWeights = [], pin = [], avoid = [], exclude = [] }: ShardSettingsChange): string[] {
+  const weighted = nodeWeights.filter(({ weight }) => weight !== undefined);
+  // A selector such as `zone=a` is not a node ID.
+  const named = avoid.filter(({ node }) => !node.includes('='));
+  return [...new Set([...[...weighted, ...pin, ...named].map(({ node }) => node), ...exclude])];
+}
+
+function printSettings(settings: ShardSettingsAnswer): void {
+  const rules = (list: ShardSettingsAnswer['pins']): string =>
+    listed(list.map(({ from, to, nodeId }) => `${range(from, to)} on ${printable(nodeId)}`));
+  printPairs([
+    ['Balanced by', printable(settings.balance || 'count')],
+    ['Standbys per shard', String(settings.replicas)],
+    ['Moves per shard map', settings.moveCap === 0 ? 'no limit' : `at most ${settings.moveCap}`],
+    ['Worker id quarantine', formatDuration(settings.workerQuarantineMs)],
+    ['Weights', listed(settings.nodeWeights.map(({ nodeId, weight }) => `${printable(nodeId)} ${weight}`))],
+    ['Costs', listed(settings.shardCosts.map(({ from, to, cost }) => `${range(from, to)} cost ${cost}`))],
+    ['Pinned', rules(settings.pins)],
+    ['Avoided', rules(settings.avoided)],
+    ['Excluded nodes', listed(settings.excluded.map(printable))],
+    ['Shard count', settings.nextShardCount === 0 ? 'unchanged' : `resizing to ${settings.nextShardCount}`],
+    ['Version', String(settings.version)],
+  ]);
+}
+
+function listed(items: readonly string[]): string {
+  return items.length === 0 ? 'none' : items.join('; ');
+}
+
+function range(from: number, to: number): string {
+  return from === to ? `shard ${from}` : `shards ${from}-${to}`;
+}
+
+// Turns the options of `funkctl shards set`, `unset`, `plan` and `resize` into requests.
+
+export interface SetFlags {
+  readonly balance?: string;
+  readonly replicas?: string;
+  readonly moveCap?: string;
+  readonly workerQuarantine?: string;
+  readonly weight: readonly string[];
+  readonly cost: readonly string[];
+  readonly pin: readonly string[];
+  readonly avoid: readonly string[];
+  readonly exclude: readonly string[];
+}
+
+export interface PlanFlags {
+  readonly without: readonly string[];
+  readonly with: readonly string[];
+  readonly withReplicas?: string;
+  readonly withMoveCap?: string;
+  readonly withWeight: readonly string[];
+  readonly withCost: readonly string[];
+  readonly withPin: readonly string[];
+  readonly withAvoid: readonly string[];
+  readonly withExclude: readonly string[];
+}
+
+export interface UnsetFlags {
+  readonly balance?: boolean;
+  readonly replicas?: boolean;
+  readonly moveCap?: boolean;
+  readonly workerQuarantine?: boolean;
+  readonly weight: readonly string[];
+  readonly cost: readonly string[];
+  readonly pin: readonly string[];
+  readonly avoid: readonly string[];
+  readonly exclude: readonly string[];
+}
+
+export interface ResizeFlags {
+  readonly done?: boolean;
+  readonly abort?: boolean;
+}
+
+/** Must match `WORKER_QUARANTINE_MS` in `core/sharding`. */
+const WORKER_QUARANTINE_DEFAULT_MS = 3_600_000;
+
+export function setChange(flags: SetFlags): ShardSettingsChange {
+  const change: ShardSettingsChange = {
+    ...(flags.balance !== undefined && { balance: parseBalance(flags.balance) }),
+    ...(flags.replicas !== undefined && { replicas: parseCount(flags.replicas, '--replicas') }),
+    ...(flags.moveCap !== undefined && { moveCap: parseCount(flags.moveCap, '--move-cap') }),
+    ...(flags.workerQuarantine !== undefined && { workerQuarantineMs: parseQuarantine(flags.workerQuarantine) }),
+    ...(flags.weight.length > 0 && { nodeWeights: flags.weight.map(parseWeight) }),
+    ...(flags.cost.length > 0 && { shardCosts: flags.cost.map(parseCost) }),
+    ...(flags.pin.length > 0 && { pin: flags.pin.map((text) => parseRule(text, '--pin')) }),
+    ...(flags.avoid.length > 0 && { avoid: flags.avoid.map((text) => parseRule(text, '--avoid')) }),
+    ...(flags.exclude.length > 0 && { exclude: flags.exclude }),
+  };
+  return requireChange(change);
+}
+
+/** Builds the settings change for `plan`, which may be empty. */
+export function plannedChange(flags: PlanFlags): ShardSettingsChange {
+  const { withReplicas: replicas, withMoveCap: moveCap } = flags;
+  return {
+    ...(replicas !== undefined && { replicas: parseCount(replicas, '--with-replicas') }),
+    ...(moveCap !== undefined && { moveCap: parseCount(moveCap, '--with-move-cap') }),
+    nodeWeights: flags.withWeight.map(parseWeight),
+    shardCosts: flags.withCost.map(parseCost),
+    pin: flags.withPin.map((text) => parseRule(text, '--with-pin')),
+    avoid: flags.withAvoid.map((text) => parseRule(text, '--with-avoid')),
+    exclude: flags.withExclude,
+  };
+}
+
+export function unsetChange(flags: UnsetFlags): ShardSettingsChange {
+  return requireChange({
+    ...(flags.balance === true && { balance: 'count' }),
+    ...(flags.replicas === true && { replicas: 0 }),
+    ...(flags.moveCap === true && { moveCap: 0 }),
+    ...(flags.workerQuarantine === true && { workerQuarantineMs: WORKER_QUARANTINE_DEFAULT_MS }),
+    ...(flags.weight.length > 0 && { nodeWeights: flags.weight.map((node) => ({ node, weight: undefined })) }),
+    ...(flags.cost.length > 0 && {
+      shardCosts: flags.cost.map((text) => ({ ...parseRange(text, '--cost'), cost: 1 })),
+    }),
+    ...(flags.pin.length > 0 && { unpin: flags.pin.map((text) => parseRange(text, '--pin')) }),
+    ...(flags.avoid.length > 0 && { unavoid: flags.avoid.map((text) => parseRule(text, '--avoid')) }),
+    ...(flags.exclude.length > 0 && { include: flags.exclude }),
+  });
+}
+
+export function resizeChange(count: string | undefined, { done, abort }: ResizeFlags): ShardSettingsChange {
+  const given = [count !== undefined, done === true, abort === true].filter(Boolean).length;
+  if (given !== 1) throw usage('specify exactly one of: a new shard count, --done or --abort');
+  if (count !== undefined) return { resize: { kind: 'begin', to: parseCount(count, 'the number of shards') } };
+  return { resize: { kind: done === true ? 'done' : 'abort' } };
+}
+
+/** Parses a non-negative integer of at most nine digits. */
+export function parseCount(text: string, what: string): number {
+  if (!/^\d{1,9}$/.test(text)) throw usage(`${what} must be a whole number, not "${text}"`);
+  return Number(text);
+}
+
+function parseBalance(text: string): 'count' | 'load' {
+  if (text !== 'count' && text !== 'load') throw usage(`--balance must be count or load, not "${text}"`);
+  return text;
+}
+
+function parseQuarantine(text: string): number {
+  const ms = parseDuration(text, SECOND_MS);
+  if (ms === undefined) throw usage(`--worker-quarantine ${text}: expected a duration such as 1h`);
+  return Math.round(ms);
+}
+
+function parseWeight(text: string): { readonly node: string; readonly weight: number } {
+  const [node, value] = splitPair(text, '--weight', 'node=number');
+  const weight = Number(value);
+  if (!(weight > 0)) throw usage(`--weight ${text}: the weight must be greater than 0`);
+  return { node, weight };
+}
+
+function parseCost(text: string): { readonly from: number; readonly to: number; readonly cost: number } {
+  const [shards, cost] = splitPair(text, '--cost', 'shards=number');
+  return { ...parseRange(shards, '--cost'), cost: parseCount(cost, '--cost') };
+}
+
+function parseRule(text: string, flag: string): { readonly from: number; readonly to: number; readonly node: string } {
+  const [shards, node] = splitPair(text, flag, 'shards=node');
+  return { ...parseRange(shards, flag), node };
+}
+
+/** Parses a shard such as `7`, or a range such as `0-99`. */
+function parseRange(text: string, flag: string): { readonly from: number; readonly to: number } {
+  const match = /^(\d{1,9})(?:-(\d{1,9}))?$/.exec(text);
+  if (match === null) throw usage(`${flag}: "${text}" is not a shard such as 7 or a range such as 0-99`);
+  const from = Number(match[1]);
+  return { from, to: match[2] === undefined ? from : Number(match[2]) };
+}
+
+function splitPair(text: string, flag: string, form: string): [string, string] {
+  const at = text.indexOf('=');
+  if (at <= 0 || at === text.length - 1) throw usage(`${flag} ${text}: expected ${form}`);
+  return [text.slice(0, at), text.slice(at + 1)];
+}
+
+function requireChange(change: ShardSettingsChange): ShardSettingsChange {
+  if (Object.keys(change).length === 0) throw usage('specify at least one setting; see --help');
+  return change;
+}
+
+function usage(text: string): ExitError {
+  return new ExitError(EXIT_USAGE, text);
 }

@@ -1,13 +1,14 @@
-/** `funkctl status`: shows the state of a node and its cluster. */
+/** The commands that show the state of one node. */
 import type { NodeStatus } from '../../../src/client.ts';
+import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { withNode } from '../connection.ts';
-import { formatLongDuration, formatDuration } from '../../../src/model/text/durations.ts';
+import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
-import { printable, printJson, printPairs } from '../output.ts';
-import { pausesText } from './pause.ts';
-import { timingText } from './timing.ts';
+import { printable, printJson, printLine, printPairs } from '../output.ts';
+import { pausesText, timingText } from './operations.ts';
 
+/** `funkctl status`: shows the state of a node and its cluster. */
 export async function showStatus(options: GlobalOptions): Promise<void> {
   const { status, yourAddress } = await withNode(options, (client) => client.status());
   if (options.json) return printJson({ ...status, yourAddress });
@@ -143,4 +144,16 @@ function waitingPair({ isRemoved }: NodeStatus, waiting: NonNullable<NodeStatus[
 function waitingReasonText(waiting: NonNullable<NodeStatus['waiting']>): string {
   const text = waitingText(waiting, waiting.forMs);
   return printable(text.replace(/^waiting for /, '').replace(/^waiting /, 'members '));
+}
+
+/** `funkctl leader`: prints the ID of the leader, for scripts. */
+export async function showLeader(options: GlobalOptions): Promise<void> {
+  const { nodeId, leaderId, term } = (await withNode(options, (client) => client.status())).status;
+  if (leaderId === '')
+    throw new ExitError(
+      EXIT_REFUSED,
+      `node ${nodeId} reports that there is no leader; run "funkctl status" to see why`,
+    );
+  if (options.json) printJson({ leaderId, term });
+  else printLine(leaderId);
 }

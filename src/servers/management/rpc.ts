@@ -28,7 +28,7 @@ import { noteCommand } from './command-notes.ts';
 import { CallerGoneError, StreamLimitError } from '../../api/management/errors.ts';
 import { methodTimeoutMs } from '../../api/management/methods.ts';
 import type { LocalCaller } from '../../api/local-calls.ts';
-import type { AttachApplication } from './handlers/node/own.ts';
+import type { AttachApplication } from './handlers/own.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { whileAllowed } from './method-permissions.ts';
 import type { MapHistory } from './map-history.ts';

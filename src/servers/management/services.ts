@@ -8,53 +8,45 @@ import type {
 import type { MethodDefinition } from '@grpc/proto-loader';
 import { indexByMethod, type Services } from '../../api/management/methods.ts';
 import { assert } from '../../base/assert.ts';
-import { confirmShardMap } from './handlers/clusterfunk/confirm-shard-map.ts';
-import { findEndpoint } from './handlers/clusterfunk/find-endpoint.ts';
-import { getStatus } from './handlers/clusterfunk/get-status.ts';
-import { listEndpoints } from './handlers/clusterfunk/list-endpoints.ts';
-import { listNodes } from './handlers/clusterfunk/list-nodes.ts';
-import { listShards } from './handlers/clusterfunk/list-shards.ts';
-import { stepDown } from './handlers/clusterfunk/step-down.ts';
-import { changeManagepbMembers, changeMembers } from './handlers/membership.ts';
-import { backup } from './handlers/node/backup.ts';
-import { configureShards } from './handlers/node/configure-shards.ts';
-import { drain, undrain } from './handlers/node/drain.ts';
-import { forceLeave } from './handlers/node/force-leave.ts';
-import { getShardDistribution } from './handlers/node/get-shard-distribution.ts';
-import { getShardMap, locateKey } from './handlers/node/get-shard-map.ts';
-import { getNodeStatus } from './handlers/node/get-status.ts';
-import { join } from './handlers/node/join.ts';
-import { listNodeEndpoints } from './handlers/node/list-endpoints.ts';
-import { listMembers } from './handlers/node/list-members.ts';
-import { getLoad, reportLoad } from './handlers/node/load.ts';
-import { manageKeys } from './handlers/node/manage-keys.ts';
-import { own } from './handlers/node/own.ts';
-import { owns } from './handlers/node/owns.ts';
-import { planShards } from './handlers/node/plan-shards.ts';
-import { query } from './handlers/node/query.ts';
-import { giveRestartPermit, takeRestartPermit } from './handlers/node/restart-permit.ts';
-import { roundTrip } from './handlers/node/round-trip.ts';
-import { sendEvent } from './handlers/node/send-event.ts';
-import { stepDownAsLeader } from './handlers/node/step-down.ts';
-import { type WatchLimits, watch } from './handlers/node/watch.ts';
-import { deleteKeys } from './handlers/kv/delete.ts';
-import { exchange } from './handlers/kv/exchange.ts';
-import { putKey } from './handlers/kv/put.ts';
-import { rangeKeys } from './handlers/kv/range.ts';
-import { closeSession, openSession } from './handlers/kv/sessions.ts';
-import { transact } from './handlers/kv/txn.ts';
-import { entityHandler } from './handlers/operations/entities.ts';
-import { pause, resume } from './handlers/operations/pause.ts';
-import { readEvents } from './handlers/operations/read-events.ts';
-import { setTiming } from './handlers/operations/set-timing.ts';
-import { reload } from './handlers/operations/reload.ts';
-import { createToken, listTokens, revokeTokens } from './handlers/security/tokens.ts';
-import { finishSecuring } from './handlers/security/finish-securing.ts';
-import { exchangeAuthority } from './handlers/security/exchange-authority.ts';
-import { issueCertificate } from './handlers/security/issue-certificate.ts';
-import { readAudit } from './handlers/security/read-audit.ts';
-import { changeRole, changeUser, listUsers } from './handlers/security/users.ts';
-import { whoAmI } from './handlers/security/who-am-i.ts';
+import {
+  confirmShardMap,
+  findEndpoint,
+  getStatus,
+  listEndpoints,
+  listNodes,
+  listShards,
+  stepDown,
+} from './handlers/clusterfunk.ts';
+import {
+  backup,
+  changeManagepbMembers,
+  changeMembers,
+  drain,
+  giveRestartPermit,
+  stepDownAsLeader,
+  takeRestartPermit,
+  undrain,
+} from './handlers/maintenance.ts';
+import {
+  configureShards,
+  getLoad,
+  getShardDistribution,
+  getShardMap,
+  locateKey,
+  owns,
+  planShards,
+  reportLoad,
+} from './handlers/shards.ts';
+import { forceLeave, join, manageKeys, query, roundTrip, sendEvent } from './handlers/gossip.ts';
+import { getNodeStatus, listMembers, listNodeEndpoints } from './handlers/status.ts';
+import { own } from './handlers/own.ts';
+import { type WatchLimits, watch } from './handlers/watch.ts';
+import { closeSession, deleteKeys, openSession, putKey, rangeKeys, transact } from './handlers/kv.ts';
+import { exchange } from './handlers/exchange.ts';
+import { entityHandler, pause, readEvents, reload, resume, setTiming } from './handlers/operations.ts';
+import { createToken, listTokens, revokeTokens } from './handlers/tokens.ts';
+import { exchangeAuthority, finishSecuring, issueCertificate } from './handlers/certificates.ts';
+import { changeRole, changeUser, listUsers, readAudit, whoAmI } from './handlers/users.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import { type HandlerContext, streaming, type UnaryHandler, unary } from './rpc.ts';
 

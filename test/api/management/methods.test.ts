@@ -10,8 +10,8 @@ import {
   type Services,
 } from '../../../src/api/management/methods.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
-import { drain } from '../../../src/servers/management/handlers/node/drain.ts';
-import { roundTrip } from '../../../src/servers/management/handlers/node/round-trip.ts';
+import { drain } from '../../../src/servers/management/handlers/maintenance.ts';
+import { roundTrip } from '../../../src/servers/management/handlers/gossip.ts';
 import type { HandlerTable } from '../../../src/servers/management/services.ts';
 
 type Drain = Services['funk.v1.Node']['Drain'];

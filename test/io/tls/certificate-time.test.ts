@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { certificateTime } from '../../../src/io/tls/certificate-time.ts';
-import { getNodeStatus } from '../../../src/servers/management/handlers/node/get-status.ts';
+import { getNodeStatus } from '../../../src/servers/management/handlers/status.ts';
 import type { HandlerContext } from '../../../src/servers/management/rpc.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from './test-authority.ts';

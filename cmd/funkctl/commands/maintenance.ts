@@ -1,0 +1,199 @@
+/** The commands for replacing and restarting nodes. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CallRefusedError, type ClusterMember, type ManagementClient } from '../../../src/client.ts';
+import {
+  type AnnouncedCertificate,
+  announcedCertificate,
+  mayShareCertificate,
+} from '../../../src/model/node-certificate.ts';
+import { sharedCertificateText } from '../../../src/model/removal.ts';
+import { formatDuration } from '../../../src/model/text/durations.ts';
+import { withNode } from '../connection.ts';
+import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
+import type { GlobalOptions } from '../options.ts';
+import { printable, printJson, printLine, printNotice } from '../output.ts';
+
+/** `funkctl node add`: adds a node to the cluster as a voter. */
+export async function addNode(node: string, options: GlobalOptions): Promise<void> {
+  const leaderId = await withNode(options, (client) => client.addNode(node));
+  if (options.json) return printJson({ nodeId: node, leaderId, added: true });
+  printLine(`Node ${printable(node)} added to cluster`);
+}
+
+const REMOVAL_TIMEOUT_MS = 5_000;
+const REMOVAL_RETRY_MS = 200;
+const TRANSIENT_REASONS: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER', 'FUNK_LEADER_UNREACHABLE'];
+
+/**
+ * `funkctl node rm`: removes a node from the cluster. This works even if the node is dead, is unknown to gossip, or is
+ * the one handling the request.
+ */
+export async function removeNode(node: string, options: GlobalOptions): Promise<void> {
+  const { leaderId, sharers } = await withNode(options, async (client) => ({
+    sharers: await nodesWithSameCertificate(client, node),
+    leaderId: await remove(client, node),
+  }));
+  if (sharers.length > 0) printNotice(`Warning: ${sharedCertificateText(node, sharers)}`);
+  if (options.json) return printJson({ nodeId: node, leaderId, removed: true });
+  printLine(`Node ${printable(node)} removed from cluster`);
+}
+
+async function nodesWithSameCertificate(client: ManagementClient, node: string): Promise<string[]> {
+  const certificateOf = ({ tags }: ClusterMember): AnnouncedCertificate =>
+    announcedCertificate(new Map(Object.entries(tags)));
+  const { members } = await client.members();
+  const own = members.filter(({ name }) => name === node).map(certificateOf)[0];
+  if (own === undefined) return [];
+  const others = members.filter(({ name, serfState }) => name !== node && serfState === 'alive');
+  return others.filter((member) => mayShareCertificate(own, certificateOf(member))).map(({ name }) => name);
+}
+
+async function remove(client: ManagementClient, node: string): Promise<string> {
+  try {
+    return await client.removeNode(node);
+  } catch (error) {
+    const { status } = await client.status().catch(() => {
+      throw error;
+    });
+    // The node was removed, but its peers closed their connections before it received the response.
+    if (status.nodeId === node && status.isRemoved) return status.leaderId;
+    const isRefused = error instanceof CallRefusedError && error.reason === 'FUNK_REFUSED';
+    if (!isRefused || status.leaderId !== node) throw error;
+    // A leader cannot remove itself.
+    await client.stepDown();
+    return await removeViaNextLeader(client, node);
+  }
+}
+
+/** Retries the removal until the nodes have learned who the new leader is. */
+async function removeViaNextLeader(client: ManagementClient, node: string): Promise<string> {
+  for (const until = Date.now() + REMOVAL_TIMEOUT_MS; ; await sleep(REMOVAL_RETRY_MS)) {
+    try {
+      return await client.removeNode(node);
+    } catch (error) {
+      const isTransient = error instanceof CallRefusedError && TRANSIENT_REASONS.includes(error.reason);
+      if (!isTransient || Date.now() > until) throw error;
+    }
+  }
+}
+
+/** `funkctl step-down`: makes the leader transfer leadership. */
+export async function stepDown(options: GlobalOptions): Promise<void> {
+  const { formerLeaderId, leaderId } = await withNode(options, (client) => client.stepDown());
+  if (options.json) return printJson({ formerLeaderId, leaderId });
+  printLine(`Leader node ${printable(formerLeaderId)} has stepped down`);
+  if (leaderId !== '') printLine(`Leader node ${printable(leaderId)} has taken over`);
+}
+
+// `funkctl drain` moves all shards off a node, so that it can be stopped without interrupting service. `funkctl
+// undrain` reverses this.
+
+const POLL_INTERVAL_MS = 250;
+
+/**
+ * Drains a node (by default, the one that funkctl is connected to) and prints the number of remaining shards to stderr.
+ */
+export async function drainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
+  const drained = await withNode(options, async (client) => {
+    const name = node ?? (await client.status()).status.nodeId;
+    const finished = new AbortController();
+    const progress = options.json ? Promise.resolve() : printProgress(client, name, finished.signal);
+    try {
+      return await client.drain({ node: name, timeoutMs: options.timeoutMs });
+    } finally {
+      finished.abort();
+      await progress;
+    }
+  });
+  if (options.json) return printJson({ nodeId: drained, drained: true });
+  printLine(`Node ${printable(drained)} is drained`);
+}
+
+export async function undrainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
+  const undrained = await withNode(options, (client) =>
+    client.undrain({ ...(node !== undefined && { node }), timeoutMs: options.timeoutMs }),
+  );
+  if (options.json) return printJson({ nodeId: undrained, drained: false });
+  printLine(`Node ${printable(undrained)} can own shards again`);
+}
+
+/**
+ * Prints a line whenever the node's shard count changes, until the drain finishes. The first line is delayed, so that a
+ * rejected drain prints only the error.
+ */
+async function printProgress(client: ManagementClient, node: string, finished: AbortSignal): Promise<void> {
+  let printed = 0;
+  while (!finished.aborted) {
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: finished }).catch(() => undefined);
+    if (finished.aborted) return;
+    // If the shard map cannot be read, the drain request itself reports the cause.
+    const map = await client.shardMap({ ownersOnly: true }).then(
+      (answer) => answer.map,
+      () => null,
+    );
+    const count = map?.owners.find((owner) => owner.nodeId === node)?.shardCount ?? 0;
+    if (count !== printed && !finished.aborted) printNotice(`${printable(node)}: ${count} shards left`);
+    printed = count;
+  }
+}
+
+// `funkctl restart-permit`: lets scripts restart one node at a time, and only while the cluster is healthy.
+
+const PERMIT_RETRY_MS = 1_000;
+
+export interface PermitFlags {
+  readonly holder?: string;
+  readonly node?: string;
+  readonly leaseMs?: number;
+  /** How long to wait for the permit. If undefined, the command does not wait. */
+  readonly waitMs?: number;
+}
+
+/**
+ * Acquires the permit. If `waitMs` is set, it retries every second until that time has elapsed, and prints the reason
+ * for the wait to stderr.
+ */
+export async function takePermit(flags: PermitFlags, options: GlobalOptions): Promise<void> {
+  const { waitMs, ...permit } = flags;
+  const until = performance.now() + (waitMs ?? 0);
+  let printed = '';
+  for (;;) {
+    try {
+      const taken = await withNode(options, (client) => client.takeRestartPermit(permit));
+      if (options.json) return printJson({ ...taken, taken: true });
+      return printLine(`${printable(taken.holder)} may restart node ${printable(taken.nodeId)}`);
+    } catch (error) {
+      // Keep retrying across a leader change.
+      if (waitMs === undefined || !isRetryable(error)) throw error;
+      const { message } = error;
+      if (performance.now() + PERMIT_RETRY_MS > until)
+        throw new ExitError(
+          EXIT_TIMED_OUT,
+          `the restart permit was not granted within ${formatDuration(waitMs)}: ${message}`,
+          {
+            cause: error,
+          },
+        );
+      if (message !== printed) printNotice(`waiting: ${printable(message)}`);
+      printed = message;
+      await sleep(PERMIT_RETRY_MS);
+    }
+  }
+}
+
+export async function releasePermit(holder: string | undefined, options: GlobalOptions): Promise<void> {
+  const leaderId = await withNode(options, (client) => client.releaseRestartPermit(holder));
+  if (options.json) return printJson({ leaderId, given: true });
+  printLine('Permit released');
+}
+
+const RETRYABLE: ReadonlySet<string> = new Set([
+  'FUNK_REFUSED',
+  'FUNK_NOT_LEADER',
+  'FUNK_LEADER_UNREACHABLE',
+  'FUNK_OUTCOME_UNKNOWN',
+]);
+
+function isRetryable(error: unknown): error is CallRefusedError {
+  return error instanceof CallRefusedError && RETRYABLE.has(error.reason);
+}

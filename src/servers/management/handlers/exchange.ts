@@ -1,0 +1,224 @@
+/**
+ * Implements funk.v1 Exchange, which carries many requests on one stream. Requests and responses are batched, because
+ * each message has a high fixed cost. If a client does not read its responses, the server stops reading its requests.
+ */
+import { setMaxListeners } from 'node:events';
+import { type handleBidiStreamingCall, type ServerDuplexStream, status } from '@grpc/grpc-js';
+import type { KvAsk__Output } from '../../../gen/funk/v1/KvAsk.ts';
+import type { KvExchangeRequest__Output } from '../../../gen/funk/v1/KvExchangeRequest.ts';
+import type { KvExchangeResponse } from '../../../gen/funk/v1/KvExchangeResponse.ts';
+import type { KvTold } from '../../../gen/funk/v1/KvTold.ts';
+import { BusyError } from '../../../api/kv/kv-errors.ts';
+import type { Caller } from '../../../model/access.ts';
+import { errorAnswer, toKvResponseMessage } from '../../../api/management/kv-replies.ts';
+import { fromKvRequestMessage } from '../../../api/management/kv-requests.ts';
+import type { StreamRegistry } from '../stream-registry.ts';
+import type { LargeReply } from '../../../io/grpc/large-reply.ts';
+import { isLargeResult } from '../../../model/item-list.ts';
+import { largeResponse } from '../large-responses.ts';
+import { askKv } from '../guarded-kv.ts';
+import { whileAllowed } from '../method-permissions.ts';
+import { INTERNAL_ERROR, statusResponse } from '../../../api/management/status.ts';
+import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../rpc.ts';
+import { contained } from '../../../model/contained-failures.ts';
+import { CallerGoneError, InvalidRequestError } from '../../../api/management/errors.ts';
+import type { KvOperationResult } from '../../../gen/funk/v1/KvOperationResult.ts';
+import { REQUEST_BYTES_MAX } from '../../../api/management/grpc-options.ts';
+
+const METHOD = 'funk.v1.Kv/Exchange';
+/** The maximum number of pending requests per stream. */
+const OPEN_MAX = 2_048;
+/**
+ * The maximum number of requests per message. Real requests are larger than 16 bytes, so a valid message never exceeds
+ * it. Without the limit, rejecting millions of empty requests one by one would stall the node.
+ */
+const REQUESTS_PER_MESSAGE_MAX: number = REQUEST_BYTES_MAX / 16;
+/** This response is created only once, because capturing an error's stack trace costs more than handling a request. */
+const BUSY: KvTold = errorAnswer(new BusyError(`${OPEN_MAX} requests are already pending on this stream`));
+/**
+ * Responses are batched into messages of up to about this size. Messages are encoded one at a time, as the client reads
+ * them.
+ */
+const BATCH_BYTES_MAX = 1024 * 1024;
+/** The estimated encoding overhead per response and per key-value pair. */
+const OVERHEAD_BYTES = 32;
+
+type Call = ServerDuplexStream<KvExchangeRequest__Output, KvExchangeResponse>;
+
+export function exchange(
+  context: HandlerContext,
+  streams: StreamRegistry,
+): handleBidiStreamingCall<KvExchangeRequest__Output, KvExchangeResponse> {
+  return (call) => {
+    const leave = streams.enter({ end: () => call.end() });
+    if (leave === undefined) {
+      failStream(context, { method: METHOD, call, error: streamLimit() });
+      return;
+    }
+    new Exchange(context, call, leave).begin();
+  };
+}
+
+class Exchange {
+  readonly #context: HandlerContext;
+  readonly #call: Call;
+  readonly #caller: Caller;
+  readonly #leave: () => void;
+  #forget: () => void = () => undefined;
+  #answers: KvTold[] = [];
+  /** The large responses that are waiting to be sent. They must be released if the stream is canceled first. */
+  readonly #large: Set<LargeReply> = new Set();
+  /** Stops the reads that are in progress when the stream is canceled. */
+  readonly #aborter: AbortController = new AbortController();
+  #open = 0;
+  #isOver = false;
+  /** Whether the client has finished sending requests. */
+  #isHalfClosed = false;
+  /** The error to end the stream with once its pending requests have completed. */
+  #abortError: Error | undefined;
+  readonly #flushSafely: () => void;
+
+  constructor(context: HandlerContext, call: Call, leave: () => void) {
+    this.#context = context;
+    this.#call = call;
+    this.#caller = context.access.forStream(callerOf(call, call.metadata, context.identity));
+    this.#leave = leave;
+    setMaxListeners(0, this.#aborter.signal);
+    const fail = (): unknown => call.emit('error', INTERNAL_ERROR);
+    this.#flushSafely = contained(context.reportFailure, METHOD, () => this.#flush(), fail);
+  }
+
+  begin(): void {
+    const call = this.#call;
+    this.#forget = whileAllowed(this.#context.access, this.#caller, METHOD, (error) => this.#abort(error));
+    call.on('data', (message: KvExchangeRequest__Output) => {
+      if (this.#isOver || this.#abortError !== undefined) return;
+      if (message.asks.length > REQUESTS_PER_MESSAGE_MAX)
+        this.#abort(new InvalidRequestError(`a message may contain at most ${REQUESTS_PER_MESSAGE_MAX} requests`));
+      else for (const [position, ask] of message.asks.entries()) this.#ask(ask, position);
+    });
+    call.on('drain', () => call.resume());
+    call.on('end', () => {
+      this.#isHalfClosed = true;
+      this.#endWhenAnswered();
+    });
+    call.on('cancelled', () => this.#cancel());
+    call.on('error', () => this.#finish('CANCELLED'));
+  }
+
+  /** `position` is the index of the request in its message. */
+  #ask(ask: KvAsk__Output, position: number): void {
+    this.#open += 1;
+    if (this.#open > OPEN_MAX || position >= OPEN_MAX) {
+      this.#answer({ ...BUSY, id: ask.id });
+      return;
+    }
+    try {
+      const request = fromKvRequestMessage(ask);
+      const options = ask.leaderWaitMs === 0 ? {} : { leaderWaitMs: ask.leaderWaitMs };
+      const isRange = request.kind === 'read' && request.query.rangeEnd.length > 0;
+      askKv(this.#context, this.#caller, request, {
+        ...options,
+        delivery: 'streamed',
+        ...(isRange && { signal: this.#aborter.signal }),
+      })
+        .then((done) => {
+          if (isLargeResult(done.result, done.lists)) this.#answerLarge(largeResponse(done, ask.id));
+          else this.#answer({ ...toKvResponseMessage(request, done), id: ask.id });
+        })
+        .catch((error: unknown) => this.#refuse(ask.id, error));
+    } catch (error) {
+      this.#refuse(ask.id, error);
+    }
+  }
+
+  #refuse(id: number, error: unknown): void {
+    reportIfUnexpected(this.#context, METHOD, error);
+    this.#answer({ ...errorAnswer(error), id });
+  }
+
+  #answer(answer: KvTold): void {
+    this.#open -= 1;
+    if (this.#isOver) return;
+    this.#answers.push(answer);
+    if (this.#answers.length === 1) queueMicrotask(this.#flushSafely);
+  }
+
+  #answerLarge(response: LargeReply): void {
+    this.#open -= 1;
+    if (this.#isOver) return response.release();
+    this.#large.add(response);
+    if (!this.#call.write(response as KvExchangeResponse, () => this.#large.delete(response))) this.#call.pause();
+    this.#endWhenAnswered();
+  }
+
+  #cancel(): void {
+    this.#finish('CANCELLED');
+    this.#aborter.abort(new CallerGoneError('the caller cancelled the request'));
+    for (const response of this.#large) response.release();
+  }
+
+  #flush(): void {
+    if (this.#isOver) return;
+    const answers = this.#answers;
+    this.#answers = [];
+    for (const message of splitBySize(answers)) if (!this.#call.write({ answers: message })) this.#call.pause();
+    this.#endWhenAnswered();
+  }
+
+  #endWhenAnswered(): void {
+    if (this.#open > 0 || this.#answers.length > 0 || this.#isOver) return;
+    if (this.#abortError !== undefined) {
+      const response = statusResponse(this.#abortError);
+      this.#finish(status[response.code ?? status.UNKNOWN] ?? 'UNKNOWN');
+      this.#call.emit('error', response);
+    } else if (this.#isHalfClosed) {
+      this.#finish('OK');
+      this.#call.end();
+    }
+  }
+
+  /**
+   * Ends the stream with an error status. Clients assume that any request without a response was rejected, so responses
+   * to in-progress writes are sent first.
+   */
+  #abort(error: Error): void {
+    this.#abortError ??= error;
+    this.#endWhenAnswered();
+  }
+
+  #finish(code: string): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#forget();
+    this.#leave();
+    this.#context.counts.add(METHOD, code);
+  }
+}
+
+/**
+ * Groups responses into messages. A large response gets its own message, so that batching cannot push a message over
+ * the size limit.
+ */
+function splitBySize(answers: readonly KvTold[]): KvTold[][] {
+  const messages: KvTold[][] = [];
+  let bytesLeft = 0;
+  for (const answer of answers) {
+    const bytes = (answer.txn?.results ?? [answer]).reduce(
+      (sum: number, part) => sum + estimateBytes(part),
+      OVERHEAD_BYTES,
+    );
+    if (messages.length === 0 || bytes > bytesLeft) {
+      messages.push([]);
+      bytesLeft = BATCH_BYTES_MAX;
+    }
+    messages.at(-1)?.push(answer);
+    bytesLeft -= bytes;
+  }
+  return messages;
+}
+
+function estimateBytes({ range, delete: deleted, put }: KvOperationResult): number {
+  const pairs = range?.kvs ?? deleted?.prevKvs ?? (put?.prevKv ? [put.prevKv] : []);
+  return pairs.reduce((sum, { key, value }) => sum + OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0), 0);
+}

@@ -1,0 +1,74 @@
+/** Implements the methods of funk.v1.Node that describe this node and the members that it sees. */
+import type { GetStatusRequest__Output } from '../../../gen/funk/v1/GetStatusRequest.ts';
+import type { GetStatusResponse } from '../../../gen/funk/v1/GetStatusResponse.ts';
+import type { ListEndpointsRequest__Output } from '../../../gen/funk/v1/ListEndpointsRequest.ts';
+import type { ListEndpointsResponse } from '../../../gen/funk/v1/ListEndpointsResponse.ts';
+import type { ListMembersRequest__Output } from '../../../gen/funk/v1/ListMembersRequest.ts';
+import type { ListMembersResponse } from '../../../gen/funk/v1/ListMembersResponse.ts';
+import { packageVersion } from '../../../io/package-version.ts';
+import { SystemClock } from '../../../io/system-clock.ts';
+import { exchangeProgress } from '../../../io/tls/authority-exchange.ts';
+import { certificateTime } from '../../../io/tls/certificate-time.ts';
+import { memberFactsOf } from '../../../model/health/member-facts.ts';
+import { observedFindings } from '../../../model/health/verdict.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import { lookUpEndpoints } from '../endpoint-directory.ts';
+import { memberFilter } from '../member-filter.ts';
+import { memberMessages, statusMessage } from '../node-messages.ts';
+import type { HandlerContext, UnaryCall } from '../rpc.ts';
+
+/** Implements funk.v1 GetStatus, which returns this node's status in any state. */
+export async function getNodeStatus(
+  context: HandlerContext,
+  call: UnaryCall<GetStatusRequest__Output>,
+): Promise<GetStatusResponse> {
+  if (call.request.probe) await context.probePeers?.();
+  const { handle, identity, securing, store, issuer } = context;
+  const nowMs = new SystemClock().wall();
+  const own = { version: packageVersion(), loopDelayMs: handle.stats().loop.delayP99Ms, nowMs };
+  const view = handle.view();
+  const problems = observedFindings(memberFactsOf(view)).map(({ text, advice }) => `${text} ${advice}`);
+  const status = { ...statusMessage(view, handle.now()), ...own, problems };
+  if (identity === undefined) return { status, yourAddress: call.caller.address };
+  const { leftMs: certificateEndsInMs, isOverdue } = certificateTime(identity.material, nowMs);
+  const certificate = { certificateEndsInMs, certificateIsOverdue: isOverdue };
+  const notReady = securing?.notReady;
+  const changeover = notReady && { securing: { notReady: [...notReady] } };
+  const exchange = store?.auth.exchange;
+  const isRemoved = (node: NodeId): boolean => issuer?.isRemoved(node) === true;
+  const waitingFor = exchange && exchangeProgress(exchange, handle.view().members, isRemoved).waitingFor;
+  const authority = { authorityPhase: exchange?.phase ?? '', authorityWaitingFor: [...(waitingFor ?? [])] };
+  return { status: { ...status, ...certificate, ...changeover, ...authority }, yourAddress: call.caller.address };
+}
+
+/** Implements funk.v1 ListMembers, which returns the members as this node sees them. */
+export function listMembers(context: HandlerContext, call: UnaryCall<ListMembersRequest__Output>): ListMembersResponse {
+  const isWanted = memberFilter(call.request);
+  const view = context.handle.view();
+  return {
+    nodeId: view.id,
+    leaderId: view.leader ?? '',
+    members: memberMessages(view, context.handle.now()).filter(isWanted),
+  };
+}
+
+/** Implements funk.v1 ListEndpoints, which returns the members' published endpoints and their aliases. */
+export function listNodeEndpoints(
+  context: HandlerContext,
+  call: UnaryCall<ListEndpointsRequest__Output>,
+): ListEndpointsResponse {
+  const view = context.handle.view();
+  const { filter, includeInactive } = call.request;
+  const entries = lookUpEndpoints(view.members, { fragment: filter, members: includeInactive ? 'all' : 'alive' });
+  return {
+    nodeId: view.id,
+    endpoints: entries.map((entry) => ({
+      nodeId: entry.node,
+      service: entry.service,
+      name: entry.name,
+      address: entry.address,
+      aliasOf: entry.aliasOf,
+      serfState: entry.status,
+    })),
+  };
+}
