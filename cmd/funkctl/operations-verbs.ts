@@ -1,16 +1,12 @@
-/** Declares the commands for operating a running cluster. */
-import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
-import type { Limits } from './checks.ts';
+/** Declares the commands that `funkctl --help` lists under "Operate", in that order. */
+import { type Command, Option } from 'commander';
 import type { TimingFlags } from './commands/operations.ts';
-import { EXIT_UNKNOWN } from './exit-codes.ts';
-import { parseCount, parseTimeout } from './options.ts';
-import { collectValues, globals, verb } from './verbs.ts';
+import { LIST_NODES, listNodes } from './inspect-verbs.ts';
+import { parseTimeout } from './options.ts';
+import { globals, requireNodeId, verb, withNodeId } from './verbs.ts';
 
-interface EventFlags {
-  readonly since?: number;
-  readonly kind: readonly string[];
-  readonly limit?: number;
-}
+/** The default timeout for a drain, which waits until the node has released its shards. */
+const DRAIN_TIMEOUT_MS = 120_000;
 
 interface PauseFlags {
   readonly reason?: string;
@@ -18,12 +14,41 @@ interface PauseFlags {
   readonly holder?: string;
 }
 
+interface PermitVerbFlags {
+  readonly holder?: string;
+  readonly node?: string;
+  readonly lease?: number;
+  readonly wait?: number;
+}
+
 export function addOperationsVerbs(funkctl: Command): void {
-  verb(funkctl, 'reload', "reload a node's settings, keys and certificates, and report what changed")
+  const node = verb(funkctl, 'node', 'list nodes, add a voter or remove a node');
+  verb(node, 'list', LIST_NODES).alias('ls').action(listNodes);
+  withNodeId(verb(node, 'add', 'promote a node to voter')).action(
+    async (positional, { id }: { id?: string }, command) => {
+      const { addNode } = await import('./commands/maintenance.ts');
+      await addNode(requireNodeId(command, positional ?? id), globals(command));
+    },
+  );
+  withNodeId(verb(node, 'rm', 'remove a node from the cluster, even if it is down'))
+    .alias('remove')
+    .action(async (positional, { id }: { id?: string }, command) => {
+      const { removeNode } = await import('./commands/maintenance.ts');
+      await removeNode(requireNodeId(command, positional ?? id), globals(command));
+    });
+  verb(funkctl, 'drain', 'move all shards off a node; it gets none until it is undrained or restarted')
+    .argument('[id]', 'node ID; default: the node that funkctl is connected to')
+    .option('--cancel', 'the same as undrain')
+    .action(async (id: string | undefined, { cancel }: { cancel?: boolean }, command) => {
+      const { drainNode, undrainNode } = await import('./commands/maintenance.ts');
+      if (cancel === true) await undrainNode(id, globals(command));
+      else await drainNode(id, globals(command, DRAIN_TIMEOUT_MS));
+    });
+  verb(funkctl, 'undrain', 'let a drained node own shards again')
     .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .action(async (id: string | undefined, _options, command) => {
-      const { reloadNode } = await import('./commands/operations.ts');
-      await reloadNode(id, globals(command));
+      const { undrainNode } = await import('./commands/maintenance.ts');
+      await undrainNode(id, globals(command));
     });
   verb(funkctl, 'pause', 'pause voluntary shard moves and voter changes; without options, list the active pauses')
     .option('--reason <text>', 'reason for the pause, shown to other operators')
@@ -51,105 +76,45 @@ export function addOperationsVerbs(funkctl: Command): void {
       const { showOrSetTiming } = await import('./commands/operations.ts');
       await showOrSetTiming(flags, globals(command));
     });
-  addCheckVerb(funkctl);
-  verb(funkctl, 'events', 'list past failures, elections, shard moves and their causes, commands and denied requests')
-    .option('--since <duration>', 'how far back to go, such as 30m or 24h; default: all retained events', parseTimeout)
-    .option(
-      '--kind <kind>',
-      'only events of this kind: member, leader, map, command, refusal, voters, node or warning; repeatable',
-      collectValues,
-      [],
-    )
-    .option('--limit <n>', 'show at most this many of the newest events (default: 1000)', parseCount)
-    .action(async ({ since, kind, limit }: EventFlags, command) => {
-      const { showEvents } = await import('./commands/operations.ts');
-      const eventFilter = { ...(since !== undefined && { sinceMs: since }), ...(limit !== undefined && { limit }) };
-      await showEvents({ ...eventFilter, kinds: kind }, globals(command));
+  verb(funkctl, 'step-down', 'make the leader transfer leadership to another voter').action(
+    async (_options, command) => {
+      const { stepDown } = await import('./commands/maintenance.ts');
+      await stepDown(globals(command));
+    },
+  );
+  addPermitVerbs(funkctl);
+  verb(funkctl, 'reload', "reload a node's settings, keys and certificates, and report what changed")
+    .argument('[id]', 'node ID; default: the node that funkctl is connected to')
+    .action(async (id: string | undefined, _options, command) => {
+      const { reloadNode } = await import('./commands/operations.ts');
+      await reloadNode(id, globals(command));
     });
 }
 
-interface CheckFlags {
-  readonly format: 'text' | 'json' | 'prometheus';
-  readonly spareVoters: Limits;
-  readonly unserved: Limits;
-  readonly clock: Limits;
-  readonly loopDelay: Limits;
-  readonly certificate: Limits;
-}
-
-/** Creates an option that takes a warning threshold and a critical threshold. */
-function limitsOption(flags: string, description: string, fallback: string, parse: (text: string) => number): Option {
-  const read = (text: string): Limits => {
-    const [warning = '', critical = warning, ...rest] = text.split(':');
-    if (rest.length > 0) throw new InvalidArgumentError(`Expected warning:critical, such as ${fallback}.`);
-    return { warning: parse(warning), critical: parse(critical) };
-  };
-  const defaultLimits = read(fallback);
-  return new Option(flags, description).default(defaultLimits, fallback).argParser((text: string) => {
-    const { warning, critical } = read(text);
-    const isFalling = defaultLimits.warning > defaultLimits.critical;
-    if (isFalling ? warning < critical : warning > critical)
-      throw new InvalidArgumentError(
-        `The warning threshold must not be more severe than the critical one, as in ${fallback}.`,
-      );
-    return { warning, critical };
-  });
-}
-
-function parseShards(text: string): number {
-  const count = parseCount(text);
-  if (count === 0) throw new InvalidArgumentError('Expected 1 or more.');
-  return count;
-}
-
-/** Parses a certificate expiry threshold. With `0d`, the alert is not raised until the certificate has expired. */
-function parseValidity(text: string): number {
-  return /^0+d$/.test(text) ? 0 : parseTimeout(text);
-}
-
-function addCheckVerb(funkctl: Command): void {
-  const check = verb(
+function addPermitVerbs(funkctl: Command): void {
+  const permit = verb(
     funkctl,
-    'check',
-    'check the health of the whole cluster, for monitoring. Exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). --endpoint can list several nodes, separated by commas; if none of them responds, the result is critical. In the performance data, "voters" is the number of voter failures that can be tolerated, and "shards", "nodes", "disk" and "applications" count problems',
+    'restart-permit',
+    'coordinate restarts: one node at a time, and only while the cluster is healthy',
   );
-  // Monitoring systems interpret exit code 2 as critical, so usage errors exit with the code for "unknown".
-  check.exitOverride((error) => {
-    throw new CommanderError(error.exitCode === 0 ? 0 : EXIT_UNKNOWN, error.code, error.message);
-  });
-  check
-    .addOption(new Option('--format <format>', 'output format').choices(['text', 'json', 'prometheus']).default('text'))
+  verb(permit, 'acquire', 'acquire the permit; it is held until the node is back, it is released, or --lease expires')
+    .option('--holder <name>', 'name of the holder (default: the node ID)')
+    .option('--node <id>', 'node to restart (default: the node that funkctl is connected to)')
     .addOption(
-      limitsOption(
-        '--spare-voters <warn:crit>',
-        'alert when the cluster can tolerate fewer voter failures than this',
-        '1:0',
-        parseCount,
-      ),
-    )
-    .addOption(limitsOption('--unserved <warn:crit>', 'alert when this many shards are not served', '1:1', parseShards))
-    .addOption(
-      limitsOption('--clock <warn:crit>', "alert when two nodes' clocks differ by this much", '500ms:5s', parseTimeout),
+      new Option('--lease <duration>', 'maximum time to hold the permit (default: 5m)').argParser(parseTimeout),
     )
     .addOption(
-      limitsOption(
-        '--loop-delay <warn:crit>',
-        "alert when a node's event loop is delayed by this much",
-        '100ms:1s',
-        parseTimeout,
-      ),
+      new Option('--wait [duration]', 'wait up to this long for the permit').preset('10m').argParser(parseTimeout),
     )
-    .addOption(
-      limitsOption(
-        '--certificate <warn:crit>',
-        "alert when a node's certificate expires within this time",
-        '20d:7d',
-        parseValidity,
-      ),
-    )
-    .action(async ({ format, ...thresholds }: CheckFlags, command) => {
-      const options = globals(command);
-      const { checkCluster } = await import('./commands/monitoring.ts');
-      await checkCluster(thresholds, options.json ? 'json' : format, options);
+    .action(async ({ lease, wait, ...names }: PermitVerbFlags, command) => {
+      const { takePermit } = await import('./commands/maintenance.ts');
+      const times = { ...(lease !== undefined && { leaseMs: lease }), ...(wait !== undefined && { waitMs: wait }) };
+      await takePermit({ ...names, ...times }, globals(command));
+    });
+  verb(permit, 'release', 'release the permit')
+    .option('--holder <name>', 'name of the holder (default: the ID of the node that funkctl is connected to)')
+    .action(async ({ holder }: PermitVerbFlags, command) => {
+      const { releasePermit: givePermit } = await import('./commands/maintenance.ts');
+      await givePermit(holder, globals(command));
     });
 }
