@@ -18,12 +18,14 @@ export function addDataVerbs(funkctl: Command): void {
   addQueueVerbs(funkctl);
   addShardVerbs(funkctl);
   verb(funkctl, 'owner', "find a key's shard and the node that owns it")
+    .summary("find a key's shard and its owner")
     .argument('<key>', 'the key, as the service passes it to shardOfString')
     .action(async (key: string, _options, command) => {
       const { showOwner } = await import('./commands/shards.ts');
       await showOwner(key, globals(command));
     });
   verb(funkctl, 'backup', 'save the replicated state (shard map, keys and values, settings) to a file')
+    .summary('save the replicated state to a file')
     .argument('<file>', 'file to create; it must not exist')
     .action(async (file: string, _options, command) => {
       const { takeBackup } = await import('./commands/backup.ts');
@@ -32,7 +34,9 @@ export function addDataVerbs(funkctl: Command): void {
 }
 
 function addKvVerbs(funkctl: Command): void {
-  const kv = verb(funkctl, 'kv', "read and write the cluster's key-value store");
+  const kv = verb(funkctl, 'kv', "read and write the cluster's key-value store").summary(
+    'read and write the key-value store',
+  );
   verb(kv, 'get', 'print the value of a key')
     .argument('<key>')
     .option('--prefix', 'print all keys with this prefix and their values, one per line')
@@ -157,7 +161,7 @@ function addShardVerbs(funkctl: Command): void {
     funkctl,
     'shards',
     'show the number of shards per node; the subcommands explain and change their placement',
-  );
+  ).summary('show, plan and configure shard placement');
   shards.action(async (_options, command) => {
     const { showShards } = await import('./commands/shards.ts');
     await showShards(globals(command));

@@ -19,6 +19,7 @@ interface QueryFlags {
 
 export function addGossipVerbs(funkctl: Command): void {
   verb(funkctl, 'join', 'make a node join the members at these gossip addresses')
+    .summary('make a node join other members')
     .addArgument(new Argument('<addresses...>', 'host:port; the default port is 7946'))
     .action(async (addresses: string[], _options, command) => {
       const { joinAddresses } = await import('./commands/gossip.ts');
@@ -32,6 +33,7 @@ export function addGossipVerbs(funkctl: Command): void {
       await forceLeave(name, prune, globals(command));
     });
   verb(funkctl, 'event', 'send a Serf user event to all members')
+    .summary('send a Serf user event')
     .argument('<name>', 'name of the event')
     .argument('[payload]', 'text to send with it', '')
     .option('--no-coalesce', 'deliver every event, not only the newest of each name')
@@ -40,6 +42,7 @@ export function addGossipVerbs(funkctl: Command): void {
       await sendEvent({ name, payload, coalesce }, globals(command));
     });
   verb(funkctl, 'query', 'send a Serf query to the members, and print acknowledgements and responses')
+    .summary('send a Serf query and print the responses')
     .argument('<name>', 'name of the query')
     .argument('[payload]', 'text to send with it', '')
     .option('--node <name>', 'only this member; repeatable', collectValues, [])
@@ -60,6 +63,7 @@ export function addGossipVerbs(funkctl: Command): void {
     });
   addKeyVerbs(funkctl);
   verb(funkctl, 'rtt', 'estimate the round-trip time between two members from their network coordinates')
+    .summary('estimate the round-trip time between two members')
     .argument('<from>', 'member name')
     .argument('[to]', 'member name; default: the node that funkctl is connected to')
     .action(async (from: string, to: string | undefined, _options, command) => {
@@ -67,19 +71,24 @@ export function addGossipVerbs(funkctl: Command): void {
       await showRoundTrip(from, to, globals(command));
     });
   verb(funkctl, 'reachability', 'check that every member that gossip lists as alive responds')
+    .summary('check that all live members respond')
     .option('--verbose', 'print each response', false)
     .action(async ({ verbose }: { verbose: boolean }, command) => {
       const { testReachability } = await import('./commands/gossip.ts');
       await testReachability({ ...globals(command), verbose });
     });
-  verb(funkctl, 'diag', 'list everything that mDNS finds, for debugging').action(async (_options, command) => {
-    const { diagnose } = await import('./commands/diag.ts');
-    await diagnose(globals(command));
-  });
+  verb(funkctl, 'diag', 'list everything that mDNS finds, for debugging')
+    .summary('list everything that mDNS finds')
+    .action(async (_options, command) => {
+      const { diagnose } = await import('./commands/diag.ts');
+      await diagnose(globals(command));
+    });
 }
 
 function addKeyVerbs(funkctl: Command): void {
-  const keys = verb(funkctl, 'keys', 'manage the gossip encryption keys of all members');
+  const keys = verb(funkctl, 'keys', 'manage the gossip encryption keys of all members').summary(
+    'manage gossip encryption keys',
+  );
   for (const [operation, description] of [
     ['list', 'list the keys and the number of members that have each'],
     ['install', 'install a key on all members, so that they can decrypt with it'],
@@ -94,8 +103,10 @@ function addKeyVerbs(funkctl: Command): void {
       await manageKeys(operation, command.args[0], globals(command, KEYS_TIMEOUT_MS));
     });
   }
-  verb(funkctl, 'keygen', 'generate a random gossip encryption key').action(async (_options, command: Command) => {
-    const { printNewKey } = await import('./commands/keygen.ts');
-    printNewKey(globals(command).json);
-  });
+  verb(funkctl, 'keygen', 'generate a random gossip encryption key')
+    .summary('generate a gossip encryption key')
+    .action(async (_options, command: Command) => {
+      const { printNewKey } = await import('./commands/keygen.ts');
+      printNewKey(globals(command).json);
+    });
 }

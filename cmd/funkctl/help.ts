@@ -14,64 +14,6 @@ Examples:
   funkctl drain n2                     # move all shards off a node before maintenance
 `;
 
-/** The visible commands by group, each with a one-line summary. */
-const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  Inspect: {
-    status: 'show the state of a node and its cluster',
-    top: 'show a live view of cluster health and shard owners',
-    check: 'check cluster health, with Nagios exit codes',
-    leader: 'print the ID of the leader',
-    nodes: 'list the nodes with their Raft and Serf state',
-    members: 'list all gossip members',
-    endpoints: 'list the endpoints that the nodes publish',
-    events: 'list past failures, elections and shard moves',
-    watch: 'print cluster changes as they happen',
-    get: 'list members in Easegress format',
-    version: 'print the version of funkctl',
-  },
-  'Data and shards': {
-    kv: 'read and write the key-value store',
-    entities: "inspect and repair the application's entities",
-    queues: 'list job queues, and retry or remove their dead letters',
-    shards: 'show, plan and configure shard placement',
-    owner: "find a key's shard and its owner",
-    backup: 'save the replicated state to a file',
-  },
-  Operate: {
-    node: 'list nodes, add a voter or remove a node',
-    drain: 'move all shards off a node',
-    undrain: 'let a drained node own shards again',
-    pause: 'pause voluntary shard moves and voter changes',
-    resume: 'end a pause',
-    timing: 'show or change the lease, heartbeat and election timeout',
-    'step-down': 'transfer leadership to another voter',
-    'restart-permit': 'restart nodes safely, one at a time',
-    reload: "reload a node's settings, keys and certificates",
-  },
-  Security: {
-    login: 'exchange a token for a credential',
-    logout: 'delete your credential from this machine',
-    whoami: 'show your identity and permissions',
-    token: 'manage join and login tokens',
-    user: 'manage users and their permissions',
-    role: 'manage roles, which grant access to keys',
-    certificate: 'export your certificate, or rotate the CA',
-    secure: 'finish securing a running cluster',
-    audit: 'list recently allowed and denied requests',
-  },
-  Gossip: {
-    join: 'make a node join other members',
-    'force-leave': 'mark a failed member as left',
-    event: 'send a Serf user event',
-    query: 'send a Serf query and print the responses',
-    keys: 'manage gossip encryption keys',
-    keygen: 'generate a gossip encryption key',
-    rtt: 'estimate the round-trip time between two members',
-    reachability: 'check that all live members respond',
-    diag: 'list everything that mDNS finds',
-  },
-};
-
 const OVERVIEW_OPTIONS: readonly string[] = ['--endpoint', '--cluster-name', '--timeout', '--json'];
 const FOOTER = 'Run "funkctl <command> --help" for details and all options, or "funkctl --help-all" for everything.\n';
 
@@ -104,9 +46,11 @@ export const HELP_CONFIGURATION: HelpConfiguration = {
 };
 
 function formatOverview(funkctl: Command, help: Help): string {
-  const groups = Object.entries(GROUPS).map(([title, commands]) => {
-    const lines = Object.entries(commands).map(([name, summary]) => `  ${name.padEnd(16)}${summary}\n`);
-    return `${title}:\n${lines.join('')}`;
+  const titles = new Set(funkctl.commands.map((command) => command.helpGroup()));
+  const groups = [...titles].map((title) => {
+    const commands = funkctl.commands.filter((command) => command.helpGroup() === title);
+    const lines = commands.map((command) => `  ${command.name().padEnd(16)}${help.subcommandDescription(command)}\n`);
+    return `${title}\n${lines.join('')}`;
   });
   const options = funkctl.options
     .filter(({ long = '' }) => OVERVIEW_OPTIONS.includes(long))
@@ -120,7 +64,10 @@ function formatDetails(command: Command, help: Help): string {
 
 /** Returns the help text for every command, with the global options listed once. */
 export function fullHelp(funkctl: Command): string {
-  const help = Object.assign(new Help(), { helpWidth: COLUMNS });
+  const help = Object.assign(new Help(), {
+    helpWidth: COLUMNS,
+    subcommandDescription: (command: Command) => command.description(),
+  });
   const describe = (command: Command): string[] => [
     formatDetails(command, help),
     ...help

@@ -30,27 +30,31 @@ interface EventFlags {
 }
 
 export function addInspectVerbs(funkctl: Command): void {
-  verb(funkctl, 'status', 'show the state of a node and its cluster, and what the node is waiting for').action(
-    async (_options, command) => {
+  verb(funkctl, 'status', 'show the state of a node and its cluster, and what the node is waiting for')
+    .summary('show the state of a node and its cluster')
+    .action(async (_options, command) => {
       const { showStatus } = await import('./commands/status.ts');
       await showStatus(globals(command));
-    },
-  );
-  verb(funkctl, 'top', 'show a live view of cluster health, suggested fixes and shard owners; press q to quit').action(
-    async (_options, command) => {
+    });
+  verb(funkctl, 'top', 'show a live view of cluster health, suggested fixes and shard owners; press q to quit')
+    .summary('show a live view of cluster health and shard owners')
+    .action(async (_options, command) => {
       const { showTop } = await import('./commands/monitoring.ts');
       await showTop(globals(command));
-    },
-  );
+    });
   addCheckVerb(funkctl);
-  verb(funkctl, 'leader', 'print the ID of the leader; exits with 1 if there is none').action(
-    async (_options, command) => {
+  verb(funkctl, 'leader', 'print the ID of the leader; exits with 1 if there is none')
+    .summary('print the ID of the leader')
+    .action(async (_options, command) => {
       const { showLeader } = await import('./commands/status.ts');
       await showLeader(globals(command));
-    },
-  );
-  verb(funkctl, 'nodes', LIST_NODES).addOption(new Option('--show-all').hideHelp()).action(listNodes);
+    });
+  verb(funkctl, 'nodes', LIST_NODES)
+    .summary('list the nodes with their Raft and Serf state')
+    .addOption(new Option('--show-all').hideHelp())
+    .action(listNodes);
   verb(funkctl, 'members', 'list all gossip members with their role, age, state and last heartbeat')
+    .summary('list all gossip members')
     .option('--tags', 'also show gossip addresses and tags')
     .option('--name <regex>', 'only members whose entire name matches this pattern')
     .option('--status <regex>', 'only members in this state: alive, leaving, left, failed')
@@ -77,6 +81,7 @@ export function addInspectVerbs(funkctl: Command): void {
       await showEndpoints({ ...globals(command), ...given, filter: positional ?? given.filter ?? '' });
     });
   verb(funkctl, 'events', 'list past failures, elections, shard moves and their causes, commands and denied requests')
+    .summary('list past failures, elections and shard moves')
     .option('--since <duration>', 'how far back to go, such as 30m or 24h; default: all retained events', parseTimeout)
     .option(
       '--kind <kind>',
@@ -91,12 +96,14 @@ export function addInspectVerbs(funkctl: Command): void {
       await showEvents({ ...eventFilter, kinds: kind }, globals(command));
     });
   verb(funkctl, 'watch', 'print cluster changes as they happen, until Ctrl-C')
+    .summary('print cluster changes as they happen')
     .option('--full', 'with --json: include the owner of every shard')
     .action(async ({ full }: { full?: boolean }, command) => {
       const { watchNode } = await import('./commands/monitoring.ts');
       await watchNode({ ...globals(command), full: full === true });
     });
   verb(funkctl, 'get', 'list members in Easegress format: get member [name]')
+    .summary('list members in Easegress format')
     .argument('<kind>', 'must be "member"')
     .argument('[name]', 'show only this member')
     .action(async (kind: string, name: string | undefined, _options, command) => {
@@ -158,7 +165,7 @@ function addCheckVerb(funkctl: Command): void {
     funkctl,
     'check',
     'check the health of the whole cluster, for monitoring. Exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). --endpoint can list several nodes, separated by commas; if none of them responds, the result is critical. In the performance data, "voters" is the number of voter failures that can be tolerated, and "shards", "nodes", "disk" and "applications" count problems',
-  );
+  ).summary('check cluster health, with Nagios exit codes');
   // Monitoring systems interpret exit code 2 as critical, so usage errors exit with the code for "unknown".
   check.exitOverride((error) => {
     throw new CommanderError(error.exitCode === 0 ? 0 : EXIT_UNKNOWN, error.code, error.message);

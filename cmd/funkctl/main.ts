@@ -58,11 +58,11 @@ function program(): Command {
     process.stdout.write(fullHelp(funkctl));
     throw new CommanderError(EXIT_DONE, 'commander.helpDisplayed', '');
   });
-  addInspectVerbs(funkctl);
-  addDataVerbs(funkctl);
-  addOperationsVerbs(funkctl);
-  addSecurityVerbs(funkctl);
-  addGossipVerbs(funkctl);
+  addInspectVerbs(funkctl.commandsGroup('Inspect:'));
+  addDataVerbs(funkctl.commandsGroup('Data and shards:'));
+  addOperationsVerbs(funkctl.commandsGroup('Operate:'));
+  addSecurityVerbs(funkctl.commandsGroup('Security:'));
+  addGossipVerbs(funkctl.commandsGroup('Gossip:'));
   return funkctl;
 }
 

@@ -37,6 +37,7 @@ export function addOperationsVerbs(funkctl: Command): void {
       await removeNode(requireNodeId(command, positional ?? id), globals(command));
     });
   verb(funkctl, 'drain', 'move all shards off a node; it gets none until it is undrained or restarted')
+    .summary('move all shards off a node')
     .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .option('--cancel', 'the same as undrain')
     .action(async (id: string | undefined, { cancel }: { cancel?: boolean }, command) => {
@@ -51,6 +52,7 @@ export function addOperationsVerbs(funkctl: Command): void {
       await undrainNode(id, globals(command));
     });
   verb(funkctl, 'pause', 'pause voluntary shard moves and voter changes; without options, list the active pauses')
+    .summary('pause voluntary shard moves and voter changes')
     .option('--reason <text>', 'reason for the pause, shown to other operators')
     .option('--for <duration>', 'how long until the pause expires, such as 2h', parseTimeout)
     .option('--holder <name>', 'holder of the pause; default: your user name')
@@ -59,6 +61,7 @@ export function addOperationsVerbs(funkctl: Command): void {
       await pauseMoves({ ...flags, ...(forMs !== undefined && { forMs }) }, globals(command));
     });
   verb(funkctl, 'resume', 'end a pause; moves resume once all pauses have ended')
+    .summary('end a pause')
     .option('--holder <name>', 'holder of the pause; default: your user name')
     .option('--all', 'end all pauses, regardless of holder', false)
     .action(async (flags: { readonly holder?: string; readonly all: boolean }, command) => {
@@ -66,6 +69,7 @@ export function addOperationsVerbs(funkctl: Command): void {
       await resumeMoves(flags, globals(command));
     });
   verb(funkctl, 'timing', "change the cluster's lease, heartbeat and election timeout; without options, show them")
+    .summary('show or change the lease, heartbeat and election timeout')
     .addOption(new Option('--profile <name>', 'use the values of a Raft profile').choices(['fast', 'steady']))
     .option('--lease <duration>', 'duration of a shard lease, from 300ms to 60s', parseTimeout)
     .option('--heartbeat <duration>', 'heartbeat interval, from 20ms to a fifth of the election timeout', parseTimeout)
@@ -76,14 +80,15 @@ export function addOperationsVerbs(funkctl: Command): void {
       const { showOrSetTiming } = await import('./commands/operations.ts');
       await showOrSetTiming(flags, globals(command));
     });
-  verb(funkctl, 'step-down', 'make the leader transfer leadership to another voter').action(
-    async (_options, command) => {
+  verb(funkctl, 'step-down', 'make the leader transfer leadership to another voter')
+    .summary('transfer leadership to another voter')
+    .action(async (_options, command) => {
       const { stepDown } = await import('./commands/maintenance.ts');
       await stepDown(globals(command));
-    },
-  );
+    });
   addPermitVerbs(funkctl);
   verb(funkctl, 'reload', "reload a node's settings, keys and certificates, and report what changed")
+    .summary("reload a node's settings, keys and certificates")
     .argument('[id]', 'node ID; default: the node that funkctl is connected to')
     .action(async (id: string | undefined, _options, command) => {
       const { reloadNode } = await import('./commands/operations.ts');
@@ -96,7 +101,7 @@ function addPermitVerbs(funkctl: Command): void {
     funkctl,
     'restart-permit',
     'coordinate restarts: one node at a time, and only while the cluster is healthy',
-  );
+  ).summary('restart nodes safely, one at a time');
   verb(permit, 'acquire', 'acquire the permit; it is held until the node is back, it is released, or --lease expires')
     .option('--holder <name>', 'name of the holder (default: the node ID)')
     .option('--node <id>', 'node to restart (default: the node that funkctl is connected to)')

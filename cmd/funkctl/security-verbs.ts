@@ -19,6 +19,7 @@ export function addSecurityVerbs(funkctl: Command): void {
     'login',
     'log in to a secured cluster by exchanging a token for a credential, which later commands use automatically',
   )
+    .summary('exchange a token for a credential')
     .addOption(
       new Option('--token <token>', 'the token, a file that contains it, or - for stdin; prompted for if omitted').env(
         'FUNKCTL_TOKEN',
@@ -32,12 +33,12 @@ export function addSecurityVerbs(funkctl: Command): void {
     const { logout } = await import('./commands/credentials.ts');
     logout(globals(command));
   });
-  verb(funkctl, 'whoami', 'show your identity, your permissions and when your credential expires').action(
-    async (_options, command) => {
+  verb(funkctl, 'whoami', 'show your identity, your permissions and when your credential expires')
+    .summary('show your identity and permissions')
+    .action(async (_options, command) => {
       const { showCaller } = await import('./commands/credentials.ts');
       await showCaller(globals(command));
-    },
-  );
+    });
   addTokenVerbs(funkctl);
   addUserVerbs(funkctl);
   addRoleVerbs(funkctl);
@@ -46,6 +47,7 @@ export function addSecurityVerbs(funkctl: Command): void {
     'certificate',
     'export your certificate to a directory for other programs, as ca.crt, tls.crt and tls.key',
   )
+    .summary('export your certificate, or rotate the CA')
     .argument('<directory>')
     .action(async (folder: string, _options, command) => {
       const { writeCertificate } = await import('./commands/credentials.ts');
@@ -67,11 +69,14 @@ export function addSecurityVerbs(funkctl: Command): void {
     funkctl,
     'secure',
     'finish securing a running cluster: once every node has a certificate, reject all callers without a credential',
-  ).action(async (_options, command) => {
-    const { finishSecuring } = await import('./commands/credentials.ts');
-    await finishSecuring(globals(command));
-  });
+  )
+    .summary('finish securing a running cluster')
+    .action(async (_options, command) => {
+      const { finishSecuring } = await import('./commands/credentials.ts');
+      await finishSecuring(globals(command));
+    });
   verb(funkctl, 'audit', 'list the most recent requests that a node allowed or denied, and who made them')
+    .summary('list recently allowed and denied requests')
     .option('--limit <n>', 'number of requests to list (default: 100)', parseCount)
     .action(async ({ limit }: { limit?: number }, command) => {
       const { showAudit } = await import('./commands/users.ts');
@@ -80,7 +85,9 @@ export function addSecurityVerbs(funkctl: Command): void {
 }
 
 function addTokenVerbs(funkctl: Command): void {
-  const token = verb(funkctl, 'token', 'manage join tokens for nodes and login tokens for users');
+  const token = verb(funkctl, 'token', 'manage join tokens for nodes and login tokens for users').summary(
+    'manage join and login tokens',
+  );
   const create = verb(token, 'create', 'create a join token for nodes, or a login token for a person or program');
   withPermission(create, "the user's management permission: read, operate (drain, step down, ...) or admin")
     .argument('[user]', 'user to log in as, created if necessary; omit it for a node token')
@@ -166,7 +173,9 @@ function withGrantOptions(command: Command): Command {
 }
 
 function addRoleVerbs(funkctl: Command): void {
-  const role = verb(funkctl, 'role', 'manage roles, which grant read and write access to keys');
+  const role = verb(funkctl, 'role', 'manage roles, which grant read and write access to keys').summary(
+    'manage roles, which grant access to keys',
+  );
   verb(role, 'list', 'list roles with their keys and users').action(async (_options, command) => {
     const { listRoles } = await import('./commands/users.ts');
     await listRoles(globals(command));

@@ -9,6 +9,7 @@ export function collectValues(value: string, before: readonly string[]): readonl
   return [...before, value];
 }
 
+/** Declares a command. If its description does not fit on one line of `funkctl --help`, add a `.summary()`. */
 export function verb(parent: Command, name: string, description: string, options?: CommandOptions): Command {
   return addUsageHints(parent.command(name, options).description(description).exitOverride());
 }
