@@ -18,7 +18,7 @@ import {
 } from '../../src/model/health/verdict.ts';
 import { colors } from './colors.ts';
 import { formatDuration } from '../../src/model/text/durations.ts';
-import { memberState } from './member-state.ts';
+import { memberState } from './commands/members.ts';
 import { printable } from './output.ts';
 import { WatchNarrator } from './watch-narrator.ts';
 

@@ -1,7 +1,7 @@
 /** Turns the changes in a watched cluster into lines of text by comparing them with the previous state. */
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from '../../src/client.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
-import { memberState } from './member-state.ts';
+import { memberState } from './commands/members.ts';
 import { printable } from './output.ts';
 
 export class WatchNarrator {

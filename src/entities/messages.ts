@@ -44,7 +44,7 @@ export interface Request extends CallId {
   readonly lane?: number | undefined;
   /**
    * How often the calling methods have started again on purpose, after `waitFor` or a failed alarm. Unlike a rerun
-   * after a failover, a new round must see fresh results (journal.ts).
+   * after a failover, a new round must see fresh results (method-run.ts).
    */
   readonly round?: number | undefined;
   /** Set if an earlier attempt ended with a failed save, or with the loss of the connection to its owner. */

@@ -27,7 +27,7 @@ const RECEIPTS_MAX = 4_000;
 const CROWDED = 200;
 /** Results are kept up to this total length. Beyond it, the oldest are dropped and only their IDs remain. */
 const RESULTS_LENGTH_MAX = 64 * 1024;
-/** A call's journal (journal.ts) is kept like a receipt, in a slot with this prefix, and within its own limit. */
+/** A call's journal (method-run.ts) is kept like a receipt, in a slot with this prefix, and within its own limit. */
 const JOURNAL = '?';
 export const JOURNALS_LENGTH_MAX: number = 128 * 1024;
 

@@ -2,10 +2,10 @@
  * Tracks the addresses that a running node listens on, and rebinds the listeners when the node moves to another of the
  * machine's addresses.
  */
-import type { Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import { present } from '../base/assert.ts';
 import { isOnMachine } from '../config/host-interface.ts';
-import { type Endpoint, isLoopback, isWildcard } from '../model/endpoint.ts';
+import { type Endpoint, formatEndpoint, isLoopback, isWildcard } from '../model/endpoint.ts';
 import {
   TAG_EP_CLIENT,
   TAG_EP_HTTP,
@@ -20,7 +20,8 @@ import { bindAny, type GossipSockets, moveGossip, type WantedEndpoint } from '..
 import type { PeerLinks } from '../io/transport/peer-links.ts';
 import type { UdpSocket } from '../io/transport/udp-socket.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import { SecondaryListeners } from './secondary-listeners.ts';
+import { once } from 'node:events';
+import { errorMessage } from '../model/text/error-text.ts';
 
 const TAGS: Readonly<Record<EndpointName, string>> = {
   serf: TAG_EP_SERF,
@@ -124,4 +125,57 @@ export class NodeEndpoints {
 export function announced(endpoints: ReadonlyMap<string, Endpoint>): AnnouncedEndpoints {
   const [serf, mgmt] = [endpoints.get(TAG_EP_SERF), endpoints.get(TAG_EP_MANAGEMENT)];
   return { ...(serf && { serf }), ...(mgmt && { mgmt }) };
+}
+
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 } as const;
+
+interface ClientServer {
+  readonly name: EndpointName;
+  readonly local: () => Endpoint;
+  readonly take: (socket: Socket) => void;
+}
+
+/**
+ * Serves operators and clients on the other addresses where they expect a node: loopback, and the default address of a
+ * node that has moved to its peers' network. These addresses are not published, and the node runs without them.
+ */
+class SecondaryListeners {
+  readonly #logger: Logger;
+  readonly #servers: ClientServer[] = [];
+  readonly #open: Server[] = [];
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  add(server: ClientServer): void {
+    this.#servers.push(server);
+  }
+
+  /** Opens the listeners, except for endpoints whose host was set explicitly. */
+  async open({ endpoints, interface: on }: NodeConfig): Promise<void> {
+    if (isLoopback(on.address)) return;
+    for (const server of this.#servers) {
+      if (endpoints[server.name].follows?.bind !== true) continue;
+      for (const host of ['127.0.0.1', on.defaultAddress])
+        if (host !== undefined && host !== on.address) await this.#listen(server, { host, port: server.local().port });
+    }
+  }
+
+  /** Stops listening. Open connections belong to their servers, and stay open. */
+  close(): void {
+    for (const listener of this.#open.splice(0)) listener.close();
+  }
+
+  async #listen({ name, take }: ClientServer, at: Endpoint): Promise<void> {
+    // A failure to accept one connection does not affect the others.
+    const listener = createServer(SOCKET_OPTIONS, take).on('error', () => undefined);
+    try {
+      await once(listener.listen({ ...at, exclusive: true }), 'listening');
+      this.#open.push(listener);
+    } catch (error) {
+      const text = `the ${name} endpoint cannot also listen on ${formatEndpoint(at)}: ${errorMessage(error)}`;
+      this.#logger.log('info', 'network', { text });
+    }
+  }
 }

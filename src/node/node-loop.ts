@@ -24,7 +24,6 @@ import { ClockWatch, type SystemClock } from '../io/system-clock.ts';
 import { callListener, callListenerSoon } from '../api/guarded-calls.ts';
 import { errorStack } from '../model/text/error-text.ts';
 import { StoreWatches } from './store-watches.ts';
-import { withoutReplaced } from './turn-events.ts';
 import { InvariantError } from '../base/assert.ts';
 import type { ContainedFailures, EntryPoint } from '../model/contained-failures.ts';
 import { EXIT_BROKEN, EXIT_FAILED } from '../model/exit-codes.ts';
@@ -419,3 +418,21 @@ export class NodeLoop {
 
 const STOPPED_REASON = 'the node has stopped';
 const STOPPED: ClusterOutcome = { kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON, leader: undefined };
+
+/**
+ * Drops events that are superseded by a later event in the same turn. Keeps only the last shard map event and the last
+ * configuration event in a turn. Otherwise, a restarted node would report its whole history while it replays its log.
+ */
+export function withoutReplaced(effects: readonly ClusterEffect[]): readonly ClusterEffect[] {
+  if (!effects.some(isReplaceable)) return effects;
+  const last = new Map<string, ClusterEffect>();
+  for (const effect of effects) if (isReplaceable(effect)) last.set(effect.event.kind, effect);
+  return effects.filter((effect) => !isReplaceable(effect) || last.get(effect.event.kind) === effect);
+}
+
+function isReplaceable(effect: ClusterEffect): effect is Extract<ClusterEffect, { kind: 'notify' }> {
+  return (
+    effect.kind === 'notify' &&
+    (effect.event.kind === 'configurationChanged' || effect.event.kind === 'shardMapChanged')
+  );
+}

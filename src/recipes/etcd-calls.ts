@@ -21,7 +21,6 @@ import {
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { StoreRefusedError } from './errors.ts';
 import { type Attempt, EtcdProgress, type TimedCall } from './etcd-progress.ts';
-import { RetryBudget } from './retry-budget.ts';
 import type { ResolvedSource } from './source.ts';
 import type { Silence } from './store.ts';
 import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
@@ -354,4 +353,34 @@ async function adviseTls({ endpoints }: ResolvedSource): Promise<string> {
     () => false,
   );
   return isSecured ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile` : '';
+}
+
+const EARNED_PER_RESPONSE = 0.1;
+/** The budget also grows with time, so that a client recovers although none of its requests succeeds. */
+const EARNED_PER_MS = 0.01;
+
+/** Limits hedges or retries to a share of the successful requests, so that they cannot overload a slow store. */
+class RetryBudget {
+  readonly #burst: number;
+  #left: number;
+  #earnedAt: number = performance.now();
+
+  constructor(burst: number) {
+    this.#burst = burst;
+    this.#left = burst;
+  }
+
+  onResponse(): void {
+    this.#left += EARNED_PER_RESPONSE;
+  }
+
+  /** Returns false if the budget is exhausted. */
+  spend(): boolean {
+    const now = performance.now();
+    this.#left = Math.min(this.#burst, this.#left + (now - this.#earnedAt) * EARNED_PER_MS);
+    this.#earnedAt = now;
+    if (this.#left < 1) return false;
+    this.#left -= 1;
+    return true;
+  }
 }

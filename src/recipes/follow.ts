@@ -7,14 +7,14 @@ import { type Check, optional, signal } from '../base/arguments.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
 import { toKvEntry, type KvText } from '../api/kv/kv-entries.ts';
 import { optionFields } from '../io/option-fields.ts';
-import type { KeyValue, Revision, StoreQuery } from '../model/kv.ts';
+import type { KeyValue, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { retryDuringOutage } from './outage-retry.ts';
 import { entryBytes, isMissingRevision, type ReadAnswer, reading, type StoreWatchOutcome } from './store.ts';
-import { ReportedState } from './reported-state.ts';
 import { stallReporter } from './stall-reports.ts';
 import { Waiting } from './waiting.ts';
+import { createHash } from 'node:crypto';
 
 /** A key in the store, with the namespace removed. `keyText` and `text` are the key and the value as strings. */
 export type KeyEntry = KeyValue & KvText;
@@ -166,4 +166,30 @@ function sizeOf(outcome: StoreWatchOutcome | undefined): number {
 /** Returns a unique string for any key, including a binary one, for use as a map key. */
 export function nameOf({ key }: KeyValue): string {
   return binaryText(key);
+}
+
+/**
+ * A digest of the keys as they were reported to a consumer. It is used to check whether the store still has the history
+ * that the consumer followed.
+ */
+class ReportedState {
+  readonly #digests: Map<string, string>;
+
+  constructor(kvs: readonly KeyValue[]) {
+    this.#digests = new Map(kvs.map((kv) => [binaryText(kv.key), digest(kv)]));
+  }
+
+  apply({ kind, kv }: KvEvent): void {
+    if (kind === 'put') this.#digests.set(binaryText(kv.key), digest(kv));
+    else this.#digests.delete(binaryText(kv.key));
+  }
+
+  matches(kvs: readonly KeyValue[]): boolean {
+    return kvs.length === this.#digests.size && kvs.every((kv) => this.#digests.get(binaryText(kv.key)) === digest(kv));
+  }
+}
+
+/** Computes a key's digest. It includes the value, because etcd reuses revisions after a restore. */
+function digest({ modRevision, value }: KeyValue): string {
+  return createHash('sha256').update(`${modRevision} `).update(value).digest('base64');
 }

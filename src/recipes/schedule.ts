@@ -6,8 +6,7 @@ import type { Context } from './context.ts';
 import { CronExpression, type CronTimes } from './cron.ts';
 import { StoreRefusedError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener, errorReporter } from './failure-reports.ts';
-import type { Term } from './hold.ts';
-import { JobTerm } from './job-term.ts';
+import type { Hold, Term } from './hold.ts';
 import { isNodeStarting, isOutage, pause } from './outage-retry.ts';
 import { backoffMs, type RetryOptions } from './retry-policy.ts';
 import { formatTime, RunArbiter } from './run-arbiter.ts';
@@ -345,4 +344,46 @@ export class Schedule implements AsyncDisposable {
 
 function stoppedBy({ by }: RunRecord): Outcome {
   return { state: 'aborted', error: `${by} stopped the schedule`, isFailure: false };
+}
+
+/** Tracks a job's `Term`, and whether the job was interrupted. */
+class JobTerm {
+  readonly #hold: Hold;
+  readonly #signal: AbortSignal;
+  #isObserved = false;
+
+  /** The job's signal is aborted when the hold is lost, or when `stopped` is aborted. */
+  constructor(hold: Hold, stopped: AbortSignal) {
+    this.#hold = hold;
+    this.#signal = AbortSignal.any([hold.signal, stopped]);
+  }
+
+  get isAborted(): boolean {
+    return this.#signal.aborted;
+  }
+
+  /**
+   * Whether the job may have returned early because it was aborted. A job that honors its signal may return normally
+   * with its work half done, so its result is discarded after an abort. This does not apply to a job that has never
+   * used `signal` or `held`.
+   */
+  get mayHaveEndedEarly(): boolean {
+    return this.#isObserved && this.isAborted;
+  }
+
+  /** Adds the properties of a {@link Term} to the job's argument. */
+  addTo<Fields extends object>(fields: Fields): Fields & Term {
+    const observe = (): AbortSignal => {
+      this.#isObserved = true;
+      return this.#signal;
+    };
+    return {
+      ...fields,
+      token: this.#hold.token,
+      get signal(): AbortSignal {
+        return observe();
+      },
+      held: () => !observe().aborted && this.#hold.held(),
+    };
+  }
 }

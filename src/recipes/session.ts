@@ -7,7 +7,6 @@ import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { LostError, StoreRefusedError } from './errors.ts';
 import { type Clocks, LeaseClock } from './lease-clock.ts';
-import { SessionAudit } from './session-audit.ts';
 import {
   created,
   decodeText,
@@ -15,6 +14,7 @@ import {
   firstIn,
   getting,
   putting,
+  reading,
   type Store,
   type TxnAnswer,
   unchanged,
@@ -365,4 +365,38 @@ const GONE = 'the store expired or revoked the lease';
 export function manyListeners(controller: AbortController): AbortController {
   setMaxListeners(0, controller.signal);
   return controller;
+}
+
+interface Write {
+  readonly key: string;
+  readonly revision: Revision;
+}
+
+/**
+ * Detects when the store has lost a session's writes. A restored backup contains the leases that existed when it was
+ * taken, so a renewal can succeed even though newer keys are missing and released keys have reappeared. Those keys
+ * would block other processes for as long as the lease is renewed. It is enough to check the latest write, because if
+ * any write was lost, the latest one was lost too.
+ */
+class SessionAudit {
+  #written: Write | undefined;
+  #deleted: Write | undefined;
+
+  /** Records a write to a key that exists until the lease expires or is revoked. */
+  wrote(key: string, revision: Revision): void {
+    if (revision > (this.#written?.revision ?? 0)) this.#written = { key, revision };
+  }
+
+  deleted(key: string, createRevision: Revision): void {
+    this.#deleted = { key, revision: createRevision };
+  }
+
+  async hasLostWrites(store: Store): Promise<boolean> {
+    const [written, deleted] = [this.#written, this.#deleted];
+    const find = async (write: Write | undefined) =>
+      write && (await store.read(reading(write.key, { keysOnly: true }))).kvs[0];
+    const [lane, returned] = await Promise.all([find(written), find(deleted)]);
+    if (written !== undefined && (lane?.modRevision ?? 0) < written.revision) return true;
+    return returned !== undefined && returned.createRevision === deleted?.revision;
+  }
 }

@@ -2,7 +2,7 @@
  * A simulated node process in a test cluster. It runs the production core, loop, handle and hooks on the cluster's
  * simulated clock, network and storage.
  */
-import { assert } from '../base/assert.ts';
+import { assert, present } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
 import { toClusterConfig } from '../config/cluster-config.ts';
 import type { NodeConfig } from '../config/node-config.ts';
@@ -23,9 +23,11 @@ import { ownTags } from '../node/own-tags.ts';
 import { type HookFunctions, ShardHookCalls } from '../node/shard-hook-calls.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import { type Network, PORTS, type Socket } from './network.ts';
-import { MemoryDrafts } from './memory-drafts.ts';
 import type { NodeData } from './node-data.ts';
 import type { ProcessClock } from './process-clock.ts';
+import { concatBytes, EMPTY_BYTES } from '../base/bytes.ts';
+import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
+import { type DraftName, PART_BYTES } from '../model/snapshot-parts.ts';
 
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };
 
@@ -185,4 +187,35 @@ function inRealTime({ onRelease, onAcquire }: HookFunctions, clock: ClusterClock
     ...(onRelease && { onRelease: (call) => clock.hold(onRelease(call), call.signal) }),
     ...(onAcquire && { onAcquire: (call) => clock.hold(onAcquire(call), call.signal) }),
   };
+}
+
+type SnapshotEffect = Extract<ClusterEffect, { kind: 'saveSnapshot' | 'installSnapshot' }>;
+
+/** Adapts a data directory that holds whole snapshots in memory to a node that writes and reads them in parts. */
+export class MemoryDrafts {
+  readonly #drafts: Map<DraftName, { readonly size: number; readonly parts: Uint8Array[] }> = new Map();
+  #installed: Uint8Array = EMPTY_BYTES;
+
+  /** Performs a request, and returns the input that reports its completion. */
+  perform({ id, request }: Extract<ClusterEffect, { kind: 'snapshotPart' }>): ClusterInput {
+    if (request.kind === 'discard') this.#drafts.delete(request.draft);
+    if (request.kind === 'write') {
+      if (request.offset === 0) this.#drafts.set(request.draft, { size: request.size, parts: [] });
+      present(this.#drafts.get(request.draft), 'a draft must start at offset 0').parts.push(request.bytes);
+    }
+    const isRead = request.kind === 'read';
+    const bytes = isRead ? this.#installed.subarray(request.offset, request.offset + PART_BYTES) : EMPTY_BYTES;
+    return { kind: 'snapshotPartDone', id, bytes };
+  }
+
+  /** Returns the effect with the whole snapshot in place of its draft. */
+  withBytes<Effect extends SnapshotEffect>(effect: Effect): Effect {
+    if (effect.draft === undefined) return effect;
+    const { size, parts } = present(this.#drafts.get(effect.draft), 'a draft must be written before it is used');
+    const bytes = concatBytes(parts);
+    assert(bytes.length === size, 'a draft must be complete before it is used');
+    this.#drafts.delete(effect.draft);
+    if (effect.kind === 'installSnapshot') this.#installed = bytes;
+    return { ...effect, bytes };
+  }
 }

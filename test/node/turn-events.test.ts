@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterEffect } from '../../src/core/cluster/messages.ts';
 import type { NodeId } from '../../src/model/ids.ts';
-import { withoutReplaced } from '../../src/node/turn-events.ts';
+import { withoutReplaced } from '../../src/node/node-loop.ts';
 
 function voters(...ids: string[]): ClusterEffect {
   return { kind: 'notify', event: { kind: 'configurationChanged', voters: ids as NodeId[], learners: [] } };

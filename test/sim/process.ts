@@ -14,7 +14,7 @@ import type { StoreAnswer, StoreRequest } from '../../src/model/store-request.ts
 import type { RecoveredLog } from '../../src/model/log.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import { ClockWatch } from '../../src/io/system-clock.ts';
-import { MemoryDrafts } from '../../src/testing/memory-drafts.ts';
+import { MemoryDrafts } from '../../src/testing/node-process.ts';
 import { StoreWatches } from '../../src/node/store-watches.ts';
 import type { Chance } from './chance.ts';
 import type { ReturnedRevisions } from './checkers/returned-revisions.ts';

@@ -4,7 +4,6 @@ import { TAG_ROLE } from '../../../src/model/tags.ts';
 import { formatDuration, formatShortDuration } from '../../../src/model/text/durations.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
-import { memberState } from '../member-state.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
 import { type Cell, printable, printJson, printLine, printNotice, printTable } from '../output.ts';
 
@@ -210,4 +209,12 @@ function printPlain(rows: readonly ClusterEndpoint[]): void {
 function printNameValue(rows: readonly ClusterEndpoint[]): void {
   for (const { nodeId, service, name, address } of rows)
     printLine(printable(`${nodeId}.${service}.${name}=${address}`));
+}
+
+/**
+ * Formats the state of a member for tables and for `funkctl watch`. Formats a drained member as `alive,drained`, which
+ * fits in one column and still matches a search for `alive`.
+ */
+export function memberState({ serfState, isDrained }: Pick<ClusterMember, 'serfState' | 'isDrained'>): string {
+  return isDrained ? `${serfState},drained` : serfState;
 }

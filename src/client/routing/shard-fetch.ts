@@ -11,7 +11,6 @@ import {
   readRouteAnswer,
   type RouteAnswer,
 } from '../../api/routing/route-headers.ts';
-import { ListeningCheck } from './listening-check.ts';
 import { OwnerCache, type ShardOf, type Target } from './owner-cache.ts';
 import {
   isRetryableReason,
@@ -21,6 +20,8 @@ import {
   IMMEDIATE_REDIRECTS_MAX,
 } from './retry-rules.ts';
 import type { RequestQueue } from '../../api/routing/request-queue.ts';
+import { connect } from 'node:net';
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
 /** No owner could be reached in time, or too many requests were waiting. No application has seen the request. */
 export class NoOwnerError extends FunkError {
@@ -301,4 +302,56 @@ function systemErrorCode(error: unknown): string {
 
 function readRouteHeaders(response: Response): RouteAnswer {
   return readRouteAnswer((name) => response.headers.get(name) ?? undefined);
+}
+
+/**
+ * The connection timeout. A live host responds within milliseconds, and a dead host's shards are reassigned within a
+ * second or two.
+ */
+const CONNECT_TIMEOUT_MS = 1_000;
+/**
+ * How long to skip the check after a response from the address. `fetch` keeps the connection open for four seconds
+ * after a response, so it does not need to reconnect during that time.
+ */
+const SKIP_CHECK_MS = 3_000;
+const ADDRESSES_MAX = 10_000;
+
+/**
+ * Checks whether a server is listening at an address. This is needed because `fetch` has a fixed connection timeout of
+ * ten seconds.
+ */
+class ListeningCheck {
+  /** The time of the last response from each address. */
+  readonly #answeredAt: Map<string, number> = new Map();
+  readonly #pendingChecks: Map<string, Promise<boolean>> = new Map();
+
+  /** Resolves with true if a server is listening, and never rejects. Concurrent calls share one check. */
+  isListening(endpoint: Endpoint): Promise<boolean> {
+    const address = formatEndpoint(endpoint);
+    if (performance.now() - (this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY) < SKIP_CHECK_MS)
+      return Promise.resolve(true);
+    const asked =
+      this.#pendingChecks.get(address) ?? canConnect(endpoint).finally(() => this.#pendingChecks.delete(address));
+    this.#pendingChecks.set(address, asked);
+    return asked;
+  }
+
+  onAnswer(address: string): void {
+    if (this.#answeredAt.size >= ADDRESSES_MAX) this.#answeredAt.clear();
+    this.#answeredAt.set(address, performance.now());
+  }
+}
+
+function canConnect({ host, port }: Endpoint): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port });
+    const end = (isConnected: boolean): void => {
+      clearTimeout(limit);
+      socket.destroy();
+      resolve(isConnected);
+    };
+    const limit = setTimeout(() => end(false), CONNECT_TIMEOUT_MS);
+    socket.once('connect', () => end(true));
+    socket.once('error', () => end(false));
+  });
 }

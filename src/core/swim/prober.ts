@@ -10,15 +10,19 @@ import { assert, present } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBetween } from '../../base/random.ts';
 import { parseIpAddress } from '../../wire/memberlist/address.ts';
-import { encodeIndirectPing, encodePing, encodeSuspect } from '../../wire/memberlist/messages.ts';
-import type { Ack, Ping, SourceFields } from '../../wire/memberlist/messages.ts';
+import {
+  type Ack,
+  encodeIndirectPing,
+  encodePing,
+  encodeSuspect,
+  type Ping,
+  type SourceFields,
+} from '../../wire/memberlist/messages.ts';
 import { isPresent } from './claim.ts';
 import type { SwimConfig } from './config.ts';
 import type { SwimContext } from './context.ts';
 import type { MemberUpdates } from './member-updates.ts';
-import { toSwimMember } from './member-table.ts';
-import type { Row } from './member-table.ts';
-import { MissedPings } from './missed-pings.ts';
+import { type Row, toSwimMember } from './member-table.ts';
 import type { Outbox } from './outbox.ts';
 import type { Refusals } from './refusals.ts';
 import type { StreamClient, Streams } from './streams.ts';
@@ -243,5 +247,29 @@ export class Prober {
     present(this.#probe, 'a probe that succeeds must be in progress');
     this.#probe = undefined;
     this.#context.awareness.apply(-1);
+  }
+}
+
+/** With 10% packet loss in each direction, fewer than one in a thousand probes reaches this score. */
+const SCORE_MIN = 6;
+/** A response through TCP alone counts twice, because the indirect pings were lost too. */
+const SCORES = { indirect: 1, tcp: 2 } as const;
+
+/**
+ * Finds members that are alive but do not respond to direct UDP pings. Indirect pings and TCP hide this from the
+ * failure detector. The result is only reported, and never affects a member's state.
+ */
+class MissedPings {
+  readonly #scores: WeakMap<Row, number> = new WeakMap();
+  /** The score since any member last responded directly. In a large cluster, each member is probed only rarely. */
+  #total = 0;
+
+  onResponse(row: Row, path: 'direct' | keyof typeof SCORES): void {
+    this.#scores.set(row, path === 'direct' ? 0 : (this.#scores.get(row) ?? 0) + SCORES[path]);
+    this.#total = path === 'direct' ? 0 : this.#total + SCORES[path];
+  }
+
+  includes(row: Row): boolean {
+    return (this.#scores.get(row) ?? 0) >= SCORE_MIN || this.#total >= 2 * SCORE_MIN;
   }
 }

@@ -15,12 +15,12 @@
 import type { Peer } from '../../model/access.ts';
 import type { Server } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { readFirstBytes } from './first-bytes.ts';
 import type { GrpcMethods } from './grpc-call.ts';
 import { DEFAULT_LIMITS, type GrpcLimits } from './limits.ts';
 import { STATUS } from './status.ts';
 import { type Traffic, Transport, type TransportHost } from './transport.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
+import { matchesPreface } from './http2/protocol.ts';
 
 export interface GrpcServerOptions {
   readonly methods: GrpcMethods;
@@ -165,4 +165,48 @@ export class GrpcServer implements TransportHost {
       if (this.#transports.size === 0) this.#onEmpty();
     });
   }
+}
+
+/** No HTTP/1.1 method starts like the HTTP/2 preface, `PRI * HTTP/2.0`. */
+const DECIDING_BYTES = 'PRI'.length;
+
+interface FirstBytes {
+  /** Called for HTTP/2 with the data received so far, which is at least three bytes. */
+  readonly onHttp2: (bytes: Buffer) => void;
+  /** Called for any other protocol, after the data has been pushed back into the socket. */
+  readonly onOther: () => void;
+}
+
+/**
+ * Distinguishes HTTP/2 from HTTP/1.1 on a port that serves both. Detects the protocol, and closes a connection that
+ * sends nothing for `limitMs`. Returns a function that closes it earlier.
+ */
+export function readFirstBytes(socket: Duplex, limitMs: number, { onHttp2, onOther }: FirstBytes): () => void {
+  let first: Buffer = Buffer.alloc(0);
+  let late: NodeJS.Immediate | undefined;
+  // The `setImmediate` callback runs after pending socket reads. If the process has stalled, a client whose data has
+  // already arrived therefore does not time out.
+  const timer = setTimeout(() => {
+    late = setImmediate(() => socket.destroy());
+  }, limitMs);
+  const onError = (): void => void socket.destroy();
+  const stop = (): void => {
+    clearTimeout(timer);
+    clearImmediate(late);
+    socket.off('data', onData).off('error', onError).off('close', stop);
+  };
+  const onData = (bytes: Buffer): void => {
+    first = first.length === 0 ? bytes : Buffer.concat([first, bytes]);
+    const isHttp2 = matchesPreface(first.subarray(0, DECIDING_BYTES));
+    if (isHttp2 && first.length < DECIDING_BYTES) return;
+    stop();
+    if (isHttp2) return onHttp2(first);
+    socket.unshift(first);
+    onOther();
+  };
+  socket.on('data', onData).on('error', onError).on('close', stop);
+  return () => {
+    stop();
+    socket.destroy();
+  };
 }

@@ -2,20 +2,21 @@
  * An exclusive lock that the kernel releases when the process exits. Node.js has no `flock`, so each platform uses its
  * own method:
  *
- * - macOS, BSD and Windows use an `open` flag (`exclusive-open.ts`).
- * - Linux uses the `flock` program, as versions 0.1.0 and 0.2.0 do (`flock-program.ts`).
+ * - macOS, BSD and Windows use an `open` flag.
+ * - Linux uses the `flock` program, as versions 0.1.0 and 0.2.0 do.
  * - Linux without `flock` uses a listening Unix socket (`socket-lock.ts`).
  *
  * On Linux, the lock's path is a file for `flock` and a directory for the socket. It cannot be both, so the two methods
  * are mutually exclusive.
  */
 import * as fs from 'node:fs';
-import { canOpenExclusively, exclusiveHolder, openExclusively } from './exclusive-open.ts';
-import { findFlock, flockHolder, lockWithFlock } from './flock-program.ts';
 import { isBeingConverted, removeLockFile, settleConversion } from './lock-conversion.ts';
-import { type FileLock, LockingUnavailableError, recordedPid } from './lock-file.ts';
+import { type FileLock, holdLockFile, LOCK_FILE_MODE, LockingUnavailableError, recordedPid } from './lock-file.ts';
 import { isOpenForWriting } from './open-writers.ts';
 import { clearSocketLock, lockWithSocket, socketHolder, socketPid } from './socket-lock.ts';
+import { ignoring } from './system-error.ts';
+import { spawn } from 'node:child_process';
+import { delimiter, dirname, isAbsolute, join } from 'node:path';
 
 /**
  * The maximum number of attempts, after which the lock is considered held. A retry is needed only when another process
@@ -73,4 +74,122 @@ export function lastLockHolder(path: string): number | undefined {
 
 function isDirectory(path: string): boolean {
   return fs.lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+}
+
+// Locks a file while opening it, with libuv's `UV_FS_O_EXLOCK`. Node.js has no constant for the flag, but passes
+// numeric flags through. On macOS and BSD it takes the same lock as flock(2). On Windows it opens the file without
+// sharing.
+
+/** `O_EXLOCK | O_NONBLOCK` from <fcntl.h>. */
+const BSD_FLAGS: number = 0x20 | 0x4;
+const FLAGS: Partial<Record<NodeJS.Platform, number>> = {
+  darwin: BSD_FLAGS,
+  freebsd: BSD_FLAGS,
+  netbsd: BSD_FLAGS,
+  openbsd: BSD_FLAGS,
+  win32: 0x1000_0000,
+};
+
+function canOpenExclusively(): boolean {
+  return FLAGS[process.platform] !== undefined;
+}
+
+/**
+ * Opens and locks the file. Returns `ignored` if the runtime or the file system accepts the flag but does not take a
+ * lock.
+ */
+function openExclusively(path: string): FileLock | 'held' | 'ignored' {
+  const fd = tryOpen(path, fs.constants.O_RDWR | fs.constants.O_CREAT);
+  if (fd === undefined) return 'held';
+  let isEffective = false;
+  try {
+    isEffective = isLocked(path);
+  } finally {
+    if (!isEffective) fs.closeSync(fd);
+  }
+  return isEffective ? holdLockFile(path, fd) : 'ignored';
+}
+
+function exclusiveHolder(path: string): number | undefined {
+  return isLocked(path) ? recordedPid(path) : undefined;
+}
+
+function isLocked(path: string): boolean {
+  const fd = tryOpen(path, fs.constants.O_RDONLY);
+  if (fd !== undefined) fs.closeSync(fd);
+  return fd === undefined;
+}
+
+function tryOpen(path: string, access: number): number | undefined {
+  return ignoring(['EAGAIN', 'EBUSY'], () =>
+    fs.openSync(path, access | (FLAGS[process.platform] ?? 0), LOCK_FILE_MODE),
+  );
+}
+
+// Locks a file with the `flock` program, which takes the lock on an inherited descriptor. The lock belongs to the open
+// file, so it outlives the program. Only `-n` and `-x` are used, which both util-linux and BusyBox support.
+
+/** The exit code when the lock is held. BusyBox uses the same code for usage errors, but then also prints a message. */
+const CONFLICT = 1;
+const STDERR_CHARS_MAX = 200;
+const BIGINT = { bigint: true } as const;
+/** The path that libuv searches for programs when `PATH` is not set. */
+const DEFAULT_PATH = '/usr/local/bin:/bin:/usr/bin';
+
+/** Returns the path of the `flock` program, if it is installed. */
+function findFlock(): string | undefined {
+  return (process.env['PATH'] ?? DEFAULT_PATH)
+    .split(delimiter)
+    .filter((directory) => isAbsolute(directory))
+    .map((directory) => join(directory, 'flock'))
+    .find((program) => fs.existsSync(program));
+}
+
+async function lockWithFlock(program: string, path: string): Promise<FileLock | 'held' | 'retry'> {
+  const { O_RDWR, O_CREAT } = fs.constants;
+  // These errors mean that a process without `flock` is testing, converting or taking the lock.
+  const transient = fs.existsSync(dirname(path)) ? ['ETXTBSY', 'ENOENT', 'EISDIR'] : [];
+  const fd = ignoring(transient, () => fs.openSync(path, O_RDWR | O_CREAT, LOCK_FILE_MODE));
+  if (fd === undefined) return 'retry';
+  let isLocked = false;
+  try {
+    if (!(await flock(program, fd))) return 'held';
+    // A process without `flock` may also have removed the file.
+    isLocked = fs.fstatSync(fd, BIGINT).ino === fs.statSync(path, { ...BIGINT, throwIfNoEntry: false })?.ino;
+  } finally {
+    if (!isLocked) fs.closeSync(fd);
+  }
+  return isLocked ? holdLockFile(path, fd) : 'retry';
+}
+
+/**
+ * Returns the PID of the lock's holder. It tests the lock itself, because the file still contains a PID after a crash.
+ */
+async function flockHolder(program: string, path: string): Promise<number | undefined> {
+  const fd = fs.openSync(path, 'r');
+  try {
+    return (await flock(program, fd)) ? undefined : recordedPid(path);
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+/** Runs `flock` on the descriptor. Resolves with false if the lock is already held. */
+function flock(program: string, fd: number): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const child = spawn(program, ['-n', '-x', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });
+    let stderr = '';
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      stderr = (stderr + text).slice(0, STDERR_CHARS_MAX);
+    });
+    child.once('error', (cause) => {
+      reject(new LockingUnavailableError(`failed to start the program \`flock\`: ${cause.message}`, { cause }));
+    });
+    child.once('close', (code, signal) => {
+      const [message = ''] = stderr.trim().split('\n');
+      if (code === 0) resolve(true);
+      else if (code === CONFLICT && message === '') resolve(false);
+      else reject(new LockingUnavailableError(`\`flock\` exited with ${code ?? signal}${message && `: ${message}`}`));
+    });
+  });
 }

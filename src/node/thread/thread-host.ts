@@ -15,8 +15,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import type { RequestInput } from '../../api/node-requests.ts';
 import type { NodeRunner } from '../node-runner.ts';
 import { hookEndOf } from '../library/shard-hooks.ts';
-import { isLargeResult } from '../../model/item-list.ts';
-import { sendInChunks } from './thread-kv.ts';
+import { isLargeResult, ListExpiredError } from '../../model/item-list.ts';
 import { toAcquireColumns, toReleaseColumns } from './hook-call-columns.ts';
 import { toThreadFailure } from './thread-failures.ts';
 import {
@@ -32,6 +31,9 @@ import {
 import { ThreadEventQueue } from './thread-event-queue.ts';
 import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
+import { BusyError, type KvDone } from '../../api/kv/kv-errors.ts';
+import { ChunkPump } from '../../io/chunk-pump.ts';
+import { answerChunks } from '../../wire/kv/answer-chunks.ts';
 
 export interface ThreadPorts {
   /** The port for asynchronous messages in both directions. */
@@ -302,4 +304,25 @@ function clonable(value: unknown): unknown {
 
 function toLoggable(value: unknown): unknown {
   return typeof value === 'function' || typeof value === 'symbol' ? String(value) : value;
+}
+
+/**
+ * Sends a large key-value result to the application's thread in chunks. Cloning it as one message would stall the node.
+ * Resolves after the last chunk has been passed to `send`, or as soon as the request has been aborted.
+ */
+function sendInChunks(done: KvDone, signal: AbortSignal, send: (chunk: Uint8Array) => void): Promise<void> {
+  function* chunks(): Generator<Uint8Array, void, undefined> {
+    yield yield* answerChunks({ kind: 'reply', reply: done });
+  }
+  return new Promise((resolve, reject) => {
+    const isReady = (): boolean => {
+      if (!signal.aborted) return true;
+      pump.stop();
+      resolve();
+      return false;
+    };
+    const fail = (error: unknown): void =>
+      reject(error instanceof ListExpiredError ? new BusyError(error.message) : (error as Error));
+    const pump = new ChunkPump(chunks(), { isReady, write: send, end: resolve, fail }, () => done.lists?.release());
+  });
 }

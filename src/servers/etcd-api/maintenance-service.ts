@@ -4,14 +4,17 @@ import type { Alarm } from '../../model/alarm.ts';
 import { activeAlarms, includesAlarm } from './alarms.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { databaseSize } from './database-size.ts';
-import { EtcdError } from './etcd-error.ts';
+import { endWithError, EtcdError } from './etcd-error.ts';
 import { ETCD_VERSION } from './etcd-version.ts';
 import { isLearner, memberOf } from './members.ts';
 import { asEtcdError } from './node-errors.ts';
 import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { sendSnapshot } from './maintenance-snapshot.ts';
 import { askStore, FRESH_READ } from './store-answers.ts';
+import { StreamLimitError } from '../../api/management/errors.ts';
+import { pacedPieces } from '../../api/paced-backup.ts';
+import { encodePaddedBackup } from '../../wire/raft/backup-file.ts';
+import { encodeMessage } from '../../wire/etcd/message-codec.ts';
 
 export function maintenanceService(context: ServiceContext): Service {
   const { handle, store, header } = context;
@@ -117,4 +120,47 @@ async function performAlarmRequest(
   const advice = handle.view().room === 'full' ? 'free some disk space' : 'delete some keys';
   const problem = `the store is still low on space: ${advice}, and the alarm will clear automatically`;
   throw new EtcdError('failedPrecondition', `etcdserver: ${problem}`);
+}
+
+/**
+ * The call fails if the client stops reading for this long, because its copy of the state stays in memory until the
+ * call ends.
+ */
+const STALLED_MS_MAX = 30_000;
+
+/** Streams a backup for `etcdctl snapshot save`. `funknode restore` creates a new cluster from the file. */
+async function sendSnapshot({ handle, store, header }: ServiceContext, call: GrpcCall): Promise<void> {
+  try {
+    const revision = store.revision;
+    const backup = await handle.backupInParts();
+    const { size, pieces } = encodePaddedBackup(backup);
+    let remainingBytes = size;
+    for await (const blob of pacedPieces(backup, pieces)) {
+      remainingBytes -= blob.length;
+      const response = { header: header.at(revision), remainingBytes, blob };
+      if (!call.send(encodeMessage('etcdserverpb.SnapshotResponse', response))) await writable(call);
+      if (call.isOver) return;
+    }
+    call.end();
+  } catch (error) {
+    endWithError(
+      call,
+      error instanceof StreamLimitError ? new EtcdError('resourceExhausted', error.message) : asEtcdError(error),
+    );
+  }
+}
+
+/** Resolves when the client has read the pending data or has disconnected. */
+function writable(call: GrpcCall): Promise<void> {
+  if (call.isOver) return Promise.resolve();
+  return new Promise((resolve, reject) => {
+    const stalled = (): void => reject(new EtcdError('resourceExhausted', 'the client is not reading the snapshot'));
+    const timeout = setTimeout(stalled, STALLED_MS_MAX);
+    const proceed = (): void => {
+      clearTimeout(timeout);
+      resolve();
+    };
+    call.onWritable = proceed;
+    call.onCancel = proceed;
+  });
 }

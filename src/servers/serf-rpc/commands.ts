@@ -7,10 +7,11 @@ import type { RpcRequest } from '../../wire/serf/rpc-request.ts';
 import { agentStats } from './agent-stats.ts';
 import { errorText, RPC_ERRORS } from './errors.ts';
 import { rpcLogLevel } from './log-lines.ts';
-import { filterMembers } from './member-filter.ts';
 import type { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
 import type { Answer } from './session.ts';
+import { compilePattern } from '../../base/pattern.ts';
+import type { Member } from '../../model/member.ts';
 
 const INTERNAL_PREFIX = '_serf_';
 const PING = '_serf_ping';
@@ -192,4 +193,38 @@ async function coordinate({ body }: RequestOf<'get-coordinate'>, host: RpcHost):
   } catch (error) {
     return { error: errorText(error, host), body: unknown };
   }
+}
+
+interface MemberFilter {
+  readonly name: string;
+  readonly status: string;
+  /** The expressions by tag name. A missing tag is treated as an empty string. */
+  readonly tags: ReadonlyMap<string, string>;
+}
+
+/**
+ * Implements the filters of `members-filtered`, which are regular expressions that must match the whole name, status or
+ * tag value. See serf-wire.md 20.3. Returns the matching members, or undefined if an expression is invalid.
+ */
+function filterMembers<M extends Member>(members: readonly M[], { name, status, tags }: MemberFilter): M[] | undefined {
+  const byName = compileOptional(name);
+  const byStatus = compileOptional(status);
+  const byTags = [...tags].map(([tag, expression]) => ({ tag, matches: anchored(expression) }));
+  if (byName === undefined || byStatus === undefined) return undefined;
+  if (byTags.some(({ matches }) => matches === undefined)) return undefined;
+  return members.filter(
+    (member) =>
+      byName(member.name) &&
+      byStatus(member.status) &&
+      byTags.every(({ tag, matches }) => matches?.(member.tags.get(tag) ?? '')),
+  );
+}
+
+function compileOptional(expression: string): ((text: string) => boolean) | undefined {
+  return expression === '' ? () => true : anchored(expression);
+}
+
+function anchored(expression: string): ((text: string) => boolean) | undefined {
+  // As in a Serf agent, the anchors are added without grouping, so `a|b` means `^a` or `b$`.
+  return compilePattern(`^${expression}$`);
 }

@@ -3,12 +3,11 @@
  * that it can respond to.
  */
 import { unreachable } from '../../base/assert.ts';
-import type { AgentEvent } from '../../model/agent-event.ts';
+import { type AgentEvent, MEMBER_EVENT_NAMES } from '../../model/agent-event.ts';
 import type { GossipEvent, QueryParameters } from '../../model/gossip-request.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import { encodeRpcAnswer, type RpcBody } from '../../wire/serf/rpc-answer.ts';
 import { errorText, RPC_ERRORS } from './errors.ts';
-import { parseEventFilter } from './event-filter.ts';
 import type { RpcLogLevel } from './log-lines.ts';
 import type { ClientWriter, RecordSink } from './outlet.ts';
 import type { RpcHost } from './rpc-host.ts';
@@ -227,4 +226,24 @@ function queryRecord(event: GossipEvent & { readonly kind: 'queryAck' | 'queryRe
     default:
       return unreachable(event);
   }
+}
+
+const PLAIN: readonly string[] = [...MEMBER_EVENT_NAMES, 'user', 'query', '*'];
+const TERMS_MAX = 64;
+
+/**
+ * Parses a stream's event filter, such as `member-join,user:deploy`, or `*` for all events. See serf-wire.md 20.5.
+ * Returns a predicate for the filter, or undefined if the filter is invalid.
+ */
+function parseEventFilter(text: string): ((event: AgentEvent) => boolean) | undefined {
+  const terms = (text === '' ? '*' : text).split(',');
+  const isKnown = (term: string): boolean => PLAIN.includes(term) || /^(?:user|query):/.test(term);
+  if (terms.length > TERMS_MAX || !terms.every(isKnown)) return undefined;
+  // As in a Serf agent, `user:` without a name matches every user event.
+  const wanted = new Set(terms.map((term) => term.replace(/^(user|query):$/, '$1')));
+  return (event) => wanted.has('*') || wordsFor(event).some((word) => wanted.has(word));
+}
+
+function wordsFor(event: AgentEvent): readonly string[] {
+  return 'name' in event ? [event.event, `${event.event}:${event.name}`] : [event.event];
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { randomBelow, SeededRandom } from '../../../src/base/random.ts';
-import { ARENA_BYTES, Arenas } from '../../../src/core/kv/arenas.ts';
+import { ARENA_BYTES, Arenas } from '../../../src/core/kv/cells.ts';
 
 it('pages from arenas never overlap, reuse freed space, and release every arena in the end', () => {
   const random = new SeededRandom(1);

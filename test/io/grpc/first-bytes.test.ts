@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { it } from 'node:test';
-import { readFirstBytes } from '../../../src/io/grpc/first-bytes.ts';
+import { readFirstBytes } from '../../../src/io/grpc/grpc-server.ts';
 
 const LIMIT_MS = 50;
 

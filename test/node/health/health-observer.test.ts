@@ -4,9 +4,8 @@ import { describe, it } from 'node:test';
 import type { PortState } from '../../../src/io/transport/tcp-probe.ts';
 import { formatHealthReport, type PeerContact } from '../../../src/model/health/health-report.ts';
 import type { NodeView } from '../../../src/model/node-view.ts';
-import { HealthObserver } from '../../../src/node/health/health-observer.ts';
+import { HealthObserver, tcpPortsOf, watchedPeers } from '../../../src/node/health/health-observer.ts';
 import { PortChecks } from '../../../src/node/health/port-checks.ts';
-import { tcpPortsOf, watchedPeers } from '../../../src/node/health/watched-peers.ts';
 import { type FakeMember, fakeView } from '../../fake-node-handle.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { SessionExpiredError } from '../../../src/api/kv/kv-errors.ts';
-import { markedSession, withOwnSession } from '../../../src/servers/management/own-sessions.ts';
+import { markedSession, withOwnSession } from '../../../src/servers/management/guarded-kv.ts';
 
 const keys = [new Uint8Array(32).fill(1)];
 

@@ -1,14 +1,13 @@
 /** Lists the store's keys by prefix. Values are loaded on demand. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type KeyPair, groupByFolder } from '../view/keys.ts';
+import { groupByFolder, type KeyPair, type KeysMessage } from '../view/keys.ts';
 import { countText } from '../view/times.ts';
 import { usePolled } from './use-polled.ts';
-import { fetchFromNode } from './calls.ts';
+import { callNode, decodeBase64Text, fetchFromNode } from './calls.ts';
 import { useRoute } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 import { CurrentOnlyNotice } from './current-only-notice.tsx';
-import { keysUnder, fetchValue } from './store-keys.ts';
 
 const KEYS_MAX = 1_000;
 /** The interval for fallback polling, in case the node cannot report key changes. */
@@ -131,4 +130,25 @@ function Value({ name, revision }: { readonly name: string; readonly revision: K
   });
   // Make the element focusable, so that a long value can be scrolled with the keyboard.
   return <pre tabIndex={0}>{problem ?? answer ?? '…'}</pre>;
+}
+
+// Reads keys from the store through the node.
+
+function keysUnder(prefix: string, limit: number): Promise<KeysMessage> {
+  return fetchFromNode(`console/keys?under=${encodeURIComponent(prefix)}&limit=${limit}`);
+}
+
+interface RangeAnswer {
+  readonly kvs: readonly { readonly value: string }[];
+}
+
+/**
+ * Reads a value from the node's local state, which is fast but may be slightly stale. Returns undefined if the key does
+ * not exist.
+ */
+async function fetchValue(key: string): Promise<string | undefined> {
+  const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
+  const { kvs } = await callNode<RangeAnswer>('funk.v1.Kv/Range', { key: bytes, limit: 1, stale: true });
+  const value = kvs[0]?.value;
+  return value === undefined ? undefined : (decodeBase64Text(value) ?? `${value} (base64)`);
 }

@@ -4,7 +4,6 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { type OwnerColors, unservedColor } from '../view/owner-colors.ts';
 import { type ShardMapState, shardAt } from '../view/cluster-state.ts';
 import { countText } from '../view/times.ts';
-import { gridFor, type ShardGrid, shardUnder } from '../view/shard-grid.ts';
 
 interface CanvasProps {
   readonly map: ShardMapState;
@@ -146,4 +145,36 @@ function mark(
   context.beginPath();
   context.arc(x, y, cell / 2 + 5, 0, 2 * Math.PI);
   context.stroke();
+}
+
+// Computes the layout of the shard grid and the position of each shard in it.
+
+interface ShardGrid {
+  readonly columns: number;
+  readonly rows: number;
+  /** The side length of a cell in pixels, including the gap. */
+  readonly cell: number;
+  readonly gap: number;
+}
+
+/**
+ * Returns a layout whose cells are a whole number of pixels wide. The grid uses the available width, and is as tall as
+ * necessary.
+ */
+function gridFor(count: number, { width, height }: { readonly width: number; readonly height: number }): ShardGrid {
+  const fitting = Math.floor(Math.sqrt((width * height) / Math.max(1, count)));
+  const cell = Math.max(1, Math.min(fitting, 28));
+  const columns = Math.max(1, Math.floor(width / cell));
+  return { columns, rows: Math.ceil(count / columns), cell, gap: cell >= 5 ? 1 : 0 };
+}
+
+/** Returns the shard at a position, or undefined if the position is outside the cells. */
+function shardUnder(
+  { columns, cell }: ShardGrid,
+  { x, y }: { readonly x: number; readonly y: number },
+  count: number,
+): number | undefined {
+  const column = Math.floor(x / cell);
+  const shard = Math.floor(y / cell) * columns + column;
+  return column < 0 || column >= columns || shard < 0 || shard >= count ? undefined : shard;
 }

@@ -15,13 +15,16 @@ import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { GrpcMethod, GrpcMethods } from '../../../io/grpc/grpc-call.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 import { type GrpcStatus, INTERNAL_ERROR, STATUS } from '../../../io/grpc/status.ts';
-import { endWithError } from '../etcd-error.ts';
+import { endWithError, EtcdError } from '../etcd-error.ts';
 import { isOpenToAnybody } from '../guarded-methods.ts';
 import { AccessError } from '../guarded-store.ts';
 import { HttpCall, type HttpCallOptions } from './http-call.ts';
 import { sendError } from './http-errors.ts';
-import { parseBody, TOO_LARGE_TEXT } from './request-body.ts';
 import { ROUTES } from './routes.ts';
+import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
+import { encodeMessage } from '../../../wire/etcd/message-codec.ts';
+import { jsonToMessage } from './json-codec.ts';
+import { parseExactJson } from './json-numbers.ts';
 
 export interface Page {
   readonly status: number;
@@ -198,4 +201,46 @@ function refuse(request: IncomingMessage, response: ServerResponse, status: Grpc
   response.setHeader('Connection', 'close');
   response.once('finish', () => request.destroy());
   sendError(response, status);
+}
+
+const TOO_LARGE_TEXT = 'etcdserver: request is too large';
+/**
+ * The maximum number of requests in a streaming call's body. It is limited because they are all decoded in a single
+ * event loop turn.
+ */
+const MESSAGES_MAX = 10_000;
+
+/**
+ * Converts the body of a JSON gateway request to protobuf messages. Parses the body as a single request, or as one
+ * request per line for a client-streaming method. An empty body is treated as an empty request. Throws an {@link
+ * EtcdError} if the body is invalid.
+ */
+function parseBody(path: keyof Methods, body: string, requestBytesMax: number): Uint8Array[] {
+  const { request, streams } = METHODS[path];
+  const texts = streams.startsWith('client') ? splitMessages(body) : [body];
+  const messages = texts.map((text) => encodeMessage(request, jsonToMessage(request, parseJson(text)) as never));
+  if (messages.some(({ length }) => length > requestBytesMax)) throw new EtcdError('invalidArgument', TOO_LARGE_TEXT);
+  return messages;
+}
+
+/** Splits a body into one message per line, unless it is a single value that spans several lines. */
+function splitMessages(body: string): string[] {
+  const lines: string[] = [];
+  for (const [match] of body.matchAll(/\S[^\n]*/g)) {
+    const line = match.trimEnd();
+    if (!line.startsWith('{') || !line.endsWith('}')) return [body];
+    if (lines.push(line) > MESSAGES_MAX)
+      throw new EtcdError('invalidArgument', `${TOO_LARGE_TEXT}: a body may contain at most ${MESSAGES_MAX} requests`);
+  }
+  return lines.length > 1 ? lines : [body];
+}
+
+function parseJson(text: string): unknown {
+  if (text.trim() === '') return {};
+  try {
+    return parseExactJson(text);
+  } catch (error) {
+    const message = (error as SyntaxError).message;
+    throw new EtcdError('invalidArgument', message.startsWith('Unexpected end') ? 'unexpected EOF' : message);
+  }
 }

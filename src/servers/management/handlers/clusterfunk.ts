@@ -167,7 +167,7 @@ export function findEndpoint(context: HandlerContext, call: UnaryCall<EndpointRe
   return { nodeId: view.id, endpoints: endpointInfos(view, call.request.endpointName) };
 }
 
-export function endpointInfos(view: NodeView, fragment: string): EndpointInfo[] {
+function endpointInfos(view: NodeView, fragment: string): EndpointInfo[] {
   return lookUpEndpoints(view.members, { fragment, members: 'alive' }).map((entry) => ({
     nodeId: entry.node,
     name: entry.name,

@@ -72,7 +72,7 @@ export async function closeSession(
 const LEADER_WAIT_FRACTION = 0.8;
 
 /** Performs a single `funk.v1.Kv` request. */
-export async function perform(
+async function perform(
   context: HandlerContext,
   ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>,
   { signal, deadline, caller, isRemote }: Omit<UnaryCall<unknown>, 'request' | 'hops'>,

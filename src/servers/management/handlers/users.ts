@@ -238,7 +238,7 @@ const ALLOWED: Readonly<Record<KeyPermission['allows'], string>> = {
  * Formats a role's key permissions for display. Formats a permission as `read shop/*` for a prefix, `read a` for a key,
  * or `read a..c` for a range up to but excluding `c`.
  */
-export function keysText({ allows, key, rangeEnd }: KeyPermission): string {
+function keysText({ allows, key, rangeEnd }: KeyPermission): string {
   const from = formatKey(key);
   if (rangeEnd.length === 0) return `${ALLOWED[allows]} ${from}`;
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) {

@@ -10,7 +10,7 @@ import type { NodeId, Term } from '../../../../src/model/ids.ts';
 import type { KeyValue, KvResult } from '../../../../src/model/kv.ts';
 import { writeKvReply } from '../../../../src/servers/etcd-api/codec/kv-replies.ts';
 import { largeKvReply, largeLeaseReply } from '../../../../src/servers/etcd-api/codec/large-replies.ts';
-import { jsonChunks } from '../../../../src/servers/etcd-api/http/json-chunks.ts';
+import { jsonChunks } from '../../../../src/servers/etcd-api/http/http-call.ts';
 import { jsonText, messageToJson } from '../../../../src/servers/etcd-api/http/json-codec.ts';
 import { ReplyHeader } from '../../../../src/servers/etcd-api/reply-header.ts';
 import { largeResponse } from '../../../../src/servers/management/large-responses.ts';
