@@ -1,4 +1,7 @@
-/** Maps each service's methods to their handlers. */
+/**
+ * Maps each service to its modules in `handlers/`. A unary method's handler is the export that is named after it, such
+ * as `getStatus` for `GetStatus`.
+ */
 import type {
   handleBidiStreamingCall,
   handleServerStreamingCall,
@@ -6,47 +9,21 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import type { MethodDefinition } from '@grpc/proto-loader';
-import { indexByMethod, type Services } from '../../api/management/methods.ts';
+import { indexByMethod, METHODS, type Services } from '../../api/management/methods.ts';
 import { assert } from '../../base/assert.ts';
-import {
-  confirmShardMap,
-  findEndpoint,
-  getStatus,
-  listEndpoints,
-  listNodes,
-  listShards,
-  stepDown,
-} from './handlers/clusterfunk.ts';
-import {
-  backup,
-  changeManagepbMembers,
-  changeMembers,
-  drain,
-  giveRestartPermit,
-  stepDownAsLeader,
-  takeRestartPermit,
-  undrain,
-} from './handlers/maintenance.ts';
-import {
-  configureShards,
-  getLoad,
-  getShardDistribution,
-  getShardMap,
-  locateKey,
-  owns,
-  planShards,
-  reportLoad,
-} from './handlers/shards.ts';
-import { forceLeave, join, manageKeys, query, roundTrip, sendEvent } from './handlers/gossip.ts';
-import { getNodeStatus, listMembers, listNodeEndpoints } from './handlers/status.ts';
-import { own } from './handlers/own.ts';
-import { type WatchLimits, watch } from './handlers/watch.ts';
-import { closeSession, deleteKeys, openSession, putKey, rangeKeys, transact } from './handlers/kv.ts';
+import * as certificates from './handlers/certificates.ts';
+import * as clusterfunk from './handlers/clusterfunk.ts';
 import { exchange } from './handlers/exchange.ts';
-import { entityHandler, pause, readEvents, reload, resume, setTiming } from './handlers/operations.ts';
-import { createToken, listTokens, revokeTokens } from './handlers/tokens.ts';
-import { exchangeAuthority, finishSecuring, issueCertificate } from './handlers/certificates.ts';
-import { changeRole, changeUser, listUsers, readAudit, whoAmI } from './handlers/users.ts';
+import * as gossip from './handlers/gossip.ts';
+import * as kv from './handlers/kv.ts';
+import * as maintenance from './handlers/maintenance.ts';
+import * as operations from './handlers/operations.ts';
+import { own } from './handlers/own.ts';
+import * as shards from './handlers/shards.ts';
+import * as status from './handlers/status.ts';
+import * as tokens from './handlers/tokens.ts';
+import * as users from './handlers/users.ts';
+import { type WatchLimits, watch } from './handlers/watch.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import { type HandlerContext, streaming, type UnaryHandler, unary } from './rpc.ts';
 
@@ -68,7 +45,9 @@ type Handler<Definition> =
  * error.
  */
 export type HandlerTable<Of = Services> = {
-  readonly [Service in keyof Of]: { readonly [Method in keyof Of[Service]]: Handler<Of[Service][Method]> };
+  readonly [Service in keyof Of]: {
+    readonly [Method in keyof Of[Service] & string as Uncapitalize<Method>]: Handler<Of[Service][Method]>;
+  };
 };
 
 /**
@@ -87,84 +66,29 @@ export interface StreamOptions {
 export function createHandlers({ streams, exchanges, watchLimits }: StreamOptions): Handlers {
   const table: HandlerTable = {
     'managepb.ClusterManagement': {
-      GetStatus: getStatus,
-      ListNodes: listNodes,
-      AddNode: changeManagepbMembers('AddNode'),
-      RemoveNode: changeManagepbMembers('RemoveNode'),
-      StepDown: stepDown,
-      ListShards: listShards,
-      FindEndpoint: findEndpoint,
-      ListEndpoints: listEndpoints,
+      ...clusterfunk,
+      addNode: maintenance.changeManagepbMembers('AddNode'),
+      removeNode: maintenance.changeManagepbMembers('RemoveNode'),
     },
-    'clusterpb.ClusterLeaderService': {
-      ConfirmShardMap: confirmShardMap,
-    },
+    'clusterpb.ClusterLeaderService': clusterfunk,
     'funk.v1.Node': {
-      Owns: owns,
-      GetStatus: getNodeStatus,
-      ListMembers: listMembers,
-      ListEndpoints: listNodeEndpoints,
-      GetShardMap: getShardMap,
-      LocateKey: locateKey,
-      ReportLoad: reportLoad,
-      GetLoad: getLoad,
-      GetShardDistribution: getShardDistribution,
-      PlanShards: planShards,
-      ConfigureShards: configureShards,
-      AddNode: changeMembers('AddNode'),
-      RemoveNode: changeMembers('RemoveNode'),
-      StepDown: stepDownAsLeader,
-      Drain: drain,
-      Undrain: undrain,
-      TakeRestartPermit: takeRestartPermit,
-      GiveRestartPermit: giveRestartPermit,
-      Join: join,
-      RoundTrip: roundTrip,
-      SendEvent: sendEvent,
-      ForceLeave: forceLeave,
-      ManageKeys: manageKeys,
-      Watch: { create: (context) => watch(context, streams, watchLimits) },
-      Query: { create: (context, method) => streaming(context, streams, { method, handler: query }) },
-      Backup: { create: (context, method) => streaming(context, streams, { method, handler: backup }) },
+      ...status,
+      ...shards,
+      ...gossip,
+      ...maintenance,
+      watch: { create: (context) => watch(context, streams, watchLimits) },
+      query: { create: (context, method) => streaming(context, streams, { method, handler: gossip.query }) },
+      backup: { create: (context, method) => streaming(context, streams, { method, handler: maintenance.backup }) },
     },
-    'funk.v1.Kv': {
-      Range: rangeKeys,
-      Put: putKey,
-      Delete: deleteKeys,
-      Txn: transact,
-      OpenSession: openSession,
-      CloseSession: closeSession,
-      Exchange: { create: (context) => exchange(context, exchanges) },
-    },
-    'funk.v1.Security': {
-      WhoAmI: whoAmI,
-      ReadAudit: readAudit,
-      CreateToken: createToken,
-      ListTokens: listTokens,
-      RevokeTokens: revokeTokens,
-      IssueCertificate: issueCertificate,
-      FinishSecuring: finishSecuring,
-      ExchangeAuthority: exchangeAuthority,
-      ListUsers: listUsers,
-      ChangeUser: changeUser,
-      ChangeRole: changeRole,
-    },
-    'funk.v1.Operations': {
-      ReadEvents: readEvents,
-      Reload: reload,
-      ListEntities: entityHandler('ListEntities'),
-      GetEntity: entityHandler('GetEntity'),
-      DeleteEntity: entityHandler('DeleteEntity'),
-      ListFailingAlarms: entityHandler('ListFailingAlarms'),
-      SetTiming: setTiming,
-      Pause: pause,
-      Resume: resume,
-    },
-    'funk.v1.Ownership': {
-      Own: { create: (context) => own(context, exchanges) },
-    },
+    'funk.v1.Kv': { ...kv, delete: kv.deleteKeys, exchange: { create: (context) => exchange(context, exchanges) } },
+    'funk.v1.Security': { ...certificates, ...tokens, ...users },
+    'funk.v1.Operations': operations,
+    'funk.v1.Ownership': { own: { create: (context) => own(context, exchanges) } },
   };
-  return indexByMethod<unknown>(table) as Handlers;
+  // Look up only the declared methods, because the modules also export helpers.
+  const exported = indexByMethod<unknown>(table);
+  const handlerOf = (method: string): unknown => exported.get(method.replace(/\/./, (start) => start.toLowerCase()));
+  return new Map([...indexByMethod(METHODS).keys()].map((method) => [method, handlerOf(method)])) as Handlers;
 }
 
 /** Adapts a service's handlers to grpc-js. */

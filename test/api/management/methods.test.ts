@@ -43,10 +43,10 @@ describe('the table of management methods', () => {
 
   it('does not compile without a matching handler for a new method', () => {
     type Table = HandlerTable<{ readonly service: { readonly Drain: Drain; readonly NewMethod: Drain } }>;
-    void ({ service: { Drain: drain, NewMethod: drain } } satisfies Table);
+    void ({ service: { drain, newMethod: drain } } satisfies Table);
     // @ts-expect-error NewMethod has no handler
-    void ({ service: { Drain: drain } } satisfies Table);
+    void ({ service: { drain } } satisfies Table);
     // @ts-expect-error the handler takes another request type
-    void ({ service: { Drain: drain, NewMethod: roundTrip } } satisfies Table);
+    void ({ service: { drain, newMethod: roundTrip } } satisfies Table);
   });
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { certificateTime } from '../../../src/io/tls/certificate-time.ts';
-import { getNodeStatus } from '../../../src/servers/management/handlers/status.ts';
+import { getStatus } from '../../../src/servers/management/handlers/status.ts';
 import type { HandlerContext } from '../../../src/servers/management/rpc.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from './test-authority.ts';
@@ -33,7 +33,7 @@ it('the status of a secured node reports how long its certificate remains valid'
   };
   const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
   const statusWith = async (identity?: unknown): Promise<object | null | undefined> =>
-    (await getNodeStatus({ handle, identity } as unknown as HandlerContext, call)).status;
+    (await getStatus({ handle, identity } as unknown as HandlerContext, call)).status;
   const { certificateEndsInMs: left, certificateIsOverdue } = (await statusWith(ours.node('n1'))) as Record<
     string,
     number

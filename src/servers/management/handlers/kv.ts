@@ -22,7 +22,7 @@ import { largeResponse } from '../large-responses.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
 
 /** Implements funk.v1 Range, which reads the keys in a range. */
-export async function rangeKeys(
+export async function range(
   context: HandlerContext,
   call: UnaryCall<KvRangeRequest__Output>,
 ): Promise<KvRangeResponse> {
@@ -30,7 +30,7 @@ export async function rangeKeys(
 }
 
 /** Implements funk.v1 Put, which writes a key. */
-export async function putKey(context: HandlerContext, call: UnaryCall<KvPutRequest__Output>): Promise<KvPutResponse> {
+export async function put(context: HandlerContext, call: UnaryCall<KvPutRequest__Output>): Promise<KvPutResponse> {
   return (await perform(context, { put: call.request }, call)).put ?? {};
 }
 
@@ -45,7 +45,7 @@ export async function deleteKeys(
 /**
  * Implements funk.v1 Txn, which atomically performs one of two lists of operations, depending on a set of comparisons.
  */
-export async function transact(context: HandlerContext, call: UnaryCall<KvTxnRequest__Output>): Promise<KvTxnResponse> {
+export async function txn(context: HandlerContext, call: UnaryCall<KvTxnRequest__Output>): Promise<KvTxnResponse> {
   return (await perform(context, { txn: call.request }, call)).txn ?? {};
 }
 

@@ -30,11 +30,14 @@ import { orRefusal } from './clusterfunk.ts';
 
 type Method = 'AddNode' | 'RemoveNode';
 
+export const addNode: UnaryHandler<AddNodeRequest__Output, AddNodeResponse> = changeMembers('AddNode');
+export const removeNode: UnaryHandler<AddNodeRequest__Output, AddNodeResponse> = changeMembers('RemoveNode');
+
 /**
  * Creates the funk.v1 handler. It works in any state as long as there is a leader, because dead nodes have to be
  * removable while the cluster is degraded.
  */
-export function changeMembers(method: Method): UnaryHandler<AddNodeRequest__Output, AddNodeResponse> {
+function changeMembers(method: Method): UnaryHandler<AddNodeRequest__Output, AddNodeResponse> {
   return (context, call) => {
     const { handle, protos } = context;
     const node = requireNodeId(call.request.nodeId);
@@ -70,10 +73,7 @@ async function change(method: Method, context: HandlerContext, call: UnaryCall<u
  * Implements funk.v1 StepDown, which transfers leadership to another voter. The response identifies both the former and
  * the new leader.
  */
-export function stepDownAsLeader(
-  context: HandlerContext,
-  call: UnaryCall<StepDownRequest__Output>,
-): Promise<StepDownResponse> {
+export function stepDown(context: HandlerContext, call: UnaryCall<StepDownRequest__Output>): Promise<StepDownResponse> {
   const { handle, protos } = context;
   return atLeader(context, call, protos.node.StepDown, async (): Promise<StepDownResponse> => {
     const former = handle.view().id;

@@ -95,10 +95,15 @@ const ENTITY_REQUEST_KINDS = {
   ListFailingAlarms: 'failingAlarms',
 } as const;
 
+type EntityHandler = UnaryHandler<EntitiesRequest__Output, EntitiesResponse>;
+
+export const listEntities: EntityHandler = entityHandler('ListEntities');
+export const getEntity: EntityHandler = entityHandler('GetEntity');
+export const deleteEntity: EntityHandler = entityHandler('DeleteEntity');
+export const listFailingAlarms: EntityHandler = entityHandler('ListFailingAlarms');
+
 /** Implements the funk.v1 methods for entities, by passing them to the application of a node that hosts entities. */
-export function entityHandler(
-  name: keyof typeof ENTITY_REQUEST_KINDS,
-): UnaryHandler<EntitiesRequest__Output, EntitiesResponse> {
+function entityHandler(name: keyof typeof ENTITY_REQUEST_KINDS): EntityHandler {
   const method = `funk.v1.Operations/${name}`;
   return async ({ handle, access, forwarder, protos, manageEntities }, call) => {
     const service = call.request.service || 'entities';

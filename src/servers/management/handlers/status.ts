@@ -20,7 +20,7 @@ import type { Member } from '../../../gen/funk/v1/Member.ts';
 import { InvalidRequestError } from '../../../api/management/errors.ts';
 
 /** Implements funk.v1 GetStatus, which returns this node's status in any state. */
-export async function getNodeStatus(
+export async function getStatus(
   context: HandlerContext,
   call: UnaryCall<GetStatusRequest__Output>,
 ): Promise<GetStatusResponse> {
@@ -55,7 +55,7 @@ export function listMembers(context: HandlerContext, call: UnaryCall<ListMembers
 }
 
 /** Implements funk.v1 ListEndpoints, which returns the members' published endpoints and their aliases. */
-export function listNodeEndpoints(
+export function listEndpoints(
   context: HandlerContext,
   call: UnaryCall<ListEndpointsRequest__Output>,
 ): ListEndpointsResponse {
