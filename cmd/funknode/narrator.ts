@@ -6,7 +6,7 @@ import { TAG_EP_SERF } from '../../src/model/tags.ts';
 import type { ShardMap } from '../../src/model/shard-map.ts';
 import { ShardMoves } from '../../src/model/shard-moves.ts';
 import type { DiskSpace } from '../../src/model/disk-space.ts';
-import type { HealthProblem } from '../../src/model/health-problem.ts';
+import type { UnfitReason } from '../../src/model/unfit-reason.ts';
 import type { LogLevel } from '../../src/model/ports/logger.ts';
 import { formatList } from '../../src/model/text/lists.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
@@ -366,7 +366,7 @@ function diskLine(room: DiskSpace, dataDir = 'the log'): Line {
   }
 }
 
-function healthLine(problem: HealthProblem | undefined, dataDir = 'the log'): Line {
+function healthLine(problem: UnfitReason | undefined, dataDir = 'the log'): Line {
   switch (problem) {
     case undefined:
       return info('this node is healthy again and may be the leader');

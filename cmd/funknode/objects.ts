@@ -32,14 +32,14 @@ export interface ObjectTask {
   readonly signal: AbortSignal;
 }
 
-type Store = Pick<FunkNode, 'kv'>;
+type KvNode = Pick<FunkNode, 'kv'>;
 type Say = Pick<Log, 'say'>;
 
 /**
  * Creates the initial objects and then writes periodic dumps. When the signal is aborted, it rejects with the abort
  * reason.
  */
-export async function manageObjects(node: Store, log: Say, task: ObjectTask): Promise<void> {
+export async function manageObjects(node: KvNode, log: Say, task: ObjectTask): Promise<void> {
   const { initial, dumpEveryMs, folder, signal } = task;
   for (const [name, json] of initial) await createObject(node, log, { name, json, signal });
   const path = join(folder, DUMP_FILE);
@@ -65,7 +65,7 @@ export async function manageObjects(node: Store, log: Say, task: ObjectTask): Pr
 
 /** Creates the object unless it already exists, retrying until the cluster has a leader. */
 async function createObject(
-  { kv }: Store,
+  { kv }: KvNode,
   log: Say,
   { name, json, signal }: { readonly name: string; readonly json: string; readonly signal: AbortSignal },
 ): Promise<void> {
@@ -90,7 +90,7 @@ async function createObject(
   }
 }
 
-async function readDump({ kv }: Store, signal: AbortSignal): Promise<{ text: string; warnings: string[] }> {
+async function readDump({ kv }: KvNode, signal: AbortSignal): Promise<{ text: string; warnings: string[] }> {
   const { kvs } = await kv.range({ prefix: OBJECT_PREFIX }, { signal });
   const entries: [string, string][] = [];
   const warnings: string[] = [];

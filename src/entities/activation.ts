@@ -86,7 +86,7 @@ export class Activation {
       if (this.tenure !== tenure || earlier?.failure !== undefined) this.unload();
       if (job.isOutOfOrder) return job.reply(OUT_OF_ORDER);
       this.#gate ??= this.#stored === undefined ? await this.#load(job, tenure) : this.#openGate(this.#stored);
-      await (request.kind === 'alarm' ? this.#ring(job, this.#gate) : this.#call(job, this.#gate));
+      await (request.kind === 'alarm' ? this.#runAlarm(job, this.#gate) : this.#call(job, this.#gate));
     } catch (error) {
       // Errors of the method itself do not get here, and the method has not run.
       await this.#gate?.settled();
@@ -134,7 +134,7 @@ export class Activation {
     this.#reply(job, gate, { kind: 'result', payload: 'true', isSaved: true });
   }
 
-  async #ring(job: Job, gate: OutputGate): Promise<void> {
+  async #runAlarm(job: Job, gate: OutputGate): Promise<void> {
     const runtime = this.#runtime;
     await gate.saved();
     if (!(await this.#isAlarmDue(gate.stored))) return job.reply(NO_RESULT);

@@ -4,11 +4,11 @@
  */
 import type { KvOperationInput } from '../api/kv/kv-arguments.ts';
 import type { KvClient } from '../api/kv/kv-client.ts';
-import type { Change, Due, Row, RowVersion, Store } from './store.ts';
+import type { Change, Due, Row, RowVersion, EntityStore } from './store.ts';
 
 const TIME_DIGITS = 16;
 
-export class ClusterStore implements Store {
+export class ClusterStore implements EntityStore {
   readonly #kv: KvClient;
   readonly #rows: string;
   readonly #due: string;

@@ -2,7 +2,7 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { withTimeLimit } from '../api/abortable.ts';
 import { type PostgresPool, PostgresQueries, type SqlValue } from './postgres-queries.ts';
-import type { Change, Due, Row, RowVersion, Store } from './store.ts';
+import type { Change, Due, Row, RowVersion, EntityStore } from './store.ts';
 
 /** The lock is needed because concurrent `CREATE TABLE IF NOT EXISTS` statements can fail. */
 const CREATE = `DO $$ BEGIN
@@ -56,7 +56,7 @@ const CHECK_MS = 2_000;
 
 type Columns = Readonly<Record<'entity' | 'version' | 'token' | 'meta' | 'state', string> & { due_at: string | null }>;
 
-export class PostgresStore implements Store {
+export class PostgresStore implements EntityStore {
   readonly #queries: PostgresQueries;
   readonly #name: string;
   #created: Promise<unknown> | undefined;

@@ -31,7 +31,7 @@ import { Placement } from './placement.ts';
 import { PostgresStore } from './postgres-store.ts';
 import { PublicEntities } from './public-entities.ts';
 import { startReports } from './reports.ts';
-import { type Store, WriteBatcher } from './store.ts';
+import { type EntityStore, WriteBatcher } from './store.ts';
 import { TcpNetwork } from './tcp-network.ts';
 
 const CLOCK = new SystemClock();
@@ -51,7 +51,7 @@ export class EntityRuntime implements EntityService {
   readonly network: EntityNetwork;
   readonly clusterStore: ClusterStore;
   readonly database: PostgresStore | undefined;
-  readonly store: Store;
+  readonly store: EntityStore;
   readonly batcher: WriteBatcher;
   report: ReportFailure;
   readonly admission: Admission;
@@ -83,7 +83,7 @@ export class EntityRuntime implements EntityService {
     node: FunkNode,
     classes: Readonly<Record<string, EntityClass>>,
     options: EntitiesOptions,
-    wrapStore: (store: Store) => Store = (store) => store,
+    wrapStore: (store: EntityStore) => EntityStore = (store) => store,
   ) {
     this.node = node;
     this.isHost = node.config.wantsShards;

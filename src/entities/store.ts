@@ -31,7 +31,7 @@ export interface Due {
   readonly dueAt: number;
 }
 
-export interface Store {
+export interface EntityStore {
   /** A linearizable read. */
   read(entity: string): Promise<(Row & RowVersion) | undefined>;
   /** Resolves with the new version for each change, or with undefined for a change whose row has another version. */
@@ -66,12 +66,12 @@ interface Queued {
 
 /** Combines the changes from one iteration of the event loop into few writes. */
 export class WriteBatcher {
-  readonly #store: Store;
+  readonly #store: EntityStore;
   readonly #timers: Timers;
   #batch: Queued[] = [];
   #length = 0;
 
-  constructor(store: Store, timers: Timers) {
+  constructor(store: EntityStore, timers: Timers) {
     this.#store = store;
     this.#timers = timers;
   }

@@ -1,5 +1,5 @@
 /** All events that a node emits. Log lines, metrics and the public event streams are derived from them. */
-import type { HealthProblem } from './health-problem.ts';
+import type { UnfitReason } from './unfit-reason.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { GossipEvent } from './gossip-request.ts';
 import type { ClusterId, LogIndex, NodeId, ShardId, Term } from './ids.ts';
@@ -88,7 +88,7 @@ export type NodeEvent =
   /** The free disk space for the log has become low, or is sufficient again. */
   | { readonly kind: 'storageRoomChanged'; readonly room: DiskSpace }
   /** The node has a health problem and should not be the leader. If `ailment` is undefined, the node has recovered. */
-  | { readonly kind: 'ailmentChanged'; readonly ailment: HealthProblem | undefined }
+  | { readonly kind: 'ailmentChanged'; readonly ailment: UnfitReason | undefined }
   | { readonly kind: 'waiting'; readonly text: string }
   /** A peer's message was rejected. `where` and `reason` come from fixed sets of values. */
   | { readonly kind: 'dropped'; readonly where: string; readonly reason: string }

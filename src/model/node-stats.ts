@@ -113,7 +113,7 @@ export interface RaftStats {
 }
 
 /** Statistics for the key-value store, and for the key-value requests that this node handles. */
-export interface KvDeskStats extends KvStats {
+export interface KvServiceStats extends KvStats {
   /** The number of requests that have been accepted but not answered yet. */
   readonly waiting: number;
   /**
@@ -259,7 +259,7 @@ export interface NodeStats {
   readonly serf: Readonly<SerfStats>;
   /** The Raft statistics, or undefined on a node without a log. */
   readonly raft: Readonly<RaftStats> | undefined;
-  readonly kv: KvDeskStats;
+  readonly kv: KvServiceStats;
   readonly sharding: Readonly<ShardingStats & HandOverStats>;
   readonly liveness: Readonly<LivenessStats>;
   readonly storage: Readonly<StorageStats> | undefined;

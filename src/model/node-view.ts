@@ -1,5 +1,5 @@
 /** The state of a node as an immutable value, which is recreated after changes. */
-import type { HealthProblem } from './health-problem.ts';
+import type { UnfitReason } from './unfit-reason.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { FeatureState } from './features.ts';
 import type { Boot, ClusterId, LogIndex, MemberId, NodeId, DataId, Term } from './ids.ts';
@@ -79,7 +79,7 @@ export interface NodeView {
   /** The state of the free space on the disk that holds the log. It is `enough` on a node without a log. */
   readonly room: DiskSpace;
   /** The reason why this node should not be the leader, or undefined if it is healthy. */
-  readonly ailment: HealthProblem | undefined;
+  readonly ailment: UnfitReason | undefined;
   /**
    * Whether an operator has removed this node from the cluster, in which case its view of the cluster is out of date.
    */

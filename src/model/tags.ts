@@ -81,7 +81,7 @@ export const TRUST_TAGS: readonly string[] = [
 /** Set to `low` or `full` while a voter is low on disk space for its log. It is absent otherwise. */
 export const TAG_STORAGE = 'fn.storage';
 
-/** The {@link HealthProblem} that makes a voter unfit to lead. It is absent if the voter is healthy. */
+/** The {@link UnfitReason} that makes a voter unfit to lead. It is absent if the voter is healthy. */
 export const TAG_HEALTH_PROBLEM = 'fn.ailment';
 /** The problems that the node has observed (model/health-report.ts). It is absent if there are none. */
 export const TAG_HEALTH = 'fn.health';

@@ -27,10 +27,14 @@ async function arrive(
   { name, count }: { readonly name: string; readonly count: number },
   waiting: Waiting,
 ): Promise<void> {
-  const keyPrefix = context.room('barrier', name);
+  const keyPrefix = context.keyPrefix('barrier', name);
   const open = `${keyPrefix}open`;
   const what = `barrier ${name}`;
-  const { hold } = await joinWaitQueue(context, { what, name, room: `${keyPrefix}here/`, value: context.me }, waiting);
+  const { hold } = await joinWaitQueue(
+    context,
+    { what, name, keyPrefix: `${keyPrefix}here/`, value: context.me },
+    waiting,
+  );
   const countArrivals = async (): Promise<number> =>
     (await waiting.read(what, reading({ prefix: `${keyPrefix}here/` }, { countOnly: true }))).count;
   try {

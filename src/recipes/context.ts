@@ -112,7 +112,7 @@ export class Context {
    * Returns the prefix for a recipe's keys, which are kept separate from the application's keys. Slashes in the name
    * are escaped, because the keys for `a/b` would otherwise fall under the prefix for `a`.
    */
-  room(recipe: string, name: string): string {
+  keyPrefix(recipe: string, name: string): string {
     return recipePrefix(this.#deps.namespace, recipe, name);
   }
 

@@ -28,7 +28,7 @@ export function lead(
 ): Promise<Hold> {
   return takeTurn(
     context,
-    { what: `leadership of ${name}`, name, room: context.room('election', name), value },
+    { what: `leadership of ${name}`, name, keyPrefix: context.keyPrefix('election', name), value },
     options,
   );
 }
@@ -39,7 +39,7 @@ export async function* leaders(
   name: string,
   options?: FollowOptions,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
-  const keyPrefix = context.room('election', name);
+  const keyPrefix = context.keyPrefix('election', name);
   using candidates = await Mirror.open(context, { prefix: keyPrefix, base: keyPrefix }, options);
   let last: string | undefined = '';
   for await (const [first] of candidates.changes(options)) {

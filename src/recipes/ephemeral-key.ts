@@ -89,7 +89,12 @@ export class EphemeralKey implements AsyncDisposable {
     if (await this.#tryCreate(waiting)) return;
     const timeout = new TimedOutError(`${this.#what} already exists`);
     // Only the first waiter watches the key, so that its deletion does not start a race between all of them.
-    const waiter = { what: this.#what, name: this.key, room: context.room('ephemeral', this.key), value: context.me };
+    const waiter = {
+      what: this.#what,
+      name: this.key,
+      keyPrefix: context.keyPrefix('ephemeral', this.key),
+      value: context.me,
+    };
     const turn = await takeTurn(context, waiter, options, waiting).catch((error: unknown) => {
       throw error instanceof TimedOutError ? timeout : error;
     });

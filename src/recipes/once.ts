@@ -20,7 +20,7 @@ export type OnceJob = (term: Term) => Promise<string | void> | string | void;
 
 /** The options limit the wait for the job. Once the job has started here, the call waits for it and for its record. */
 export async function once(context: Context, name: string, job: OnceJob, options?: WaitOptions): Promise<OnceResult> {
-  const keyPrefix = context.room('once', name);
+  const keyPrefix = context.keyPrefix('once', name);
   const doneKey = `${keyPrefix}done`;
   const what = `once ${name}`;
   const waiting = new Waiting(context, options);
@@ -30,7 +30,12 @@ export async function once(context: Context, name: string, job: OnceJob, options
   };
   const before = await readResult();
   if (before !== undefined) return before;
-  const turn = await takeTurn(context, { what, name, room: `${keyPrefix}line/`, value: context.me }, options, waiting);
+  const turn = await takeTurn(
+    context,
+    { what, name, keyPrefix: `${keyPrefix}line/`, value: context.me },
+    options,
+    waiting,
+  );
   let mustRun = false;
   try {
     const meanwhile = await readResult();

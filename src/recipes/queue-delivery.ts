@@ -13,7 +13,7 @@ import type { FailOptions } from './queue-item.ts';
 import { deletingItem, isLatestClaim, isUnusedId, type QueueKeys } from './queue-keys.ts';
 import { type AttemptLog, failedLog, formatLog, releasedLog, sizeHint, type StoredLog } from './queue-log.ts';
 import { commitDeletion } from './queue-removal.ts';
-import { backoffMs, itemBackoffMs, type RetryOptions } from './retry-policy.ts';
+import { delayAfterFailuresMs, itemDelayMs, type RetryOptions } from './retry-policy.ts';
 import type { Session } from './session.ts';
 import { deleting, putting, unchanged } from './store.ts';
 
@@ -262,7 +262,7 @@ export class Delivery {
     if (outcome.kind === 'failed') {
       const log = failedLog(claimed, outcome.error);
       if (outcome.retry === false || log.attempts >= this.#queue.maxAttempts) return await this.#giveUp(log);
-      return await this.#delay(outcome.retryDelayMs ?? itemBackoffMs(log.attempts, this.#queue), log);
+      return await this.#delay(outcome.retryDelayMs ?? itemDelayMs(log.attempts, this.#queue), log);
     }
     if (outcome.kind === 'interrupted') return await this.#delay(0, releasedLog(claimed));
     const releases = (claimed.releases ?? 0) + 1;
@@ -270,7 +270,10 @@ export class Delivery {
     if (releases >= RELEASES_MAX) return await this.#giveUp(failedLog(claimed, `it was ${summary}`));
     if (releases === RELEASES_REPORTED_AT)
       this.report(new WorkFailedError(`${this.#description} was ${summary}, and fails after ${RELEASES_MAX} times`));
-    return await this.#delay(backoffMs(releases - IMMEDIATE_RELEASES + 1), { ...releasedLog(claimed), releases });
+    return await this.#delay(delayAfterFailuresMs(releases - IMMEDIATE_RELEASES + 1), {
+      ...releasedLog(claimed),
+      releases,
+    });
   }
 
   async #giveUp(log: AttemptLog): Promise<Revision> {

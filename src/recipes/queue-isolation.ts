@@ -7,7 +7,7 @@
  */
 import type { Context } from './context.ts';
 import { type AttemptLog, countCrashes, finalErrorOf } from './queue-log.ts';
-import { backoffMs } from './retry-policy.ts';
+import { delayAfterFailuresMs } from './retry-policy.ts';
 
 /** The suspects that run at the same time have a total weight of at most this. */
 const CAPACITY = 2 ** 20;
@@ -69,7 +69,7 @@ export class Isolation {
       for (const listener of this.#listeners) listener();
       this.#listeners.clear();
     };
-    const ms = backoffMs(2 + Math.max(0, level - EXCLUSIVE), { retryDelayMs: SEPARATION_MS });
+    const ms = delayAfterFailuresMs(2 + Math.max(0, level - EXCLUSIVE), { retryDelayMs: SEPARATION_MS });
     const timer = this.#context.timers.after(ms, leave);
     timer.keepAlive(false);
     this.#weight += weight;

@@ -31,7 +31,7 @@ export interface QueueKeys {
 }
 
 export function queueKeys(context: Context, name: string): QueueKeys {
-  const all = context.room('queue', name);
+  const all = context.keyPrefix('queue', name);
   const under = (folder: string): string => `${all}${folder}/`;
   return {
     all,

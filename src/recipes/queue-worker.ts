@@ -7,7 +7,7 @@ import { isNodeStarting, isOutage, pause } from './outage-retry.ts';
 import type { Delivery, QueueSettings } from './queue-delivery.ts';
 import type { QueueDispatcher } from './queue-dispatcher.ts';
 import { QueueItem } from './queue-item.ts';
-import { backoffMs } from './retry-policy.ts';
+import { delayAfterFailuresMs } from './retry-policy.ts';
 import { manyListeners } from './session.ts';
 
 const STORE_RETRY_MS = 500;
@@ -155,7 +155,7 @@ export class QueueWorker implements AsyncDisposable {
     const { context, settings } = this.#deps;
     if (this.#isOver) return;
     if (!isNodeStarting(error, errors)) settings.reportStall(error);
-    const ms = Math.max(STORE_RETRY_MS, backoffMs(errors, { retryDelayMs: STORE_RETRY_MS }));
+    const ms = Math.max(STORE_RETRY_MS, delayAfterFailuresMs(errors, { retryDelayMs: STORE_RETRY_MS }));
     // An abort only ends the pause early.
     await pause(context, ms, this.#stopped.signal).catch(() => undefined);
   }

@@ -27,13 +27,13 @@ export const RETRY_CHECKS: ArgumentChecks = {
   onError: optional(callback),
 };
 
-export function backoffMs(failures: number, { retryDelayMs = RETRY_DELAY_MS }: RetryOptions = {}): number {
+export function delayAfterFailuresMs(failures: number, { retryDelayMs = RETRY_DELAY_MS }: RetryOptions = {}): number {
   return failures < 2 ? 0 : retryDelayMs * Math.min(2 ** (failures - 2), GROWTH_MAX);
 }
 
-/** Like {@link backoffMs}, but a `retryDelayMs` that the application has chosen also applies to the first retry. */
-export function itemBackoffMs(failures: number, options: RetryOptions): number {
-  return backoffMs(options.retryDelayMs === undefined ? failures : failures + 1, options);
+/** Like {@link delayAfterFailuresMs}, but a `retryDelayMs` that the application has chosen also applies to the first retry. */
+export function itemDelayMs(failures: number, options: RetryOptions): number {
+  return delayAfterFailuresMs(options.retryDelayMs === undefined ? failures : failures + 1, options);
 }
 
 /**

@@ -83,12 +83,12 @@ export class ScheduleKeys {
   constructor(context: Context, name: string) {
     this.#context = context;
     this.#name = name;
-    this.prefix = context.room('schedule', name);
+    this.prefix = context.keyPrefix('schedule', name);
     this.#last = `${this.prefix}last`;
     this.#since = `${this.prefix}since`;
     this.#running = `${this.prefix}running`;
     this.#requests = `${this.prefix}retry/`;
-    this.#failed = context.room('schedule-failed', name);
+    this.#failed = context.keyPrefix('schedule-failed', name);
   }
 
   async read(): Promise<ScheduleState> {

@@ -8,7 +8,7 @@ import { StoreRefusedError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener, errorReporter } from './failure-reports.ts';
 import type { Hold, Term } from './hold.ts';
 import { isNodeStarting, isOutage, pause } from './outage-retry.ts';
-import { backoffMs, type RetryOptions } from './retry-policy.ts';
+import { delayAfterFailuresMs, type RetryOptions } from './retry-policy.ts';
 import { formatTime, RunArbiter } from './run-arbiter.ts';
 import { type RunRecord, spanBefore } from './run-record.ts';
 import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
@@ -149,7 +149,7 @@ export class Schedule implements AsyncDisposable {
         if (this.#isOver) return;
         if (!isOutage(error)) errors += 1;
         if (!isNodeStarting(error, errors)) this.#reportStall(error);
-        await this.#sleep(Math.max(STORE_RETRY_MS, backoffMs(errors, { retryDelayMs: STORE_RETRY_MS })));
+        await this.#sleep(Math.max(STORE_RETRY_MS, delayAfterFailuresMs(errors, { retryDelayMs: STORE_RETRY_MS })));
       }
     }
   }
@@ -208,7 +208,7 @@ export class Schedule implements AsyncDisposable {
     const mayRepeat = (this.#options.catchUp === true || this.#maxAttempts > 1) && failures < this.#maxAttempts;
     const isCurrent = at <= now && this.#times.next(at) > now;
     if (state === 'done' || !mayRepeat || !isCurrent) return Number.POSITIVE_INFINITY;
-    return backoffMs(failures, this.#options) - this.#arbiter.unchangedMs;
+    return delayAfterFailuresMs(failures, this.#options) - this.#arbiter.unchangedMs;
   }
 
   async #start(state: ScheduleState, at: number): Promise<void> {

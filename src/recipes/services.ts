@@ -15,7 +15,13 @@ export async function announce(
 ): Promise<EphemeralKey> {
   const waiting = new Waiting(context, options);
   const session = await waiting.bound(`service ${service}`, context.session());
-  return await EphemeralKey.make(context, session.newKey(context.room('service', service)), value, options, waiting);
+  return await EphemeralKey.make(
+    context,
+    session.newKey(context.keyPrefix('service', service)),
+    value,
+    options,
+    waiting,
+  );
 }
 
 /** Yields all instances, oldest first, and yields them again after each change. */
@@ -24,7 +30,7 @@ export async function* track(
   service: string,
   options?: FollowOptions,
 ): AsyncGenerator<readonly KeyEntry[], void, undefined> {
-  const keyPrefix = context.room('service', service);
+  const keyPrefix = context.keyPrefix('service', service);
   using instances = await Mirror.open(context, { prefix: keyPrefix, base: keyPrefix }, options);
   yield* instances.changes(options);
 }

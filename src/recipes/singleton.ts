@@ -4,7 +4,7 @@ import { errorReporter } from './failure-reports.ts';
 import type { Hold, Term } from './hold.ts';
 import { takeTurn } from './wait-queue.ts';
 import { isOutage, pause } from './outage-retry.ts';
-import { backoffMs } from './retry-policy.ts';
+import { delayAfterFailuresMs } from './retry-policy.ts';
 import { stallReporter } from './stall-reports.ts';
 
 /**
@@ -60,11 +60,11 @@ export class Singleton implements AsyncDisposable {
     const { clocks } = this.#context;
     const { signal } = this.#ended;
     const waiter = { what: `singleton ${this.name}`, name: this.name, value: this.#context.me, onOutage: reportStall };
-    const keyPrefix = this.#context.room('singleton', this.name);
+    const keyPrefix = this.#context.keyPrefix('singleton', this.name);
     for (let failures = 0; !signal.aborted && !this.#context.closed.aborted; ) {
       let startedAt: number | undefined;
       try {
-        await using turn = await takeTurn(this.#context, { ...waiter, room: keyPrefix }, { signal });
+        await using turn = await takeTurn(this.#context, { ...waiter, keyPrefix }, { signal });
         this.#turn = turn;
         startedAt = clocks.monotonic();
         await this.#serve(turn, service);
@@ -79,7 +79,7 @@ export class Singleton implements AsyncDisposable {
           reportStall(error);
         }
       }
-      const delayMs = Math.max(REJOIN_DELAY_MS, backoffMs(failures));
+      const delayMs = Math.max(REJOIN_DELAY_MS, delayAfterFailuresMs(failures));
       if (!signal.aborted) await pause(this.#context, delayMs, signal).catch(() => undefined);
     }
   }

@@ -27,10 +27,10 @@ export interface Waiter {
   readonly what: string;
   readonly name: string;
   /** The prefix of this waiter's key. */
-  readonly room: string;
-  /** The prefix of the keys to wait for. Default: `room`. */
+  readonly keyPrefix: string;
+  /** The prefix of the keys to wait for. Default: `keyPrefix`. */
   readonly before?: string;
-  /** The prefix of all waiters' keys. Default: `room`. */
+  /** The prefix of all waiters' keys. Default: `keyPrefix`. */
   readonly resource?: string;
   /** The number of waiters that may proceed at the same time. Default: 1. */
   readonly permits?: number;
@@ -57,7 +57,7 @@ export async function takeTurn(
         if (hold.held()) return hold;
         throw toLostError(hold);
       }
-      const holder = await waiting.bound(waiter.what, HOLDERS.get(context, waiter.before ?? waiter.room));
+      const holder = await waiting.bound(waiter.what, HOLDERS.get(context, waiter.before ?? waiter.keyPrefix));
       throw new TimedOutError(`${waiter.what} ${holder}`);
     } catch (error) {
       await waiting.cleanUp(hold.release());
@@ -79,11 +79,11 @@ export function joinWaitQueue(context: Context, waiter: Waiter, waiting: Waiting
 }
 
 async function join(context: Context, waiter: Waiter, caller: Caller | undefined): Promise<Joined> {
-  const { name, room, value, before = room, resource = room, permits = 1 } = waiter;
+  const { name, keyPrefix, value, before = keyPrefix, resource = keyPrefix, permits = 1 } = waiter;
   for (;;) {
     const session = await context.session();
     const number = session.takeNumber();
-    const key = `${room}${session.lease}-${number}`;
+    const key = `${keyPrefix}${session.lease}-${number}`;
     const operations = [counting(before), putting(key, toKvBytes(value), session.lease)];
     try {
       // Waiters for the same resource have the same subject, so that each gets its own revision.
@@ -102,7 +102,7 @@ async function join(context: Context, waiter: Waiter, caller: Caller | undefined
 
 /** Waits for this waiter's turn. Resolves with false on timeout. */
 async function waitForTurn(context: Context, waiter: Waiter, joined: Joined, waiting: Waiting): Promise<boolean> {
-  const { what, room, before = room, resource = room, permits = 1, onOutage } = waiter;
+  const { what, keyPrefix, before = keyPrefix, resource = keyPrefix, permits = 1, onOutage } = waiter;
   const { key, token, signal } = joined.hold;
   if (joined.isFirst === undefined) {
     // The response was lost. The call must succeed if the resource is free, even if there is no time left to wait.

@@ -146,7 +146,7 @@ function realNow(): number {
  * process alive from the first scheduled call until `release`.
  */
 class Alarm {
-  readonly #ring: () => void;
+  readonly #onDue: () => void;
   /** This cell is never notified, so a wait on it always times out. */
   readonly #cell: Int32Array = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   #channel: MessageChannel | undefined;
@@ -154,9 +154,9 @@ class Alarm {
   #postCount = 0;
   #dueAt = Number.POSITIVE_INFINITY;
 
-  /** `ring` may also be called early or more often than requested. */
-  constructor(ring: () => void) {
-    this.#ring = ring;
+  /** `onDue` may also be called early or more often than requested. */
+  constructor(onDue: () => void) {
+    this.#onDue = onDue;
   }
 
   /** Fires the alarm after all pending promise callbacks have run. */
@@ -192,7 +192,7 @@ class Alarm {
     this.#channel = new MessageChannel();
     const onMessage = (): void => {
       this.#isPosted = false;
-      this.#ring();
+      this.#onDue();
     };
     this.#channel.port1.on('message', onMessage);
     this.#channel.port2.on('message', onMessage);

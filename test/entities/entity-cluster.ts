@@ -2,12 +2,12 @@
 import type { TestContext } from 'node:test';
 import type { Entities, EntitiesOptions, EntityClass } from '../../src/entities.ts';
 import { EntityRuntime } from '../../src/entities/runtime.ts';
-import type { Change, Store } from '../../src/entities/store.ts';
+import type { Change, EntityStore } from '../../src/entities/store.ts';
 import type { FunkNode } from '../../src/index.ts';
 import type { Timers } from '../../src/model/ports/timers.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';
 
-type Write = () => ReturnType<Store['write']>;
+type Write = () => ReturnType<EntityStore['write']>;
 
 export interface EntityCluster {
   readonly cluster: TestCluster;
@@ -33,7 +33,7 @@ export async function startEntities(
   const apps = new Map<FunkNode | undefined, Entities>();
   const errors: string[] = [];
   const faults: Parameters<EntityCluster['interceptSave']>[0][] = [];
-  const wrap = (store: Store): Store => ({
+  const wrap = (store: EntityStore): EntityStore => ({
     read: (entity) => store.read(entity),
     due: (before, after, limit) => store.due(before, after, limit),
     close: () => store.close(),

@@ -320,7 +320,7 @@ export class DiskDirectory implements Directory {
   #work(): void {
     const hasWorked = this.#step();
     const actor = this.#actor as LogActor;
-    if (actor.room !== 'enough') this.#lookForRoom();
+    if (actor.diskSpace !== 'enough') this.#lookForRoom();
     if (this.#pendingOperations.length > 0) {
       if (hasWorked) this.#schedule();
     } else if (actor.wantsSeal) {
@@ -380,7 +380,7 @@ export class DiskDirectory implements Directory {
       this.#isLooking = false;
       this.#actor?.checkFreeSpace();
       if (!this.#isMakingSpare && !this.#isStalled) this.#workOnSpare();
-      if (this.#actor !== undefined && this.#actor.room !== 'enough') this.#lookForRoom();
+      if (this.#actor !== undefined && this.#actor.diskSpace !== 'enough') this.#lookForRoom();
     });
   }
 
@@ -388,9 +388,9 @@ export class DiskDirectory implements Directory {
     switch (reply.kind) {
       case 'part':
         throw new Error('this directory does not write snapshots in parts');
-      case 'room':
-        this.#freeSpace = reply.room;
-        this.onRoom?.(reply.room);
+      case 'diskSpace':
+        this.#freeSpace = reply.diskSpace;
+        this.onRoom?.(reply.diskSpace);
         return;
       case 'done':
         for (const id of reply.ids) this.#onDone(id);

@@ -37,7 +37,7 @@ interface FailedChange {
   readonly isAll: boolean;
 }
 
-interface Store {
+interface StoreCalls {
   readonly kv: KvClient;
   readonly call: { readonly timeoutMs: number };
 }
@@ -109,7 +109,7 @@ export async function changeFailed(queue: JobName, change: FailedChange, options
 
 /** Returns false if the item is not a dead letter, or if another client has changed it first. */
 async function changeItem(
-  { kv, call }: Store,
+  { kv, call }: StoreCalls,
   prefix: string,
   id: string,
   action: 'retry' | 'remove',
@@ -127,14 +127,14 @@ async function changeItem(
 }
 
 /** All IDs are listed before any item is retried, because it may fail again at once. */
-async function listFailedIds(store: Store, prefix: string): Promise<string[]> {
+async function listFailedIds(store: StoreCalls, prefix: string): Promise<string[]> {
   const ids: string[] = [];
   for await (const key of scanKeys(store, prefix, () => undefined)) ids.push(key.slice(prefix.length));
   return ids;
 }
 
 /** Queues are not registered anywhere, so this searches the keys. It skips the rest of each queue that it finds. */
-async function findQueues(store: Store, prefix: string): Promise<JobName[]> {
+async function findQueues(store: StoreCalls, prefix: string): Promise<JobName[]> {
   const queueAt = (key: string) => [parseJobKey(key)].find((job) => job?.kind === 'queue');
   const queues = new Map<string, JobName>();
   for await (const key of scanKeys(store, prefix, (last) => queueAt(last)?.prefix)) {
@@ -146,7 +146,7 @@ async function findQueues(store: Store, prefix: string): Promise<JobName[]> {
 
 /** Yields the keys with a prefix. `skippedAfter` may return a prefix of a page's last key, to skip the keys with it. */
 async function* scanKeys(
-  { kv, call }: Store,
+  { kv, call }: StoreCalls,
   prefix: string,
   skippedAfter: (last: string) => string | undefined,
 ): AsyncGenerator<string, void, undefined> {
@@ -164,7 +164,7 @@ async function* scanKeys(
   }
 }
 
-async function countItems({ kv, call }: Store, queue: JobName): Promise<QueueCounts> {
+async function countItems({ kv, call }: StoreCalls, queue: JobName): Promise<QueueCounts> {
   const queries = queueCountQueries(prefixOf(queue), Date.now());
   const ranges = queries.map(({ key, rangeEnd, countOnly }) => ({ kind: 'range', key, rangeEnd, countOnly }) as const);
   const { results } = await kv.txn([], ranges, [], call);
@@ -172,7 +172,7 @@ async function countItems({ kv, call }: Store, queue: JobName): Promise<QueueCou
 }
 
 /** An empty result may be due to a mistyped name. */
-async function noteUnknownQueue({ kv, call }: Store, queue: JobName): Promise<void> {
+async function noteUnknownQueue({ kv, call }: StoreCalls, queue: JobName): Promise<void> {
   const { kvs } = await kv.range({ prefix: prefixOf(queue) }, { ...call, limit: 1, keysOnly: true });
   if (kvs.length === 0)
     printNotice(printable(`${describe(queue)} is empty or does not exist: see "funkctl queues list"`));

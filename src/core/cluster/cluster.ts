@@ -371,7 +371,7 @@ export class Cluster {
         return;
       case 'discovered':
         peers.onDiscovered(input, now);
-        clusterIdentity.hasten(now);
+        clusterIdentity.evaluateSoon(now);
         return;
       case 'released':
       case 'releasedExcept':
@@ -503,7 +503,7 @@ export class Cluster {
     if (config.etcd !== undefined || (clusterIdentity.isBound && config.kind === 'voter')) startCheck.begin(now);
     this.#context.boundary.evaluate(now, effects);
     if (this.#isLogMissing) clusterJoin.startOver(effects);
-    clusterIdentity.hasten(now);
+    clusterIdentity.evaluateSoon(now);
     for (const request of this.#earlyRequests.splice(0)) this.#onInput(request, now, effects);
   }
 

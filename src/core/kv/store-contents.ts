@@ -23,7 +23,7 @@ export interface BuildLimits {
   readonly historyRevisions: number;
 }
 
-interface Store {
+interface StoreState {
   readonly keys: Keyspace;
   readonly auth: Auth;
 }
@@ -32,7 +32,7 @@ interface Store {
  * Keeps as much of the most recent history as `limits` allow. Throws {@link DecodeError} if the contents are invalid or
  * do not fit.
  */
-export function buildStore(contents: StoreContents, limits: BuildLimits): Store {
+export function buildStore(contents: StoreContents, limits: BuildLimits): StoreState {
   const { revision, compacted, leases, changes } = contents;
   const keys = new Keyspace(revision, Math.max(compacted, revision - limits.historyRevisions));
   for (const { id, ttlSeconds, remainingMs } of leases) {
@@ -120,7 +120,7 @@ function mergePermissions({ permissions }: AuthRole): Iterable<KeyPermission> {
 }
 
 /** Lists the current keys, without their history. The keys and values are views into the store. */
-export function listContents({ keys, auth }: Store): StoreContents {
+export function listContents({ keys, auth }: StoreState): StoreContents {
   const changes: StoreChange[] = [];
   const { revision } = keys;
   keys.visitKeys(EMPTY_BYTES, revision, { left: Number.POSITIVE_INFINITY }, (kv) =>
@@ -131,7 +131,7 @@ export function listContents({ keys, auth }: Store): StoreContents {
   return { revision, compacted: revision, changes, leases: keys.leases.all(), users, roles, isAuthEnabled };
 }
 
-export function summarizeStore({ keys, auth }: Store): StoreSummary {
+export function summarizeStore({ keys, auth }: StoreState): StoreSummary {
   const { revision, compacted, size, bytes, leases } = keys;
   const { users, roles, isEnabled: isAuthEnabled } = auth.view;
   return {

@@ -87,20 +87,20 @@ export class LogActor {
     return !this.#closed && this.#failure === undefined && !this.#wal.isSealed;
   }
 
-  get room(): DiskSpace {
+  get diskSpace(): DiskSpace {
     return this.#reportedDiskSpace;
   }
 
-  /** Checks for free space. Call this about once per second while `room` is not `enough`. */
+  /** Checks for free space. Call this about once per second while `diskSpace` is not `enough`. */
   checkFreeSpace(): void {
     if (this.#failure !== undefined || this.#closed) return;
     this.#wal.pollFreeSpace();
     this.#isBlocked = false;
     if (this.#reportedDiskSpace === 'enough' || this.#refusedBytes === undefined) return;
-    if (!this.#wal.hasRoomForSnapshot(this.#refusedBytes) || !this.#spaceBackoff.isDue()) return;
+    if (!this.#wal.hasSpaceForSnapshot(this.#refusedBytes) || !this.#spaceBackoff.isDue()) return;
     // Reporting the disk space again prompts the node to take another snapshot.
     this.#refusedBytes = undefined;
-    this.#host.reply({ kind: 'room', room: this.#reportedDiskSpace });
+    this.#host.reply({ kind: 'diskSpace', diskSpace: this.#reportedDiskSpace });
   }
 
   submit(request: LogRequest): void {
@@ -148,10 +148,10 @@ export class LogActor {
   }
 
   #reportDiskSpace(): void {
-    const { room } = this.#wal;
-    if (room === this.#reportedDiskSpace) return;
-    this.#reportedDiskSpace = room;
-    this.#host.reply({ kind: 'room', room });
+    const { diskSpace } = this.#wal;
+    if (diskSpace === this.#reportedDiskSpace) return;
+    this.#reportedDiskSpace = diskSpace;
+    this.#host.reply({ kind: 'diskSpace', diskSpace });
   }
 
   #work(): boolean {

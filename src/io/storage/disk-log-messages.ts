@@ -58,7 +58,7 @@ export type LogReply =
    * The amount of free disk space has changed. Batches that do not fit stay queued. This message is also sent when
    * space becomes available for a previously rejected snapshot.
    */
-  | { readonly kind: 'room'; readonly room: DiskSpace }
+  | { readonly kind: 'diskSpace'; readonly diskSpace: DiskSpace }
   /** A `part` request has completed. `bytes` is empty unless it was a read. */
   | { readonly kind: 'part'; readonly id: number; readonly bytes: Uint8Array }
   /** The request was rejected without changing anything, and the store keeps running. */

@@ -108,7 +108,7 @@ export class SegmentFiles {
     return this.#spare === undefined && (this.#isLowOnSpace ? this.#mayTry : this.#isFilledTo(1 / 2));
   }
 
-  get room(): DiskSpace {
+  get diskSpace(): DiskSpace {
     if (!this.#isLowOnSpace) return 'enough';
     return this.#left() <= FULL_RESERVES * this.#reserve() ? 'full' : 'low';
   }
@@ -116,7 +116,7 @@ export class SegmentFiles {
   /**
    * Returns true if `size` bytes fit in the active segment. One slot is reserved for the batch that ends the segment.
    */
-  hasRoomFor(size: number): boolean {
+  hasSpaceFor(size: number): boolean {
     return this.#offset + size + ALIGN_BYTES <= (this.#active?.size ?? 0);
   }
 
@@ -127,7 +127,7 @@ export class SegmentFiles {
    */
   admits(size: number, importance: 'freeing' | 'essential' | 'other'): boolean {
     const kept = this.#isLowOnSpace && importance === 'other' ? this.#reserve() : 0;
-    return this.hasRoomFor(size + kept) || this.tryPrepareSpare(size, importance === 'freeing');
+    return this.hasSpaceFor(size + kept) || this.tryPrepareSpare(size, importance === 'freeing');
   }
 
   /**

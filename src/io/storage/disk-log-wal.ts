@@ -142,12 +142,12 @@ export class Wal {
     return this.#files.needsSpare;
   }
 
-  get room(): DiskSpace {
-    return this.#files.room;
+  get diskSpace(): DiskSpace {
+    return this.#files.diskSpace;
   }
 
   /** Returns true if there appears to be space for a snapshot. */
-  hasRoomForSnapshot(bytes: number): boolean {
+  hasSpaceForSnapshot(bytes: number): boolean {
     const free = this.#disk.freeBytes(this.#settings.snapFolder);
     return free === undefined || free >= bytes * SNAPSHOT_FILE_RATIO + ALIGN_BYTES;
   }
@@ -180,7 +180,7 @@ export class Wal {
   write(batches: readonly EncodedBatch[]): number {
     const payloadSize = batches.reduce((sum, { payload }) => sum + payload.length, 0);
     // This must precede the state change, because a new segment's header records the state before this batch.
-    this.#makeRoom(batchSize(payloadSize));
+    this.#makeSpace(batchSize(payloadSize));
     let truncatedFrom = 0;
     for (const batch of batches) {
       if (batch.truncateFrom !== undefined)
@@ -222,7 +222,7 @@ export class Wal {
     if (request.kind === 'discard') return EMPTY_BYTES;
     const { draft, meta, size, offset, bytes } = request;
     if (offset === 0) {
-      if (!this.hasRoomForSnapshot(size)) this.#dropOlderSnapshot();
+      if (!this.hasSpaceForSnapshot(size)) this.#dropOlderSnapshot();
       this.#drafts.set(draft, new SnapshotDraft(this.#disk, snapFolder, `${draft}.tmp`, meta, size));
     }
     present(this.#drafts.get(draft), 'a draft must start at offset 0').write(bytes);
@@ -253,7 +253,7 @@ export class Wal {
       throw new StoreRefusedError(`the snapshot at index ${index} is older than the one at ${newest.lastLog.index}`);
     }
     const stateBytes = this.#stateBytes;
-    if (bytes instanceof Uint8Array && !this.hasRoomForSnapshot(bytes.length)) this.#dropOlderSnapshot();
+    if (bytes instanceof Uint8Array && !this.hasSpaceForSnapshot(bytes.length)) this.#dropOlderSnapshot();
     let { snapshots } = this.#retention;
     if (newest?.lastLog.index !== index) {
       const written = yield* writeSnapshot(this.#disk, this.#settings.snapFolder, meta, bytes);
@@ -371,7 +371,7 @@ export class Wal {
 
   #writeRecord(record: LogRecord): number {
     const payload = encodeRecords([record]);
-    if (record.kind !== 'segmentEnd') this.#makeRoom(batchSize(payload.length));
+    if (record.kind !== 'segmentEnd') this.#makeSpace(batchSize(payload.length));
     return this.#append([payload], 1, NO_INDEX);
   }
 
@@ -389,8 +389,8 @@ export class Wal {
     return size;
   }
 
-  #makeRoom(size: number): void {
-    if (this.#files.hasRoomFor(size)) return;
+  #makeSpace(size: number): void {
+    if (this.#files.hasSpaceFor(size)) return;
     this.#files.prepareSpare(size);
     this.#writeRecord({ kind: 'segmentEnd' });
     this.#publishSpare();

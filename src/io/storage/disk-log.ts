@@ -224,9 +224,9 @@ export class DiskLog implements LogStore {
       case 'part':
         this.#take(reply.id).resolve(reply.bytes);
         return;
-      case 'room':
-        this.#diskSpace = reply.room;
-        this.#onDiskSpace?.(reply.room);
+      case 'diskSpace':
+        this.#diskSpace = reply.diskSpace;
+        this.#onDiskSpace?.(reply.diskSpace);
         return;
       case 'refused':
         this.#take(reply.id).reject(toStorageError(reply.failure));

@@ -76,7 +76,7 @@ async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRe
   };
   for (work(); !actor.isClosed; work()) {
     const at = now();
-    const isLowOnSpace = actor.room !== 'enough';
+    const isLowOnSpace = actor.diskSpace !== 'enough';
     if (!isLowOnSpace) spaceCheckAt = at + SPACE_CHECK_INTERVAL_MS;
     if (at >= yieldAt) {
       yieldAt = at + YIELD_MS;

@@ -179,7 +179,9 @@ function wordsOf(text: string): readonly string[] {
  */
 const RENAMED: ReadonlyMap<string, string> = new Map([
   ['Stamp', 'DataId'],
-  ['Ailment', 'HealthProblem'],
+  ['Ailment', 'UnfitReason'],
+  ['HealthProblem', 'UnfitReason'],
+  ['KvDeskStats', 'KvServiceStats'],
   ['StorageRoom', 'DiskSpace'],
   ['Founding', 'CreationRecord'],
   ['TokenQuestion', 'CreateTokenOptions'],

@@ -55,7 +55,7 @@ function fullLog(): DrivenLog {
 }
 
 function reportedSpaceLevels(log: DrivenLog): DiskSpace[] {
-  return log.replies.flatMap((reply) => (reply.kind === 'room' ? [reply.room] : []));
+  return log.replies.flatMap((reply) => (reply.kind === 'diskSpace' ? [reply.diskSpace] : []));
 }
 
 function stateAfter(operations: readonly Operation[]): LogState {

@@ -45,7 +45,7 @@ class SmallNode {
   }
 
   get room(): DiskSpace {
-    return this.log.actor.room;
+    return this.log.actor.diskSpace;
   }
 
   /** Appends entries, but stops when the log reports `full`, as a node does. */
@@ -76,7 +76,7 @@ class SmallNode {
     this.log.submit([{ kind: 'quiet' }]);
     while (this.#heard < this.log.replies.length) {
       const reply = this.log.replies[this.#heard++];
-      if (reply?.kind !== 'room' || reply.room === 'enough') continue;
+      if (reply?.kind !== 'diskSpace' || reply.diskSpace === 'enough') continue;
       this.#save(0);
       this.log.submit([{ kind: 'quiet' }]);
     }

@@ -5,7 +5,7 @@
  * voter. A healthy leader transfers leadership only to a voter with a higher priority. See raft.md 11.6, 12.3 and 12.4.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { HealthProblem } from '../../../model/health-problem.ts';
+import type { UnfitReason } from '../../../model/unfit-reason.ts';
 import { type MemberId, nodeIdOf, type Term } from '../../../model/ids.ts';
 import { TAG_HEALTH_PROBLEM } from '../../../model/tags.ts';
 import type { BaseContext } from '../base-context.ts';
@@ -67,7 +67,7 @@ export class LeaderHealth {
   readonly #context: LeaderHealthContext;
   readonly #slowDisk: SlowDiskWarning = new SlowDiskWarning();
   #isLoopDelayed = false;
-  #problem: HealthProblem | undefined;
+  #problem: UnfitReason | undefined;
   /** The earliest time to transfer leadership, or undefined if no transfer is needed. */
   #transferAt: MonotonicMs | undefined;
   #lastTryAt: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -77,7 +77,7 @@ export class LeaderHealth {
     this.#context = context;
   }
 
-  get problem(): HealthProblem | undefined {
+  get problem(): UnfitReason | undefined {
     return this.#problem;
   }
 
@@ -118,7 +118,7 @@ export class LeaderHealth {
     if (replica.isLeader && now >= this.#transferAt) this.#transfer(now, effects);
   }
 
-  #setProblem(problem: HealthProblem | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #setProblem(problem: UnfitReason | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (problem === this.#problem) return;
     this.#problem = problem;
     this.#transferAt = undefined;

@@ -159,7 +159,7 @@ export class ClusterIdentity {
     return this.#nextAt;
   }
 
-  hasten(now: MonotonicMs): void {
+  evaluateSoon(now: MonotonicMs): void {
     this.#nextAt = now;
   }
 
@@ -203,7 +203,7 @@ export class ClusterIdentity {
       goesOn: 'theirs',
     };
     this.#reportConflictAt = now;
-    this.hasten(now);
+    this.evaluateSoon(now);
   }
 
   /** Returns the record of a cluster that this node abandoned while it was the only voter. */
@@ -218,25 +218,25 @@ export class ClusterIdentity {
   onAbandoned(from: MemberId, { clusterId, member }: AbandonedCluster, now: MonotonicMs): void {
     if (from !== this.#askedFormer || clusterId !== this.#clusterId || nodeIdOf(member) !== nodeIdOf(from)) return;
     this.#abandonedBy = member;
-    this.hasten(now);
+    this.evaluateSoon(now);
   }
 
   /** Handles a cluster description from a node in another cluster with the same name. */
   onDescription(other: ClusterDescription, now: MonotonicMs): void {
     this.#others.onDescription(other, this.#claim, now);
-    this.hasten(now);
+    this.evaluateSoon(now);
   }
 
   onClaim(claim: ClusterClaim, now: MonotonicMs): void {
     if (claim.clusterId === this.#clusterId) return;
     this.#others.onClaim(claim, now);
-    this.hasten(now);
+    this.evaluateSoon(now);
   }
 
   /** Called when this node has met its successor in a cluster that replaces this one. */
   onReplaced(yielded: Yielded, now: MonotonicMs): void {
     this.#others.onReplaced(yielded);
-    this.hasten(now);
+    this.evaluateSoon(now);
   }
 
   /** Returns the next step to perform, if there is one. */

@@ -230,7 +230,7 @@ export class ClusterJoin {
     context.livenessWatch.refreshSoon();
     context.gracefulLeave.onNewOwnMember(now, effects);
     context.ownMember.setClusterId(undefined, now, effects);
-    context.clusterIdentity.hasten(now);
+    context.clusterIdentity.evaluateSoon(now);
   }
 
   /** Opens the log that the node starts with, which is either its own or the one in a standalone etcd. */

@@ -13,7 +13,7 @@ import type { Reader } from '../../../model/item-list.ts';
 import type { KvReply, KvRequest } from '../../../model/kv.ts';
 import type { Entry } from '../../../model/log.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
-import type { KvDeskStats } from '../../../model/node-stats.ts';
+import type { KvServiceStats } from '../../../model/node-stats.ts';
 import type { StoreRequest } from '../../../model/store-request.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem, itemBytesMax } from '../../../wire/kv/batch.ts';
@@ -116,7 +116,7 @@ export class KvService {
     this.#forwarding = new KvForwarding(context, this.#pending, this.#reads, this.#monotonic);
   }
 
-  get stats(): KvDeskStats {
+  get stats(): KvServiceStats {
     const { batches, items } = this.#proposals;
     const { quorum, lease, stale } = this.#reads.counts;
     const { kv } = this.#context.ownMember.replica.state;

@@ -32,7 +32,7 @@ type JoinRequest = ClusterRequest & { readonly kind: 'join' };
 type GossipContext = Pick<BaseContext, 'hasChanged' | 'nextRequestId' | 'serf'> &
   RemovedMembersContext &
   MemberViewsContext & {
-    readonly clusterIdentity: Pick<ClusterIdentity, 'hasten'>;
+    readonly clusterIdentity: Pick<ClusterIdentity, 'evaluateSoon'>;
     readonly gracefulLeave: Pick<GracefulLeave, 'onLeftGossip'>;
     readonly livenessWatch: Pick<LivenessWatch, 'refreshSoon'>;
     readonly ownMember: {
@@ -216,7 +216,7 @@ export class Gossip {
       return;
     }
     this.#context.peers.onJoinEnded(endpoint, toJoinFailure(outcome), now);
-    this.#context.clusterIdentity.hasten(now);
+    this.#context.clusterIdentity.evaluateSoon(now);
   }
 
   /** Called after a log entry has removed or readmitted members. */
@@ -237,7 +237,7 @@ export class Gossip {
   #onMember(name: string, now: MonotonicMs): void {
     const { peers, clusterIdentity, ownMember, livenessWatch } = this.#context;
     peers.memberChanged(name);
-    clusterIdentity.hasten(now);
+    clusterIdentity.evaluateSoon(now);
     ownMember.autopilot.evaluateSoon(now);
     livenessWatch.refreshSoon();
     if (this.#rememberAt === Number.POSITIVE_INFINITY) this.#rememberAt = now + REMEMBER_EVERY_MS;

@@ -2,10 +2,10 @@
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import type { OwnerColors } from '../view/owner-colors.ts';
-import type { PageState, Store } from './store.ts';
+import type { PageState, PageStore } from './store.ts';
 
 export interface PageDependencies {
-  readonly store: Store;
+  readonly store: PageStore;
   readonly colours: OwnerColors;
 }
 

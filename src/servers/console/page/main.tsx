@@ -16,7 +16,7 @@ import { PlacementView } from './placement.tsx';
 import { RoutingView } from './routing.tsx';
 import { SecurityView } from './security.tsx';
 import { ServicesView } from './services.tsx';
-import { Store } from './store.ts';
+import { PageStore } from './store.ts';
 
 const VIEWS: readonly (readonly [view: string, title: string])[] = [
   ['', 'Overview'],
@@ -92,7 +92,7 @@ function Waiting(): JSX.Element | null {
   return broken === undefined ? <p class="quiet pad">Connecting…</p> : null;
 }
 
-const store: Store = new Store();
+const store: PageStore = new PageStore();
 store.run();
 const place: HTMLElement | null = document.getElementById('page');
 if (place !== null) {

@@ -51,7 +51,7 @@ const INITIAL_STATE: PageState = {
   performed: 0,
 };
 
-export class Store {
+export class PageStore {
   #known: PageState = INITIAL_STATE;
   #newest: ClusterState | undefined;
   #breaks = 0;

@@ -322,7 +322,7 @@ describe('when two clusters with the same name meet', () => {
     bench.clusterIdentity.onClaim({ ...shrunk, lowestEpoch: 1, replaces: [], yieldsTo: undefined }, bench.now);
     assert.ok(!kindsOf(bench.look(20_000)).includes('resume'));
     bench.peers = [];
-    bench.clusterIdentity.hasten(bench.now);
+    bench.clusterIdentity.evaluateSoon(bench.now);
     assert.deepEqual(bench.look(20_000), []);
     assert.equal(bench.clusterIdentity.conflict?.goesOn, 'theirs');
   });
@@ -335,7 +335,7 @@ describe('when two clusters with the same name meet', () => {
       { ...peer('a', OURS), yieldsTo: LARGER },
       { ...peer('n', LARGER), yieldsTo: OURS },
     ];
-    bench.clusterIdentity.hasten(bench.now);
+    bench.clusterIdentity.evaluateSoon(bench.now);
     assert.deepEqual(kindsOf(bench.look(500)), ['resume']);
   });
 
