@@ -84,7 +84,11 @@ class Callers {
     for (let dueAt = performance.now(); !signal.aborted; await sleep(10)) {
       const now = performance.now();
       // After a stall, the missed calls are skipped, instead of being sent in one burst.
-      for (dueAt = Math.max(dueAt, now - BACKLOG_MS); dueAt < now; dueAt += (-1_000 * Math.log(1 - Math.random())) / flags.rate) {
+      for (
+        dueAt = Math.max(dueAt, now - BACKLOG_MS);
+        dueAt < now;
+        dueAt += (-1_000 * Math.log(1 - Math.random())) / flags.rate
+      ) {
         const point = Math.random() * total;
         this.#call(this.#keys[bounds.findIndex((bound) => point <= bound)] ?? '');
       }
@@ -185,7 +189,9 @@ async function measure(name: string, client: ManagementClient, callers: Callers,
   const moves = await watchMoves(client, callers, steadySeconds * 1_000);
   print(`  in the next ${steadySeconds} s, ${moves} shards moved`);
   const calls = [...callers.byNode.values()].reduce((sum, count) => sum + count, 0);
-  print(`  of the ${calls} calls in that time, the busiest node served ${describeBalance(callers.byNode, callers.byShard)}`);
+  print(
+    `  of the ${calls} calls in that time, the busiest node served ${describeBalance(callers.byNode, callers.byShard)}`,
+  );
 }
 
 async function main(): Promise<void> {

@@ -4,7 +4,14 @@
  */
 import type { ShardGroup } from '../gen/funk/v1/ShardGroup.ts';
 import type { LogIndex, ShardId } from '../model/ids.ts';
-import { type FormerOwner, type OwnerPair, type ShardMap, sharedShards, slotCount, slotOf } from '../model/shard-map.ts';
+import {
+  type FormerOwner,
+  type OwnerPair,
+  type ShardMap,
+  sharedShards,
+  slotCount,
+  slotOf,
+} from '../model/shard-map.ts';
 
 export type Layout = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
 
@@ -67,7 +74,10 @@ export class HeldShards {
   }
 
   /** Returns the slot of a shard in a message, unless the shard is not held under that epoch. */
-  find({ shardCount, epoch }: { readonly shardCount: number; readonly epoch: number }, shard: number): ShardId | undefined {
+  find(
+    { shardCount, epoch }: { readonly shardCount: number; readonly epoch: number },
+    shard: number,
+  ): ShardId | undefined {
     const slot = slotOf(this.#layout, shard, shardCount) ?? -1;
     return this.statusOf(slot) !== NOT_HELD && this.epochOf(slot) === epoch ? (slot as ShardId) : undefined;
   }

@@ -53,5 +53,11 @@ export const PLANTED: readonly string[] = [...Object.keys(MISTAKES), ...Object.k
 export function plant(mistake: string): Partial<RunOptions> {
   const rules = { ...OWNERSHIP_RULES, ...MISTAKES[mistake] };
   const [changesTiming, hasApplications] = [/^O-2[4-6]/.test(mistake), /^O-3[4-9]/.test(mistake)];
-  return { rules, hasInsideChecks: false, changesTiming, ...(hasApplications && WITH_APPLICATIONS), ...SETTINGS[mistake] };
+  return {
+    rules,
+    hasInsideChecks: false,
+    changesTiming,
+    ...(hasApplications && WITH_APPLICATIONS),
+    ...SETTINGS[mistake],
+  };
 }
