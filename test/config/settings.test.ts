@@ -134,6 +134,17 @@ describe('funknode config', () => {
     assert.deepEqual(json['lease'], { value: 2000, source: 'flag', place: '--lease' });
     assert.deepEqual(json['node-id'], { value: null, source: 'default' });
   });
+
+  it('fits 100 columns, except for the row of a longer word', () => {
+    const path = `/${'long'.repeat(30)}`;
+    const text = configText(loadTestSettings({ argv: [`--data-dir=${path}`] }), false);
+    const tooWide = text.split('\n').filter((line) => line.length > 100);
+    assert.deepEqual(
+      tooWide.map((line) => line.split(/ +/)),
+      [['data-dir', path, '--data-dir']],
+    );
+    assert.match(text, /^min-voters .* default\n +\S.*\n.*minimum\)$/m);
+  });
 });
 
 describe('a settings file saved by an editor', () => {

@@ -5,6 +5,9 @@ import { orderedSettings, resolveSettings, type Settings } from '../settings.ts'
 import { printable, printableJson } from '../../../src/model/text/printed-text.ts';
 import { printedValue } from '../../../src/config/printed-value.ts';
 
+/** Longer values wrap at spaces, so that they do not push the sources of all rows off the screen. */
+const VALUE_COLUMNS = 52;
+
 interface Row {
   readonly name: string;
   readonly releasedName: string;
@@ -43,11 +46,18 @@ function formatJson(rows: readonly Row[]): string {
 function formatTable(rows: readonly Row[]): string {
   const lines = rows.map(({ name, shown, source, place }) => [name, shown, place ?? source].map(printable));
   const all = [['SETTING', 'VALUE', 'SOURCE'], ...lines] as [string, string, string][];
-  const widths = [0, 1].map((column) => Math.max(...all.map((line) => (line[column] as string).length)));
-  const [nameWidth, valueWidth] = widths as [number, number];
-  return all
-    .map(([name, value, source]) => `${name.padEnd(nameWidth)}  ${value.padEnd(valueWidth)}  ${source}\n`)
-    .join('');
+  const nameWidth = Math.max(...all.map(([name]) => name.length));
+  const formatRow = ([name, value, source]: [string, string, string]): string[] => {
+    const [first = '', ...rest] = wrapValue(value);
+    const continued = rest.map((line) => `${''.padEnd(nameWidth)}  ${line}\n`);
+    return [`${name.padEnd(nameWidth)}  ${first.padEnd(VALUE_COLUMNS)}  ${source}\n`, ...continued];
+  };
+  return all.flatMap(formatRow).join('');
+}
+
+/** A word that is wider than the column, such as a path, stays whole so that it can be copied. */
+function wrapValue(value: string): string[] {
+  return value.match(new RegExp(`\\S.{0,${VALUE_COLUMNS - 1}}(?= |$)|\\S+`, 'g')) ?? [];
 }
 
 function shownValue(key: OptionKey, value: unknown, config: NodeConfig): string {
