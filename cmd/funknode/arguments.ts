@@ -230,6 +230,18 @@ function normalizeSwitch(word: string, at: number, words: readonly string[]): st
   return [`--${negated}=${value === 'true' ? 'false' : 'true'}`];
 }
 
+/**
+ * Explains the options that npm has taken for itself, as in `npm start --cluster-name shop`. It passes them on only as
+ * environment variables.
+ */
+export function explainNpmOptions(environment: NodeJS.ProcessEnv): string | undefined {
+  if (environment['npm_lifecycle_event'] !== 'start') return undefined;
+  const taken = [...SPELLINGS.keys()].filter((name) => `npm_config_${name.replaceAll('-', '_')}` in environment);
+  if (taken.length === 0) return undefined;
+  const flags = taken.map((name) => `--${name}`);
+  return `npm did not pass on ${flags.join(', ')}; put options after two dashes: npm start -- ${flags[0]} ...`;
+}
+
 function commandHint(command: string): string {
   if (FUNKCTL_COMMANDS.test(command)) return `; did you mean funkctl ${command}?`;
   if (OFFLINE_COMMANDS.includes(command)) return `; ${command} must come before all options`;

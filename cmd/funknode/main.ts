@@ -3,7 +3,7 @@
 import { CommanderError } from 'commander';
 import { ConfigError, type NodeConfig } from '../../src/config/node-config.ts';
 import { packageVersion } from '../../src/io/package-version.ts';
-import { type Arguments, OFFLINE_COMMANDS, readArguments } from './arguments.ts';
+import { type Arguments, explainNpmOptions, OFFLINE_COMMANDS, readArguments } from './arguments.ts';
 import { EXIT_DONE, EXIT_SETTINGS, EXIT_USAGE } from './exit-codes.ts';
 import { logsToJournal, withPriority } from './journal.ts';
 import { hasLostTerminal } from './signals.ts';
@@ -35,6 +35,8 @@ async function main(words: readonly string[]): Promise<number> {
     const { fullHelp, shortHelp } = await import('./help.ts');
     return await print(given.command === 'help' ? shortHelp() : fullHelp());
   }
+  const npmAdvice = explainNpmOptions(process.env);
+  if (npmAdvice !== undefined) printProblem(`funknode: ${npmAdvice}`);
   const { flags, environmentPrefix, hasEtcdFileFlag } = given;
   const file = given.configFile ?? configFileFromEnvironment(process.env, environmentPrefix);
   const sources = { flags, environment: process.env, environmentPrefix, file, hasEtcdFileFlag };

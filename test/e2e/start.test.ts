@@ -101,6 +101,12 @@ describe('npm start', () => {
     await second.stopGracefully();
   });
 
+  it('explains that options belong after two dashes', async () => {
+    const mistaken = new NpmStart('npm', [...NPM_START.slice(0, -1), '--cluster-name', 'shop']);
+    await mistaken.says(/npm did not pass on --cluster-name; .*npm start -- --cluster-name/);
+    assert.equal((await mistaken.ended).code, 2);
+  });
+
   it('restores the same three nodes and cluster when it is run three times again after all have stopped', async () => {
     const cluster = freshClusterName();
     const identities = async (nodes: readonly NpmStart[]): Promise<string[]> => {
