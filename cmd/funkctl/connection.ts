@@ -1,7 +1,7 @@
 /**
  * Connects to a node. If `--endpoint` is given, it uses that address. Otherwise it tries, in order, a node on this
  * machine at the default port, the nodes in the cluster that the user is logged in to, and the first responsive node
- * that mDNS finds.
+ * that mDNS finds in the named cluster or, without a name, in the only cluster on this machine.
  */
 import { lookup } from 'node:dns/promises';
 import {
@@ -17,6 +17,7 @@ import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { candidates, chooseInterface, thisHost } from '../../src/config/host-interface.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
 import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
+import { formatList } from '../../src/model/text/lists.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError, exitCodeOf } from './exit-codes.ts';
 import { rememberNodes } from './known-nodes.ts';
 import type { GlobalOptions } from './options.ts';
@@ -100,7 +101,30 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
     if (found.length === 0) break;
   }
   const name = options.clusterName ?? DEFAULT_CLUSTER_NAME;
-  throw noNodeError(`${local}, and mDNS found no reachable node of cluster "${name}"`);
+  const tried = `${local}, and mDNS found no reachable node of cluster "${name}"`;
+  if (options.clusterName !== undefined) throw noNodeError(tried);
+  return await connectToOnlyLocalCluster(options, tried);
+}
+
+/**
+ * Connects to the only cluster that has nodes on this machine, as if one of them had the default port. Any other
+ * cluster must be chosen by name, because it may be somebody else's.
+ */
+async function connectToOnlyLocalCluster(options: GlobalOptions, tried: string): Promise<ManagementClient> {
+  const { searchClusters } = await import('./mdns.ts');
+  const nodes = await searchClusters(options, MDNS_SEARCH_MS);
+  const addresses = ownAddresses(options.interface);
+  const local = nodes.filter(({ endpoint }) => addresses.includes(endpoint.host));
+  const [clusterName, ...others] = new Set(local.map((node) => node.clusterName));
+  if (clusterName !== undefined && others.length === 0) {
+    const endpoints = local.slice(0, CANDIDATES_MAX).map(({ endpoint }) => endpoint);
+    const client = await connectToFirst(endpoints, { ...options, clusterName });
+    if (client !== undefined) return client;
+  }
+  const names = [...new Set(nodes.map((node) => `"${printable(node.clusterName)}"`))];
+  if (names.length === 0) throw noNodeError(tried);
+  const found = formatList(names, CANDIDATES_MAX);
+  throw new ExitError(EXIT_UNREACHABLE, `${tried}, but it found ${found}: choose a cluster with --cluster-name`);
 }
 
 /**

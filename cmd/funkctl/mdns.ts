@@ -1,6 +1,8 @@
 /** Searches with mDNS on the interface given by `--interface`, or on all interfaces by default. */
+import type { Endpoint } from '../../src/model/endpoint.ts';
 import { errorMessage } from '../../src/model/text/error-text.ts';
 import { browse } from '../../src/servers/discovery/browse.ts';
+import { announcedCluster, parseInstanceLabel } from '../../src/servers/discovery/records.ts';
 import type { FoundService } from '../../src/servers/discovery/service-table.ts';
 import { chooseInterface, type HostInterface, thisHost } from '../../src/config/host-interface.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from './exit-codes.ts';
@@ -46,6 +48,18 @@ export async function searchMdns(
   }
   const byInstance = new Map(found.map((service) => [service.instance, service]));
   return [...byInstance.values()].sort((a, b) => (a.instance < b.instance ? -1 : 1));
+}
+
+/** Returns the management endpoints that respond within `forMs`, each with the name of its cluster. */
+export async function searchClusters(
+  options: GlobalOptions,
+  forMs: number,
+): Promise<readonly { readonly clusterName: string; readonly endpoint: Endpoint }[]> {
+  const found = await searchMdns(options, { forMs, wanted: 'everything', until: 'timeout' });
+  return found.flatMap(({ instance, text, endpoint }) => {
+    const clusterName = announcedCluster(text) ?? '';
+    return parseInstanceLabel(instance, clusterName, text)?.kind === 'mgmt' ? [{ clusterName, endpoint }] : [];
+  });
 }
 
 function interfacesFor(options: GlobalOptions): readonly HostInterface[] {

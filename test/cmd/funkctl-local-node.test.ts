@@ -1,4 +1,4 @@
-/** Tests `funkctl` without `--endpoint`, on a machine with one network interface where mDNS finds nothing. */
+/** Tests `funkctl` without `--endpoint`, on a machine with one network interface. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -8,6 +8,7 @@ import { describe, it } from 'node:test';
 import { addressOf, namespaceOf, Namespaces, skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
 import { freshClusterName, FUNKCTL, type NodeProcess, Scratch } from '../e2e/node-process.ts';
 import { kill } from '../e2e/program-runs.ts';
+import { until } from '../support/until.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 
 const INTERFACE_ENDPOINT = `${addressOf(1)}:7948`;
@@ -49,6 +50,25 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
         `no node responds at 127\\.0\\.0\\.1:7948 or ${INTERFACE_ENDPOINT}, and mDNS .*; set --endpoint .* management address`,
       ),
     );
+  });
+
+  it('finds the only cluster on this machine when the default port is free, and names several', async () => {
+    using namespaces = new Namespaces(1);
+    await using scratch = new Scratch();
+    const netns = namespaceOf(namespaces.prefix, 1);
+    const start = async (cluster: string, port: number): Promise<void> => {
+      const args = ['--bootstrap', '--zeroconf', '--management-endpoint', `127.0.0.1:${port}`];
+      const node = scratch.start({ id: `${cluster}1`, cluster, interface: '127.0.0.1', netns, args });
+      await node.waitFor('a cluster', ({ event }) => event === 'clusterFounded');
+    };
+    await start('lab', 8001);
+    await until('funkctl finds lab', async () => /^lab1 /m.test((await askIn(netns, 'members')).out));
+    assert.equal((await askIn(netns, '-n', 'shop', 'members')).code, 3);
+    await start('shop', 8002);
+    await until('funkctl names both clusters', async () => {
+      const { code, err } = await askIn(netns, 'members');
+      return (code === 3 && /found "lab".*"shop": choose a cluster with --cluster-name/.test(err)) || err;
+    });
   });
 });
 

@@ -94,13 +94,17 @@ export function parseInstanceLabel(
   clusterName: string,
   text: readonly string[],
 ): { readonly kind: ServiceKind; readonly nodeId: string } | undefined {
-  const announcedCluster = text.find((line) => line.startsWith('cluster='))?.slice('cluster='.length);
-  if (announcedCluster !== undefined && announcedCluster !== clusterName) return undefined;
+  if ((announcedCluster(text) ?? clusterName) !== clusterName) return undefined;
   for (const kind of ['serf', 'mgmt'] as const) {
     const prefix = `${clusterName}_${kind}_`;
     if (label.startsWith(prefix) && label.length > prefix.length) return { kind, nodeId: label.slice(prefix.length) };
   }
   return undefined;
+}
+
+/** Returns the cluster name in a service's TXT record, if it has one. */
+export function announcedCluster(text: readonly string[]): string | undefined {
+  return text.find((line) => line.startsWith('cluster='))?.slice('cluster='.length);
 }
 
 /**
