@@ -51,6 +51,14 @@ describe('poisonous entities', () => {
 });
 
 describe('funkctl entities', () => {
+  it('works through a non-member of an unsecured cluster', async () => {
+    await using shop = new Shop();
+    await shop.start('n1');
+    await shop.start('web', { node: { role: 'non-member' } });
+    await shop.ask('web', 'call', 'Wallet', 'ann', 'add', 7);
+    assert.match(await shop.ctl('entities list Wallet', { at: 'web' }), /^KEY.*\nann +n1 /);
+  });
+
   for (const store of ['cluster store', 'PostgreSQL'])
     it(`works within a user's permissions (${store})`, {
       skip: store === 'PostgreSQL' && skipWithoutPostgres(),
@@ -74,6 +82,8 @@ describe('funkctl entities', () => {
       });
       assert.match(await shop.ctl('entities list Wallet', ann), /^KEY.*\nann +n1 +1 +none\nb'ob /);
       assert.match(await shop.ctl("entities show Wallet b'ob", ann), /State: +7$/);
+      assert.match(await shop.ctl('entities list Wallet', { user: 'ann', at: 'web' }), /^KEY.*\nann +n1 /);
+      await assert.rejects(shop.ctl('entities list Trouble', { user: 'ann', at: 'web' }), /user ann may not read/);
       for (const command of ['list Trouble', 'show Trouble a', 'alarms', 'delete Wallet ann'])
         await assert.rejects(shop.ctl(`entities ${command}`, ann), /permission|not allowed|may not/);
 
