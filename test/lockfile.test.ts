@@ -13,6 +13,7 @@ interface LockedPackage {
   readonly integrity?: string;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
   readonly hasInstallScript?: boolean;
+  readonly engines?: { readonly node?: string };
 }
 
 const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as {
@@ -42,6 +43,15 @@ describe('package-lock.json', () => {
     );
     assert.deepEqual(
       locked.filter(([path, entry]) => path !== '' && entry.integrity === undefined).map(([path]) => path),
+      [],
+    );
+  });
+
+  it('has no package that requires a later Node.js than 20, about which npm would warn', () => {
+    const startsAfter20 = (range: string): boolean => Number(/\d+/.exec(range)?.[0]) > 20;
+    const tooNew = locked.filter(([, { engines }]) => engines?.node?.split('||').every(startsAfter20) === true);
+    assert.deepEqual(
+      tooNew.map(([path]) => path),
       [],
     );
   });
