@@ -31,7 +31,10 @@ export function delayAfterFailuresMs(failures: number, { retryDelayMs = RETRY_DE
   return failures < 2 ? 0 : retryDelayMs * Math.min(2 ** (failures - 2), GROWTH_MAX);
 }
 
-/** Like {@link delayAfterFailuresMs}, but a `retryDelayMs` that the application has chosen also applies to the first retry. */
+/**
+ * Like {@link delayAfterFailuresMs}, but a `retryDelayMs` that the application has chosen also applies to the first
+ * retry.
+ */
 export function itemDelayMs(failures: number, options: RetryOptions): number {
   return delayAfterFailuresMs(options.retryDelayMs === undefined ? failures : failures + 1, options);
 }
