@@ -367,7 +367,7 @@ export function manyListeners(controller: AbortController): AbortController {
   return controller;
 }
 
-interface Write {
+interface AuditedWrite {
   readonly key: string;
   readonly revision: Revision;
 }
@@ -379,8 +379,8 @@ interface Write {
  * any write was lost, the latest one was lost too.
  */
 class SessionAudit {
-  #written: Write | undefined;
-  #deleted: Write | undefined;
+  #written: AuditedWrite | undefined;
+  #deleted: AuditedWrite | undefined;
 
   /** Records a write to a key that exists until the lease expires or is revoked. */
   wrote(key: string, revision: Revision): void {
@@ -393,7 +393,7 @@ class SessionAudit {
 
   async hasLostWrites(store: Store): Promise<boolean> {
     const [written, deleted] = [this.#written, this.#deleted];
-    const find = async (write: Write | undefined) =>
+    const find = async (write: AuditedWrite | undefined) =>
       write && (await store.read(reading(write.key, { keysOnly: true }))).kvs[0];
     const [lane, returned] = await Promise.all([find(written), find(deleted)]);
     if (written !== undefined && (lane?.modRevision ?? 0) < written.revision) return true;

@@ -7,7 +7,7 @@ import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Entity } from '../../../src/entities.ts';
 import { EntityRuntime } from '../../../src/entities/runtime.ts';
-import type { Store } from '../../../src/entities/store.ts';
+import type { EntityStore } from '../../../src/entities/store.ts';
 import { decodeValue } from '../../../src/entities/values.ts';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 import { type Entry, impatientOptions, type Operation } from '../entity-history.ts';
@@ -110,7 +110,7 @@ let isHolding = false;
 let unfinishedCalls = 0;
 
 /** Delays writes and their responses, so that faults often find one in flight. */
-const slowStore = (store: Store): Store => ({
+const slowStore = (store: EntityStore): EntityStore => ({
   read: (entity) => store.read(entity),
   due: (before, after, limit) => store.due(before, after, limit),
   close: () => store.close(),

@@ -26,6 +26,8 @@ import { encodeMessage } from '../../../wire/etcd/message-codec.ts';
 import { jsonToMessage } from './json-codec.ts';
 import { parseExactJson } from './json-numbers.ts';
 
+const TOO_LARGE_TEXT = 'etcdserver: request is too large';
+
 export interface Page {
   readonly status: number;
   readonly contentType: string;
@@ -203,7 +205,6 @@ function refuse(request: IncomingMessage, response: ServerResponse, status: Grpc
   sendError(response, status);
 }
 
-const TOO_LARGE_TEXT = 'etcdserver: request is too large';
 /**
  * The maximum number of requests in a streaming call's body. It is limited because they are all decoded in a single
  * event loop turn.
