@@ -6,10 +6,9 @@ import type { Context } from './context.ts';
 import { CronExpression, type CronTimes } from './cron.ts';
 import { StoreRefusedError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener, errorReporter } from './failure-reports.ts';
-import type { Term } from './hold.ts';
-import { JobTerm } from './job-term.ts';
+import type { Hold, Term } from './hold.ts';
 import { isNodeStarting, isOutage, pause } from './outage-retry.ts';
-import { backoffMs, type RetryOptions } from './retry-policy.ts';
+import { delayAfterFailuresMs, type RetryOptions } from './retry-policy.ts';
 import { formatTime, RunArbiter } from './run-arbiter.ts';
 import { type RunRecord, spanBefore } from './run-record.ts';
 import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
@@ -150,7 +149,7 @@ export class Schedule implements AsyncDisposable {
         if (this.#isOver) return;
         if (!isOutage(error)) errors += 1;
         if (!isNodeStarting(error, errors)) this.#reportStall(error);
-        await this.#sleep(Math.max(STORE_RETRY_MS, backoffMs(errors, { retryDelayMs: STORE_RETRY_MS })));
+        await this.#sleep(Math.max(STORE_RETRY_MS, delayAfterFailuresMs(errors, { retryDelayMs: STORE_RETRY_MS })));
       }
     }
   }
@@ -209,7 +208,7 @@ export class Schedule implements AsyncDisposable {
     const mayRepeat = (this.#options.catchUp === true || this.#maxAttempts > 1) && failures < this.#maxAttempts;
     const isCurrent = at <= now && this.#times.next(at) > now;
     if (state === 'done' || !mayRepeat || !isCurrent) return Number.POSITIVE_INFINITY;
-    return backoffMs(failures, this.#options) - this.#arbiter.unchangedMs;
+    return delayAfterFailuresMs(failures, this.#options) - this.#arbiter.unchangedMs;
   }
 
   async #start(state: ScheduleState, at: number): Promise<void> {
@@ -345,4 +344,46 @@ export class Schedule implements AsyncDisposable {
 
 function stoppedBy({ by }: RunRecord): Outcome {
   return { state: 'aborted', error: `${by} stopped the schedule`, isFailure: false };
+}
+
+/** Tracks a job's `Term`, and whether the job was interrupted. */
+class JobTerm {
+  readonly #hold: Hold;
+  readonly #signal: AbortSignal;
+  #isObserved = false;
+
+  /** The job's signal is aborted when the hold is lost, or when `stopped` is aborted. */
+  constructor(hold: Hold, stopped: AbortSignal) {
+    this.#hold = hold;
+    this.#signal = AbortSignal.any([hold.signal, stopped]);
+  }
+
+  get isAborted(): boolean {
+    return this.#signal.aborted;
+  }
+
+  /**
+   * Whether the job may have returned early because it was aborted. A job that honors its signal may return normally
+   * with its work half done, so its result is discarded after an abort. This does not apply to a job that has never
+   * used `signal` or `held`.
+   */
+  get mayHaveEndedEarly(): boolean {
+    return this.#isObserved && this.isAborted;
+  }
+
+  /** Adds the properties of a {@link Term} to the job's argument. */
+  addTo<Fields extends object>(fields: Fields): Fields & Term {
+    const observe = (): AbortSignal => {
+      this.#isObserved = true;
+      return this.#signal;
+    };
+    return {
+      ...fields,
+      token: this.#hold.token,
+      get signal(): AbortSignal {
+        return observe();
+      },
+      held: () => !observe().aborted && this.#hold.held(),
+    };
+  }
 }

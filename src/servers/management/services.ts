@@ -1,4 +1,7 @@
-/** Maps each service's methods to their handlers. */
+/**
+ * Maps each service to its modules in `handlers/`. A unary method's handler is the export that is named after it, such
+ * as `getStatus` for `GetStatus`.
+ */
 import type {
   handleBidiStreamingCall,
   handleServerStreamingCall,
@@ -6,55 +9,21 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import type { MethodDefinition } from '@grpc/proto-loader';
-import { indexByMethod, type Services } from '../../api/management/methods.ts';
+import { indexByMethod, METHODS, type Services } from '../../api/management/methods.ts';
 import { assert } from '../../base/assert.ts';
-import { confirmShardMap } from './handlers/clusterfunk/confirm-shard-map.ts';
-import { findEndpoint } from './handlers/clusterfunk/find-endpoint.ts';
-import { getStatus } from './handlers/clusterfunk/get-status.ts';
-import { listEndpoints } from './handlers/clusterfunk/list-endpoints.ts';
-import { listNodes } from './handlers/clusterfunk/list-nodes.ts';
-import { listShards } from './handlers/clusterfunk/list-shards.ts';
-import { stepDown } from './handlers/clusterfunk/step-down.ts';
-import { changeManagepbMembers, changeMembers } from './handlers/membership.ts';
-import { backup } from './handlers/node/backup.ts';
-import { configureShards } from './handlers/node/configure-shards.ts';
-import { drain, undrain } from './handlers/node/drain.ts';
-import { forceLeave } from './handlers/node/force-leave.ts';
-import { getShardDistribution } from './handlers/node/get-shard-distribution.ts';
-import { getShardMap, locateKey } from './handlers/node/get-shard-map.ts';
-import { getNodeStatus } from './handlers/node/get-status.ts';
-import { join } from './handlers/node/join.ts';
-import { listNodeEndpoints } from './handlers/node/list-endpoints.ts';
-import { listMembers } from './handlers/node/list-members.ts';
-import { getLoad, reportLoad } from './handlers/node/load.ts';
-import { manageKeys } from './handlers/node/manage-keys.ts';
-import { own } from './handlers/node/own.ts';
-import { owns } from './handlers/node/owns.ts';
-import { planShards } from './handlers/node/plan-shards.ts';
-import { query } from './handlers/node/query.ts';
-import { giveRestartPermit, takeRestartPermit } from './handlers/node/restart-permit.ts';
-import { roundTrip } from './handlers/node/round-trip.ts';
-import { sendEvent } from './handlers/node/send-event.ts';
-import { stepDownAsLeader } from './handlers/node/step-down.ts';
-import { type WatchLimits, watch } from './handlers/node/watch.ts';
-import { deleteKeys } from './handlers/kv/delete.ts';
-import { exchange } from './handlers/kv/exchange.ts';
-import { putKey } from './handlers/kv/put.ts';
-import { rangeKeys } from './handlers/kv/range.ts';
-import { closeSession, openSession } from './handlers/kv/sessions.ts';
-import { transact } from './handlers/kv/txn.ts';
-import { entityHandler } from './handlers/operations/entities.ts';
-import { pause, resume } from './handlers/operations/pause.ts';
-import { readEvents } from './handlers/operations/read-events.ts';
-import { setTiming } from './handlers/operations/set-timing.ts';
-import { reload } from './handlers/operations/reload.ts';
-import { createToken, listTokens, revokeTokens } from './handlers/security/tokens.ts';
-import { finishSecuring } from './handlers/security/finish-securing.ts';
-import { exchangeAuthority } from './handlers/security/exchange-authority.ts';
-import { issueCertificate } from './handlers/security/issue-certificate.ts';
-import { readAudit } from './handlers/security/read-audit.ts';
-import { changeRole, changeUser, listUsers } from './handlers/security/users.ts';
-import { whoAmI } from './handlers/security/who-am-i.ts';
+import * as certificates from './handlers/certificates.ts';
+import * as clusterfunk from './handlers/clusterfunk.ts';
+import { exchange } from './handlers/exchange.ts';
+import * as gossip from './handlers/gossip.ts';
+import * as kv from './handlers/kv.ts';
+import * as maintenance from './handlers/maintenance.ts';
+import * as operations from './handlers/operations.ts';
+import { own } from './handlers/own.ts';
+import * as shards from './handlers/shards.ts';
+import * as status from './handlers/status.ts';
+import * as tokens from './handlers/tokens.ts';
+import * as users from './handlers/users.ts';
+import { type WatchLimits, watch } from './handlers/watch.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import { type HandlerContext, streaming, type UnaryHandler, unary } from './rpc.ts';
 
@@ -76,7 +45,9 @@ type Handler<Definition> =
  * error.
  */
 export type HandlerTable<Of = Services> = {
-  readonly [Service in keyof Of]: { readonly [Method in keyof Of[Service]]: Handler<Of[Service][Method]> };
+  readonly [Service in keyof Of]: {
+    readonly [Method in keyof Of[Service] & string as Uncapitalize<Method>]: Handler<Of[Service][Method]>;
+  };
 };
 
 /**
@@ -95,84 +66,29 @@ export interface StreamOptions {
 export function createHandlers({ streams, exchanges, watchLimits }: StreamOptions): Handlers {
   const table: HandlerTable = {
     'managepb.ClusterManagement': {
-      GetStatus: getStatus,
-      ListNodes: listNodes,
-      AddNode: changeManagepbMembers('AddNode'),
-      RemoveNode: changeManagepbMembers('RemoveNode'),
-      StepDown: stepDown,
-      ListShards: listShards,
-      FindEndpoint: findEndpoint,
-      ListEndpoints: listEndpoints,
+      ...clusterfunk,
+      addNode: maintenance.changeManagepbMembers('AddNode'),
+      removeNode: maintenance.changeManagepbMembers('RemoveNode'),
     },
-    'clusterpb.ClusterLeaderService': {
-      ConfirmShardMap: confirmShardMap,
-    },
+    'clusterpb.ClusterLeaderService': clusterfunk,
     'funk.v1.Node': {
-      Owns: owns,
-      GetStatus: getNodeStatus,
-      ListMembers: listMembers,
-      ListEndpoints: listNodeEndpoints,
-      GetShardMap: getShardMap,
-      LocateKey: locateKey,
-      ReportLoad: reportLoad,
-      GetLoad: getLoad,
-      GetShardDistribution: getShardDistribution,
-      PlanShards: planShards,
-      ConfigureShards: configureShards,
-      AddNode: changeMembers('AddNode'),
-      RemoveNode: changeMembers('RemoveNode'),
-      StepDown: stepDownAsLeader,
-      Drain: drain,
-      Undrain: undrain,
-      TakeRestartPermit: takeRestartPermit,
-      GiveRestartPermit: giveRestartPermit,
-      Join: join,
-      RoundTrip: roundTrip,
-      SendEvent: sendEvent,
-      ForceLeave: forceLeave,
-      ManageKeys: manageKeys,
-      Watch: { create: (context) => watch(context, streams, watchLimits) },
-      Query: { create: (context, method) => streaming(context, streams, { method, handler: query }) },
-      Backup: { create: (context, method) => streaming(context, streams, { method, handler: backup }) },
+      ...status,
+      ...shards,
+      ...gossip,
+      ...maintenance,
+      watch: { create: (context) => watch(context, streams, watchLimits) },
+      query: { create: (context, method) => streaming(context, streams, { method, handler: gossip.query }) },
+      backup: { create: (context, method) => streaming(context, streams, { method, handler: maintenance.backup }) },
     },
-    'funk.v1.Kv': {
-      Range: rangeKeys,
-      Put: putKey,
-      Delete: deleteKeys,
-      Txn: transact,
-      OpenSession: openSession,
-      CloseSession: closeSession,
-      Exchange: { create: (context) => exchange(context, exchanges) },
-    },
-    'funk.v1.Security': {
-      WhoAmI: whoAmI,
-      ReadAudit: readAudit,
-      CreateToken: createToken,
-      ListTokens: listTokens,
-      RevokeTokens: revokeTokens,
-      IssueCertificate: issueCertificate,
-      FinishSecuring: finishSecuring,
-      ExchangeAuthority: exchangeAuthority,
-      ListUsers: listUsers,
-      ChangeUser: changeUser,
-      ChangeRole: changeRole,
-    },
-    'funk.v1.Operations': {
-      ReadEvents: readEvents,
-      Reload: reload,
-      ListEntities: entityHandler('ListEntities'),
-      GetEntity: entityHandler('GetEntity'),
-      DeleteEntity: entityHandler('DeleteEntity'),
-      ListFailingAlarms: entityHandler('ListFailingAlarms'),
-      SetTiming: setTiming,
-      Pause: pause,
-      Resume: resume,
-    },
-    'funk.v1.Ownership': {
-      Own: { create: (context) => own(context, exchanges) },
-    },
+    'funk.v1.Kv': { ...kv, delete: kv.deleteKeys, exchange: { create: (context) => exchange(context, exchanges) } },
+    'funk.v1.Security': { ...certificates, ...tokens, ...users },
+    'funk.v1.Operations': operations,
+    'funk.v1.Ownership': { own: { create: (context) => own(context, exchanges) } },
   };
-  return indexByMethod<unknown>(table) as Handlers;
+  // Look up only the declared methods, because the modules also export helpers.
+  const exported = indexByMethod<unknown>(table);
+  const handlerOf = (method: string): unknown => exported.get(method.replace(/\/./, (start) => start.toLowerCase()));
+  return new Map([...indexByMethod(METHODS).keys()].map((method) => [method, handlerOf(method)])) as Handlers;
 }
 
 /** Adapts a service's handlers to grpc-js. */

@@ -10,8 +10,8 @@ import {
   type Services,
 } from '../../../src/api/management/methods.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
-import { drain } from '../../../src/servers/management/handlers/node/drain.ts';
-import { roundTrip } from '../../../src/servers/management/handlers/node/round-trip.ts';
+import { drain } from '../../../src/servers/management/handlers/maintenance.ts';
+import { roundTrip } from '../../../src/servers/management/handlers/gossip.ts';
 import type { HandlerTable } from '../../../src/servers/management/services.ts';
 
 type Drain = Services['funk.v1.Node']['Drain'];
@@ -43,10 +43,10 @@ describe('the table of management methods', () => {
 
   it('does not compile without a matching handler for a new method', () => {
     type Table = HandlerTable<{ readonly service: { readonly Drain: Drain; readonly NewMethod: Drain } }>;
-    void ({ service: { Drain: drain, NewMethod: drain } } satisfies Table);
+    void ({ service: { drain, newMethod: drain } } satisfies Table);
     // @ts-expect-error NewMethod has no handler
-    void ({ service: { Drain: drain } } satisfies Table);
+    void ({ service: { drain } } satisfies Table);
     // @ts-expect-error the handler takes another request type
-    void ({ service: { Drain: drain, NewMethod: roundTrip } } satisfies Table);
+    void ({ service: { drain, newMethod: roundTrip } } satisfies Table);
   });
 });
