@@ -4,13 +4,14 @@ import { describe, it } from 'node:test';
 import { readTracked, trackedPaths } from './tools/source-tree.ts';
 
 /**
- * The pages that released messages, alert rules, unit files and protobuf definitions name, each with the links that
- * its readers need.
+ * The pages that released messages, READMEs, alert rules, unit files and protobuf definitions name, each with the links
+ * that its readers need.
  */
 const RELEASED_PAGES: Readonly<Record<string, readonly string[]>> = {
   'docs/deploy.md': ['guides/servers.md'],
   'docs/metrics.md': ['reference/metrics.md'],
   'docs/ownership.md': ['internals/ownership.md'],
+  'docs/reference/scaling.md': ['limits.md#scaling'],
   'docs/security.md': [
     'guides/certificates.md#replacing-all-certificates',
     'guides/gossip-encryption.md#rejected-gossip-messages',
@@ -19,7 +20,9 @@ const RELEASED_PAGES: Readonly<Record<string, readonly string[]>> = {
 };
 
 const paths: readonly string[] = trackedPaths();
-const pages: readonly string[] = paths.filter((path) => /^docs\/(?:guides|reference|internals)\/.*\.md$/.test(path));
+const pages: readonly string[] = paths.filter(
+  (path) => /^docs\/(?:guides|reference|internals)\/.*\.md$/.test(path) && !(path in RELEASED_PAGES),
+);
 
 describe('the manual', () => {
   it('forwards readers from the pages that released versions name', () => {

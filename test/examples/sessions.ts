@@ -56,7 +56,6 @@ const LOST_MAJORITY = 'docs/guides/lost-majority.md';
 const MIGRATING = 'docs/guides/migrating.md';
 const MONITORING = 'docs/guides/monitoring.md';
 const RECOVERY = 'docs/guides/recovery.md';
-const SECURED_TOUR = 'docs/guides/secured-tour.md';
 const SECURITY = 'docs/guides/security.md';
 const SERVERS = 'docs/guides/servers.md';
 const TOUR = 'docs/guides/tour.md';
@@ -84,7 +83,7 @@ export const SESSIONS: readonly Session[] = [
     nodes: 3,
     steps: [
       { page: 'README.md', block: 'funkctl shards', prints: /^n3 .*alive.*Total shards: 10000/msu },
-      { page: TOUR, block: 'funkctl nodes', prints: /^Voters: +3.*n3 +Voter/msu },
+      { page: TOUR, block: 'funkctl status', prints: /^Voters: +3.*n3 +Voter/msu },
       {
         page: TOUR,
         block: 'funkctl watch',
@@ -348,27 +347,27 @@ export const SESSIONS: readonly Session[] = [
     only: { security: 'secured', placement: 'remote', because: 'it starts the program with --secure' },
     steps: [
       {
-        page: SECURED_TOUR,
+        page: TOUR,
         block: 'funknode --secure',
         background: 'first',
         after: `${awaitReady('first')}; until funkctl members; do sleep 0.5; done`,
       },
       ...['second', 'third'].map((name) => ({
-        page: SECURED_TOUR,
+        page: TOUR,
         block: '--token fnk1-…',
         replace: { '--token fnk1-…': NEW_TOKEN },
         background: name,
         after: awaitReady(name),
       })),
       {
-        page: SECURED_TOUR,
-        block: 'funkctl nodes',
+        page: TOUR,
+        block: /^\$ npx --no -- funkctl nodes/u,
         before: awaitOutput('funkctl status', 'Voters: *3'),
         prints: /(?: Voter +alive\n.*){3}/u,
       },
-      { page: SECURED_TOUR, block: 'shared.lock(', saveAs: 'lock.mjs' },
+      { page: TOUR, block: 'shared.lock(', saveAs: 'lock.mjs' },
       {
-        page: SECURED_TOUR,
+        page: TOUR,
         block: 'node lock.mjs',
         prints: /^(?:acquired the lock, fencing token \d+\nreleasing the lock\n){2}$/u,
       },
@@ -399,21 +398,21 @@ export const SESSIONS: readonly Session[] = [
     only: { security: 'plain', placement: 'remote', because: 'it starts the program with http:// URLs' },
     env: { HOST1: '10.0.0.1', HOST2: '10.0.0.2', HOST3: '10.0.0.3' },
     steps: [
-      { page: 'docs/guides/easegress.md', block: '--initial-cluster', background: 'machine-1' },
+      { page: MIGRATING, block: '--initial-cluster $CLUSTER', background: 'machine-1' },
       {
-        page: 'docs/guides/easegress.md',
-        block: '--initial-cluster',
+        page: MIGRATING,
+        block: '--initial-cluster $CLUSTER',
         replace: { '"machine-1"': '"machine-2"', ' $HOST1': ' $HOST2', ' http://$HOST1': ' http://$HOST2' },
         background: 'machine-2',
         after: awaitReady('machine-1'),
       },
       {
-        page: 'docs/guides/easegress.md',
+        page: MIGRATING,
         block: '"secondary"',
         background: 'machine-4',
         after: awaitReady('machine-4'),
       },
-      { page: 'docs/guides/easegress.md', block: 'get member', prints: /^machine-4 +secondary/mu },
+      { page: MIGRATING, block: 'get member', prints: /^machine-4 +secondary/mu },
     ],
   },
 ];

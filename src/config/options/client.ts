@@ -49,7 +49,7 @@ export interface ClientOptions {
   readonly listenMetricsUrls?: string | readonly string[] | undefined;
   /**
    * The maximum total size of keys and values, in bytes. Writes that would exceed it are rejected. The maximum is
-   * 2 GiB. Default: 0, which means 512 MiB, or less if the memory limit of the process requires it.
+   * 2,032 MiB. Default: 0, which means 512 MiB, or less if the memory limit of the process requires it.
    */
   readonly quotaBackendBytes?: number | undefined;
   /** Whether `autoCompactionRetention` is a time or a number of revisions. Default: `periodic`. */
@@ -139,7 +139,7 @@ export const CLIENT_OPTIONS: OptionTable<ClientValues> = {
   }),
   quotaBackendBytes: option(integerInRange(0, Number.MAX_SAFE_INTEGER).default(0), {
     group: 'Data',
-    text: 'maximum total size of keys and values, up to 2 GiB; use the same value on all nodes. Writes that would exceed the quota are rejected until keys are deleted; 0 selects 512 MiB, or less if the memory limit requires it',
+    text: 'maximum total size of keys and values, up to 2,032 MiB; use the same value on all nodes. Writes that would exceed the quota are rejected until keys are deleted; 0 selects 512 MiB, or less if the memory limit requires it',
     expected: 'a whole number of bytes',
     valueName: 'bytes',
     fallback: '0',
