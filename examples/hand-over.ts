@@ -1,123 +1,140 @@
 /**
  * Shows how state can move with its shard. Two nodes keep a counter per shard in memory. When a shard moves, its old
- * owner finishes in-flight requests and hands over the counter, and the new owner loads it before it starts serving.
- * After building, run `node dist/examples/hand-over.js`. The example exits when it is done.
+ * owner hands over the counter, and the new owner loads it before it starts serving. After `npm run build`, run
+ * `node dist/examples/hand-over.js`. The example exits when it is done.
  *
  * The handover is only an optimization, because a node that crashes cannot hand over its state. State that must not be
  * lost also has to be written to a store, together with the fencing token. Here, `store` plays that role.
  */
-import { filter, firstValueFrom, takeUntil, timer } from 'rxjs';
-import { FunkNode, type FunkNodeHooks, formatEndpoint, type NodeOptions } from '../src/index.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FunkNode, type FunkNodeHooks, formatEndpoint, type NodeOptions } from 'funknode';
 
-const SHARDS = 8;
-/** The timeout for each step. */
+const SHARDS = [0, 1, 2, 3, 4, 5, 6, 7];
 const STEP_TIMEOUT_MS = 20_000;
-
-interface Counter {
-  epoch: number;
-  value: number;
-}
-
-/** Stands in for a database that rejects writes whose fencing token is lower than one it has already seen. */
-const store = new Map<number, Counter>();
-
-function save(shard: number, counter: Counter): boolean {
-  const stored = store.get(shard);
-  if (stored !== undefined && stored.epoch > counter.epoch) return false;
-  store.set(shard, { ...counter });
-  return true;
-}
-
-class Service {
-  readonly name: string;
-  readonly node: FunkNode;
-  readonly #counters: Map<number, Counter> = new Map();
-
-  constructor(name: string, options: NodeOptions) {
-    this.name = name;
-    this.node = new FunkNode({ ...options, nodeId: name }, this.#hooks());
-  }
-
-  /** Increments the shard's counter if this node currently owns the shard. */
-  count(shard: number): number | undefined {
-    const counter = this.#counters.get(shard);
-    if (this.node.owns(shard) === undefined || counter === undefined) return undefined;
-    counter.value += 1;
-    return save(shard, counter) ? counter.value : undefined;
-  }
-
-  #hooks(): FunkNodeHooks {
-    return {
-      onAcquire: async ({ shards, epoch }) => {
-        let handedOver = 0;
-        for (const { shard, state } of shards) {
-          if (state !== undefined) handedOver += 1;
-          const value = state === undefined ? (store.get(shard)?.value ?? 0) : Number(Buffer.from(state).toString());
-          this.#counters.set(shard, { epoch, value });
-        }
-        say(
-          `${this.name}: acquired ${shards.length} shards with fencing token ${epoch}, ${handedOver} of them with state from the previous owner`,
-        );
-      },
-      onRelease: async (_shards, _deadlineMs, release) => {
-        for (const { shard } of release.shards) {
-          const counter = this.#counters.get(shard);
-          this.#counters.delete(shard);
-          if (counter !== undefined) release.handOver(shard, Buffer.from(String(counter.value)));
-        }
-        const to = new Set(release.shards.map((one) => one.to?.node ?? 'nobody'));
-        say(`${this.name}: releasing ${release.shards.length} shards to ${[...to].join(', ')}`);
-      },
-    };
-  }
-}
-
-function say(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
-
-/** Increments every shard's counter once, on the node that owns the shard. */
-function countAll(services: readonly Service[]): string {
-  const values = Array.from({ length: SHARDS }, (_, shard) => {
-    for (const service of services) {
-      const value = service.count(shard);
-      if (value !== undefined) return `${service.name}=${value}`;
-    }
-    return '-';
-  });
-  return values.join(' ');
-}
-
-/** Resolves when every shard has an owner. */
-async function allServed(services: readonly Service[]): Promise<void> {
-  const isServed = (shard: number): boolean => services.some(({ node }) => node.owns(shard) !== undefined);
-  const served = timer(0, 20).pipe(filter(() => Array.from({ length: SHARDS }, (_, shard) => shard).every(isServed)));
-  await firstValueFrom(served.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
-}
+const POLL_INTERVAL_MS = 20;
 
 const common: NodeOptions = {
   clusterName: `hand-over-${process.pid}`,
   interface: '127.0.0.1',
   inMemory: true,
-  shards: SHARDS,
+  shards: SHARDS.length,
 };
-const a = new Service('a', { ...common, bootstrap: true });
-await a.node.start();
-await allServed([a]);
-say(`counters: ${countAll([a])}`);
 
-const gossip = a.node.view().endpoints.get('ep.serf');
-if (gossip === undefined) throw new Error('the node has started but has not published its endpoints');
-const b = new Service('b', { ...common, join: formatEndpoint(gossip) });
-await b.node.start();
-const hasHalf = b.node.streams.shardMaps.pipe(filter((map) => map.owners.length === 2));
-await firstValueFrom(hasHalf.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
-await allServed([a, b]);
-say(`counters: ${countAll([a, b])}`);
+/** Stands in for a database that rejects writes whose fencing token is lower than one it has already seen. */
+class FencedStore {
+  readonly #rows: Map<number, { readonly value: number; readonly token: number }> = new Map();
 
-// A graceful stop first hands over all shards.
-await a.node.stop();
-await allServed([b]);
-say(`counters: ${countAll([b])}`);
-await b.node.stop();
-say('done');
+  load(shard: number): number {
+    return this.#rows.get(shard)?.value ?? 0;
+  }
+
+  save(shard: number, value: number, token: number): void {
+    const newest = this.#rows.get(shard)?.token ?? 0;
+    if (token < newest) throw new Error(`fencing token ${token} for shard ${shard} is older than ${newest}`);
+    this.#rows.set(shard, { value, token });
+  }
+}
+
+const store = new FencedStore();
+
+class CounterService {
+  readonly node: FunkNode;
+  readonly #counters: Map<number, number> = new Map();
+
+  constructor(options: NodeOptions) {
+    this.node = new FunkNode({ ...common, ...options }, this.#hooks());
+  }
+
+  /** Increments a shard's counter and returns its value. Throws if this node does not own the shard. */
+  increment(shard: number): number {
+    const ownership = this.node.owns(shard);
+    const counter = this.#counters.get(shard);
+    if (ownership === undefined || counter === undefined)
+      throw new Error(`${this.node.id} does not own shard ${shard}`);
+    // Save first, so that memory never holds a value that the store has rejected.
+    store.save(shard, counter + 1, ownership.epoch);
+    this.#counters.set(shard, counter + 1);
+    return counter + 1;
+  }
+
+  #hooks(): FunkNodeHooks {
+    return {
+      onAcquire: async ({ shards, epoch }) => {
+        for (const { shard, state } of shards) {
+          this.#counters.set(shard, state === undefined ? store.load(shard) : decodeCounter(state));
+        }
+        const handedOver = shards.filter(({ state }) => state !== undefined).length;
+        console.log(
+          `${this.node.id}: acquired ${shards.length} shards with fencing token ${epoch}, ` +
+            `${handedOver} of them with state from the previous owner`,
+        );
+      },
+      onRelease: async (_shards, _deadlineMs, release) => {
+        for (const { shard } of release.shards) {
+          const counter = this.#counters.get(shard);
+          if (counter !== undefined) release.handOver(shard, encodeCounter(counter));
+          this.#counters.delete(shard);
+        }
+        const nextOwners = new Set(release.shards.map(({ to }) => to?.node ?? 'nobody'));
+        console.log(`${this.node.id}: releasing ${release.shards.length} shards to ${[...nextOwners].join(', ')}`);
+      },
+    };
+  }
+}
+
+function encodeCounter(value: number): Uint8Array {
+  return Buffer.from(String(value));
+}
+
+function decodeCounter(state: Uint8Array): number {
+  return Number(Buffer.from(state).toString());
+}
+
+async function start(node: FunkNode): Promise<void> {
+  await node.start();
+  await node.ready({ timeoutMs: STEP_TIMEOUT_MS });
+}
+
+/** Returns the address through which other nodes can join. */
+function gossipAddress(node: FunkNode): string {
+  const endpoint = node.view().endpoints.get('ep.serf');
+  if (endpoint === undefined) throw new Error(`${node.id} has not published its gossip endpoint`);
+  return formatEndpoint(endpoint);
+}
+
+/** Increments a counter on its owner, and waits if the shard is moving. A real service would use a router for this. */
+async function incrementOnOwner(services: readonly CounterService[], shard: number): Promise<string> {
+  const deadline = performance.now() + STEP_TIMEOUT_MS;
+  while (performance.now() < deadline) {
+    const owner = services.find(({ node }) => node.owns(shard) !== undefined);
+    if (owner !== undefined) return `${owner.node.id}=${owner.increment(shard)}`;
+    await sleep(POLL_INTERVAL_MS);
+  }
+  throw new Error(`shard ${shard} has had no owner for ${STEP_TIMEOUT_MS} ms`);
+}
+
+async function incrementAll(services: readonly CounterService[]): Promise<void> {
+  const results = await Promise.all(SHARDS.map((shard) => incrementOnOwner(services, shard)));
+  console.log(`counters: ${results.join(' ')}`);
+}
+
+/** `await using` stops the nodes when this function ends, even if a step fails. */
+async function main(): Promise<void> {
+  const a = new CounterService({ nodeId: 'a', bootstrap: true });
+  await using nodeA = a.node;
+  await start(nodeA);
+  await incrementAll([a]);
+
+  // Half of the shards move to b.
+  const b = new CounterService({ nodeId: 'b', join: gossipAddress(nodeA) });
+  await using nodeB = b.node;
+  await start(nodeB);
+  await incrementAll([a, b]);
+
+  // A graceful stop hands over the other half.
+  await nodeA.stop();
+  await incrementAll([b]);
+}
+
+await main();
+console.log('done');

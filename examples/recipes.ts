@@ -1,9 +1,11 @@
 /**
- * Runs every recipe in the manual in turn, exactly as it is shown there. After building, run it against the
+ * Runs every recipe in the manual in turn, exactly as it is shown there. After `npm run build`, run it against the
  * client endpoint of etcd or funknode: `node dist/examples/recipes.js 127.0.0.1:2379`. The example exits when it is
- * done.
+ * done, so its loops end with `break` where a service would keep running.
  */
-import { coordination, type QueueItem } from '../src/recipes.ts';
+import { EventEmitter, once as nextEvent } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { coordination, type QueueItem } from 'funknode/recipes';
 
 const shared = coordination(process.argv[2] ?? '127.0.0.1:2379', { namespace: `example-${process.pid}` });
 
@@ -38,16 +40,17 @@ async function election(): Promise<void> {
 }
 
 async function singleton(): Promise<void> {
-  const { promise: handled, resolve } = resolvable();
+  const emails = new EventEmitter();
   async function handleNextEmail(token: number, signal: AbortSignal): Promise<void> {
-    if (token > 0) await work('process an email', signal);
-    resolve();
-    await aborted(signal);
+    await work(`process an email with fencing token ${token}`, signal);
+    emails.emit('handled');
+    await sleep(100);
   }
+
   await using consumer = shared.singleton('mail-consumer', async ({ signal, token }) => {
     while (!signal.aborted) await handleNextEmail(token, signal);
   });
-  await handled;
+  await nextEvent(emails, 'handled');
   console.log(`${consumer.name} is running in this process: ${consumer.held()}`);
 }
 
@@ -63,7 +66,7 @@ async function schedule(): Promise<void> {
     await work(`send the report for ${at.toISOString()}`, signal);
     if (missed.length > 0) console.log(`${missed.length} reports were not sent`);
   });
-  await new Promise((resolve) => setTimeout(resolve, 1_500));
+  await sleep(1_500);
   await report.stop();
 }
 
@@ -101,7 +104,8 @@ async function transaction(): Promise<void> {
 }
 
 async function observer(): Promise<void> {
-  const buying = setInterval(() => void transaction(), 200);
+  // Keep buying apples, so that there is a change to observe.
+  const buying = setInterval(() => transaction().catch(console.error), 200);
   for await (const change of shared.observe('stock/')) {
     if (change.kind === 'list') console.log(`initial keys: ${change.entries.length}`);
     if (change.kind === 'put') console.log(`${change.entry.keyText} is ${change.entry.text}`);
@@ -170,23 +174,28 @@ async function barrier(): Promise<void> {
   console.log('all three participants reached the barrier');
 }
 
-function resolvable(): { readonly promise: Promise<void>; readonly resolve: () => void } {
-  let resolve = (): void => undefined;
-  const promise = new Promise<void>((settle) => {
-    resolve = settle;
-  });
-  return { promise, resolve };
+try {
+  await lock();
+  await semaphore();
+  await readWriteLock();
+  await election();
+  await singleton();
+  await once();
+  await schedule();
+  await ephemeralKey();
+  await serviceTracker();
+  await healthMonitor();
+  await transaction();
+  await observer();
+  await syncer();
+  await counter();
+  await queue();
+  await workers();
+  await delayedItems();
+  await failedItems();
+  await barrier();
+} finally {
+  // Closing releases everything that this process still holds, without waiting for its lease to expire.
+  await shared.close();
 }
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener('abort', () => resolve());
-  });
-}
-
-const recipes = [lock, semaphore, readWriteLock, election, singleton, once, schedule, ephemeralKey, serviceTracker];
-recipes.push(healthMonitor, transaction, observer, syncer, counter, queue, workers, delayedItems, failedItems, barrier);
-for (const recipe of recipes) await recipe();
-await shared.close();
 console.log('done');

@@ -1,24 +1,21 @@
 /**
  * Keeps a counter for each name. The counter is stored on the node that owns the name's shard, and can be reached
- * through any node. Two nodes run in one process, each with an HTTP server. After building, run
+ * through any node. Two nodes run in one process, each with an HTTP server. After `npm run build`, run
  * `node dist/examples/routing.js`. The example uses only loopback and memory, and exits when it is done.
+ *
+ * A counter starts again when its shard moves. hand-over.ts shows how to keep it.
  */
+import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { once } from 'node:events';
-import { filter, firstValueFrom, takeUntil, timer } from 'rxjs';
-import { FunkNode, formatEndpoint, type NodeOptions } from '../src/index.ts';
-import { HttpRouting, ShardRouter, shardOfString } from '../src/routing.ts';
+import { FunkNode, formatEndpoint, type NodeOptions } from 'funknode';
+import { HttpRouting, type Ownership, ShardRouter, shardOfString } from 'funknode/routing';
 
-/** The timeout for each step. */
+const HOST = '127.0.0.1';
 const STEP_TIMEOUT_MS = 20_000;
 const NAMES = ['ada', 'grace', 'edsger', 'barbara'];
 
-const common: NodeOptions = { clusterName: `routing-${process.pid}`, interface: '127.0.0.1', inMemory: true };
-
-function say(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
+const common: NodeOptions = { clusterName: `routing-${process.pid}`, interface: HOST, inMemory: true };
 
 /**
  * Extracts and decodes the name from a `/<name>` URL, so that `ann@x.com` and `ann%40x.com` have the same owner. If
@@ -29,44 +26,39 @@ function nameOf(url: string): string {
 }
 
 /** A node with its counters, and an HTTP server that accepts requests for any counter. */
-class CounterNode {
+class CounterService {
   readonly node: FunkNode;
-  port = 0;
+  readonly #server: Server = createServer();
+  /** The counters of each shard, by name. */
+  readonly #shards: Map<number, Map<string, number>> = new Map();
   #router: ShardRouter | undefined;
   #routing: HttpRouting | undefined;
-  #server: Server | undefined;
-  readonly #counts: Map<string, number> = new Map();
 
   constructor(options: NodeOptions) {
-    // Finish in-flight requests before a shard moves. New requests wait and are then sent to the next owner.
-    this.node = new FunkNode(
-      { ...common, ...options },
-      { onRelease: async (shards) => this.#router?.whenIdle(shards) },
-    );
+    this.node = new FunkNode({ ...common, ...options }, { onRelease: (shards) => this.#release(shards) });
   }
 
-  async start(nodes: number): Promise<void> {
+  get port(): number {
+    return (this.#server.address() as AddressInfo).port;
+  }
+
+  async start(): Promise<void> {
     await this.node.start();
     this.#router = new ShardRouter(this.node, { service: 'counter' });
     this.#routing = new HttpRouting(this.#router);
     const handler = this.#routing.handler(
       ({ url = '/' }, shardCount) => shardOfString(nameOf(url), shardCount),
       ({ url = '/' }, response, ownership) => {
-        const name = nameOf(url);
-        const count = (this.#counts.get(name) ?? 0) + 1;
-        this.#counts.set(name, count);
-        // Writes to a store should include the fencing token, to fence off an owner that was paused in the meantime.
-        response.end(`owner: ${this.node.id}, name: ${name}, count: ${count}, fencing token: ${ownership?.epoch}`);
+        // Only a request without a shard has no ownership.
+        if (ownership === undefined) response.writeHead(404).end();
+        else response.end(this.#increment(nameOf(url), ownership));
       },
     );
-    this.#server = createServer(handler).listen(0, '127.0.0.1');
+    this.#server.on('request', handler).listen(0, HOST);
     await once(this.#server, 'listening');
-    this.port = (this.#server.address() as AddressInfo).port;
-    await this.node.setEndpoint('counter', { host: '127.0.0.1', port: this.port });
-    const settled = this.node.streams.states.pipe(
-      filter((state) => state === 'Operational' && this.node.view().shardMap?.owners.length === nodes),
-    );
-    await firstValueFrom(settled.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
+    // The other nodes' routers forward requests to this endpoint.
+    await this.node.setEndpoint('counter', { host: HOST, port: this.port });
+    await this.node.ready({ timeoutMs: STEP_TIMEOUT_MS });
   }
 
   /** Moves the shards first, while the server still accepts requests, and then closes the server. */
@@ -74,29 +66,51 @@ class CounterNode {
     await this.node.stop();
     this.#routing?.close();
     this.#router?.close();
-    this.#server?.close();
+    this.#server.close();
+  }
+
+  #increment(name: string, { shard, epoch }: Ownership): string {
+    const counters = this.#shards.get(shard) ?? new Map<string, number>();
+    const count = (counters.get(name) ?? 0) + 1;
+    counters.set(name, count);
+    this.#shards.set(shard, counters);
+    // Writes to a store should include the fencing token, to fence off an owner that was paused in the meantime.
+    return `owner: ${this.node.id}, name: ${name}, count: ${count}, fencing token: ${epoch}`;
+  }
+
+  /** Finishes the requests in progress before the shards move. New requests wait, and then go to the next owner. */
+  async #release(shards: readonly number[]): Promise<void> {
+    await this.#router?.whenIdle(shards);
+    for (const shard of shards) this.#shards.delete(shard);
   }
 }
 
-async function requestAllNames(entryNode: CounterNode): Promise<void> {
+/** Returns the address through which other nodes can join. */
+function gossipAddress(node: FunkNode): string {
+  const endpoint = node.view().endpoints.get('ep.serf');
+  if (endpoint === undefined) throw new Error(`${node.id} has not published its gossip endpoint`);
+  return formatEndpoint(endpoint);
+}
+
+async function requestAllNames(via: CounterService): Promise<void> {
   for (const name of NAMES) {
-    const response = await fetch(`http://127.0.0.1:${entryNode.port}/${encodeURIComponent(name)}`);
-    say(`via ${entryNode.node.id}: ${response.status} ${await response.text()}`);
+    const url = `http://${HOST}:${via.port}/${encodeURIComponent(name)}`;
+    const response = await fetch(url, { signal: AbortSignal.timeout(STEP_TIMEOUT_MS) });
+    console.log(`via ${via.node.id}: ${response.status} ${await response.text()}`);
   }
 }
 
-const a = new CounterNode({ nodeId: 'a', bootstrap: true });
-await a.start(1);
+const a = new CounterService({ nodeId: 'a', bootstrap: true });
+await a.start();
 await requestAllNames(a);
 
-const gossip = a.node.view().endpoints.get('ep.serf');
-if (gossip === undefined) throw new Error('the node has started but has not published its endpoints');
-const b = new CounterNode({ nodeId: 'b', join: formatEndpoint(gossip) });
-await b.start(2);
+// With two nodes, a name has the same owner whichever node receives the request.
+const b = new CounterService({ nodeId: 'b', join: gossipAddress(a.node) });
+await b.start();
 await requestAllNames(a);
 await requestAllNames(b);
 
 await a.stop();
 await requestAllNames(b);
 await b.stop();
-say('done');
+console.log('done');

@@ -5,6 +5,8 @@
  */
 import type { Ownership } from '../../src/index.ts';
 
+const STORE_TIMEOUT_MS = 10_000;
+
 export interface Session {
   readonly value: number;
   /** The number of completed steps, which is used to detect a retried step. */
@@ -15,6 +17,12 @@ interface Cached extends Session {
   /**
    * The fencing token at the time the session was loaded. If the current token differs, the session may have changed.
    */
+  readonly token: number;
+}
+
+/** Accompanies every request to the store, so that it can reject those of a previous owner. */
+interface Fence {
+  readonly shard: number;
   readonly token: number;
 }
 
@@ -34,26 +42,29 @@ export class Counters {
    * node now owns the session.
    */
   add(session: string, step: number, { shard, epoch: token }: Ownership): Promise<Session> {
-    const before = this.#pending.get(session) ?? Promise.resolve();
-    const turn = before.catch(() => undefined).then(() => this.#add(session, step, { shard, token }));
-    this.#pending.set(session, turn);
-    return turn;
+    const previous = this.#pending.get(session) ?? Promise.resolve();
+    const result = previous.catch(() => undefined).then(() => this.#add(session, step, { shard, token }));
+    this.#pending.set(session, result);
+    return result;
   }
 
-  async #add(session: string, step: number, at: { readonly shard: number; readonly token: number }): Promise<Session> {
+  async #add(session: string, step: number, fence: Fence): Promise<Session> {
     const cached = this.#sessions.get(session);
-    const known = cached?.token === at.token ? cached : await this.#callStore(session, { ...at });
+    const known = cached?.token === fence.token ? cached : await this.#callStore(session, fence);
     if (step <= known.step) return known;
     const next = { value: known.value + 1, step };
-    await this.#callStore(session, { ...at, ...next });
-    this.#sessions.set(session, { ...next, token: at.token });
+    // If the write fails, it may still have taken effect, so the session must be loaded again.
+    this.#sessions.delete(session);
+    await this.#callStore(session, { ...fence, ...next });
+    this.#sessions.set(session, { ...next, token: fence.token });
     return next;
   }
 
-  async #callStore(session: string, write: object): Promise<Session> {
-    const body = JSON.stringify(write);
-    const answer = await fetch(`${this.#store}/${encodeURIComponent(session)}`, { method: 'POST', body });
-    if (!answer.ok) throw new Error(`the store rejected the write: ${answer.status} ${await answer.text()}`);
-    return (await answer.json()) as Session;
+  async #callStore(session: string, request: Fence & Partial<Session>): Promise<Session> {
+    const body = JSON.stringify(request);
+    const signal = AbortSignal.timeout(STORE_TIMEOUT_MS);
+    const response = await fetch(`${this.#store}/${encodeURIComponent(session)}`, { method: 'POST', body, signal });
+    if (!response.ok) throw new Error(`the store rejected the write: ${response.status} ${await response.text()}`);
+    return (await response.json()) as Session;
   }
 }

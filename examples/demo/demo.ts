@@ -48,21 +48,17 @@ class Service {
     this.management = (JSON.parse(line) as { management: string }).management;
   }
 
-  async end(signal: NodeJS.Signals): Promise<void> {
+  async stop(signal: NodeJS.Signals): Promise<void> {
     if (this.child.exitCode !== null || this.child.signalCode !== null) return;
-    const ended = once(this.child, 'exit');
+    const exited = once(this.child, 'exit');
     this.child.kill(signal);
-    const isEnded = await Promise.race([ended.then(() => true), sleep(EXIT_TIMEOUT_MS, false, { ref: false })]);
-    if (!isEnded) this.child.kill('SIGKILL');
+    const hasExited = await Promise.race([exited.then(() => true), sleep(EXIT_TIMEOUT_MS, false, { ref: false })]);
+    if (!hasExited) this.child.kill('SIGKILL');
   }
 }
 
-function say(line = ''): void {
-  process.stdout.write(`${line}\n`);
-}
-
 /** Formats the number of shards per owner, as in `ada 3334, barbara 3333, grace 3333`. */
-function shares({ owners, ownerOf }: ShardMap): string {
+function formatShares({ owners, ownerOf }: ShardMap): string {
   const counts = owners.map(() => 0);
   for (const owner of ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
   return owners.map(({ node }, i) => `${node} ${counts[i]}`).join(', ');
@@ -72,17 +68,17 @@ function shares({ owners, ownerOf }: ShardMap): string {
 async function waitForMap(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
   const wanted = [...owners].sort().join();
   for await (const { shardMap } of reader.clusterStates({ signal: AbortSignal.timeout(STARTUP_TIMEOUT_MS) })) {
-    const own = shardMap?.owners
+    const actual = shardMap?.owners
       .map(({ node }) => node as string)
       .sort()
       .join();
-    if (shardMap !== undefined && own === wanted) return shardMap;
+    if (shardMap !== undefined && actual === wanted) return shardMap;
   }
   throw new Error('the reader was closed');
 }
 
 /** Returns the shards whose owner differs between two shard maps. */
-function moved(before: ShardMap, after: ShardMap): Set<number> {
+function movedShards(before: ShardMap, after: ShardMap): Set<number> {
   const shards = new Set<number>();
   for (let shard = 0; shard < before.shardCount; shard++) {
     const [a, b] = [before.owners[before.ownerOf[shard] ?? 0], after.owners[after.ownerOf[shard] ?? 0]];
@@ -97,27 +93,27 @@ const services = new Map(NAMES.map((name) => [name as string, new Service(name, 
 try {
   await runScenario(services);
 } finally {
-  await Promise.all([...services.values()].map((service) => service.end('SIGTERM')));
+  await Promise.all([...services.values()].map((service) => service.stop('SIGTERM')));
   store.close();
 }
 
 async function runScenario(running: Map<string, Service>): Promise<void> {
   const seconds = Number(values.seconds);
-  say('Starting three nodes, which discover each other through mDNS.');
+  console.log('Starting three nodes, which discover each other through mDNS.');
   await Promise.all([...running.values()].map((service) => service.ready()));
   const reader = openClusterReader([...running.values()].map(({ management }) => management));
   const first = await waitForMap(reader, NAMES);
-  say(
-    `The cluster has formed: ${reader.leader} is the leader, and the ${first.shardCount} shards are assigned: ${shares(first)}.`,
+  console.log(
+    `The cluster has formed: ${reader.leader} is the leader, and the ${first.shardCount} shards are assigned: ${formatShares(first)}.`,
   );
   await showForwarding(reader);
 
   const load = new Load(reader);
-  say(
+  console.log(
     `\nSending ${values.rate} increments per second to ${SESSIONS} sessions over gRPC and HTTP. Each request goes to the session's owner.`,
   );
   const line = new ProgressLine(3 * seconds * 1_000, () => ({ requests: load.samples.length, retries: load.retries }));
-  const ended = load.run(SESSIONS, Number(values.rate));
+  const loadFinished = load.run(SESSIONS, Number(values.rate));
   await sleep(seconds * 1_000);
 
   const victim = reader.leader ?? NAMES[0];
@@ -129,32 +125,38 @@ async function runScenario(running: Map<string, Service>): Promise<void> {
     NAMES.filter((name) => name !== victim),
   );
   line.say(
-    `${Math.round(performance.now() - killedAt)} ms later, ${reader.leader} is the leader and the shards are reassigned: ${shares(second)}`,
+    `${Math.round(performance.now() - killedAt)} ms later, ${reader.leader} is the leader and the shards are reassigned: ${formatShares(second)}`,
   );
   await sleep(seconds * 1_000);
 
   const returnedAt = performance.now();
-  const back = new Service(victim, url);
-  running.set(victim, back);
-  await back.ready();
+  const restarted = new Service(victim, url);
+  running.set(victim, restarted);
+  await restarted.ready();
   const third = await waitForMap(reader, NAMES);
-  line.say(`${victim} has rejoined and received its share: ${shares(third)}`);
+  line.say(`${victim} has rejoined and received its share: ${formatShares(third)}`);
   await sleep(seconds * 1_000);
   load.stop();
-  await ended;
+  await loadFinished;
   line.end();
-  printSummary(load, { killedAt, returnedAt, lost: moved(first, second), gained: moved(second, third), victim });
+  printSummary(load, {
+    killedAt,
+    returnedAt,
+    lost: movedShards(first, second),
+    gained: movedShards(second, third),
+    victim,
+  });
   await reader.close();
 }
 
 /** Sends a request for the same session to each node, to show that they all forward it to the same owner. */
 async function showForwarding(reader: ClusterReader): Promise<void> {
-  say('Any node accepts any request and forwards it to the owner of the session:');
+  console.log('Any node accepts any request and forwards it to the owner of the session:');
   let step = 0;
   for (const [node, { host, port }] of reader.endpoints('counter-http')) {
     step += 1;
-    const answer = await fetch(`http://${host}:${port}/counters/hello?step=${step}`, { method: 'POST' });
-    say(`  via ${node}: ${answer.status} ${await answer.text()}`);
+    const response = await fetch(`http://${host}:${port}/counters/hello?step=${step}`, { method: 'POST' });
+    console.log(`  via ${node}: ${response.status} ${await response.text()}`);
   }
 }
 
@@ -171,15 +173,15 @@ function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }
   // Requests that are in flight at the time of the event are also affected.
   const overlaps = (at: number, untilMs: number) => (sample: Sample) =>
     sample.at + sample.tookMs >= at && sample.at < at + untilMs;
-  const death = samples.filter(overlaps(killedAt, IMPACT_WINDOW_MS));
+  const afterKill = samples.filter(overlaps(killedAt, IMPACT_WINDOW_MS));
   const afterReturn = samples.filter(overlaps(returnedAt, Number.POSITIVE_INFINITY));
-  const unmoved = death.filter(({ shard }) => !lost.has(shard));
-  say();
-  say(
+  const unmoved = afterKill.filter(({ shard }) => !lost.has(shard));
+  console.log();
+  console.log(
     groupTable([
       { name: 'before the failure', samples: samples.filter(({ at, tookMs }) => at + tookMs < killedAt) },
       { name: `${victim} killed: unaffected shards`, samples: unmoved },
-      { name: `${victim} killed: its shards`, samples: death.filter(({ shard }) => lost.has(shard)) },
+      { name: `${victim} killed: its shards`, samples: afterKill.filter(({ shard }) => lost.has(shard)) },
       {
         name: `${victim} restarted: unaffected shards`,
         samples: afterReturn.filter(({ shard }) => !gained.has(shard)),
@@ -187,7 +189,7 @@ function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }
       { name: `${victim} restarted: its new shards`, samples: afterReturn.filter(({ shard }) => gained.has(shard)) },
     ]),
   );
-  say(`\n${nodeTable(samples)}\n`);
+  console.log(`\n${nodeTable(samples)}\n`);
   const failed = samples.filter(({ error }) => error !== undefined);
   const failedUnmoved = unmoved.filter(({ error }) => error !== undefined).length;
   const sum = [...load.acknowledged.values()].reduce((total, value) => total + value, 0);
@@ -195,12 +197,12 @@ function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }
     (total, [name, { value }]) => (name === 'hello' ? total : total + value),
     0,
   );
-  say(
+  console.log(
     `Requests: ${samples.length} sent, ${load.retries} retried, ${failed.length} failed (${failedUnmoved} on unaffected shards).`,
   );
-  say(
+  console.log(
     `Result: ${sum} increments were acknowledged, the store holds ${stored}, and ${store.refused} writes were rejected for a stale fencing token.`,
   );
-  for (const error of new Set(failed.slice(0, 5).map((sample) => sample.error))) say(`  ${error}`);
+  for (const error of new Set(failed.slice(0, 5).map((sample) => sample.error))) console.log(`  ${error}`);
   if (failedUnmoved > 0 || sum !== stored) process.exitCode = 1;
 }

@@ -115,13 +115,13 @@ export class Load {
   async #addOverHttp(session: string, step: number): Promise<Reply | string> {
     this.#httpRequests += 1;
     try {
-      const answer = await this.#fetch.fetch(`/counters/${encodeURIComponent(session)}?step=${step}`, {
+      const response = await this.#fetch.fetch(`/counters/${encodeURIComponent(session)}?step=${step}`, {
         method: 'POST',
         shardOf: (count) => shardOfString(session, count),
         isIdempotent: true,
         signal: AbortSignal.timeout(DEADLINE_MS),
       });
-      return answer.ok ? ((await answer.json()) as Reply) : `HTTP ${answer.status}: ${await answer.text()}`;
+      return response.ok ? ((await response.json()) as Reply) : `HTTP ${response.status}: ${await response.text()}`;
     } catch (error) {
       return `HTTP: ${String(error)}`;
     }
@@ -131,7 +131,7 @@ export class Load {
 function counterClient(options: ClientOptions): CounterClient {
   const proto = fileURLToPath(new URL('../../../examples/demo/counter.proto', import.meta.url));
   const { demo } = loadPackageDefinition(loadSync(proto, { longs: Number, keepCase: true })) as unknown as {
-    demo: { Counter: new (address: string, by: unknown, options: ClientOptions) => CounterClient };
+    demo: { Counter: new (address: string, credentials: unknown, options: ClientOptions) => CounterClient };
   };
   return new demo.Counter('unused', credentials.createInsecure(), options);
 }

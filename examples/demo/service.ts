@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
-import { parseArgs } from 'node:util';
+import { parseArgs, promisify } from 'node:util';
 import {
   loadPackageDefinition,
   type sendUnaryData,
@@ -18,7 +18,7 @@ import {
   status,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { FunkNode } from '../../src/index.ts';
+import { FunkNode, formatEndpoint } from '../../src/index.ts';
 import {
   GrpcRouting,
   HttpRouting,
@@ -37,93 +37,129 @@ interface AddRequest {
 const { values } = parseArgs({
   options: {
     name: { type: 'string', default: 'a' },
-    store: { type: 'string', default: '' },
+    store: { type: 'string' },
     cluster: { type: 'string', default: 'demo' },
     interface: { type: 'string', default: '127.0.0.1' },
   },
 });
+if (values.store === undefined) throw new Error('pass the URL of the store with --store');
 
 const routers: ShardRouter[] = [];
+
+/** Finishes the requests in progress before the shards move. New requests wait, and then go to the next owner. */
+async function onRelease(shards: readonly number[]): Promise<void> {
+  await Promise.all(routers.map((router) => router.whenIdle(shards)));
+}
+
 const node = new FunkNode(
   { clusterName: values.cluster, nodeId: values.name, interface: values.interface, zeroconf: true, inMemory: true },
-  // Finish in-flight requests before a shard moves. New requests wait and are then sent to the next owner.
-  { onRelease: async (shards) => void (await Promise.all(routers.map((router) => router.whenIdle(shards)))) },
+  { onRelease },
 );
 await node.start();
 const host = node.config.interface.address;
 const counters = new Counters(values.store);
 
-/** Routes the HTTP endpoint `POST /counters/<session>?step=<n>`. */
-const httpRouter = new ShardRouter(node, { service: 'counter-http' });
-const httpRouting = new HttpRouting(httpRouter);
-const sessionOf = ({ url = '' }: IncomingMessage): string =>
-  decodeURIComponent(new URL(url, 'http://demo').pathname.slice('/counters/'.length));
+function sessionOf({ url = '' }: Pick<IncomingMessage, 'url'>): string {
+  return decodeURIComponent(new URL(url, 'http://demo').pathname.slice('/counters/'.length));
+}
 
+/** Handles `POST /counters/<session>?step=<n>` on the session's owner. */
 async function addOverHttp(request: IncomingMessage, response: ServerResponse, ownership: Ownership): Promise<void> {
   const step = Number(new URL(request.url ?? '', 'http://demo').searchParams.get('step'));
-  const { value } = await counters.add(sessionOf(request), step, ownership);
-  response.end(JSON.stringify({ value, node: values.name, token: ownership.epoch }));
+  if (!Number.isSafeInteger(step) || step < 1) {
+    response.writeHead(400).end('step must be a positive integer');
+    return;
+  }
+  try {
+    const { value } = await counters.add(sessionOf(request), step, ownership);
+    response.end(JSON.stringify({ value, node: node.id, token: ownership.epoch }));
+  } catch (error) {
+    response.writeHead(503).end(String(error));
+  }
 }
 
-const http = createServer(
-  httpRouting.handler(
-    (request, shardCount) => shardOfString(sessionOf(request), shardCount),
-    (request, response, ownership) => {
-      if (ownership === undefined) response.writeHead(404).end();
-      else
-        addOverHttp(request, response, ownership).catch((error: unknown) => response.writeHead(503).end(String(error)));
-    },
-  ),
-);
-http.listen(0, host);
-await once(http, 'listening');
-
-/** The definition of the gRPC method `demo.Counter/Add`. */
-const proto = fileURLToPath(new URL('../../../examples/demo/counter.proto', import.meta.url));
-const loaded = loadPackageDefinition(loadSync(proto, { longs: Number, keepCase: true })) as unknown as {
-  demo: { Counter: { service: ServiceDefinition } };
-};
-const grpcRouter = new ShardRouter(node, { service: 'counter-grpc' });
-const grpcRouting = new GrpcRouting(grpcRouter);
-const grpc = new Server({ interceptors: [grpcRouting.interceptor] });
-const add = (call: ServerUnaryCall<AddRequest, object>, answer: sendUnaryData<object>): void => {
+/** Handles `demo.Counter/Add` on the session's owner. */
+function addOverGrpc(call: ServerUnaryCall<AddRequest, object>, respond: sendUnaryData<object>): void {
   const ownership = servedOwnership(call.metadata);
-  if (ownership === undefined) return answer({ code: status.INTERNAL, details: 'the call was not routed' });
+  if (ownership === undefined) {
+    respond({ code: status.INTERNAL, details: 'the call was not routed' });
+    return;
+  }
   counters.add(call.request.session, call.request.step, ownership).then(
-    ({ value }) => answer(null, { value, node: values.name, token: ownership.epoch }),
-    (error: unknown) => answer({ code: status.ABORTED, details: String(error) }),
+    ({ value }) => respond(null, { value, node: node.id, token: ownership.epoch }),
+    (error: unknown) => respond({ code: status.ABORTED, details: String(error) }),
   );
-};
-const service = grpcRouting.service(loaded.demo.Counter.service, {
-  Add: {
-    shardOf: (request: unknown, shardCount: number) => shardOfString((request as AddRequest).session, shardCount),
-  },
-});
-grpc.addService(service, { Add: add });
-const grpcPort = await new Promise<number>((resolve, reject) => {
-  grpc.bindAsync(`${host}:0`, ServerCredentials.createInsecure(), (error, port) =>
-    error === null ? resolve(port) : reject(error),
-  );
-});
-
-routers.push(httpRouter, grpcRouter);
-await node.setEndpoint('counter-http', { host, port: (http.address() as AddressInfo).port });
-await node.setEndpoint('counter-grpc', { host, port: grpcPort });
-const management = node.view().endpoints.get('ep.clusterfunk.management');
-process.stdout.write(
-  `${JSON.stringify({ ready: values.name, management: `${management?.host}:${management?.port}` })}\n`,
-);
-
-for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => {
-    // Move the shards first, while the servers still accept requests.
-    void node.stop().then(() => {
-      httpRouting.close();
-      grpcRouting.close();
-      for (const router of routers) router.close();
-      grpc.forceShutdown();
-      http.close();
-      http.closeAllConnections();
-    });
-  });
 }
+
+function createRouter(service: string): ShardRouter {
+  const router = new ShardRouter(node, { service });
+  routers.push(router);
+  return router;
+}
+
+/** Starts and publishes the HTTP server, and returns a function that closes it. */
+async function serveHttp(): Promise<() => void> {
+  const routing = new HttpRouting(createRouter('counter-http'));
+  const server = createServer(
+    routing.handler(
+      (request, shardCount) => shardOfString(sessionOf(request), shardCount),
+      (request, response, ownership) => {
+        if (ownership === undefined) response.writeHead(404).end();
+        else void addOverHttp(request, response, ownership);
+      },
+    ),
+  );
+  server.listen(0, host);
+  await once(server, 'listening');
+  await node.setEndpoint('counter-http', { host, port: (server.address() as AddressInfo).port });
+  return () => {
+    routing.close();
+    server.close();
+    server.closeAllConnections();
+  };
+}
+
+function loadCounterService(): ServiceDefinition {
+  const proto = fileURLToPath(new URL('../../../examples/demo/counter.proto', import.meta.url));
+  const { demo } = loadPackageDefinition(loadSync(proto, { longs: Number, keepCase: true })) as unknown as {
+    demo: { Counter: { service: ServiceDefinition } };
+  };
+  return demo.Counter.service;
+}
+
+/** Starts and publishes the gRPC server, and returns a function that closes it. */
+async function serveGrpc(): Promise<() => void> {
+  const routing = new GrpcRouting(createRouter('counter-grpc'));
+  const server = new Server({ interceptors: [routing.interceptor] });
+  const service = routing.service(loadCounterService(), {
+    Add: {
+      shardOf: (request: unknown, shardCount: number) => shardOfString((request as AddRequest).session, shardCount),
+    },
+  });
+  server.addService(service, { Add: addOverGrpc });
+  const port = await promisify(server.bindAsync).call(server, `${host}:0`, ServerCredentials.createInsecure());
+  await node.setEndpoint('counter-grpc', { host, port });
+  return () => {
+    routing.close();
+    server.forceShutdown();
+  };
+}
+
+const closeHttp = await serveHttp();
+const closeGrpc = await serveGrpc();
+
+/** Moves the shards first, while the servers still accept requests. */
+async function shutDown(): Promise<void> {
+  await node.stop();
+  closeHttp();
+  closeGrpc();
+  for (const router of routers) router.close();
+}
+
+process.once('SIGINT', shutDown);
+process.once('SIGTERM', shutDown);
+
+// The demo waits for this line.
+const management = node.view().endpoints.get('ep.clusterfunk.management');
+if (management === undefined) throw new Error(`${node.id} has not published its management endpoint`);
+console.log(JSON.stringify({ ready: node.id, management: formatEndpoint(management) }));

@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Session } from './counters.ts';
 
-interface Request extends Partial<Session> {
+interface StoreRequest extends Partial<Session> {
   readonly shard: number;
   readonly token: number;
 }
@@ -41,11 +41,11 @@ export class Store {
   async #serve(request: IncomingMessage): Promise<{ readonly status: number; readonly body: unknown }> {
     const session = decodeURIComponent((request.url ?? '/').slice(1));
     let text = '';
-    for await (const piece of request) {
-      text += String(piece);
-      if (text.length > REQUEST_BYTES_MAX) throw new Error('too long');
+    for await (const chunk of request) {
+      text += String(chunk);
+      if (text.length > REQUEST_BYTES_MAX) throw new Error(`the request is longer than ${REQUEST_BYTES_MAX} bytes`);
     }
-    const { shard, token, value, step } = JSON.parse(text) as Request;
+    const { shard, token, value, step } = JSON.parse(text) as StoreRequest;
     const newest = this.#tokens.get(shard) ?? 0;
     if (token < newest) {
       this.refused += 1;
