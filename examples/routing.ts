@@ -8,7 +8,7 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { FunkNode, formatEndpoint, type NodeOptions } from 'funknode';
+import { FunkNode, formatEndpoint, type NodeOptions, type ShardId } from 'funknode';
 import { HttpRouting, type Ownership, ShardRouter, shardOfString } from 'funknode/routing';
 
 const HOST = '127.0.0.1';
@@ -79,7 +79,7 @@ class CounterService {
   }
 
   /** Finishes the requests in progress before the shards move. New requests wait, and then go to the next owner. */
-  async #release(shards: readonly number[]): Promise<void> {
+  async #release(shards: readonly ShardId[]): Promise<void> {
     await this.#router?.whenIdle(shards);
     for (const shard of shards) this.#shards.delete(shard);
   }

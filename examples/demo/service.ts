@@ -18,7 +18,7 @@ import {
   status,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { FunkNode, formatEndpoint } from '../../src/index.ts';
+import { FunkNode, formatEndpoint, type ShardId } from '../../src/index.ts';
 import {
   GrpcRouting,
   HttpRouting,
@@ -47,7 +47,7 @@ if (values.store === undefined) throw new Error('pass the URL of the store with 
 const routers: ShardRouter[] = [];
 
 /** Finishes the requests in progress before the shards move. New requests wait, and then go to the next owner. */
-async function onRelease(shards: readonly number[]): Promise<void> {
+async function onRelease(shards: readonly ShardId[]): Promise<void> {
   await Promise.all(routers.map((router) => router.whenIdle(shards)));
 }
 
