@@ -6,7 +6,7 @@ import { printable, printableJson } from '../../../src/model/text/printed-text.t
 import { printedValue } from '../../../src/config/printed-value.ts';
 
 /** Longer values wrap at spaces, so that they do not push the sources of all rows off the screen. */
-const VALUE_COLUMNS = 52;
+const VALUE_COLUMNS = 44;
 
 interface Row {
   readonly name: string;
