@@ -68,7 +68,7 @@ describe('the full help', () => {
     const commands = new Set(findAll(all, /^Usage: funkctl ([a-z-]+)/gm));
     const listed = findAll(overview, /^ {2}([a-z][a-z-]*) {2}/gm);
     assert.deepEqual(listed.sort(), [...commands].sort());
-    assert.match(all, /rotate-ca.*--permission/s);
+    assert.match(all, /--permission.*rotate-ca/s);
     assert.doesNotMatch(all, /rotate-authority|--right/);
   });
 
