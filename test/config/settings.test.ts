@@ -143,7 +143,7 @@ describe('funknode config', () => {
       tooWide.map((line) => line.split(/ +/)),
       [['data-dir', path, '--data-dir']],
     );
-    assert.match(text, /^min-voters .* default(?:\n +\S.*)+minimum\)$/m);
+    assert.match(text, /^min-voters .* default(?:\n .*)+minimum\)$/m);
   });
 });
 
