@@ -126,7 +126,7 @@ const TLS_MOUNT = { name: 'tls', mountPath: '/tls' };
 
 /** Creates the Secrets, and edits the manifests as the guide's section "Add TLS" says. */
 async function addTls(): Promise<void> {
-  const newKey = '-newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 2';
+  const newKey = '-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -noenc -days 2';
   await sh(`openssl req -x509 ${newKey} -subj /CN=ca -keyout ca.key -out ca.crt
     issue() {
       openssl req -x509 ${newKey} -CA ca.crt -CAkey ca.key -subj /CN=$1 -keyout tls.key -out tls.crt \\
