@@ -4,8 +4,7 @@ import { formatExactDuration } from './durations.ts';
 
 export const TIMING_CAUSE_TEXTS: Readonly<Record<TimingCause, string>> = {
   operator: 'set by an operator',
-  instability:
-    'slowed down because running nodes repeatedly lost their leases or the leadership, or because round trips are long',
+  instability: 'slowed down because the cluster was unstable (the leader at that time logged the cause)',
   size: 'slowed down because the cluster has grown',
   recovery: 'sped up because the cluster has been stable',
 };

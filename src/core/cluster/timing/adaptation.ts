@@ -57,6 +57,8 @@ export interface Observation {
 export interface Decision {
   readonly step: TimingStep;
   readonly cause: TimingCause;
+  /** The kind of instability. The log entry cannot carry it, because older nodes reject an unknown cause. */
+  readonly reason?: string;
   /** Set if only long round trips, which may be the leader's own, call for a step that one node must not cause. */
   readonly suspectsLeader?: true;
 }
@@ -104,9 +106,16 @@ export class Adaptation {
     const isDistant = now - (this.#distantSince ?? now) >= DISTANT_MS;
     this.#recordLate(observed, now);
     const isLossy = this.#late.length >= LATE_TO_SLOW && (isOneNodeEnough || !isMostlyOneNode(this.#late));
-    if (slower !== undefined && (isUnstable || isLossy)) return { step: slower, cause: 'instability' };
-    if (slower !== undefined && isDistant)
-      return { step: slower, cause: 'instability', ...(!isOneNodeEnough && { suspectsLeader: true }) };
+    if (slower !== undefined) {
+      const slowDown = (reason: string): Decision => ({ step: slower, cause: 'instability', reason });
+      if (isUnstable) return slowDown('running nodes repeatedly lost their leases or the leadership');
+      if (isLossy) return slowDown('lease renewals repeatedly arrived late');
+      if (isDistant)
+        return {
+          ...slowDown(`a round trip to a majority of the voters takes ${Math.round(roundTripMs)} ms`),
+          ...(!isOneNodeEnough && { suspectsLeader: true }),
+        };
+    }
     const faster = fasterStep(timing);
     if (faster === undefined) return undefined;
     const relevant = isAtLimitForOneNode(faster, nodes) ? this.#withoutOneNode(faster, observed, now) : observed;

@@ -172,7 +172,8 @@ export class TimingChanges {
       this.#hasReportedLaggards = true;
       return;
     }
-    const { step, cause } = decision;
+    const { step, cause, reason } = decision;
+    if (reason !== undefined) warn(`this leader slows the cluster's timing down because ${reason}`, effects);
     const next = replica.hasVoters ? step : { ...current, leaseMs: step.leaseMs };
     this.#propose(this.#recordFor(next, { isAdaptive: true, cause }, now), undefined, now, effects);
   }

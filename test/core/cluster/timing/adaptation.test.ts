@@ -54,6 +54,19 @@ describe('adaptive timing', () => {
     assert.deepEqual(cluster.observe(600, { roundTripMs: 60 }), ['120: 3000 recovery']);
   });
 
+  it('names the one cause of slowing down that applies', () => {
+    const reasonFor = (observed: Partial<Observation>): string => {
+      const adaptation = new Adaptation(0);
+      const timing = { ...TIMING_PROFILES.fast, clockDrift: 0.02 };
+      const quiet = { timing, cause: undefined, nodes: 3, incidents: 0, renewalMs: 100, roundMs: 50 };
+      const decisions = [1, 2, 3, 4, 5].map((second) => adaptation.decide({ ...quiet, ...observed }, second * 1_000));
+      return decisions.at(-1)?.reason ?? '';
+    };
+    assert.match(reasonFor({ incidents: 3 }), /lost their leases/);
+    assert.match(reasonFor({ renewalMs: 600 }), /arrived late/);
+    assert.match(reasonFor({ roundTripMs: 150 }), /takes 150 ms/);
+  });
+
   it('slows down after three incidents and then after two, up to the slowest step', () => {
     const cluster = new AdaptiveCluster();
     assert.deepEqual(cluster.observe(5, { incidents: 2 }), []);
