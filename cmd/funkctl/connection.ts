@@ -1,7 +1,7 @@
 /**
  * Connects to a node. If `--endpoint` is given, it uses that address. Otherwise it tries, in order, a node on this
  * machine at the default port, the nodes in the cluster that the user is logged in to, and the first responsive node
- * that mDNS finds in the named cluster or, without a name, in the only cluster on this machine.
+ * that mDNS finds in the named cluster.
  */
 import { lookup } from 'node:dns/promises';
 import {
@@ -21,7 +21,7 @@ import { formatList } from '../../src/model/text/lists.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError, exitCodeOf } from './exit-codes.ts';
 import { rememberNodes } from './known-nodes.ts';
 import type { GlobalOptions } from './options.ts';
-import { printable } from './output.ts';
+import { printable, printNotice } from './output.ts';
 import { connectAt, NoCredentialError } from './secured-connection.ts';
 
 /** The cluster name to use when `--cluster-name` is not given. */
@@ -41,9 +41,22 @@ const CANDIDATES_MAX = 8;
  */
 class RemovedNodeError extends Error {}
 
+type Work<T> = (client: ManagementClient) => Promise<T>;
+
 /** Runs `work` with a connection to a node, and closes the connection afterward. */
-export async function withNode<T>(options: GlobalOptions, work: (client: ManagementClient) => Promise<T>): Promise<T> {
-  const client = await connect(options);
+export async function withNode<T>(options: GlobalOptions, work: Work<T>): Promise<T> {
+  return await runAndClose(await connect(options, { mayGuess: false }), work);
+}
+
+/**
+ * Like `withNode`, but falls back to the only cluster on this machine. It is only for commands that list a cluster's
+ * nodes, because a change or a health check must never reach a cluster that the user did not mean.
+ */
+export async function withNodeOrOnlyCluster<T>(options: GlobalOptions, work: Work<T>): Promise<T> {
+  return await runAndClose(await connect(options, { mayGuess: true }), work);
+}
+
+async function runAndClose<T>(client: ManagementClient, work: Work<T>): Promise<T> {
   try {
     const result = await work(client);
     await rememberNodes(client);
@@ -77,14 +90,19 @@ function isUnknownCall(error: unknown): boolean {
   return error instanceof UnreachableError && error.message.includes('UNIMPLEMENTED');
 }
 
-async function connect(options: GlobalOptions): Promise<ManagementClient> {
+async function connect(
+  options: GlobalOptions,
+  { mayGuess }: { readonly mayGuess: boolean },
+): Promise<ManagementClient> {
   if (options.endpoint !== undefined) return await connectToEndpoint(options.endpoint, options);
   const local = await connectLocal(options);
   if (typeof local !== 'string' && !(local instanceof NoCredentialError)) return local;
-  const logged = await connectToFirst(storedEndpoints(options.clusterName), options);
+  const stored = storedEndpoints(options.clusterName);
+  const logged = await connectToFirst(stored, options);
   if (logged !== undefined) return logged;
   if (local instanceof NoCredentialError) throw local;
   if (!options.zeroconf) throw noNodeError(local);
+  let isAnotherMeant = stored.length > 0;
   // The first node found is usually sufficient. If it does not respond, search again until the timeout.
   for (const until of ['first', 'timeout'] as const) {
     const { searchMdns: look } = await import('./mdns.ts');
@@ -99,27 +117,35 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
     const client = await connectToFirst(candidates, options);
     if (client !== undefined) return client;
     if (found.length === 0) break;
+    isAnotherMeant = true;
   }
   const name = options.clusterName ?? DEFAULT_CLUSTER_NAME;
   const tried = `${local}, and mDNS found no reachable node of cluster "${name}"`;
   if (options.clusterName !== undefined) throw noNodeError(tried);
-  return await connectToOnlyLocalCluster(options, tried);
+  return await searchOtherClusters(options, tried, mayGuess && !isAnotherMeant);
 }
 
 /**
- * Connects to the only cluster that has nodes on this machine, as if one of them had the default port. Any other
- * cluster must be chosen by name, because it may be somebody else's.
+ * Connects to the only cluster that has nodes on this machine if `mayGuess` is set. Otherwise, it throws an error that
+ * names the clusters to choose from.
  */
-async function connectToOnlyLocalCluster(options: GlobalOptions, tried: string): Promise<ManagementClient> {
+async function searchOtherClusters(
+  options: GlobalOptions,
+  tried: string,
+  mayGuess: boolean,
+): Promise<ManagementClient> {
   const { searchClusters } = await import('./mdns.ts');
   const nodes = await searchClusters(options, MDNS_SEARCH_MS);
   const addresses = ownAddresses(options.interface);
   const local = nodes.filter(({ endpoint }) => addresses.includes(endpoint.host));
   const [clusterName, ...others] = new Set(local.map((node) => node.clusterName));
-  if (clusterName !== undefined && others.length === 0) {
+  if (mayGuess && clusterName !== undefined && others.length === 0) {
     const endpoints = local.slice(0, CANDIDATES_MAX).map(({ endpoint }) => endpoint);
     const client = await connectToFirst(endpoints, { ...options, clusterName });
-    if (client !== undefined) return client;
+    if (client !== undefined) {
+      printNotice(`using cluster "${printable(clusterName)}", the only one that mDNS found on this machine`);
+      return client;
+    }
   }
   const names = [...new Set(nodes.map((node) => `"${printable(node.clusterName)}"`))];
   if (names.length === 0) throw noNodeError(tried);

@@ -69,7 +69,13 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
     };
     await start('lab', 8001);
     await until('funkctl finds lab', async () => /^lab1 /m.test((await askIn(netns, 'members')).out));
+    assert.match((await askIn(netns, 'members')).err, /using cluster "lab"/);
     assert.equal((await askIn(netns, '-n', 'shop', 'members')).code, 3);
+    for (const command of ['check', 'step-down']) {
+      const { code, out, err } = await askIn(netns, command);
+      assert.equal(code, 3, `${command} must not guess the cluster`);
+      assert.match(out + err, /found "lab": choose a cluster with --cluster-name/);
+    }
     await start('shop', 8002);
     await until('funkctl names both clusters', async () => {
       const { code, err } = await askIn(netns, 'members');

@@ -2,7 +2,7 @@
 import { CallRefusedError, type ClusterEndpoint, type ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/tags.ts';
 import { formatDuration, formatShortDuration } from '../../../src/model/text/durations.ts';
-import { withNode } from '../connection.ts';
+import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
 import { type Cell, printable, printJson, printLine, printNotice, printTable } from '../output.ts';
@@ -24,7 +24,7 @@ export async function showMembers(options: MembersOptions): Promise<void> {
   if (/^[a-z]+$/i.test(status) && !STATES.includes(status))
     throw new ExitError(EXIT_USAGE, `--status ${status}: expected one of ${STATES.join(', ')}`);
   const filter = { name, status, tags: Object.fromEntries(tag.map(tagFilter)) };
-  const answer = await withNode(options, (client) => client.members(filter));
+  const answer = await withNodeOrOnlyCluster(options, (client) => client.members(filter));
   if (options.json) return printJson(answer);
   const more = options.tags === true;
   printTable([

@@ -10,7 +10,7 @@ import {
 import { formatLoad } from '../../../src/model/shard-load.ts';
 import { formatDuration, parseDuration, SECOND_MS } from '../../../src/model/text/durations.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import { withNode } from '../connection.ts';
+import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
@@ -23,7 +23,7 @@ const NO_MAP = 'there is no shard map yet; run `funkctl status` to see why';
 const LOAD_TIMEOUT_MS = 3_000;
 
 export async function showShards(options: GlobalOptions): Promise<void> {
-  const { nodeId, map, pendingVersion, load } = await withNode(options, async (client) => {
+  const { nodeId, map, pendingVersion, load } = await withNodeOrOnlyCluster(options, async (client) => {
     const answer = await client.shardMap({ ownersOnly: true });
     return { ...answer, load: answer.settings?.balance === 'load' ? await readLoad(client) : undefined };
   });
