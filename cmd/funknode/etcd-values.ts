@@ -34,7 +34,7 @@ const TRANSLATIONS: Readonly<Partial<Record<OptionKey, Translate>>> = {
   watchProgressNotifyInterval: progressInterval,
   autoCompactionRetention: retention,
   quotaBackendBytes: integer((bytes) =>
-    bytes < 0 ? replaced(QUOTA_BYTES_MAX, 'has no quota', 'its largest quota, 2 GiB') : undefined,
+    bytes < 0 ? replaced(QUOTA_BYTES_MAX, 'has no quota', 'its largest quota, 2,032 MiB') : undefined,
   ),
   maxRequestBytes: integer((bytes) => clamped(bytes, 1_024, Number.MAX_SAFE_INTEGER)),
   maxTxnOps: integer((count) => clamped(count, 1, 65_536)),

@@ -11,7 +11,7 @@ import { loadProtos, NODE_SERVICE } from '../../../src/api/management/protos.ts'
 import { ROOT } from '../../tools/source-tree.ts';
 
 const FILES = ['clusterfunk/management.proto', 'clusterfunk/cluster.proto', 'funk/v1/node.proto', 'funk/v1/kv.proto'];
-const loaded = loadSync([...FILES, 'funk/v1/security.proto', 'funk/v1/operations.proto'], {
+const loaded = loadSync([...FILES, 'funk/v1/security.proto', 'funk/v1/operations.proto', 'funk/v1/ownership.proto'], {
   includeDirs: [join(ROOT, 'proto')],
   longs: Number,
   enums: String,

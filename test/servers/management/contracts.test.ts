@@ -6,6 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { describe, it } from 'node:test';
 import { loadSync } from '@grpc/proto-loader';
+import { FILE_DESCRIPTORS } from '../../../src/gen/reflection-definitions.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { ROOT } from '../../tools/source-tree.ts';
 
@@ -70,7 +71,10 @@ describe('proto/', () => {
     const recorded = readFileSync(RECORD, 'utf8')
       .split('\n')
       .filter((line) => line !== '');
-    assert.deepEqual(contractLines(), recorded);
+    const lines = contractLines();
+    const added = lines.filter((line) => !recorded.includes(line));
+    assert.ok(added.length === 0, `add these lines to contract-record.txt, which is sorted:\n${added.join('\n')}`);
+    assert.deepEqual(lines, recorded);
   });
 
   it('gives each package its own Go import path', () => {
@@ -81,9 +85,15 @@ describe('proto/', () => {
     }
   });
 
-  it('uses no map fields, which reflection clients cannot read', () => {
-    for (const file of filesBelow(join(ROOT, 'proto'), '.proto')) {
-      assert.doesNotMatch(readFileSync(join(ROOT, 'proto', file), 'utf8'), /\bmap\s*</, file);
+  it('has map fields that reflection describes with the entry names that its clients require', () => {
+    const described = FILE_DESCRIPTORS.map((text) => Buffer.from(text, 'base64').toString('latin1')).join('');
+    const fields = filesBelow(join(ROOT, 'proto'), '.proto').flatMap((file) => [
+      ...readFileSync(join(ROOT, 'proto', file), 'utf8').matchAll(/\bmap\s*<.*?>\s*(\w+)/g),
+    ]);
+    assert.ok(fields.length > 0);
+    for (const [, field = ''] of fields) {
+      const entry = `${field.replace(/(?:^|_)(.)/g, (_, first: string) => first.toUpperCase())}Entry`;
+      assert.ok(described.includes(entry), entry);
     }
   });
 });
