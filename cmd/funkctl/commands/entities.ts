@@ -77,7 +77,8 @@ function withAnyNode<T>(options: GlobalOptions, request: (client: ManagementClie
 /** Returns a voter's management address, unless the connected node is a voter or does not list one for this user. */
 async function findVoterInstead(client: ManagementClient): Promise<string | undefined> {
   const answer = await client.members({ status: 'alive' }).catch(() => undefined);
-  const voters = answer?.members.filter(({ role }) => role === 'Leader' || role === 'Follower') ?? [];
+  // A non-member does not know who votes, but the certificate depends only on the configured role.
+  const voters = answer?.members.filter(({ kind }) => kind === 'voter') ?? [];
   if (voters.some(({ name }) => name === answer?.nodeId)) return undefined;
   return voters.find(({ managementAddress }) => managementAddress !== '')?.managementAddress;
 }
