@@ -1,21 +1,25 @@
 /**
  * A cluster client. Two nodes in this process run a small web service. A client outside the cluster discovers it,
- * follows changes, and sends each request to the owner of its key, even after one node has stopped. After building, run
- * `node dist/examples/clients.js`. The example uses only loopback and memory, and exits when it is done.
+ * follows changes, and sends each request to the owner of its key, even after one node has stopped. After
+ * `npm run build`, run `node dist/examples/clients.js`. The example uses only loopback and memory, and exits when it is
+ * done.
  */
-import { createServer, type Server } from 'node:http';
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { openClusterReader, shardFetch, shardOfString } from '../src/client.ts';
-import { FunkNode, formatEndpoint, type NodeOptions } from '../src/index.ts';
+import { FunkNode, formatEndpoint, type NodeOptions } from 'funknode';
+import { type ClusterReader, openClusterReader, shardFetch, shardOfString } from 'funknode/client';
 
+const HOST = '127.0.0.1';
 const KEYS = ['apple', 'banana', 'cherry', 'date', 'elder', 'fig'];
 /** The overall timeout. The example usually takes five seconds. */
-const timeoutSignal = AbortSignal.timeout(120_000);
+const signal = AbortSignal.timeout(120_000);
 
-const common: NodeOptions = { clusterName: `clients-${process.pid}`, interface: '127.0.0.1', inMemory: true };
+const common: NodeOptions = { clusterName: `clients-${process.pid}`, interface: HOST, inMemory: true };
 
-function say(line: string): void {
-  process.stdout.write(`${line}\n`);
+interface Service {
+  readonly node: FunkNode;
+  readonly server: Server;
 }
 
 /**
@@ -30,82 +34,95 @@ function keyOf(url: string): string | undefined {
   }
 }
 
-/** Starts the service, which responds with the owner of a key and rejects keys that other nodes own. */
-async function serve(node: FunkNode): Promise<Server> {
-  const server = createServer((request, response) => {
-    const key = keyOf(request.url ?? '/');
-    if (key === undefined) {
-      response.writeHead(400).end('the URL is malformed');
-      return;
-    }
-    const shard = shardOfString(key, node.shards.count);
-    const ownership = node.owns(shard);
-    if (ownership !== undefined) {
-      response.end(`${key} is served by ${node.id}`);
-      return;
-    }
-    // Send a redirect that cluster clients understand. It means that this node is not the owner and has not processed
-    // the request.
-    const owner = node.shards.ownerOf(shard);
-    const isMoved = owner !== undefined && owner !== node.id;
-    response.writeHead(isMoved ? 421 : 503, {
-      'funknode-reason': isMoved ? 'moved' : 'moving',
-      ...(isMoved && { 'funknode-owner': owner }),
-    });
-    response.end();
-  });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  await node.setEndpoint('web', { host: '127.0.0.1', port });
-  return server;
+/** Responds with this node's ID if it owns the key. */
+function handleRequest(node: FunkNode, request: IncomingMessage, response: ServerResponse): void {
+  const key = keyOf(request.url ?? '/');
+  if (key === undefined) {
+    response.writeHead(400).end('the URL is malformed');
+    return;
+  }
+  const shard = shardOfString(key, node.shards.count);
+  if (node.owns(shard) !== undefined) {
+    response.end(node.id);
+    return;
+  }
+  // These headers tell a cluster client that the request was not processed, so that it can safely try again.
+  const owner = node.shards.ownerOf(shard);
+  if (owner === undefined || owner === node.id) response.writeHead(503, { 'funknode-reason': 'moving' }).end();
+  else response.writeHead(421, { 'funknode-reason': 'moved', 'funknode-owner': owner }).end();
 }
 
-const a = new FunkNode({ ...common, nodeId: 'a', bootstrap: true });
-await a.start();
-const serverOfA = await serve(a);
-const gossip = a.view().endpoints.get('ep.serf');
-const management = a.view().endpoints.get('ep.clusterfunk.management');
-if (gossip === undefined || management === undefined)
-  throw new Error('the node has started but has not published its endpoints');
+/** Starts a node and its web server, and publishes the server as the endpoint `web`. */
+async function startService(options: NodeOptions): Promise<Service> {
+  const node = new FunkNode({ ...common, ...options });
+  await node.start();
+  await node.ready({ signal });
+  const server = createServer((request, response) => handleRequest(node, request, response));
+  server.listen(0, HOST);
+  await once(server, 'listening');
+  await node.setEndpoint('web', { host: HOST, port: (server.address() as AddressInfo).port });
+  return { node, server };
+}
 
-// The client starts with one address and discovers the others.
-await using reader = openClusterReader(formatEndpoint(management));
-const first = await reader.waitForEndpoint('web', { signal: timeoutSignal });
-say(`client: ${first.node} serves ep.web`);
-const stopObserving = reader.observeEndpoints(({ change, node, name }) => say(`client: ${name} ${change} on ${node}`), {
-  name: 'web',
-});
+/** Moves the shards first, while the server still accepts requests, and then closes the server. */
+async function stopService({ node, server }: Service): Promise<void> {
+  await node.stop();
+  server.close();
+  server.closeAllConnections();
+}
 
-const b = new FunkNode({ ...common, nodeId: 'b', join: formatEndpoint(gossip) });
-await b.start();
-const serverOfB = await serve(b);
-for await (const map of reader.shardMaps({ signal: timeoutSignal })) if (map?.owners.length === 2) break;
-await new Promise((resolve) => setTimeout(resolve, 500));
+function addressOf({ node }: Service, name: string): string {
+  const endpoint = node.view().endpoints.get(name);
+  if (endpoint === undefined) throw new Error(`${node.id} has not published ${name}`);
+  return formatEndpoint(endpoint);
+}
 
-const web = shardFetch({ source: reader, endpoint: 'web' });
-async function requestAllKeys(): Promise<Set<string>> {
+/** Resolves when the client knows `count` nodes that own shards and serve `web`. */
+async function waitForServices(reader: ClusterReader, count: number): Promise<void> {
+  for await (const { shardMap } of reader.clusterStates({ signal })) {
+    if (shardMap?.owners.length === count && reader.endpoints('web').size === count) return;
+  }
+}
+
+/** Requests each key from its owner, and returns the nodes that responded. */
+async function requestAllKeys(web: ReturnType<typeof shardFetch>): Promise<Set<string>> {
   const owners = new Set<string>();
   for (const key of KEYS) {
     const response = await web.fetch(`/${encodeURIComponent(key)}`, {
-      shardOf: (count) => shardOfString(key, count),
-      signal: timeoutSignal,
+      shardOf: (shardCount) => shardOfString(key, shardCount),
+      signal,
     });
-    const text = await response.text();
-    say(`client: ${text}`);
-    owners.add(text.slice(-1));
+    if (!response.ok) throw new Error(`the request for ${key} failed with status ${response.status}`);
+    const owner = await response.text();
+    console.log(`client: ${key} is served by ${owner}`);
+    owners.add(owner);
   }
   return owners;
 }
 
-say(`client: ${(await requestAllKeys()).size} nodes responded`);
+const a = await startService({ nodeId: 'a', bootstrap: true });
+
+// The client starts with one address and discovers the others.
+const reader = openClusterReader(addressOf(a, 'ep.clusterfunk.management'));
+const web = shardFetch({ source: reader, endpoint: 'web' });
+const first = await reader.waitForEndpoint('web', { signal });
+console.log(`client: ${first.node} serves ep.web`);
+const stopObserving = reader.observeEndpoints(
+  ({ change, node, name }) => console.log(`client: ${name} ${change} on ${node}`),
+  { name: 'web' },
+);
+
+const b = await startService({ nodeId: 'b', join: addressOf(a, 'ep.serf') });
+await waitForServices(reader, 2);
+const ownersBefore = await requestAllKeys(web);
+console.log(`client: ${ownersBefore.size} nodes responded`);
+
 // Stop the node that the client is watching. The client switches to the other one.
-await a.stop();
-serverOfA.close();
-serverOfA.closeAllConnections();
-say(`client: ${(await requestAllKeys()).size} node served all requests`);
+await stopService(a);
+const ownersAfter = await requestAllKeys(web);
+console.log(`client: ${ownersAfter.size} node served all requests`);
+
 stopObserving();
 await reader.close();
-await b.stop();
-serverOfB.close();
-serverOfB.closeAllConnections();
-say('done');
+await stopService(b);
+console.log('done');
