@@ -52,7 +52,8 @@ async function keepCalling({ name, keepAlive, pauseMs }: (typeof CALLERS)[number
       console.log(failures.at(-1), `after ${Math.round(performance.now() - startedAt)} ms`);
     });
     slowestMs = Math.max(slowestMs, Math.round(performance.now() - startedAt));
-    await sleep(pauseMs * Math.random());
+    // Multiples of an irrational number spread the pauses evenly.
+    await sleep(pauseMs * ((requests * Math.SQRT2) % 1));
   }
 }
 
