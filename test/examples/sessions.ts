@@ -83,7 +83,7 @@ export const SESSIONS: readonly Session[] = [
     nodes: 3,
     steps: [
       { page: 'README.md', block: 'funkctl shards', prints: /^n3 .*alive.*Total shards: 10000/msu },
-      { page: TOUR, block: 'funkctl status', prints: /^Voters: +3.*n3 +Voter/msu },
+      { page: TOUR, block: /^\$ npx --no -- funkctl status/u, prints: /^Voters: +3.*n3 +Voter/msu },
       {
         page: TOUR,
         block: 'funkctl watch',

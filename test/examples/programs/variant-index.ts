@@ -14,6 +14,7 @@ let token: string | undefined = process.env['EXAMPLE_TOKEN'];
 
 export class FunkNode extends real.FunkNode {
   readonly #issuesToken: boolean;
+  #hasStopped = false;
 
   constructor(options: real.NodeOptions = {}, hooks?: real.FunkNodeHooks) {
     const security: real.NodeOptions = token === undefined ? { secure: true } : { token };
@@ -35,7 +36,10 @@ export class FunkNode extends real.FunkNode {
   }
 
   override stop(): Promise<void> {
-    assert.equal(this.tls !== undefined, IS_SECURED, 'the node is secured exactly if the cell is');
+    // `await using` stops a node again, and a stopped node has no certificate.
+    if (!this.#hasStopped)
+      assert.equal(this.tls !== undefined, IS_SECURED, 'the node is secured exactly if the cell is');
+    this.#hasStopped = true;
     return super.stop();
   }
 }
