@@ -11,6 +11,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TestAuthority } from '../test/io/tls/test-authority.ts';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import {
   getMessages,
   KEYS,
@@ -107,6 +108,7 @@ function median(all: readonly Figures[], pick: (one: Figures) => number): number
   return medianOf(all.map(pick).sort((a, b) => a - b));
 }
 
+if (flags.only === 'both' || flags.only === 'etcd') useDebianEtcd();
 await inOwnNetwork(async () => {
   printHead(
     `etcd API: values of ${VALUE_BYTES} bytes, ${KEYS} keys, ${flags.seconds} s per cell, median of ${flags.rounds} rounds, cpu is the total of three nodes per call`,
@@ -114,8 +116,8 @@ await inOwnNetwork(async () => {
   const servers: KvServer[] = [];
   if (flags.only === 'both' || flags.only === 'etcd') servers.push(await startEtcd());
   if (flags.only !== 'etcd') servers.push(await startFunknodes());
-  if (flags.only === 'secured') servers.push(await startFunknodes(new TestAuthority()));
-  if (process.env['BESIDE'] !== undefined) servers.push(await startFunknodes(undefined, process.env['BESIDE']));
+  if (flags.only === 'secured') servers.push(await startFunknodes({ authority: new TestAuthority() }));
+  if (process.env['BESIDE'] !== undefined) servers.push(await startFunknodes({ main: process.env['BESIDE'] }));
   const ops = OPS.filter(({ name }) => flags.ops === 'both' || flags.ops === name);
   for (const op of flags.warm > 0 ? ops : [])
     for (const clients of [64, 1])

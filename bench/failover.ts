@@ -8,6 +8,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { listBuilds, printBuild } from './lib/builds.ts';
 import { formatLastStates, startCluster, startNode, whenOperational, whenSettled } from './lib/cluster.ts';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { Etcd } from './lib/etcd.ts';
 import { type Funknode, whenAll } from './lib/funknode.ts';
 import { UnaryClient } from './lib/grpc-client.ts';
@@ -176,4 +177,5 @@ function report(recoveries: readonly Recovery[], never: number): void {
   if (never > 0) process.exitCode = 1;
 }
 
+if (flags.peers === 'yes') useDebianEtcd();
 await inOwnNetwork(run);

@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatLastStates, startCluster, whenSettled } from './lib/cluster.ts';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { Funknode } from './lib/funknode.ts';
 import { startIdlePeers } from './lib/idle-peers.ts';
 import { inOwnNetwork, isOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
@@ -146,4 +147,5 @@ function valueOf(sample: Sample, series: string): number {
   return sample.metrics.get(series) ?? 0;
 }
 
+if (flags.peers === 'yes') useDebianEtcd();
 await inOwnNetwork(main);

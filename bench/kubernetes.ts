@@ -9,6 +9,7 @@ import { readFileSync } from 'node:fs';
 import { StoreCluster } from '../test/peers/etcd-stores.ts';
 import { CONFIG_MAPS, configMap, inParallel, KubeApiserver } from '../test/peers/kube-apiserver.ts';
 import { hasOnlyLoopback } from '../test/peers/third-party.ts';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { computeSpread, print, printHead } from './lib/report.ts';
@@ -85,6 +86,7 @@ async function compare(sides: readonly Side[], workload: Workload): Promise<void
   }
 }
 
+useDebianEtcd();
 await inOwnNetwork(async () => {
   if (!hasOnlyLoopback()) throw new Error('this benchmark runs only in its own network namespace, which requires root');
   printHead(`kube-apiserver on three members, watch cache ${flags.cache}`);

@@ -7,6 +7,7 @@
  * Usage: `node dist/bench/kv.js --seconds 2 --rounds 3`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { ExchangeClient, UnaryClient } from './lib/grpc-client.ts';
 import {
   getMessages,
@@ -159,6 +160,7 @@ function printFigures({ server, way, op, clients, spread }: Cell, figures: Figur
   );
 }
 
+if (flags.only !== 'funknode') useDebianEtcd();
 await inOwnNetwork(async () => {
   printHead(
     `keys: ${VALUE_BYTES} bytes, ${KEYS} keys, ${flags.seconds} s per cell, ${flags.rounds} rounds, cpu is leader/followers/generator per operation`,

@@ -11,6 +11,7 @@ import { type Coordination, coordination, type StoreSource } from '../src/recipe
 import { TestAuthority } from '../test/io/tls/test-authority.ts';
 import { connectStore, countStoreRequests } from '../test/recipes/store-probes.ts';
 import { until } from '../test/support/until.ts';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { type KvServer, startEtcd, startFunknodes } from './lib/kv-servers.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork, limitBandwidth } from './lib/own-network.ts';
@@ -226,10 +227,11 @@ async function sweep(server: KvServer, source: StoreSource, row: Row): Promise<v
   store.close();
 }
 
+if (flags.store === 'etcd') useDebianEtcd();
 await inOwnNetwork(async () => {
   printHead(`recipes under overload: ${flags.store}, ${flags.megabits || 'unlimited'} Mbit/s`);
   const authority = flags.store === 'secured' ? new TestAuthority() : undefined;
-  const server = await (flags.store === 'etcd' ? startEtcd() : startFunknodes(authority));
+  const server = await (flags.store === 'etcd' ? startEtcd() : startFunknodes({ authority }));
   const endpoints = server.programs.map((_, at) => server.address(at));
   if (flags.megabits > 0) limitBandwidth(Number(server.address(0).split(':')[1]), flags.megabits);
   const source = { endpoints, ...(authority && { credentials: authority.user('root').material }) };

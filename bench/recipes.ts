@@ -1,12 +1,14 @@
 /**
- * Compares the recipes on three voters with `redis-semaphore` and BullMQ on one `redis-server`. All servers sync every
- * write to disk. The clients run in this process, and are spread over four connections. Each row is warmed up, and then
- * measured on one system after the other.
+ * Compares the recipes on three voters with the Redlock of `redis-semaphore` on three `redis-server` processes, and
+ * with `redis-semaphore` and BullMQ on one. All servers sync every write to disk. The clients run in this process, and
+ * are spread over four connections. Each row is warmed up, and then measured on one system after the other. Ratios are
+ * relative to the row's first system.
  *
- * Usage: `node --expose-gc dist/bench/recipes.js [--systems redis,remote,embedded,etcd] [--rows lock,drain]`
+ * Usage: `node --expose-gc dist/bench/recipes.js [--systems redlock,redis,remote,embedded,etcd] [--rows lock,drain]`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { countStoreRequests } from '../test/recipes/store-probes.ts';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { startEtcd, startFunknodes } from './lib/kv-servers.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
@@ -16,6 +18,7 @@ import {
   connectRemote,
   startEmbedded,
   startRedis,
+  startRedlock,
   type System,
 } from './lib/recipe-systems.ts';
 import { print, printHead } from './lib/report.ts';
@@ -25,12 +28,14 @@ const flags = parseOptions({
   rounds: { fallback: 3, least: 1, most: 20 },
   warm: { fallback: 6, least: 0, most: 60 },
   backlog: { fallback: 200_000, least: 20_000, most: 2_000_000 },
-  systems: { text: 'a list of redis, remote, embedded and etcd' },
+  systems: { text: 'a list of redlock, redis, remote, embedded, etcd and beside (the build in BESIDE)' },
   rows: { text: 'a list of words, one of which must be in the name of a row' },
 });
 
 const STARTERS: Readonly<Record<string, () => Promise<System>>> = {
+  redlock: startRedlock,
   redis: startRedis,
+  beside: async () => connectRemote('beside', await startFunknodes({ main: process.env['BESIDE'] ?? '' })),
   remote: async () => connectRemote('remote', await startFunknodes()),
   embedded: startEmbedded,
   etcd: async () => connectRemote('etcd', await startEtcd()),
@@ -78,7 +83,7 @@ function startMeter({ name, programs }: System): (operations: number) => Figures
     const perSecond = (operations * 1_000) / (performance.now() - before.at);
     const { user, system } = process.cpuUsage(before.own);
     const each = (total: number, digits = 0): string => (total / operations).toFixed(digits).padStart(5);
-    const sent = name === 'redis' ? '    -' : each(requests() - before.requests, 2);
+    const sent = name.startsWith('red') ? '    -' : each(requests() - before.requests, 2);
     const cpu = `cpu here ${each(user + system)} us, servers ${each((serversMs() - before.servers) * 1_000)} us`;
     return { perSecond, details: `requests ${sent}  ${cpu}` };
   };
@@ -150,7 +155,8 @@ function liveHeapMiB(): number {
   return process.memoryUsage().heapUsed / 2 ** 20;
 }
 
-async function compare({ name, run, isLong = false }: Row, systems: readonly System[]): Promise<void> {
+async function compare({ name, run, isLong = false }: Row, all: readonly System[]): Promise<void> {
+  const systems = all.filter((system) => system.name !== 'redlock' || name.startsWith('lock'));
   for (const system of isLong ? [] : systems)
     for (const until = performance.now() + flags.warm * 1_000; performance.now() < until; ) await run(system, 1);
   const results = new Map(systems.map((system): [System, Figures[]] => [system, []]));
@@ -158,18 +164,19 @@ async function compare({ name, run, isLong = false }: Row, systems: readonly Sys
     for (const system of round % 2 === 0 ? systems : systems.toReversed())
       results.get(system)?.push(await run(system, flags.seconds));
   let first: number | undefined;
-  for (const [system, all] of results) {
-    const { perSecond, details } = all.sort((a, b) => a.perSecond - b.perSecond)[all.length >> 1] as Figures;
+  for (const [system, rounds] of results) {
+    const { perSecond, details } = rounds.sort((a, b) => a.perSecond - b.perSecond)[rounds.length >> 1] as Figures;
     first ??= perSecond;
     const rate = `${perSecond.toFixed(0).padStart(6)}/s  x ${(perSecond / first).toFixed(2)}`;
     print(`${name.padEnd(18)} ${system.name.padEnd(8)} ${rate}  ${details}`);
   }
 }
 
+if (flags.systems.includes('etcd')) useDebianEtcd();
 await inOwnNetwork(async () => {
   printHead(`recipes: ${flags.seconds} s per cell, median of ${flags.rounds} rounds`);
   const systems: System[] = [];
-  for (const name of (flags.systems || 'redis,remote,embedded').split(',')) {
+  for (const name of (flags.systems || 'redlock,redis,remote,embedded').split(',')) {
     const start = STARTERS[name];
     if (start === undefined) throw new Error(`--systems accepts ${Object.keys(STARTERS).join(', ')}, not ${name}`);
     systems.push(await start());

@@ -10,6 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { forEachBuild } from './lib/builds.ts';
 import { printLogs } from './lib/cluster.ts';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
@@ -115,6 +116,7 @@ async function measure(network: ShapedNetwork, cluster: WanCluster): Promise<boo
   return results.every(Boolean) && elections === 0;
 }
 
+if (flags.systems !== 'funknode') useDebianEtcd();
 await inOwnNetwork(async () => {
   const bandwidth = flags.mbit === 0 ? 'unlimited bandwidth' : `${flags.mbit} Mbit/s`;
   printHead(`${flags.megabytes} MB, ${bandwidth}, ${flags.rtt} ms round trip, ${flags.security}`);

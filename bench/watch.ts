@@ -10,6 +10,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
 import { formatLastStates, whenSettled } from './lib/cluster.ts';
+import { useDebianEtcd } from './lib/debian-etcd.ts';
 import { Funknode } from './lib/funknode.ts';
 import { LeanClient } from './lib/lean-client.ts';
 import { LeanWatchClient } from './lib/lean-watch-client.ts';
@@ -140,6 +141,7 @@ async function measure(server: Server, keyCount: number, round: number): Promise
   return { eventsPerSecond: (events * 1_000) / tookMs, serverUs, p50: computeSpread(singles).median, p99 };
 }
 
+useDebianEtcd();
 await inOwnNetwork(async () => {
   printHead(`events to ${WATCHES} watches, median of ${flags.rounds} rounds`);
   const servers = [await startEtcd(), await startFunknode()];

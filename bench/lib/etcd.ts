@@ -1,64 +1,98 @@
 /** A cluster of three `etcd` processes, using the program on `PATH`. */
-import { execFileSync } from 'node:child_process';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ConnectionOptions } from 'node:tls';
+import { rootTls } from '../../test/io/tls/secured-data.ts';
+import type { TestAuthority } from '../../test/io/tls/test-authority.ts';
+import { UnaryClient } from './grpc-client.ts';
 import { Program, scratch } from './program.ts';
+import { ProtobufReader } from './protobuf.ts';
 
-const COUNT = 3;
+const HOSTS: readonly string[] = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
+const ELECTION_WAIT_MS = 180_000;
+const POLL_MS = 200;
+const STATUS_MS = 5_000;
+
+export interface EtcdOptions {
+  /** With a CA, clients and members use TLS, and present certificates. */
+  readonly authority?: TestAuthority | undefined;
+  /** A command prefix, such as a profiler. */
+  readonly launcher?: readonly string[] | undefined;
+  readonly args?: readonly string[] | undefined;
+}
 
 export class Etcd {
-  readonly programs: Program[] = Array.from({ length: COUNT }, (_, at) => startMember(at));
+  readonly programs: Program[];
+  readonly #options: EtcdOptions;
+  readonly #directory: string = mkdtempSync(join(scratch, 'etcd-'));
+
+  constructor(options: EtcdOptions = {}) {
+    this.#options = options;
+    this.programs = HOSTS.map((_, at) => this.#start(at));
+  }
 
   /** Waits for a member to end, and starts it again with its data. */
   async restart(at: number): Promise<void> {
     await this.programs[at]?.ended;
-    this.programs[at] = startMember(at);
+    this.programs[at] = this.#start(at);
   }
 
   address(at: number): string {
-    return `127.0.0.${at + 1}:2379`;
+    return `${HOSTS[at]}:2379`;
   }
 
-  /** Waits until there is a leader, and returns its index. */
+  /** Waits until all members respond and one of them is the leader, and returns its index. */
   async leader(): Promise<number> {
-    const endpoints = this.programs.map((_, at) => this.address(at)).join();
-    for (let tries = 0; tries < 100; tries++) {
-      await sleep(200);
-      const at = leaderIn(ask(endpoints));
-      if (at >= 0) return at;
+    const tls = this.#options.authority && rootTls(this.#options.authority);
+    for (const end = performance.now() + ELECTION_WAIT_MS; performance.now() < end; ) {
+      await sleep(POLL_MS);
+      const answers = await Promise.all(HOSTS.map((_, at) => isLeader(this.address(at), tls)));
+      if (!answers.includes(undefined) && answers.includes(true)) return answers.indexOf(true);
     }
     throw new Error('etcd has not elected a leader');
   }
-}
 
-function startMember(at: number): Program {
-  const all = Array.from({ length: COUNT }, (_, other) => `e${other + 1}=http://127.0.0.${other + 1}:2380`).join();
-  const host = `127.0.0.${at + 1}`;
-  const words = ['etcd', '--name', `e${at + 1}`, '--data-dir', join(scratch, `etcd-${at + 1}`)];
-  words.push('--listen-client-urls', `http://${host}:2379`, '--advertise-client-urls', `http://${host}:2379`);
-  words.push('--listen-peer-urls', `http://${host}:2380`, '--initial-advertise-peer-urls', `http://${host}:2380`);
-  words.push('--initial-cluster', all, '--initial-cluster-state', 'new', '--logger', 'zap', '--log-level', 'warn');
-  return new Program(words, () => undefined);
-}
+  #start(at: number): Program {
+    const { authority, launcher = [], args = [] } = this.#options;
+    const scheme = authority ? 'https' : 'http';
+    const [name, client, peer] = [`e${at + 1}`, `${scheme}://${this.address(at)}`, `${scheme}://${HOSTS[at]}:2380`];
+    const all = HOSTS.map((host, other) => `e${other + 1}=${scheme}://${host}:2380`).join();
+    const words = [...launcher, 'etcd', '--name', name, '--data-dir', join(this.#directory, name), ...args];
+    words.push('--listen-client-urls', client, '--advertise-client-urls', client);
+    words.push('--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer);
+    words.push('--initial-cluster', all, '--initial-cluster-state', 'new', '--logger', 'zap', '--log-level', 'warn');
+    if (authority) words.push(...this.#writeCertificate(name, authority));
+    return new Program(words, () => undefined);
+  }
 
-interface EndpointStatus {
-  readonly Status: { readonly header: { readonly member_id: number }; readonly leader: number };
-}
-
-function ask(endpoints: string): readonly EndpointStatus[] {
-  try {
-    const words = ['--endpoints', endpoints, 'endpoint', 'status', '--write-out', 'json'];
-    const text = execFileSync('etcdctl', words, {
-      env: { ...process.env, ETCDCTL_API: '3' },
-      stdio: ['ignore', 'pipe', 'ignore'],
+  /** Returns the flags that make a member use the certificate for both clients and peers. */
+  #writeCertificate(name: string, authority: TestAuthority): string[] {
+    const { certificate, key, authorities } = authority.node(name, 'voter', { hosts: HOSTS }).material;
+    const files = { 'cert-file': certificate, 'key-file': key, 'trusted-ca-file': authorities.join('') };
+    const flags = Object.entries(files).map(([flag, text]) => {
+      const path = join(this.#directory, `${name}-${flag}`);
+      writeFileSync(path, text, { mode: 0o600 });
+      return `${flag}=${path}`;
     });
-    return JSON.parse(text.toString()) as EndpointStatus[];
-  } catch {
-    return []; // Some members are not responding yet.
+    return [...flags, 'client-cert-auth'].flatMap((flag) => [`--${flag}`, `--peer-${flag}`]);
   }
 }
 
-function leaderIn(statuses: readonly EndpointStatus[]): number {
-  if (statuses.length < COUNT) return -1;
-  return statuses.findIndex(({ Status }) => Status.leader !== 0 && Status.header.member_id === Status.leader);
+/** Resolves with undefined if the member does not respond. */
+async function isLeader(address: string, tls: ConnectionOptions | undefined): Promise<boolean | undefined> {
+  const client = new UnaryClient(address, tls);
+  const timer = setTimeout(() => client.close(), STATUS_MS);
+  const fieldOf = (message: unknown, wanted: number): unknown =>
+    [...new ProtobufReader(message as Buffer)].find(({ field }) => field === wanted)?.value;
+  try {
+    const status = await client.call('/etcdserverpb.Maintenance/Status', Buffer.alloc(0));
+    const [memberId, leaderId] = [fieldOf(fieldOf(status, 1), 2), fieldOf(status, 4)];
+    return memberId === leaderId;
+  } catch {
+    return undefined;
+  } finally {
+    clearTimeout(timer);
+    client.close();
+  }
 }

@@ -1,16 +1,17 @@
 /** Starts three-node funknode and etcd clusters, and defines requests that both accept. */
 import type { ConnectionOptions } from 'node:tls';
+import type { TlsMaterial } from '../../src/io/tls/tls-identity.ts';
 import { rootTls, secureData } from '../../test/io/tls/secured-data.ts';
 import type { TestAuthority } from '../../test/io/tls/test-authority.ts';
 import { formatLastStates, whenSettled } from './cluster.ts';
-import { Etcd } from './etcd.ts';
+import { Etcd, type EtcdOptions } from './etcd.ts';
 import { dataDirectoryFor, Funknode } from './funknode.ts';
 import type { Program } from './program.ts';
 import { ProtobufWriter } from './protobuf.ts';
 
 export const VALUE_BYTES = 256;
 export const KEYS = 10_000;
-const SETTLE_MS = 60_000;
+const SETTLE_MS = 180_000;
 
 export interface KvServer {
   readonly name: 'funknode' | 'secured' | 'beside' | 'etcd';
@@ -22,6 +23,8 @@ export interface KvServer {
   managementAddress(at: number): string;
   /** The TLS options for connecting as the user `root`, if the cluster is secured. */
   readonly secured?: ConnectionOptions;
+  /** The same for the recipes. */
+  readonly credentials?: TlsMaterial;
 }
 
 const value = Buffer.alloc(VALUE_BYTES, 0x61);
@@ -38,24 +41,36 @@ function keyOf(i: number): Buffer {
   return Buffer.from(`key/${String(i).padStart(6, '0')}`);
 }
 
-/** With `ours`, the cluster is secured, and with `main`, it runs another build. All three kinds can run together. */
-export async function startFunknodes(ours?: TestAuthority, main?: string): Promise<KvServer> {
-  const name = ours ? 'secured' : main === undefined ? 'funknode' : 'beside';
-  const cluster = `kv-${process.pid}-${name}`;
-  const root = ours?.user('root').material;
+export interface ServerOptions extends EtcdOptions {
+  /** The `start.js` of another build of funknode. */
+  readonly main?: string | undefined;
+}
+
+let clusters = 0;
+
+/** A plain cluster, a secured one and one of another build can run together. */
+export async function startFunknodes({
+  authority,
+  main,
+  launcher = [],
+  args = [],
+}: ServerOptions = {}): Promise<KvServer> {
+  const name = main !== undefined ? 'beside' : authority ? 'secured' : 'funknode';
+  const cluster = `kv-${process.pid}-${++clusters}`;
+  const access = accessWith(authority);
   const network = `127.0.${['funknode', 'secured', 'beside'].indexOf(name)}`;
   const join = [1, 2, 3].map((at) => `${network}.${at}:7946`).join();
   const nodes = [1, 2, 3].map((at) => {
-    const interfaceWords = ['--interface', `${network}.${at}`, '--client-endpoint', `${network}.${at}:2479`];
-    if (ours) secureData(dataDirectoryFor(cluster, `n${at}`), `n${at}`, ours);
-    const args = [...interfaceWords, '--bootstrap-expect', '3', '--join', join, '--log-format', 'json'];
-    return new Funknode({ id: `n${at}`, cluster, args, credentials: root, main });
+    const words = ['--interface', `${network}.${at}`, '--client-endpoint', `${network}.${at}:2479`];
+    words.push('--bootstrap-expect', '3', '--join', join, '--log-format', 'json', ...args);
+    if (authority) secureData(dataDirectoryFor(cluster, `n${at}`), `n${at}`, authority);
+    return new Funknode({ id: `n${at}`, cluster, args: words, credentials: access.credentials, main, launcher });
   });
   const leader = await whenSettled(nodes, { owners: nodes, voters: 3, ms: SETTLE_MS });
   if (leader === undefined) throw new Error(`funknode has not settled\n${formatLastStates(nodes)}`);
   return {
     name,
-    ...(ours && { secured: { ...rootTls(ours), ALPNProtocols: ['h2'] } }),
+    ...access,
     programs: nodes,
     leader: nodes.findIndex(({ id }) => id === leader),
     address: (at) => nodes[at]?.endpoint('ep.client') ?? '',
@@ -63,14 +78,20 @@ export async function startFunknodes(ours?: TestAuthority, main?: string): Promi
   };
 }
 
-export async function startEtcd(): Promise<KvServer> {
-  const etcd = new Etcd();
+export async function startEtcd(options: EtcdOptions = {}): Promise<KvServer> {
+  const etcd = new Etcd(options);
   const address = (at: number): string => etcd.address(at);
   return {
     name: 'etcd',
+    ...accessWith(options.authority),
     programs: etcd.programs,
     leader: await etcd.leader(),
     address,
     managementAddress: address,
   };
+}
+
+function accessWith(authority: TestAuthority | undefined): Pick<KvServer, 'secured' | 'credentials'> {
+  if (authority === undefined) return {};
+  return { secured: { ...rootTls(authority), ALPNProtocols: ['h2'] }, credentials: authority.user('root').material };
 }

@@ -3,6 +3,7 @@
  * Like `lean-client.ts`, it implements HTTP/2 directly.
  */
 import { connect, type Socket } from 'node:net';
+import { connect as connectSecured, type ConnectionOptions } from 'node:tls';
 import { DATA, firstBlock, frame, FRAME_HEADER_BYTES, HEADERS, OPENING, PING } from './lean-client.ts';
 import { ProtobufWriter } from './protobuf.ts';
 
@@ -21,9 +22,10 @@ export class LeanWatchClient {
   /** The number of responses without events. Each watch receives one when it is created. */
   answered = 0;
 
-  constructor(host: string, port: number, onEvents: (count: number) => void) {
+  constructor(host: string, port: number, onEvents: (count: number) => void, secured?: ConnectionOptions) {
     this.#onEvents = onEvents;
-    this.#socket = connect({ host, port, noDelay: true });
+    this.#socket = secured ? connectSecured({ ...secured, host, port }) : connect({ host, port });
+    this.#socket.setNoDelay();
     this.#socket.on('data', (bytes: Buffer) => this.#read(bytes));
     this.#socket.on('error', () => undefined);
     this.#socket.write(

@@ -1,8 +1,9 @@
 /** Starts the systems that `bench/recipes.ts` compares, and gives their locks, counters and queues one interface. */
+import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
-import { Mutex } from 'redis-semaphore';
+import { Mutex, RedlockMutex } from 'redis-semaphore';
 import { FunkNode } from '../../src/index.ts';
 import { coordination, type StoreSource } from '../../src/recipes.ts';
 import { connectStore } from '../../test/recipes/store-probes.ts';
@@ -13,7 +14,8 @@ import { Program, scratch } from './program.ts';
 
 export const CONNECTIONS = 4;
 const PAYLOAD = 'x'.repeat(100);
-const REDIS = { host: '127.0.0.1', port: 16_379, maxRetriesPerRequest: null };
+const REDIS_PORT = 16_379;
+const REDLOCK_PORTS: readonly number[] = [16_380, 16_381, 16_382];
 const WAIT_MS = 120_000;
 
 export interface Connection {
@@ -37,15 +39,50 @@ export interface System {
 }
 
 export async function startRedis(): Promise<System> {
-  const words = ['redis-server', '--bind', REDIS.host, '--port', `${REDIS.port}`, '--dir', scratch, '--save', ''];
+  const programs = [await startRedisServer(REDIS_PORT)];
+  return { name: 'redis', programs, connections: Array.from({ length: CONNECTIONS }, connectRedis) };
+}
+
+/** Starts three independent servers for the Redlock algorithm, which offers only locks. */
+export async function startRedlock(): Promise<System> {
+  const programs = await Promise.all(REDLOCK_PORTS.map(startRedisServer));
+  return { name: 'redlock', programs, connections: Array.from({ length: CONNECTIONS }, connectRedlock) };
+}
+
+async function startRedisServer(port: number): Promise<Program> {
+  const words = ['redis-server', '--bind', '127.0.0.1', '--port', `${port}`, '--save', ''];
+  words.push('--dir', mkdtempSync(join(scratch, 'redis-')), '--appendonly', 'yes', '--appendfsync', 'always');
   const lines: string[] = [];
-  const server = new Program([...words, '--appendonly', 'yes', '--appendfsync', 'always'], (line) => lines.push(line));
+  const server = new Program(words, (line) => lines.push(line));
   await until('redis-server is ready', () => lines.join().includes('Ready to accept') || lines.join('\n'), 10_000);
-  return { name: 'redis', programs: [server], connections: Array.from({ length: CONNECTIONS }, connectRedis) };
+  return server;
+}
+
+function openRedis(port: number): Redis {
+  return new Redis({ host: '127.0.0.1', port, maxRetriesPerRequest: null });
+}
+
+function connectRedlock(): Connection {
+  const clients = REDLOCK_PORTS.map(openRedis);
+  const unsupported = (): never => {
+    throw new Error('Redlock offers only locks');
+  };
+  return {
+    lockAndRelease: async (name) => {
+      const mutex = new RedlockMutex(clients, name, { acquireTimeout: WAIT_MS });
+      await mutex.acquire();
+      await mutex.release();
+    },
+    write: unsupported,
+    increment: unsupported,
+    put: unsupported,
+    consume: unsupported,
+    clear: async () => undefined,
+  };
 }
 
 function connectRedis(): Connection {
-  const connection = new Redis(REDIS);
+  const connection = openRedis(REDIS_PORT);
   const queues = new Map<string, Queue>();
   const open = (name: string): Queue => {
     const queue = queues.get(name) ?? new Queue(name, { connection });
