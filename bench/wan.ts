@@ -24,6 +24,7 @@ const LIGHT_WRITE_INTERVAL_MS = 100;
 const RECEIVED_RATIO_MAX = 1.3;
 /** Traffic is counted for this long after a join, to include a transfer that is needlessly repeated. */
 const WATCH_MS = 2_000;
+const PUT_PAUSE_MS = 1_000;
 
 const flags = parseOptions({
   mbit: { fallback: 0, least: 0, most: 10_000 },
@@ -31,6 +32,9 @@ const flags = parseOptions({
   megabytes: { fallback: 50, least: 1, most: 1_000 },
   /** The number of concurrent puts of 1 MB. */
   puts: { fallback: 1, least: 1, most: 20 },
+  /** The number of times that each voter receives such puts. A pause precedes every one. */
+  rounds: { fallback: 3, least: 1, most: 20 },
+  joins: { choices: ['yes', 'no'] },
   security: { choices: ['plain', 'tls'] },
   systems: { choices: ['both', 'funknode', 'etcd'] },
   congestion: { text: 'TCP congestion control algorithm' },
@@ -72,7 +76,8 @@ async function measureJoin(cluster: WanCluster, host: Host, role: Role): Promise
 /** Writes large values through each of the hosts in turn. Returns true if all puts succeed. */
 async function measurePuts(cluster: WanCluster, hosts: readonly Host[]): Promise<boolean> {
   const times: number[] = [];
-  for (const host of hosts) {
+  for (const host of Array.from({ length: flags.rounds }, () => hosts).flat()) {
+    await sleep(PUT_PAUSE_MS);
     const client = cluster.connect(host);
     const startedAt = performance.now();
     const write = (): Promise<number> =>
@@ -80,10 +85,10 @@ async function measurePuts(cluster: WanCluster, hosts: readonly Host[]): Promise
     await Promise.allSettled(Array.from({ length: flags.puts }, write));
     client.close();
   }
-  const count = hosts.length * flags.puts;
-  print(
-    `puts of 1 MB: ${times.length} of ${count} succeeded, median ${(computeSpread(times).median / 1_000).toFixed(1)} s`,
-  );
+  const count = hosts.length * flags.rounds * flags.puts;
+  const seconds = (ms: number): string => (ms / 1_000).toFixed(2);
+  const median = seconds(computeSpread(times).median);
+  print(`puts of 1 MB: ${times.length} of ${count} succeeded, median ${median} s of ${times.map(seconds).join(' ')}`);
   return times.length === count;
 }
 
@@ -102,11 +107,10 @@ async function measure(network: ShapedNetwork, cluster: WanCluster): Promise<boo
     () => void put(client, 'light', randomBytes(256)).catch(() => failures++),
     LIGHT_WRITE_INTERVAL_MS,
   );
-  const results = [
-    await measureJoin(cluster, await network.addHost(), 'voter'),
-    await measureJoin(cluster, await network.addHost(), 'non-voter'),
-    await measurePuts(cluster, voters),
-  ];
+  const results: boolean[] = [];
+  for (const role of flags.joins === 'yes' ? (['voter', 'non-voter'] as const) : [])
+    results.push(await measureJoin(cluster, await network.addHost(), role));
+  results.push(await measurePuts(cluster, voters));
   clearInterval(writer);
   const elections = (await raftTerm(cluster, voters[0])) - term;
   print(`elections: ${elections}; failed light writes: ${failures}`);

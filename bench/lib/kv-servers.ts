@@ -1,6 +1,7 @@
 /** Starts three-node funknode and etcd clusters, and defines requests that both accept. */
+import { randomUUID } from 'node:crypto';
 import type { ConnectionOptions } from 'node:tls';
-import type { TlsMaterial } from '../../src/io/tls/tls-identity.ts';
+import type { ClusterCredentials } from '../../src/client.ts';
 import { rootTls, secureData } from '../../test/io/tls/secured-data.ts';
 import type { TestAuthority } from '../../test/io/tls/test-authority.ts';
 import { formatLastStates, whenSettled } from './cluster.ts';
@@ -24,7 +25,7 @@ export interface KvServer {
   /** The TLS options for connecting as the user `root`, if the cluster is secured. */
   readonly secured?: ConnectionOptions;
   /** The same for the recipes. */
-  readonly credentials?: TlsMaterial;
+  readonly credentials?: ClusterCredentials;
 }
 
 const value = Buffer.alloc(VALUE_BYTES, 0x61);
@@ -46,8 +47,6 @@ export interface ServerOptions extends EtcdOptions {
   readonly main?: string | undefined;
 }
 
-let clusters = 0;
-
 /** A plain cluster, a secured one and one of another build can run together. */
 export async function startFunknodes({
   authority,
@@ -56,7 +55,7 @@ export async function startFunknodes({
   args = [],
 }: ServerOptions = {}): Promise<KvServer> {
   const name = main !== undefined ? 'beside' : authority ? 'secured' : 'funknode';
-  const cluster = `kv-${process.pid}-${++clusters}`;
+  const cluster = `kv-${randomUUID().slice(0, 8)}`;
   const access = accessWith(authority);
   const network = `127.0.${['funknode', 'secured', 'beside'].indexOf(name)}`;
   const join = [1, 2, 3].map((at) => `${network}.${at}:7946`).join();
