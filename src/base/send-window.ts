@@ -2,12 +2,17 @@
  * Limits the bytes in flight by the delay that they cause. The target is the shortest round trip plus a margin, or two
  * round trips if that is more. In each round trip, the window is multiplied by the ratio of the target to the actual
  * delay. It therefore fills a long link about as quickly as TCP does, but unlike TCP, it does not fill a long queue.
+ *
+ * After a pause, the window starts small again. If that first flight hardly queues, it returns to its former size.
  */
 import type { MonotonicMs } from './machine.ts';
 
 /** While TCP is increasing its own window, data waits in the kernel for up to one more round trip. */
 const ROUND_TRIP_FACTOR = 2;
 const GAIN_MAX = 3;
+/** Smaller flights and shorter delays say too little about the rate of the bottleneck. */
+const PROBE_BYTES_MIN: number = 16 * 1_024;
+const QUEUED_MS_MIN = 1;
 
 export interface WindowSettings {
   readonly bytesMin: number;
@@ -31,11 +36,17 @@ export class SendWindow {
   #burstBytes = 0;
   /** The highest rate that the path has achieved over a whole round trip. */
   #provenBytesPerMs = 0;
+  /** The rate that was proven before the last pause, until the path turns out to be congested. */
+  #formerBytesPerMs: number;
+  /** The delivered bytes that were sent at the same time as the last flight. */
+  #sentTogether = { sentAt: Number.NEGATIVE_INFINITY, bytes: 0 };
   #lastTookMs = 0;
   #bytes: number;
 
-  constructor(settings: WindowSettings) {
+  /** `former` is the window of the same path before a long pause. */
+  constructor(settings: WindowSettings, former?: SendWindow) {
     this.#settings = settings;
+    this.#formerBytesPerMs = former === undefined ? 0 : former.#formerBytesPerMs;
     this.#bytes = settings.initialBytes;
   }
 
@@ -48,10 +59,15 @@ export class SendWindow {
     return this.#bytes / this.#targetMs();
   }
 
-  /** Called when the sender has data again. After a pause, it may have to share the path with other senders. */
-  onResumed(now: MonotonicMs): void {
-    if (now - this.#deliveredAt > Math.max(this.#targetMs(), 2 * this.#lastTookMs))
-      this.#bytes = this.#settings.initialBytes;
+  /**
+   * Called when the sender has data again. Returns true if that ends a pause, after which it may have to share the path
+   * with other senders. It must then measure the round trip with an empty flight before it sends the data.
+   */
+  onResumed(now: MonotonicMs): boolean {
+    if (now - this.#deliveredAt <= Math.max(this.#targetMs(), 2 * this.#lastTookMs)) return false;
+    this.#bytes = this.#settings.initialBytes;
+    this.#formerBytesPerMs = Math.max(this.#formerBytesPerMs, this.#provenBytesPerMs);
+    return true;
   }
 
   onDelivered({ size, inFlightBytes, sentAt }: Flight, now: MonotonicMs): void {
@@ -60,6 +76,10 @@ export class SendWindow {
     this.#burstBytes = size + (now === this.#deliveredAt ? this.#burstBytes : 0);
     this.#deliveredAt = now;
     this.#lastTookMs = tookMs;
+    this.#sentTogether = {
+      sentAt,
+      bytes: size + (sentAt === this.#sentTogether.sentAt ? this.#sentTogether.bytes : 0),
+    };
     const gain = Math.min(GAIN_MAX, this.#targetMs() / tookMs);
     // A window that was not used has not been tested, and does not grow.
     const wanted = Math.min(this.#bytes + size * (gain - 1), Math.max(this.#bytes, gain * inFlightBytes));
@@ -68,7 +88,20 @@ export class SendWindow {
     if (size > 0) this.#provenBytesPerMs = Math.max(this.#provenBytesPerMs, inFlightBytes / tookMs);
     const floor = Math.min(2 * this.#burstBytes, this.#provenBytesPerMs * this.#targetMs());
     const { bytesMin, bytesMax } = this.#settings;
-    this.#bytes = Math.min(bytesMax, Math.max(bytesMin, floor, wanted));
+    this.#bytes = Math.min(bytesMax, Math.max(bytesMin, floor, wanted, this.#resumedBytes(tookMs)));
+  }
+
+  /**
+   * Returns the part of the former window that the last flight justifies. Bytes that are sent at once queue at the
+   * bottleneck, so their delay gives a lower bound for its rate. Only half of that rate is used, because other links may
+   * be resuming too.
+   */
+  #resumedBytes(tookMs: number): number {
+    if (tookMs > this.#targetMs()) this.#formerBytesPerMs = 0;
+    const { bytes } = this.#sentTogether;
+    if (bytes < PROBE_BYTES_MIN) return 0;
+    const bytesPerMs = bytes / Math.max(QUEUED_MS_MIN, tookMs - this.#shortestMs);
+    return Math.min(this.#formerBytesPerMs, bytesPerMs / 2) * this.#targetMs();
   }
 
   #targetMs(): number {

@@ -90,8 +90,9 @@ export class SendQueue {
     }
     if (this.hasBacklog || this.#isDrained()) return;
     this.#advancedAt = now;
-    this.#window.onResumed(now);
-    this.#remeasureAfter(QUIET_MS, now);
+    const wasPaused = this.#window.onResumed(now);
+    if (this.#isUnusedFor(QUIET_MS, now)) this.#remeasure(new SendWindow(WINDOW, this.#window), now);
+    else if (wasPaused) this.#markPath(now);
     this.#output.onBacklog('started');
   }
 
@@ -120,7 +121,7 @@ export class SendQueue {
     if (!this.hasBacklog || mark.size === 0) return;
     this.#advancedAt = now;
     if (this.#window.bytes > 2 * WINDOW.bytesMin) this.#uplink.bulkAt = now;
-    this.#remeasureAfter(STARVED_MS, now);
+    if (this.#isUnusedFor(STARVED_MS, now)) this.#remeasure(new SendWindow(WINDOW), now);
     if (now - this.#reportedAt < REPORT_INTERVAL_MS) return;
     this.#reportedAt = now;
     this.#output.onBacklog('advanced');
@@ -135,11 +136,18 @@ export class SendQueue {
     this.#output.onBacklog('ended');
   }
 
-  #remeasureAfter(ms: number, now: number): void {
-    if (now - Math.max(this.#uplink.bulkAt, this.#measuredAt ?? now) <= ms) return;
-    this.#window = new SendWindow(WINDOW);
+  #isUnusedFor(ms: number, now: number): boolean {
+    return now - Math.max(this.#uplink.bulkAt, this.#measuredAt ?? now) > ms;
+  }
+
+  #remeasure(window: SendWindow, now: number): void {
+    this.#window = window;
     this.#measuredAt = now;
-    // The mark must not count as progress of the backlog.
+    this.#markPath(now);
+  }
+
+  /** Sends a mark that measures only the round trip. It must not count as progress of the backlog. */
+  #markPath(now: number): void {
     this.#unmarkedBytes = 0;
     this.#mark(now);
   }
