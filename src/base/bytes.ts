@@ -389,11 +389,10 @@ export class ByteReader {
   }
 
   #take(count: number): number {
-    if (count < 0 || count > this.left) {
-      throw new DecodeError(`expected ${count} bytes at offset ${this.#at}, but only ${this.left} are left`);
-    }
     const at = this.#at;
-    this.#at += count;
+    if (count < 0 || count > this.#bytes.length - at)
+      throw new DecodeError(`expected ${count} bytes at offset ${at}, but only ${this.left} are left`);
+    this.#at = at + count;
     return at;
   }
 }

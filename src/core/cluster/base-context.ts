@@ -22,6 +22,7 @@ export interface BaseContext {
   readonly router: PeerSender;
   readonly pool: BytePool;
   hasChanged: boolean;
+  hasOnlyStoreTraffic: boolean;
   readonly timing: Timing;
   check(): void;
   nextRequestId(): RequestId;

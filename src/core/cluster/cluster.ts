@@ -80,6 +80,11 @@ export class Cluster {
   #componentsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** Until this time, routine turns skip `#updateComponents`. */
   #steadyUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** The deadline that the last turn returned. */
+  #dueAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** The earliest deadlines of the store, and of everything outside the store and the log, as of their last runs. */
+  #storeDueAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #othersDueAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, clusterId: ClusterId | undefined, random: Random) {
     this.#context = new ClusterContext(config, recovered, random);
@@ -105,16 +110,52 @@ export class Cluster {
    * checks for changes in the other components, once for the whole batch. Returns the next deadline.
    */
   turn(inputs: readonly ClusterInput[], now: MonotonicMs, effects: ClusterEffect[]): MonotonicMs {
-    this.#context.ownMember.kv.beginTurn(now);
+    this.#context.hasOnlyStoreTraffic = inputs.length > 0 && now < this.#dueAt;
+    const { kv, replica } = this.#context.ownMember;
+    const { appliedIndex } = replica.state;
+    kv.beginTurn(now);
     for (const input of inputs) this.#onInput(input, now, effects);
     if (!this.#isStarted) return Number.POSITIVE_INFINITY;
-    this.#actOnDeadlines(now, effects);
-    const next = this.#nextDeadline(now);
-    if (next > now) return next;
-    // One component has started work in response to another. Run again, so that its effects are emitted in the same
-    // turn.
-    this.#actOnDeadlines(now, effects);
-    return this.#nextDeadline(now);
+    this.#dueAt = this.#mayRunOnlyStore() ? this.#runOnlyStore(appliedIndex, now, effects) : now;
+    // If a deadline is due after the first pass, one component has started work in response to another. The second pass
+    // emits its effects in the same turn.
+    for (let pass = 0; pass < 2 && this.#dueAt <= now; pass++) {
+      this.#actOnDeadlines(now, effects);
+      this.#othersDueAt = this.#othersDeadline(now);
+      this.#storeDueAt = this.#storeDeadline();
+      this.#dueAt = Math.min(this.#context.ownMember.replica.logDeadline(), this.#storeDueAt, this.#othersDueAt);
+    }
+    return this.#dueAt;
+  }
+
+  /**
+   * Returns true if this turn can leave the other components alone, as if it had not happened. Their work then falls
+   * on the next heartbeat, where no client is waiting for it (raft.md 12.7).
+   */
+  #mayRunOnlyStore(): boolean {
+    const { hasOnlyStoreTraffic, hasChanged, ownMember } = this.#context;
+    const wasSteady = this.#steadyUntil !== Number.NEGATIVE_INFINITY;
+    return hasOnlyStoreTraffic && wasSteady && !hasChanged && !ownMember.quietHeartbeats.isQuiet;
+  }
+
+  /**
+   * Returns the next deadline, or `now` if the other components must run after all. A follower that only stores entries
+   * does not even run the store.
+   */
+  #runOnlyStore(appliedBefore: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): MonotonicMs {
+    const { kv, watches, replica } = this.#context.ownMember;
+    const hasRequests = !kv.isIdle;
+    if (hasRequests) kv.flush(now, effects);
+    replica.tickLog(now, effects);
+    if (hasRequests || replica.state.appliedIndex !== appliedBefore) {
+      kv.flushAnswers(effects);
+      watches.tick(now, effects);
+      this.#storeDueAt = this.#storeDeadline();
+    }
+    const { hasOnlyStoreTraffic, hasChanged } = this.#context;
+    if (!hasOnlyStoreTraffic || hasChanged || replica.stopReason !== undefined) return now;
+    if (replica.isLeader && !kv.isLogSettled) return now;
+    return Math.min(replica.logDeadline(), this.#storeDueAt, this.#othersDueAt);
   }
 
   #actOnDeadlines(now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -124,6 +165,7 @@ export class Cluster {
     if (livenessWatch.liveness.suspectedAt === now) this.#coalescing.suspend();
     const { kv, watches, replica, shardingDriver, quietHeartbeats } = this.#context.ownMember;
     quietHeartbeats.evaluate(now, effects);
+    kv.tick(now, effects);
     kv.flush(now, effects);
     replica.tick(now, effects);
     kv.flushAnswers(effects);
@@ -141,20 +183,21 @@ export class Cluster {
     return !hasChanged && now < this.#steadyUntil && ownMember.replica.stopReason === undefined;
   }
 
-  #nextDeadline(now: MonotonicMs): MonotonicMs {
-    const { ownMember, livenessWatch, gossip } = this.#context;
-    const { kv, watches, replica, shardingDriver } = ownMember;
+  #storeDeadline(): MonotonicMs {
+    const { kv, watches, replica } = this.#context.ownMember;
+    return Math.min(kv.nextDeadline(), watches.nextDeadline(), replica.stateDeadline());
+  }
+
+  #othersDeadline(now: MonotonicMs): MonotonicMs {
+    const { ownMember, livenessWatch, gossip, requests } = this.#context;
     const periodicAt = Math.min(
-      shardingDriver.nextDeadline(),
+      ownMember.shardingDriver.nextDeadline(),
       livenessWatch.liveness.nextDeadline(),
       gossip.nextDeadline(),
       this.#componentsDueAt,
     );
     return Math.min(
-      kv.nextDeadline(),
-      watches.nextDeadline(),
-      replica.nextDeadline(),
-      this.#context.requests.planReports.nextDeadline(),
+      requests.planReports.nextDeadline(),
       this.#coalescing.wakeAt(periodicAt, now),
       this.#followDeadline(),
     );
@@ -321,7 +364,10 @@ export class Cluster {
   #onInput(input: ClusterInput, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { gossip, ownMember, peers, clusterIdentity } = this.#context;
     const { replica, shardingDriver, kv } = ownMember;
-    if (!isRoutine(input)) this.#context.hasChanged = true;
+    if (!mayBeStoreTraffic(input)) {
+      this.#context.hasOnlyStoreTraffic = false;
+      if (!isRoutine(input)) this.#context.hasChanged = true;
+    }
     switch (input.kind) {
       case 'start':
         this.#start(input, now, effects);
@@ -576,19 +622,15 @@ export class Cluster {
   }
 }
 
+/** Returns true for the inputs that reads and writes of the store consist of. The router decides for each frame. */
+function mayBeStoreTraffic({ kind }: ClusterInput): boolean {
+  return kind === 'peerFrame' || kind === 'persisted' || kind === 'storeRequests' || kind === 'kvRequests';
+}
+
 /**
- * Returns true for routine inputs. The components that handle them set `hasChanged` themselves if an input affects
- * other components.
+ * Returns true for the other routine inputs. The components that handle either kind set `hasChanged` themselves if an
+ * input affects other components.
  */
 function isRoutine({ kind }: ClusterInput): boolean {
-  return (
-    kind === 'peerFrame' ||
-    kind === 'peerBacklog' ||
-    kind === 'persisted' ||
-    kind === 'storeRequests' ||
-    kind === 'kvRequests' ||
-    kind === 'datagram' ||
-    kind === 'load' ||
-    kind === 'loopDelay'
-  );
+  return kind === 'peerBacklog' || kind === 'datagram' || kind === 'load' || kind === 'loopDelay';
 }

@@ -65,6 +65,8 @@ export class ClusterContext implements BaseContext {
    * such a turn, each component checks for changes in the other components.
    */
   hasChanged = true;
+  /** Whether the current turn has involved nothing but reads and writes of the store, and no deadline has passed. */
+  hasOnlyStoreTraffic = false;
   #lastRequestId = 0;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, random: Random) {

@@ -60,6 +60,7 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
   // meantime (raft.md 11.6).
   if (state.diskSpace === 'full' && message.entries.length > 0) return state.drop();
   const ok = (match: LogIndex): void => {
+    state.acknowledged = { term: state.term, index: match };
     const answer = {
       kind: 'appendOk',
       term: state.term,
@@ -90,8 +91,12 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
   // Commit only up to the last entry that this message has verified, because the rest of the log may come from another
   // leader (P-6).
   const commit = Math.min(message.commit, end) as LogIndex;
-  if (commit > state.commitIndex) state.commitTo(commit);
-  ok(end);
+  if (commit <= state.commitIndex) return ok(end);
+  state.commitTo(commit);
+  // A commit notice is not acknowledged again. If the first acknowledgement was lost, the leader repeats the append,
+  // which then does not advance the commit index.
+  const { term, index } = state.acknowledged;
+  if (message.entries.length > 0 || term !== state.term || index !== end) ok(end);
 }
 
 export function onHeartbeat(state: RaftState, from: MemberId, message: Heartbeat): void {

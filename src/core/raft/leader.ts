@@ -32,8 +32,8 @@ import { Transfer } from './transfer.ts';
 const REMOVAL_TIMEOUTS = 4;
 
 /**
- * The maximum delay before peers are notified of a new commit index. Every append also carries the index, so a separate
- * message is not needed while clients are writing.
+ * The maximum delay before a peer learns a new commit index. The notice waits while further entries are uncommitted or
+ * are being batched for the peer, because the next append also carries the index.
  */
 export const COMMIT_NOTICE_MS = 3;
 
@@ -234,9 +234,16 @@ export class Leadership {
   }
 
   onReadIndexReq(from: MemberId, id: number): void {
-    const { term } = this.#state;
-    if (this.#reads.add({ kind: 'remote', from, id })) return;
-    this.#state.send(from, { kind: 'readIndexResp', term, id, index: NO_INDEX, ok: false });
+    const state = this.#state;
+    const { term, self, commitIndex } = state;
+    // The request shows that its sender was still in this term after the read had begun, which is all that a response
+    // to a heartbeat would show (raft.md 7.1).
+    if (this.isReady && hasQuorum(state.configuration, (member) => member === self || member === from)) {
+      const peer = this.#byId.get(from);
+      if (peer !== undefined && lacksCommit(state, peer)) replicateTo(state, this, peer, true);
+      state.send(from, { kind: 'readIndexResp', term, id, index: commitIndex, ok: true });
+    } else if (!this.#reads.add({ kind: 'remote', from, id }))
+      state.send(from, { kind: 'readIndexResp', term, id, index: NO_INDEX, ok: false });
   }
 
   onPeerAnswer(from: MemberId, message: PeerAnswer): void {
@@ -332,6 +339,7 @@ export class Leadership {
     const state = this.#state;
     const { now } = state.clock;
     const isNoticeDue = now >= this.#commitNoticeAt;
+    const isAllCommitted = state.commitIndex === state.log.lastIndex;
     // Do not delay entries during a read or a transfer, because the peer that is serving the read or the next leader is
     // waiting for them.
     const mayBatch = !isRead && !isNoticeDue && !this.transfer.isUnderWay;
@@ -340,10 +348,9 @@ export class Leadership {
     for (const peer of this.#peers) {
       const until = mayBatch ? batchDeadline(state, peer) : now;
       if (until > now) this.#batchedUntil = Math.min(this.#batchedUntil, until);
-      else {
-        replicateTo(state, this, peer, isNoticeDue);
-        isNoticeOwed ||= lacksCommit(state, peer);
-      }
+      else replicateTo(state, this, peer, isNoticeDue || isAllCommitted);
+      // A peer whose entries are being batched gets them with the notice, unless more are proposed before that.
+      isNoticeOwed ||= (until <= now || isAllCommitted) && lacksCommit(state, peer);
     }
     if (!isNoticeOwed) this.#commitNoticeAt = Number.POSITIVE_INFINITY;
     else if (this.#commitNoticeAt === Number.POSITIVE_INFINITY) this.#commitNoticeAt = now + COMMIT_NOTICE_MS;

@@ -111,6 +111,8 @@ export class RaftState {
    * (ownership.md O-15).
    */
   heardCommit: { readonly term: Term; readonly leader: HeardLeader; readonly commit: LogIndex } | undefined;
+  /** The term and the index of the last `appendOk` that this follower has sent, or will send once it is durable. */
+  acknowledged: { readonly term: Term; readonly index: LogIndex } = { term: 0 as Term, index: 0 as LogIndex };
   /** The latest transfer that is known to have been canceled, with its term (raft.md section 8). */
   cancelledTransfer: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
   /** A received snapshot that is waiting to replace the log. */

@@ -342,6 +342,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   step(input: ShardingInput, now: MonotonicMs, effects: ShardingEffect[]): void {
     this.#now = now;
     if (input.kind === 'leaderHeard' && !this.#lease.onLeaderHeard(now)) return;
+    if (input.kind === 'appliedTo' && !this.#onAppliedTo(input.index, now)) return;
     this.#handleInput(input, now, effects);
     const isBatched = this.#leading !== undefined && input.kind === 'received' && input.message.kind === 'renew';
     const batchMs = isBatched ? Math.floor(this.#traits.size / NODES_PER_BATCH_MS) : 0;
@@ -397,6 +398,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         this.#renewOnApply = input.leader !== undefined;
         return this.#lease.onLeaderKnown(input.leader, input.term, now);
       case 'leaderHeard':
+      case 'appliedTo':
         return;
       case 'renewNow':
         return this.#lease.renewNow(now);
@@ -407,8 +409,6 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#leading?.coordinator.onSettled(input.settled);
       case 'applied':
         return this.#onApplied(input, now, effects);
-      case 'appliedTo':
-        return this.#onAppliedTo(input.index, now);
       case 'imageInstalled':
         return this.#onImage(input, now, effects);
       case 'received':
@@ -561,12 +561,14 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#followMaps({ change, before: undefined }, now, effects);
   }
 
-  #onAppliedTo(index: LogIndex, now: number): void {
+  /** Returns true if the lease must be renewed now. */
+  #onAppliedTo(index: LogIndex, now: number): boolean {
     assert(index >= this.#appliedIndex, 'the applied index must not decrease');
     this.#appliedIndex = index;
-    if (!this.#renewOnApply) return;
+    if (!this.#renewOnApply) return false;
     this.#renewOnApply = false;
     this.#lease.renewNow(now);
+    return true;
   }
 
   /**

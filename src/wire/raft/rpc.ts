@@ -94,6 +94,13 @@ export function isEncodedAppend(bytes: Uint8Array): boolean {
   return bytes[1] === KIND_NUMBERS.appendReq;
 }
 
+/** Returns true for the messages that writes and forwarded reads consist of. */
+export function isEncodedStoreTraffic(bytes: Uint8Array): boolean {
+  const kind = bytes[1];
+  const { appendReq, appendOk, readIndexReq, readIndexResp } = KIND_NUMBERS;
+  return kind === appendReq || kind === appendOk || kind === readIndexReq || kind === readIndexResp;
+}
+
 export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8Array {
   const size = estimateMessageSize(message);
   const writer = new ByteWriter(pool?.take(size) ?? size)

@@ -42,6 +42,7 @@ describe('the slower voter', () => {
     assert.deepEqual(sentToSlower(core), [1]);
     core.acknowledge(N3);
     assert.equal(core.outcome(request)?.kind, 'committed');
+    core.take();
     core.propose('b');
     assert.deepEqual(sentToSlower(core), [1]);
   });
@@ -57,6 +58,8 @@ describe('the slower voter', () => {
   it('receives the batched entries when it has a read to serve', () => {
     const core = outrun();
     core.propose('a');
+    core.acknowledge(N2);
+    assert.deepEqual(sentToSlower(core), []);
     core.receive(N3, { kind: 'readIndexReq', term: core.raft.term, id: 1 });
     assert.deepEqual(sentToSlower(core), [1]);
   });

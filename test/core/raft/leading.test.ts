@@ -110,20 +110,40 @@ describe('ReadIndex', () => {
     assert.notEqual(asked[0], asked[1]);
   });
 
-  it('responds to a follower’s request, and rejects it if leadership is lost first', () => {
+  const request = (id: number, term = 2) => ({ kind: 'readIndexReq', term: term as Term, id }) as const;
+  const responses = (core: SingleCore): unknown[] =>
+    core.takeKind('readIndexResp').map(({ message: { id, index, ok } }) => [id, index, ok]);
+
+  it('responds without a round if the follower and the leader are a quorum in the same term', () => {
     const core = leading();
-    core.receive(N2, { kind: 'readIndexReq', term: 2 as Term, id: 40 });
-    echo(core, N3, core.takeKind('heartbeat').at(-1)?.message.readSeq ?? 0);
-    assert.deepEqual(core.takeKind('readIndexResp')[0]?.message, {
-      kind: 'readIndexResp',
-      term: 2,
-      id: 40,
-      index: 2,
-      ok: true,
-    });
-    core.receive(N2, { kind: 'readIndexReq', term: 2 as Term, id: 41 });
+    core.receive(N2, request(40));
+    assert.deepEqual(responses(core), [[40, 2, true]]);
+    core.receive(N2, request(41, 1));
+    core.receive(N2, request(42, 3));
+    assert.deepEqual(responses(core), []);
+  });
+
+  it('waits for a round if the leader has not committed an entry of its term', () => {
+    const core = new SingleCore(logOf(THREE, []));
+    core.elect([N2]);
+    core.receive(N2, request(40));
+    assert.deepEqual(responses(core), []);
+    core.acknowledge(N2);
+    echo(core, N2, newestSeq(core));
+    assert.deepEqual(responses(core), [[40, 2, true]]);
+  });
+
+  it('waits for a round among five voters, and rejects the request if leadership is lost first', () => {
+    const core = leadingCore({ voters: [...THREE, 'n4', 'n5'] });
+    core.receive(N2, request(40));
+    const seq = newestSeq(core);
+    echo(core, N2, seq);
+    assert.deepEqual(responses(core), []);
+    echo(core, N3, seq);
+    assert.deepEqual(responses(core), [[40, 2, true]]);
+    core.receive(N2, request(41));
     core.heartbeat(N3, 3);
-    assert.equal(core.takeKind('readIndexResp')[0]?.message.ok, false);
+    assert.deepEqual(responses(core), [[41, 0, false]]);
   });
 });
 

@@ -99,12 +99,13 @@ describe('I-24: proposal limits', () => {
 describe('I-24: read limits', () => {
   it('the number of pending reads on the leader is limited, including those from followers', () => {
     const core = leading({ waitingRequestsMax: 1 });
+    learn(core, N4);
     const first = read(core);
     assert.deepEqual([codeOf(core, first), codeOf(core, read(core))], ['waits', 'BUSY']);
     const seq = core.takeKind('heartbeat').at(-1)?.message.readSeq ?? 0;
-    core.receive(N2, { kind: 'readIndexReq', term: 2 as Term, id: 40 });
+    core.receive(N4, { kind: 'readIndexReq', term: 2 as Term, id: 40 });
     assert.deepEqual(core.takeKind('readIndexResp'), [
-      { to: N2, message: { kind: 'readIndexResp', term: 2, id: 40, index: 0, ok: false } },
+      { to: N4, message: { kind: 'readIndexResp', term: 2, id: 40, index: 0, ok: false } },
     ]);
     echo(core, N2, seq);
     assert.deepEqual([codeOf(core, first), codeOf(core, read(core))], ['readReady', 'waits'], 'there is room again');
@@ -226,24 +227,50 @@ describe('after the connection to a peer is lost', () => {
     assert.equal(core.takeKind('appendReq').filter(({ to }) => to === N4).length, 1);
   });
 
-  it('E-20: the commit index is sent with the next entries, or soon afterwards without waiting for a heartbeat', () => {
+  const commits = (core: SingleCore): unknown[] =>
+    core.takeKind('appendReq').map(({ to, message }) => [to, message.entries.length, message.commit]);
+
+  it('E-20: the commit index is sent immediately once the whole log is committed', () => {
     const core = leading();
-    const commits = (): unknown[] =>
-      core.takeKind('appendReq').map(({ to, message }) => [to, message.entries.length, message.commit]);
     core.propose('a');
     core.take();
     core.acknowledge(N2);
-    core.propose('b');
-    assert.deepEqual(commits(), [[N2, 1, 3]]);
-    core.pass(10);
-    assert.deepEqual(commits(), [[N3, 1, 3]], 'gathered for the slower voter');
-    core.acknowledge(N2);
-    assert.deepEqual(commits(), []);
-    core.pass(3);
-    assert.deepEqual(commits(), [
-      [N2, 0, 4],
-      [N3, 0, 4],
+    assert.deepEqual(commits(core), [
+      [N2, 0, 3],
+      [N3, 0, 3],
     ]);
+  });
+
+  it('E-20: while entries are uncommitted, the commit index is sent with the next ones or soon afterwards', () => {
+    const core = leading();
+    core.pass(10);
+    for (const item of ['a', 'b']) core.propose(item);
+    core.take();
+    core.acknowledge(N2, 3 as LogIndex);
+    assert.deepEqual(commits(core), []);
+    core.propose('c');
+    assert.deepEqual(commits(core), [[N2, 1, 3]]);
+    core.acknowledge(N2, 4 as LogIndex);
+    assert.deepEqual(commits(core), []);
+    core.pass(3);
+    assert.deepEqual(commits(core), [
+      [N2, 0, 4],
+      [N3, 2, 4],
+    ]);
+  });
+
+  it('a follower acknowledges a commit notice only if the leader may be waiting for the response', () => {
+    const core = new SingleCore(logOf(THREE, []));
+    const acknowledged = (term: number, commit: number): number[] => {
+      core.append(N2, term, at(2, 3), [], commit);
+      return core.takeKind('appendOk').map(({ message }) => message.match);
+    };
+    core.append(N2, 2, at(1, 1), [entry(2, 2), entry(2, 3)], 1);
+    assert.equal(core.takeKind('appendOk').length, 1);
+    assert.deepEqual(acknowledged(2, 2), []);
+    assert.equal(core.raft.commitIndex, 2);
+    assert.deepEqual(acknowledged(2, 2), [3], 'the leader repeats the append if an acknowledgement was lost');
+    assert.deepEqual(acknowledged(3, 3), [3], 'a new leader knows nothing about this log');
   });
 
   it('messages are sent to peers in ID order, regardless of when they joined', () => {

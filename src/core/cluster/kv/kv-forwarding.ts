@@ -113,7 +113,12 @@ export class KvForwarding {
     this.#pace.onSent(now);
     this.#inFlight.add(this.#batch++);
     for (const { to, hops, asks } of this.#gathered.values())
-      this.#context.router.send(to, { kind: 'kvRequests', hops: hops + 1, asks }, effects);
+      this.#context.router.send(
+        to,
+        { kind: 'kvRequests', hops: hops + 1, asks },
+        effects,
+        this.#context.router.periodicMode(to, now),
+      );
     this.#gathered.clear();
   }
 

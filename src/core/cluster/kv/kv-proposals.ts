@@ -128,8 +128,8 @@ export class KvProposals {
 
   /** Proposes the queued requests at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.space.flush(now, effects);
     if (now < this.nextDeadline()) return;
+    this.space.tick(now, effects);
     this.#pace.onSent(now);
     if (this.#hasStoreRequests || this.#context.ownMember.replica.state.kv.needsFullQuota) {
       this.#openStore(now, effects);

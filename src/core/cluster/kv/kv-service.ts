@@ -305,11 +305,10 @@ export class KvService {
     this.#reads.onApplied(index, now);
   }
 
-  /** Passes the requests queued in this turn to Raft. It is called before Raft's tick. */
-  flush(now: MonotonicMs, effects: ClusterEffect[]): void {
+  /** Handles deadlines and a change of leader. A turn with only store traffic does not call it. */
+  tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#watchLeader(now);
     this.#forwarding.tick(now, effects);
-    this.#pending.kept.tick(now);
     this.#monotonic.tick(now);
     const initialRead = this.#monotonic.takeInitialRead(now);
     if (initialRead !== undefined) this.#begin(initialRead, now, effects);
@@ -318,6 +317,12 @@ export class KvService {
     this.#sweepSessions(now);
     this.#leases.flush(now);
     this.#announceSlowCommits(now, effects);
+    this.#proposals.space.tick(now, effects);
+  }
+
+  /** Passes the requests queued in this turn to Raft. It is called before Raft's tick. */
+  flush(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#pending.kept.tick(now);
     this.#proposals.flush(now, effects);
     this.#reads.flush(now, effects);
     this.#forwarding.flush(now, effects);

@@ -106,7 +106,7 @@ export class LeaseClock {
     return Math.min(next, this.#seenAt + CLOCK_READ_INTERVAL_MS);
   }
 
-  /** Called in every turn. */
+  /** Called at every deadline and heartbeat. */
   flush(now: MonotonicMs): void {
     const { raft, state, backlog, yieldsTo } = this.#context.ownMember.replica;
     const leads = raft?.isReady === true && state.appliedTerm === raft.term && yieldsTo === undefined;

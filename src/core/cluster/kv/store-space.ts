@@ -93,8 +93,8 @@ export class StoreSpace {
       : refused('STORAGE_FULL', `keys and values ${reached}`);
   }
 
-  /** Called in every turn. It needs no timer, because heartbeats keep a leader's turns coming. */
-  flush(now: MonotonicMs, effects: ClusterEffect[]): void {
+  /** Called with every heartbeat and before every proposal, so it needs no timer. */
+  tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const { kv } = replica.state;
     const mayPropose = replica.isLeader && replica.raft?.isReady === true && replica.yieldsTo === undefined;

@@ -11,7 +11,7 @@ import type { NodeProof } from '../../../model/identity.ts';
 import { type MemberId, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import { FrameCodec } from '../../../wire/peer/frame-codec.ts';
 import { isKvMessage, type PeerFrame, type PeerMessage, type PeerResponse } from '../../../wire/peer/peer-message.ts';
-import { isEncodedAppend } from '../../../wire/raft/rpc.ts';
+import { isEncodedAppend, isEncodedStoreTraffic } from '../../../wire/raft/rpc.ts';
 import type { BaseContext } from '../base-context.ts';
 import { drop } from '../effects.ts';
 import type { LivenessWatch } from '../health/liveness-watch.ts';
@@ -36,7 +36,7 @@ const PROOF_HEARTBEATS = 3;
 /** Only members of the Raft group respond, so more entries than this are left over from former members. */
 const ANSWERING_MAX = 64;
 
-interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'timing'> {
+interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'hasOnlyStoreTraffic' | 'timing'> {
   readonly clusterIdentity: Pick<ClusterIdentity, 'abandonedCluster'>;
   readonly clusterJoin: Pick<ClusterJoin, 'bind' | 'onAnswer'>;
   readonly gracefulLeave: Pick<GracefulLeave, 'onEndDrain' | 'onRetired' | 'onVoteKept'>;
@@ -90,8 +90,8 @@ export class PeerRouter {
   }
 
   /**
-   * Returns how to send a heartbeat, a lease message or a response to either. While the peer responds, the link needs
-   * no echoes, which would wake up both nodes.
+   * Returns how to send a Raft, lease or key-value message. While the peer responds to heartbeats or renewals, the link
+   * needs no echoes, which would wake up both nodes.
    */
   periodicMode(to: MemberId, now: MonotonicMs): 'routine' | undefined {
     const ageMs = now - (this.#answeredAt.get(to) ?? Number.NEGATIVE_INFINITY);
@@ -139,6 +139,8 @@ export class PeerRouter {
     const { message, from } = frame;
     const isOurs = frame.clusterId !== undefined && frame.clusterId === replica.clusterId;
     if (!isOurs || !isRoutine(message)) this.#context.hasChanged = true;
+    const isStoreTraffic = message.kind === 'raft' ? isEncodedStoreTraffic(message.bytes) : isKvMessage(message);
+    if (!isStoreTraffic) this.#context.hasOnlyStoreTraffic = false;
     if (message.kind === 'request') this.#onRequest(frame, message, now, effects);
     else if (message.kind === 'response') this.#onResponse(from, message.answer, now, effects);
     else if (!isOurs || (isForRaft(message) && replica.raft === undefined)) this.#onForeign(frame, effects);
@@ -149,7 +151,7 @@ export class PeerRouter {
     else if (message.kind === 'handOverAck') shardingDriver.onStateAck(from, message, now, effects);
     else {
       replica.onPeerMessage(from, message, now, effects);
-      if (message.kind === 'raft') shardingDriver.onRaftFrame(from, now, effects);
+      if (message.kind === 'raft') shardingDriver.onRaftFrame(from, isStoreTraffic, now, effects);
     }
   }
 

@@ -59,7 +59,7 @@ export interface KnownLeader {
 
 type ReplicaContext = Pick<
   BaseContext,
-  'config' | 'hasChanged' | 'nextRequestId' | 'pool' | 'random' | 'router' | 'timing'
+  'config' | 'hasChanged' | 'hasOnlyStoreTraffic' | 'nextRequestId' | 'pool' | 'random' | 'router' | 'timing'
 > &
   SnapshotsContext &
   StateChecksumsContext & {
@@ -320,24 +320,28 @@ export class Replica {
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#hasLiveLeader = this.#hasLiveLeaderAt(now);
-    if (this.#consensus !== undefined && !this.#isRaftShutDown) {
-      const out: ConsensusEffect[] = [];
-      this.#consensus.tick(now, out);
-      this.#perform(out, now, effects);
-    }
+    this.tickLog(now, effects);
     this.#pushIfDue(now, effects);
     this.backlog.tick(now, effects);
     this.snapshots.tick(now, effects);
   }
 
-  nextDeadline(): MonotonicMs {
+  /** The part of {@link tick} that writes, sends and applies entries. The rest has deadlines of its own. */
+  tickLog(now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#consensus === undefined || this.#isRaftShutDown) return;
+    const out: ConsensusEffect[] = [];
+    this.#consensus.tick(now, out);
+    this.#perform(out, now, effects);
+  }
+
+  logDeadline(): MonotonicMs {
     const raft = this.#isRaftShutDown ? undefined : this.#consensus;
-    return Math.min(
-      raft?.nextDeadline() ?? Number.POSITIVE_INFINITY,
-      this.#followers.pushAt,
-      this.backlog.nextDeadline(),
-      this.snapshots.nextDeadline(),
-    );
+    return raft?.nextDeadline() ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** The deadline of the work that follows from applied entries. */
+  stateDeadline(): MonotonicMs {
+    return Math.min(this.#followers.pushAt, this.backlog.nextDeadline(), this.snapshots.nextDeadline());
   }
 
   /** Called when a connection to `peer` has ended or could not be opened. */
@@ -510,8 +514,9 @@ export class Replica {
         const { router, pool } = this.#context;
         const { to, message } = effect;
         if (message.kind === 'heartbeat') ownMember.quietHeartbeats.sendGrant(to, now, effects);
-        const isPeriodic = message.kind === 'heartbeat' || message.kind === 'heartbeatResp';
-        const when = effect.when ?? (isPeriodic ? router.periodicMode(to, now) : undefined);
+        // The leader lease ends with this message, which the sharding core must learn in the same turn.
+        else if (message.kind === 'timeoutNow') this.#context.hasOnlyStoreTraffic = false;
+        const when = effect.when ?? router.periodicMode(to, now);
         router.send(to, { kind: 'raft', bytes: encodeRaftMessage(message, pool) }, effects, when);
         return;
       }
@@ -522,6 +527,7 @@ export class Replica {
         ownMember.onRaftReply(effect.requestId, effect.outcome, now, effects);
         return;
       case 'streamSnapshot':
+        this.#context.hasOnlyStoreTraffic = false;
         this.snapshots.send(effect.to, true, now, effects);
         return;
       case 'installSnapshot':

@@ -381,11 +381,14 @@ export class ShardingDriver {
       this.step({ kind: 'predecessorUnreachable', since }, now, effects);
   }
 
-  /** Called when a Raft message from `from` has been processed in this step. */
-  onRaftFrame(from: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
+  /**
+   * Called when a Raft message from `from` has been processed in this step. Renewals travel with the responses to
+   * heartbeats. With the response to an append, they would delay a client's write.
+   */
+  onRaftFrame(from: MemberId, isStoreTraffic: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#predecessorLostAt !== undefined && nodeIdOf(from) === this.#predecessor)
       this.#predecessorLostAt = undefined;
-    if (this.#election !== undefined || this.#context.ownMember.replica.raft?.leader !== from) return;
+    if (isStoreTraffic || this.#election !== undefined || this.#context.ownMember.replica.raft?.leader !== from) return;
     this.step({ kind: 'leaderHeard' }, now, effects);
     this.relay.flush(effects);
   }

@@ -42,7 +42,11 @@ export class QuietHeartbeats {
     this.#context = context;
   }
 
-  /** Runs in every turn, after the inputs and before Raft's tick. */
+  get isQuiet(): boolean {
+    return this.#intervalMs !== undefined;
+  }
+
+  /** Runs after the inputs and before Raft's tick. While the leader is quiet, it runs in every turn. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, timing } = this.#context.ownMember;
     const lastIndex = replica.isLeader ? replica.raft?.lastIndex : undefined;

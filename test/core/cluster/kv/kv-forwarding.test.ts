@@ -18,7 +18,10 @@ const MIB = 1024 * 1024;
 
 function recordingContext(): { readonly context: ReturnType<typeof fakeContext>; readonly sent: PeerMessage[] } {
   const sent: PeerMessage[] = [];
-  const router = { send: (_to: MemberId, message: PeerMessage): void => void sent.push(message) };
+  const router = {
+    send: (_to: MemberId, message: PeerMessage): void => void sent.push(message),
+    periodicMode: () => undefined,
+  };
   return {
     context: fakeContext({
       router,

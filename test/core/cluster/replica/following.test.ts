@@ -108,7 +108,7 @@ describe('a voter with followers', () => {
       if (to.startsWith('n0@') && message.kind === 'followEntries')
         pushed.push(message.entries.map(({ index }) => index));
     };
-    const replica = createReplica('c1' as ClusterId, {}, { router: { send } });
+    const replica = createReplica('c1' as ClusterId, {}, { router: { send, periodicMode: () => undefined } });
     replica.open(SELF, EMPTY_RECOVERED_LOG, 0, []);
     const commit = (entry: Entry, now: number): void => {
       const prev = { term: (entry.index === 1 ? 0 : TERM) as Term, index: (entry.index - 1) as LogIndex };

@@ -170,7 +170,7 @@ describe('an image with many keys', () => {
       assert.equal(follower.state.appliedIndex, 0);
       // The sender resends unacknowledged chunks.
       follower.onPeerMessage(FIRST, chunk, 1, effects);
-      follower.tick(follower.nextDeadline(), effects);
+      follower.tick(follower.stateDeadline(), effects);
     }
     assert.ok(turns >= KEYS / 1_000 - 1, `${turns} turns`);
     assert.deepEqual(sent, [{ kind: 'snapshotAck', index: meta.lastLog.index, offset: bytes.length }]);
