@@ -66,11 +66,13 @@ async function callInTurn(targets: readonly Target[], intervalMs: number): Promi
   const watchdog = setTimeout(() => {
     throw new Error(`a call has not returned within ${CALL_TIMEOUT_MS} ms`);
   }, CALL_TIMEOUT_MS);
+  // Every other round is reversed, because a cluster's background work slows down the one that is called next.
+  const order = [...targets, ...targets.slice(0, 1), ...targets.slice(1).reverse()];
   const start = performance.now();
   for (let call = 0; call * intervalMs < flags.seconds * 1_000; call++) {
     const jitter = ((call * GOLDEN_RATIO) % 1) / 2;
     await sleep(Math.max(0, start + (call + jitter) * intervalMs - performance.now()));
-    const target = targets[call % targets.length] as Target;
+    const target = order[call % order.length] as Target;
     watchdog.refresh();
     target.latencies.push(await target.caller.call());
   }

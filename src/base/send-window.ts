@@ -36,7 +36,7 @@ export class SendWindow {
   #burstBytes = 0;
   /** The highest rate that the path has achieved over a whole round trip. */
   #provenBytesPerMs = 0;
-  /** The rate that was proven before the last pause, until the path turns out to be congested. */
+  /** The rate that was proven before the last pause, or 0 if the path has been congested since. */
   #formerBytesPerMs: number;
   /** The delivered bytes that were sent at the same time as the last flight. */
   #sentTogether = { sentAt: Number.NEGATIVE_INFINITY, bytes: 0 };
@@ -93,8 +93,8 @@ export class SendWindow {
 
   /**
    * Returns the part of the former window that the last flight justifies. Bytes that are sent at once queue at the
-   * bottleneck, so their delay gives a lower bound for its rate. Only half of that rate is used, because other links may
-   * be resuming too.
+   * bottleneck, so their delay gives a lower bound for its rate. Only half of that rate is used, because other links
+   * may be resuming too.
    */
   #resumedBytes(tookMs: number): number {
     if (tookMs > this.#targetMs()) this.#formerBytesPerMs = 0;

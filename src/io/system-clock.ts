@@ -9,18 +9,12 @@ export type ReadableClock = Pick<Clock, 'monotonic' | 'wall'>;
 
 const TIMER_MS_MAX = 60_000;
 const LATENESSES_MAX = 2_000;
-/** The load is light while turns are this far apart on average, apart from bursts of a few turns. */
-const LIGHT_TURN_MS = 2;
-const LIGHT_BURST_MS: number = 6 * LIGHT_TURN_MS;
-const RESOLVED: Promise<void> = Promise.resolve();
 
 export class SystemClock implements Clock {
   #timer: NodeJS.Timeout | undefined;
   #armedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #wantedAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #turn: () => void = () => {};
-  /** A leaky bucket that each turn fills by `LIGHT_TURN_MS`, expressed as the time at which it is empty. */
-  #busyUntil: MonotonicMs = 0;
   /** Called whenever the timer fires, with how late it is. */
   onFired: ((latenessMs: number) => void) | undefined;
 
@@ -51,16 +45,9 @@ export class SystemClock implements Clock {
     this.#timer = setTimeout(this.#fire, delay === 0 ? 0 : Math.ceil(delay) + 1);
   }
 
-  /**
-   * Runs a turn after the pending I/O events have been handled, so that they share it. At light load there are none, so
-   * the turn follows the current callback, unless a deadline has passed that unread data might avert (raft.md 12.1).
-   */
+  /** Runs a turn after the pending I/O events have been handled. */
   soon(turn: () => void): void {
-    const now = this.monotonic();
-    const recentMs = Math.max(0, this.#busyUntil - now);
-    this.#busyUntil = now + Math.min(recentMs + LIGHT_TURN_MS, 2 * LIGHT_BURST_MS);
-    if (recentMs < LIGHT_BURST_MS && now < this.#wantedAt) void RESOLVED.then(turn);
-    else setImmediate(turn);
+    setImmediate(turn);
   }
 
   /** Returns how late the current timer fired. If it is very late, the loop reads the sockets first (raft.md 12.3). */

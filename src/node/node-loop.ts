@@ -296,7 +296,7 @@ export class NodeLoop {
       this.#performer.perform({ kind: 'stop', reason: `the node loop failed: ${what}`, exitCode });
     }
     this.#isRunning = false;
-    // New entries were sent when they were persisted, so what is left for the peers is less urgent than the replies.
+    // New entries go out with the `persist` effect. What is left for the peers is usually less urgent than the replies.
     if (this.#hasClientOutput) this.#endTurn();
     this.#contain('peer', 'sending to peers', () => this.#performer.flush?.());
     if (this.#turnWaiters.length > 0) for (const resolve of this.#turnWaiters.splice(0)) resolve();

@@ -106,8 +106,9 @@ export class Cluster {
   }
 
   /**
-   * Processes the inputs received since the last turn in order, and handles expired deadlines. Each component then
-   * checks for changes in the other components, once for the whole batch. Returns the next deadline.
+   * Processes the inputs received since the last turn in order, and handles expired deadlines. Unless the turn has
+   * only store traffic, each component then checks for changes in the others, once for the whole batch. Returns the
+   * next deadline.
    */
   turn(inputs: readonly ClusterInput[], now: MonotonicMs, effects: ClusterEffect[]): MonotonicMs {
     this.#context.hasOnlyStoreTraffic = inputs.length > 0 && now < this.#dueAt;
@@ -143,9 +144,12 @@ export class Cluster {
    * does not even run the store.
    */
   #runOnlyStore(appliedBefore: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): MonotonicMs {
-    const { kv, watches, replica } = this.#context.ownMember;
+    const { kv, watches, replica, quietHeartbeats } = this.#context.ownMember;
     const hasRequests = !kv.isIdle;
-    if (hasRequests) kv.flush(now, effects);
+    if (hasRequests) {
+      quietHeartbeats.onRequests(now);
+      kv.flush(now, effects);
+    }
     replica.tickLog(now, effects);
     if (hasRequests || replica.state.appliedIndex !== appliedBefore) {
       kv.flushAnswers(effects);

@@ -93,8 +93,8 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
   const commit = Math.min(message.commit, end) as LogIndex;
   if (commit <= state.commitIndex) return ok(end);
   state.commitTo(commit);
-  // A commit notice is not acknowledged again. If the first acknowledgement was lost, the leader repeats the append,
-  // which then does not advance the commit index.
+  // A commit notice is not acknowledged again. If the first acknowledgement was lost, the leader repeats the empty
+  // append with each heartbeat, and a repetition does not advance the commit index.
   const { term, index } = state.acknowledged;
   if (message.entries.length > 0 || term !== state.term || index !== end) ok(end);
 }

@@ -32,8 +32,8 @@ import { Transfer } from './transfer.ts';
 const REMOVAL_TIMEOUTS = 4;
 
 /**
- * The maximum delay before a peer learns a new commit index. The notice waits while further entries are uncommitted or
- * are being batched for the peer, because the next append also carries the index.
+ * The maximum delay before peers are notified of a new commit index. Every append also carries the index, so the notice
+ * waits while clients are writing in quick succession.
  */
 export const COMMIT_NOTICE_MS = 3;
 
@@ -91,7 +91,9 @@ export class Leadership {
   #heartbeatAt: MonotonicMs;
   /** The time at which to send the commit index to peers that do not have it yet, or Infinity if they all have it. */
   #commitNoticeAt: MonotonicMs = Number.POSITIVE_INFINITY;
-
+  #committedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
+  /** Whether the last proposal came too late to carry the commit index of the entries before it. */
+  #isProposalIsolated = false;
   /** The time at which entries that are being batched for a peer are sent, or Infinity if there are none. */
   #batchedUntil: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -172,6 +174,8 @@ export class Leadership {
       return state.refuse(requestId, refusal.code, refusal.reason);
     }
     state.counters.proposals += 1;
+    this.#isProposalIsolated =
+      state.commitIndex === state.log.lastIndex && state.clock.now - this.#committedAt >= COMMIT_NOTICE_MS;
     const first = (state.log.lastIndex + 1) as LogIndex;
     for (const item of items) this.#append('command', item);
     this.#proposals.push({ requestId, first, last: state.log.lastIndex });
@@ -240,7 +244,8 @@ export class Leadership {
     // to a heartbeat would show (raft.md 7.1).
     if (this.isReady && hasQuorum(state.configuration, (member) => member === self || member === from)) {
       const peer = this.#byId.get(from);
-      if (peer !== undefined && lacksCommit(state, peer)) replicateTo(state, this, peer, true);
+      if (peer !== undefined && (peer.next <= commitIndex || lacksCommit(state, peer)))
+        replicateTo(state, this, peer, true);
       state.send(from, { kind: 'readIndexResp', term, id, index: commitIndex, ok: true });
     } else if (!this.#reads.add({ kind: 'remote', from, id }))
       state.send(from, { kind: 'readIndexResp', term, id, index: NO_INDEX, ok: false });
@@ -339,7 +344,6 @@ export class Leadership {
     const state = this.#state;
     const { now } = state.clock;
     const isNoticeDue = now >= this.#commitNoticeAt;
-    const isAllCommitted = state.commitIndex === state.log.lastIndex;
     // Do not delay entries during a read or a transfer, because the peer that is serving the read or the next leader is
     // waiting for them.
     const mayBatch = !isRead && !isNoticeDue && !this.transfer.isUnderWay;
@@ -348,9 +352,10 @@ export class Leadership {
     for (const peer of this.#peers) {
       const until = mayBatch ? batchDeadline(state, peer) : now;
       if (until > now) this.#batchedUntil = Math.min(this.#batchedUntil, until);
-      else replicateTo(state, this, peer, isNoticeDue || isAllCommitted);
-      // A peer whose entries are being batched gets them with the notice, unless more are proposed before that.
-      isNoticeOwed ||= (until <= now || isAllCommitted) && lacksCommit(state, peer);
+      else {
+        replicateTo(state, this, peer, isNoticeDue);
+        isNoticeOwed ||= lacksCommit(state, peer);
+      }
     }
     if (!isNoticeOwed) this.#commitNoticeAt = Number.POSITIVE_INFINITY;
     else if (this.#commitNoticeAt === Number.POSITIVE_INFINITY) this.#commitNoticeAt = now + COMMIT_NOTICE_MS;
@@ -381,6 +386,8 @@ export class Leadership {
     const reached = quorumValue(state.configuration, (member) => this.#matchOf(member));
     if (reached <= state.commitIndex || state.log.termAt(reached) !== state.term) return;
     state.commitTo(reached as LogIndex);
+    this.#committedAt = state.clock.now;
+    if (this.#isProposalIsolated) this.#commitNoticeAt = state.clock.now;
     this.#stall.onProgress();
     for (const peer of this.#peers) peer.missedLastCommit = peer.match < reached;
     this.#leaveJoint();

@@ -237,7 +237,7 @@ export class Coordinator {
     this.#findLosers();
   }
 
-  /** Commits or plans a map if that is due. It is called at the end of every step and tick. */
+  /** Commits or plans a map if that is due. It is called after every tick, and every step that may affect the plan. */
   evaluate(now: number, effects: ShardingEffect[]): void {
     this.#wakeAt = NEVER;
     if (!this.#grants.isReady || this.#grants.isSuspended) return;

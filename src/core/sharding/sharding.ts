@@ -658,7 +658,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     if (hasLeader && !isOutlived) effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
   }
 
-  /** Runs at the end of every step to handle due deadlines and update the lease and the statistics. */
+  /** Ends a tick, or a step that may have had an effect. It handles due deadlines, and updates lease and statistics. */
   #finish(now: number, effects: ShardingEffect[]): void {
     if (this.#shards.tick(now, effects)) this.#lease.renewNow(now);
     this.#batchEndsAt = Number.POSITIVE_INFINITY;

@@ -230,8 +230,9 @@ describe('after the connection to a peer is lost', () => {
   const commits = (core: SingleCore): unknown[] =>
     core.takeKind('appendReq').map(({ to, message }) => [to, message.entries.length, message.commit]);
 
-  it('E-20: the commit index is sent immediately once the whole log is committed', () => {
+  it('E-20: the commit index of an isolated write is sent immediately', () => {
     const core = leading();
+    core.pass(10);
     core.propose('a');
     core.take();
     core.acknowledge(N2);
@@ -241,21 +242,21 @@ describe('after the connection to a peer is lost', () => {
     ]);
   });
 
-  it('E-20: while entries are uncommitted, the commit index is sent with the next ones or soon afterwards', () => {
+  it('E-20: in a series of writes, the commit index is sent with the next entries or soon afterwards', () => {
     const core = leading();
-    core.pass(10);
-    for (const item of ['a', 'b']) core.propose(item);
+    core.propose('a');
     core.take();
-    core.acknowledge(N2, 3 as LogIndex);
-    assert.deepEqual(commits(core), []);
-    core.propose('c');
+    core.acknowledge(N2);
+    core.propose('b');
     assert.deepEqual(commits(core), [[N2, 1, 3]]);
-    core.acknowledge(N2, 4 as LogIndex);
+    core.pass(10);
+    assert.deepEqual(commits(core), [[N3, 1, 3]], 'gathered for the slower voter');
+    core.acknowledge(N2);
     assert.deepEqual(commits(core), []);
     core.pass(3);
     assert.deepEqual(commits(core), [
       [N2, 0, 4],
-      [N3, 2, 4],
+      [N3, 0, 4],
     ]);
   });
 

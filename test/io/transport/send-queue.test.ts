@@ -5,7 +5,7 @@ import { SendQueue } from '../../../src/io/transport/send-queue.ts';
 
 const MEGABYTE: Uint8Array = new Uint8Array(1e6);
 
-/** Returns a function that sends some megabytes over one link after a pause, at the bandwidth that the link has then. */
+/** Returns a function that sends some megabytes over one link after a pause, at the given bandwidth. */
 function link(returnAt: (sentAt: number) => number) {
   const returns: number[] = [];
   let [now, freeAt, longestQueueMs, marks, bandwidth] = [0, 0, 0, 0, 0];

@@ -102,7 +102,7 @@ export class KvService {
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #slowNoticeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #commitNoticeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** The leader as of the last turn. */
+  /** The leader as of the last tick. */
   #leader: MemberId | undefined;
 
   constructor(context: KvServiceContext) {

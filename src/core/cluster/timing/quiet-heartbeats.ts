@@ -46,6 +46,11 @@ export class QuietHeartbeats {
     return this.#intervalMs !== undefined;
   }
 
+  /** Records requests in a turn that does not call {@link evaluate}. */
+  onRequests(now: MonotonicMs): void {
+    this.#quietFrom = now + QUIET_AFTER_MS;
+  }
+
   /** Runs after the inputs and before Raft's tick. While the leader is quiet, it runs in every turn. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, timing } = this.#context.ownMember;
