@@ -29,7 +29,7 @@ export const FIXED_TIMING: Stub<OwnMember['timing']> = {
 };
 
 /** A router that sends nothing. */
-const SILENT_ROUTER: PeerSender = {
+export const SILENT_ROUTER: PeerSender = {
   send: () => undefined,
   sendToNode: () => undefined,
   onAnswer: () => undefined,

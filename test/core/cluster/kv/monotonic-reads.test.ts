@@ -62,10 +62,14 @@ describe('a node that has acknowledged the write of an etcd client', () => {
     askStore(simulation, leader, store(putOperation('a', 'old')));
     simulation.run(100);
     const answers: StoreAnswer[] = [];
-    follower.process?.askStore(store(putOperation('a', 'new')), () => {
+    const cutOff = (): void => {
       for (const other of simulation.machines) if (other !== follower) simulation.crash(other, 'killed');
       follower.process?.askStore(store(getOperation('a'), 'stale'), (heard) => answers.push(heard));
-    });
+    };
+    // The response to an isolated write would arrive together with its commit notice.
+    follower.process?.askStore(store(putOperation('a', 'newer')), () =>
+      follower.process?.askStore(store(putOperation('a', 'newest')), cutOff),
+    );
     simulation.run(500);
     assert.equal(answers.length, 0);
     simulation.run(5_000);

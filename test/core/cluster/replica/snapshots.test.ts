@@ -19,7 +19,7 @@ import { EMPTY_RECOVERED_LOG, type SnapshotMeta } from '../../../../src/model/lo
 import { encodeKvCommand } from '../../../../src/wire/command/command.ts';
 import { encodeKvItem } from '../../../../src/wire/kv/batch.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
-import { fakeContext, createReplica } from '../fake-context.ts';
+import { createReplica, fakeContext, SILENT_ROUTER } from '../fake-context.ts';
 
 const SELF = 'a@0000000000000000' as MemberId;
 const FIRST = 'b@0000000000000000' as MemberId;
@@ -45,7 +45,7 @@ class Leader {
   #now = 1;
 
   constructor(settings: Partial<ClusterConfig> = {}) {
-    const router = { send: (to: MemberId, message: PeerMessage) => this.sent.push({ to, message }) };
+    const router = { ...SILENT_ROUTER, send: (to: MemberId, message: PeerMessage) => this.sent.push({ to, message }) };
     this.replica = createReplica(CLUSTER, {}, { router, config: { raft: DEFAULT_RAFT_CONFIG, ...settings } });
     this.replica.open(
       SELF,
