@@ -13,10 +13,12 @@ import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { ETCD_VERSION, useDebianEtcd } from './lib/debian-etcd.ts';
+import { findLeader } from './lib/etcd.ts';
 import { type KvServer, type ServerOptions, startEtcd, startFunknodes } from './lib/kv-servers.ts';
-import { connectPut } from './lib/light-calls.ts';
+import { type Caller, connectPut } from './lib/light-calls.ts';
 import { parseOptions } from './lib/options.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll, type Program, scratch } from './lib/program.ts';
@@ -26,10 +28,18 @@ const run = promisify(execFile);
 const PERIOD_MS = 1_000;
 /** They end before funknode halves its heartbeats. */
 const IDLE_PERIODS = 7;
+const FUNKCTL: string = fileURLToPath(new URL('../cmd/funkctl/start.js', import.meta.url));
+const SLOW_TIMING: readonly string[] = ['timing', '--heartbeat=500ms', '--election-timeout=10s', '--lease=60s'];
 const CALLGRIND: readonly string[] = [
   // Callgrind cannot follow the signals with which Go preempts goroutines.
   ...['env', 'GODEBUG=asyncpreemptoff=1', 'valgrind', '--tool=callgrind', '--quiet', '--instr-atstart=no'],
   ...['--fair-sched=yes', '--dump-line=no', `--callgrind-out-file=${join(scratch, 'callgrind-%p')}`],
+];
+
+/** V8's optimizing compiler runs in bursts of millions of instructions, which would drown out the writes. */
+const WITHOUT_COMPILER: readonly string[] = [
+  '--toggle-collect=v8::internal::OptimizedCompilationJob::ExecuteJob*',
+  '--collect-atstart=yes',
 ];
 
 const flags = parseOptions({
@@ -77,27 +87,42 @@ async function countInstructions({ pid }: Program, ms: number): Promise<Counts> 
   return { 'thousand instructions': ((await total()) - before) / 1_000 };
 }
 
+async function write(caller: Caller, writes: number): Promise<void> {
+  const start = performance.now();
+  for (let i = 0; i < writes; i++) {
+    await sleep(Math.max(0, start + (i + 0.5) * intervalMs - performance.now()));
+    await caller.call();
+  }
+}
+
 async function account(server: KvServer, count: Count): Promise<string[]> {
+  const addresses = server.programs.map((_, at) => server.address(at));
   const caller = await connectPut(server, server.leader);
-  const write = async (writes: number): Promise<void> => {
-    const start = performance.now();
-    for (let i = 0; i < writes; i++) {
-      await sleep(Math.max(0, start + (i + 0.5) * intervalMs - performance.now()));
-      await caller.call();
-    }
-  };
-  const countAll = (): Promise<Counts[]> => Promise.all(server.programs.map((one) => count(one, PERIOD_MS)));
-  await write(flags.skip);
-  const [busy, idle]: [Counts[][], Counts[][]] = [[], []];
-  for (let i = 0; i < flags.periods; i++) busy.push((await Promise.all([countAll(), write(writesPerPeriod)]))[0]);
-  for (let i = 0; i < IDLE_PERIODS; i++) idle.push(await countAll());
+  await write(caller, flags.skip);
   caller.close();
+  /** Returns the counts of one period, starting with the leader's. Under callgrind, a lagging leader may hand over. */
+  const measure = async (writes: number): Promise<Counts[]> => {
+    const leader = await findLeader(addresses);
+    const programs = [...server.programs.slice(leader), ...server.programs.slice(0, leader)];
+    const writer = await connectPut(server, leader);
+    await write(writer, Math.min(1, writes));
+    await sleep(intervalMs / 2);
+    const [counts] = await Promise.all([
+      Promise.all(programs.map((one) => count(one, PERIOD_MS))),
+      write(writer, writes),
+    ]);
+    writer.close();
+    return counts;
+  };
+  const [busy, idle]: [Counts[][], Counts[][]] = [[], []];
+  for (let i = 0; i < flags.periods; i++) busy.push(await measure(writesPerPeriod));
+  for (let i = 0; i < IDLE_PERIODS; i++) idle.push(await measure(0));
   return server.programs.map((_, at) => {
     const figures = Object.keys(busy[0]?.[at] ?? {}).map((name) => {
       const median = (periods: Counts[][]): number => computeSpread(periods.map((one) => one[at]?.[name] ?? 0)).median;
       return `${((median(busy) - median(idle)) / writesPerPeriod).toFixed(1)} ${name}`;
     });
-    return `${server.name.padEnd(9)} ${(at === server.leader ? 'leader' : 'follower').padEnd(9)} ${figures.join(', ')}`;
+    return `${server.name.padEnd(9)} ${(at === 0 ? 'leader' : 'follower').padEnd(9)} ${figures.join(', ')}`;
   });
 }
 
@@ -123,8 +148,10 @@ async function accountForInstructions(): Promise<void> {
   for (const start of starters()) {
     const server = await start({
       etcd: { launcher: CALLGRIND, args: ['--election-timeout=5000'] },
-      funknode: { launcher: CALLGRIND, args: ['--raft-profile=steady', '--lease=20s'] },
+      funknode: { launcher: [...CALLGRIND, ...WITHOUT_COMPILER], args: ['--raft-profile=steady'] },
     });
+    if (server.name !== 'etcd')
+      await run(process.execPath, [FUNKCTL, '-e', server.managementAddress(0), ...SLOW_TIMING]);
     for (const { pid } of server.programs)
       await run('vgdb', [`--pid=${pid}`, '--max-invoke-ms=0', 'instrumentation', 'on']);
     for (const line of await account(server, countInstructions)) print(line);

@@ -42,15 +42,12 @@ export class Etcd {
     return `${HOSTS[at]}:2379`;
   }
 
-  /** Waits until all members respond and one of them is the leader, and returns its index. */
-  async leader(): Promise<number> {
-    const tls = this.#options.authority && rootTls(this.#options.authority);
-    for (const end = performance.now() + ELECTION_WAIT_MS; performance.now() < end; ) {
-      await sleep(POLL_MS);
-      const answers = await Promise.all(HOSTS.map((_, at) => isLeader(this.address(at), tls)));
-      if (!answers.includes(undefined) && answers.includes(true)) return answers.indexOf(true);
-    }
-    throw new Error('etcd has not elected a leader');
+  leader(): Promise<number> {
+    const { authority } = this.#options;
+    return findLeader(
+      HOSTS.map((_, at) => this.address(at)),
+      authority && rootTls(authority),
+    );
   }
 
   #start(at: number): Program {
@@ -77,6 +74,16 @@ export class Etcd {
     });
     return [...flags, 'client-cert-auth'].flatMap((flag) => [`--${flag}`, `--peer-${flag}`]);
   }
+}
+
+/** Waits until all servers of the etcd API respond and one of them is the leader, and returns its index. */
+export async function findLeader(addresses: readonly string[], tls?: ConnectionOptions): Promise<number> {
+  for (const end = performance.now() + ELECTION_WAIT_MS; performance.now() < end; ) {
+    await sleep(POLL_MS);
+    const answers = await Promise.all(addresses.map((address) => isLeader(address, tls)));
+    if (!answers.includes(undefined) && answers.includes(true)) return answers.indexOf(true);
+  }
+  throw new Error(`${addresses.join(', ')} have not elected a leader`);
 }
 
 /** Resolves with undefined if the member does not respond. */
