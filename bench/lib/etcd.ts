@@ -10,13 +10,16 @@ import { Program, scratch } from './program.ts';
 import { ProtobufReader } from './protobuf.ts';
 
 const HOSTS: readonly string[] = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
-const ELECTION_WAIT_MS = 60_000;
+const ELECTION_WAIT_MS = 180_000;
 const POLL_MS = 200;
 const STATUS_MS = 5_000;
 
 export interface EtcdOptions {
   /** With a CA, clients and members use TLS, and present certificates. */
   readonly authority?: TestAuthority | undefined;
+  /** A command prefix, such as a profiler. */
+  readonly launcher?: readonly string[] | undefined;
+  readonly args?: readonly string[] | undefined;
 }
 
 export class Etcd {
@@ -48,11 +51,11 @@ export class Etcd {
   }
 
   #start(at: number): Program {
-    const { authority } = this.#options;
+    const { authority, launcher = [], args = [] } = this.#options;
     const scheme = authority ? 'https' : 'http';
     const [name, client, peer] = [`e${at + 1}`, `${scheme}://${this.address(at)}`, `${scheme}://${HOSTS[at]}:2380`];
     const all = HOSTS.map((host, other) => `e${other + 1}=${scheme}://${host}:2380`).join();
-    const words = ['etcd', '--name', name, '--data-dir', join(this.#directory, name)];
+    const words = [...launcher, 'etcd', '--name', name, '--data-dir', join(this.#directory, name), ...args];
     words.push('--listen-client-urls', client, '--advertise-client-urls', client);
     words.push('--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer);
     words.push('--initial-cluster', all, '--initial-cluster-state', 'new', '--logger', 'zap', '--log-level', 'warn');
@@ -73,8 +76,8 @@ export class Etcd {
   }
 }
 
-/** Waits until all members respond and one of them is the leader, and returns its index. */
-async function findLeader(addresses: readonly string[], tls?: ConnectionOptions): Promise<number> {
+/** Waits until all servers of the etcd API respond and one of them is the leader, and returns its index. */
+export async function findLeader(addresses: readonly string[], tls?: ConnectionOptions): Promise<number> {
   for (const end = performance.now() + ELECTION_WAIT_MS; performance.now() < end; ) {
     await sleep(POLL_MS);
     const answers = await Promise.all(addresses.map((address) => isLeader(address, tls)));

@@ -12,7 +12,7 @@ import { ProtobufWriter } from './protobuf.ts';
 
 export const VALUE_BYTES = 256;
 export const KEYS = 10_000;
-const SETTLE_MS = 60_000;
+const SETTLE_MS = 180_000;
 
 export interface KvServer {
   readonly name: 'funknode' | 'secured' | 'beside' | 'etcd';
@@ -48,7 +48,12 @@ export interface ServerOptions extends EtcdOptions {
 }
 
 /** A plain cluster, a secured one and one of another build can run together. */
-export async function startFunknodes({ authority, main }: ServerOptions = {}): Promise<KvServer> {
+export async function startFunknodes({
+  authority,
+  main,
+  launcher = [],
+  args = [],
+}: ServerOptions = {}): Promise<KvServer> {
   const name = main !== undefined ? 'beside' : authority ? 'secured' : 'funknode';
   const cluster = `kv-${randomUUID().slice(0, 8)}`;
   const access = accessWith(authority);
@@ -56,9 +61,9 @@ export async function startFunknodes({ authority, main }: ServerOptions = {}): P
   const join = [1, 2, 3].map((at) => `${network}.${at}:7946`).join();
   const nodes = [1, 2, 3].map((at) => {
     const words = ['--interface', `${network}.${at}`, '--client-endpoint', `${network}.${at}:2479`];
-    words.push('--bootstrap-expect', '3', '--join', join, '--log-format', 'json');
+    words.push('--bootstrap-expect', '3', '--join', join, '--log-format', 'json', ...args);
     if (authority) secureData(dataDirectoryFor(cluster, `n${at}`), `n${at}`, authority);
-    return new Funknode({ id: `n${at}`, cluster, args: words, credentials: access.credentials, main });
+    return new Funknode({ id: `n${at}`, cluster, args: words, credentials: access.credentials, main, launcher });
   });
   const leader = await whenSettled(nodes, { owners: nodes, voters: 3, ms: SETTLE_MS });
   if (leader === undefined) throw new Error(`funknode has not settled\n${formatLastStates(nodes)}`);

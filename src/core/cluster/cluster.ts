@@ -152,7 +152,7 @@ export class Cluster {
     }
     replica.tickLog(now, effects);
     if (hasRequests || replica.state.appliedIndex !== appliedBefore) {
-      kv.flushAnswers(effects);
+      kv.flushAnswers(now, effects);
       watches.tick(now, effects);
       this.#storeDueAt = this.#storeDeadline();
     }
@@ -172,7 +172,7 @@ export class Cluster {
     kv.tick(now, effects);
     kv.flush(now, effects);
     replica.tick(now, effects);
-    kv.flushAnswers(effects);
+    kv.flushAnswers(now, effects);
     watches.tick(now, effects);
     this.#context.requests.planReports.tick(now, effects);
     if (!this.#isSteady(now) || now >= shardingDriver.nextDeadline()) shardingDriver.tick(now, effects);

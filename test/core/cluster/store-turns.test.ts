@@ -77,6 +77,15 @@ describe('a turn with only store traffic', () => {
     assert.equal(follower.cluster.revision, leader.cluster.revision);
   });
 
+  it('asks for no echo of a forwarded write or its response', () => {
+    const [leader, follower = assert.fail()] = formed(3);
+    const forwarded = follower.turn(PUT);
+    const response = leader.receive(follower.receive(leader.receive(forwarded)));
+    const modes = [...forwarded, ...response].flatMap((effect) => (effect.kind === 'sendPeer' ? [effect.when] : []));
+    assert.deepEqual(modes, ['routine', 'routine', 'routine', 'routine']);
+    assert.ok(kindsOf(follower.receive(response)).includes('kvAnswers'));
+  });
+
   it('does not keep a leader from renewing its lease if its timer never gets to fire', () => {
     const [leader] = formed(1);
     for (let i = 0; i < 2_000; i++, leader.now += 1) {

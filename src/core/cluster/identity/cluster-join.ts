@@ -223,7 +223,7 @@ export class ClusterJoin {
 
   #replaceOwnMember(self: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     const context = this.#context;
-    context.ownMember.kv.end(HAS_LEFT, effects);
+    context.ownMember.kv.end(HAS_LEFT, now, effects);
     context.ownMember.watches.end(HAS_LEFT, effects);
     context.ownMember.replica.snapshots.end(effects);
     context.ownMember = new OwnMember(context, self, mintBoot(context.random), now);

@@ -329,18 +329,18 @@ export class KvService {
   }
 
   /** Sends the responses. It is called after Raft's tick. */
-  flushAnswers(effects: ClusterEffect[]): void {
-    this.#pending.flush(effects);
+  flushAnswers(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#pending.flush(now, effects);
   }
 
   /** Fails all requests when this node leaves the cluster. */
-  end(reason: string, effects: ClusterEffect[]): void {
+  end(reason: string, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#proposals.end(reason);
     this.#monotonic.end();
     this.#reads.end(reason);
     this.#forwarding.end(reason);
     for (const { asker } of this.#pending.takeAllHeld()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
-    this.#pending.flush(effects);
+    this.#pending.flush(now, effects);
   }
 
   #accept(

@@ -163,7 +163,7 @@ export class PendingRequests {
   }
 
   /** Sends the responses at the end of a turn. */
-  flush(effects: ClusterEffect[]): void {
+  flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#local.length > 0) {
       effects.push({ kind: 'kvAnswers', answers: this.#local });
       this.#local = [];
@@ -173,11 +173,12 @@ export class PendingRequests {
       this.#store = [];
     }
     if (this.#peers.size === 0) return;
-    for (const [peer, answers] of this.#peers) this.#flushTo(peer, answers, effects);
+    for (const [peer, answers] of this.#peers) this.#flushTo(peer, answers, now, effects);
     this.#peers.clear();
   }
 
-  #flushTo(to: MemberId, all: readonly PeerAnswer[], effects: ClusterEffect[]): void {
+  #flushTo(to: MemberId, all: readonly PeerAnswer[], now: MonotonicMs, effects: ClusterEffect[]): void {
+    const { router } = this.#context;
     let answers: ForwardedAnswer[] = [];
     let frameBytes = 0;
     let pushedBytes = this.kept.hasAnyFor(to) ? PUSHED_BYTES_MAX : 0;
@@ -193,11 +194,11 @@ export class PendingRequests {
       pushedBytes += size;
       frameBytes += size;
       if (frameBytes < FRAME_BYTES) continue;
-      this.#context.router.send(to, { kind: 'kvAnswers', answers }, effects);
+      router.send(to, { kind: 'kvAnswers', answers }, effects);
       answers = [];
       frameBytes = 0;
     }
-    if (answers.length > 0) this.#context.router.send(to, { kind: 'kvAnswers', answers }, effects);
+    if (answers.length > 0) router.send(to, { kind: 'kvAnswers', answers }, effects, router.periodicMode(to, now));
   }
 
   #offer(to: MemberId, { id, answer }: ForwardedAnswer, effects: ClusterEffect[]): boolean {

@@ -8,7 +8,10 @@ import { fakeContext } from '../fake-context.ts';
 
 it('a node without a replica receives the list of users without their passwords', () => {
   const sent: PeerMessage[] = [];
-  const router = { send: (_to: MemberId, message: PeerMessage): void => void sent.push(message) };
+  const router = {
+    send: (_to: MemberId, message: PeerMessage): void => void sent.push(message),
+    periodicMode: () => undefined,
+  };
   const pending = new PendingRequests(fakeContext({ router }));
   const store = new Auth();
   store.apply({ kind: 'addUser', user: 'ann', passwordHash: '$scrypt$secret' });
@@ -18,7 +21,7 @@ it('a node without a replica receives the list of users without their passwords'
       { kind: 'peer', from: `n${Number(hidesPasswords)}` as MemberId, id: 1, hidesPasswords },
       answer,
     );
-  pending.flush([]);
+  pending.flush(0, []);
   const told = sent.map((message) => JSON.stringify(message));
   assert.deepEqual(
     [told.map((text) => text.includes('ann')), told.map((text) => text.includes('secret'))],
