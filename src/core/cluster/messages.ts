@@ -213,7 +213,7 @@ export type ClusterEffect =
   /**
    * Sends a frame over the long-lived link to a peer. Frames may be lost, but only urgent ones overtake others. With
    * `soon`, the frame may be delayed by a few milliseconds so that it can be sent together with the next one. With
-   * `routine`, the link does not have to confirm delivery, because the core detects the loss of such a frame itself.
+   * `routine`, the link does not have to confirm delivery, because heartbeats or renewals show that it works.
    */
   | {
       readonly kind: 'sendPeer';

@@ -67,8 +67,7 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
       match,
       readSeq: message.readSeq,
     } as const;
-    // An append without entries only announces a commit. Its response does not give the leader any new information, so
-    // it is not urgent.
+    // No commit depends on the response to an empty append unless a message was lost, so it is not urgent.
     if (message.entries.length === 0 && state.outbox.isDurable) state.sendSoon(from, answer);
     else state.sendDurably(from, answer);
   };

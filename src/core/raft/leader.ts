@@ -92,7 +92,7 @@ export class Leadership {
   /** The time at which to send the commit index to peers that do not have it yet, or Infinity if they all have it. */
   #commitNoticeAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #committedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** Whether the last proposal came too late to carry the commit index of the entries before it. */
+  /** Whether all entries before the last proposal had been committed for at least {@link COMMIT_NOTICE_MS}. */
   #isProposalIsolated = false;
   /** The time at which entries that are being batched for a peer are sent, or Infinity if there are none. */
   #batchedUntil: MonotonicMs = Number.POSITIVE_INFINITY;

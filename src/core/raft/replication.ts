@@ -1,6 +1,6 @@
 /** The leader's side of replicating the log to one peer (raft.md 5.1, 5.3, 5.4; Raft §5.3). */
 import type { MonotonicMs } from '../../base/machine.ts';
-import type { LogIndex, Term } from '../../model/ids.ts';
+import { type LogIndex, NO_INDEX, type Term } from '../../model/ids.ts';
 import type { Entry } from '../../model/log.ts';
 import { entrySize } from '../../wire/raft/entry.ts';
 import type { Leadership } from './leader.ts';
@@ -154,13 +154,15 @@ function sendAppend(state: RaftState, leadership: Leadership, peer: Progress, en
     needSnapshot(state, peer);
     return false;
   }
-  peer.sentCommit = state.commitIndex;
+  // With the commit index, an empty probe at an acknowledged position would be a commit notice, and get no response.
+  const isLikeNotice = peer.state.kind === 'probe' && entries.length === 0 && index === peer.match;
+  peer.sentCommit = isLikeNotice ? NO_INDEX : state.commitIndex;
   state.send(peer.id, {
     kind: 'appendReq',
     term: state.term,
     prev: { term, index },
     entries,
-    commit: state.commitIndex,
+    commit: peer.sentCommit,
     readSeq: leadership.rounds.newest,
     cancelledTransfers: leadership.transfer.cancelledSeq,
   });

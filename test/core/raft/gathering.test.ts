@@ -47,7 +47,7 @@ describe('the slower voter', () => {
     assert.deepEqual(sentToSlower(core), [1]);
   });
 
-  it('receives an isolated write immediately', () => {
+  it('receives a write that follows a pause immediately', () => {
     const core = outrun();
     core.pass(BATCH_INTERVAL_MS);
     core.take();

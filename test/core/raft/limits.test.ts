@@ -274,6 +274,25 @@ describe('after the connection to a peer is lost', () => {
     assert.deepEqual(acknowledged(3, 3), [3], 'a new leader knows nothing about this log');
   });
 
+  it('a probe that follows a lost commit notice gets a response, and the notice is sent again', () => {
+    const core = leading();
+    core.pass(10);
+    core.propose('a');
+    core.acknowledge(N2);
+    core.take();
+    core.input({ kind: 'peerUnreachable', peer: N2 });
+    const follower = new SingleCore(logOf(THREE, []));
+    follower.append(N2, 2, at(1, 1), [entry(2, 2), entry(2, 3)], 2);
+    follower.take();
+    const [probe = assert.fail('no probe')] = core.takeKind('appendReq');
+    assert.deepEqual([probe.message.prev, probe.message.entries], [at(2, 3), []]);
+    follower.receive(N2, probe.message);
+    const [response = assert.fail('no response')] = follower.takeKind('appendOk');
+    core.receive(N2, response.message);
+    core.pass(3);
+    assert.deepEqual(commits(core), [[N2, 0, 3]]);
+  });
+
   it('messages are sent to peers in ID order, regardless of when they joined', () => {
     const core = leading();
     for (const id of [N5, N4]) {

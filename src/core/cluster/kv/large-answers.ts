@@ -149,7 +149,7 @@ export class KeptAnswers {
     }
   }
 
-  /** Must be called in each turn, before {@link offer}. */
+  /** Must be called before {@link offer} in the same turn. */
   tick(now: MonotonicMs): void {
     this.#now = now;
     if (now < this.#sweepAt) return;
