@@ -16,7 +16,7 @@ import { print, printHead } from './lib/report.ts';
 import { callEtcd, connectEtcd, PROBE, type Received } from './lib/stall-cluster.ts';
 
 const flags = parseOptions({
-  mib: { fallback: 512, least: 16, most: 2_048 },
+  mib: { fallback: 512, least: 16, most: 2_032 },
   value: { fallback: 4_096, least: 8, most: 1_400_000 },
   skip: { text: 'a comma-separated list of phases to leave out' },
   beside: { text: 'the directory of another build' },
