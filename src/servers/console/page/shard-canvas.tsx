@@ -1,8 +1,8 @@
-/** Draws the shard map on a canvas, with one cell per shard. */
+/** Draws the shard map on a canvas, with one cell per shard. Each owner's cells are adjacent. */
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { type OwnerColors, unservedColor } from '../view/owner-colors.ts';
-import { type ShardMapState, shardAt } from '../view/cluster-state.ts';
+import { type ShardMapState, shardAt, shardsByOwner } from '../view/cluster-state.ts';
 import { countText } from '../view/times.ts';
 
 interface CanvasProps {
@@ -26,8 +26,10 @@ export function ShardCanvas(props: CanvasProps): JSX.Element {
   const { map } = props;
   const canvas = useRef<HTMLCanvasElement>(null);
   const width = useWidth(canvas);
-  const [hoveredShard, setHoveredShard] = useState<number>();
-  const grid = gridFor(map.shardCount, { width, height: HEIGHT });
+  const [hoveredCell, setHoveredCell] = useState<number>();
+  const cells = useMemo(() => shardsByOwner(map, props.moved), [map, props.moved]);
+  const hoveredShard = hoveredCell === undefined ? undefined : cells[hoveredCell];
+  const grid = gridFor(cells, { width, height: HEIGHT });
   const lit = props.lit ?? (hoveredShard === undefined ? undefined : props.groups[map.ownerOf[hoveredShard] ?? 0]);
   useEffect(() => {
     if (canvas.current !== null && width > 0) draw(canvas.current, grid, { ...props, lit });
@@ -39,13 +41,13 @@ export function ShardCanvas(props: CanvasProps): JSX.Element {
         ref={canvas}
         role="img"
         aria-label={`Map of ${map.shardCount} shards. The shard counts are listed below.`}
-        onMouseMove={({ offsetX: x, offsetY: y }) => setHoveredShard(shardUnder(grid, { x, y }, map.shardCount))}
-        onMouseLeave={() => setHoveredShard(undefined)}
+        onMouseMove={({ offsetX: x, offsetY: y }) => setHoveredCell(cellUnder(grid, { x, y }))}
+        onMouseLeave={() => setHoveredCell(undefined)}
       />
       <p class="under quiet" aria-hidden="true">
         {found === undefined
           ? props.moved.length === 0
-            ? 'Hover over a shard to see its owner.'
+            ? 'Shards are grouped by owner. Hover over one to see its number.'
             : `Half-height cells mark recently moved shards (${countText(props.moved.length)}).`
           : `Shard ${found.shard}: owned by ${found.owner}, epoch ${found.epoch}`}
       </p>
@@ -94,7 +96,8 @@ function draw(
     for (let x = cell - gap; x < width; x += cell) context.clearRect(x, 0, gap, height);
     for (let y = cell - gap; y < height; y += cell) context.clearRect(0, y, width, gap);
   }
-  if (marked !== undefined && marked < map.shardCount) mark(context, grid, marked, getComputedStyle(canvas).color);
+  if (marked !== undefined && marked < map.shardCount)
+    mark(context, grid, grid.cells.indexOf(marked), getComputedStyle(canvas).color);
 }
 
 /** Converts CSS colors to pixel values. */
@@ -114,32 +117,27 @@ function toPixelColors(styles: readonly string[]): Uint32Array {
  * would take longer than one frame.
  */
 function renderBitmap(
-  { columns, rows }: ShardGrid,
-  { ownerOf, shardCount }: ShardMapState,
+  { columns, rows, cells }: ShardGrid,
+  { ownerOf }: ShardMapState,
   pixelColors: Uint32Array,
   low: readonly number[],
 ): OffscreenCanvas {
   const image = new ImageData(columns, 2 * rows);
   const pixels = new Uint32Array(image.data.buffer);
-  const upperOf = (shard: number): number => 2 * shard - (shard % columns);
-  for (let shard = 0; shard < shardCount; shard++) {
+  const isLow = new Set(low);
+  for (let at = 0; at < cells.length; at++) {
+    const [shard, upper] = [cells[at] as number, 2 * at - (at % columns)];
     const ink = pixelColors[ownerOf[shard] ?? 0] ?? 0;
-    pixels[upperOf(shard)] = ink;
-    pixels[upperOf(shard) + columns] = ink;
+    pixels[upper] = isLow.has(shard) ? 0 : ink;
+    pixels[upper + columns] = ink;
   }
-  for (const shard of low) pixels[upperOf(shard)] = 0;
   const small = new OffscreenCanvas(image.width, image.height);
   small.getContext('2d')?.putImageData(image, 0, 0);
   return small;
 }
 
-function mark(
-  context: CanvasRenderingContext2D,
-  { columns, cell }: ShardGrid,
-  shard: number,
-  strokeColor: string,
-): void {
-  const [x, y] = [(shard % columns) * cell + cell / 2, Math.floor(shard / columns) * cell + cell / 2];
+function mark(context: CanvasRenderingContext2D, { columns, cell }: ShardGrid, at: number, strokeColor: string): void {
+  const [x, y] = [(at % columns) * cell + cell / 2, Math.floor(at / columns) * cell + cell / 2];
   context.strokeStyle = strokeColor;
   context.lineWidth = 2;
   context.beginPath();
@@ -150,6 +148,8 @@ function mark(
 // Computes the layout of the shard grid and the position of each shard in it.
 
 interface ShardGrid {
+  /** The shard in each cell. */
+  readonly cells: readonly number[];
   readonly columns: number;
   readonly rows: number;
   /** The side length of a cell in pixels, including the gap. */
@@ -161,20 +161,21 @@ interface ShardGrid {
  * Returns a layout whose cells are a whole number of pixels wide. The grid uses the available width, and is as tall as
  * necessary.
  */
-function gridFor(count: number, { width, height }: { readonly width: number; readonly height: number }): ShardGrid {
-  const fitting = Math.floor(Math.sqrt((width * height) / Math.max(1, count)));
+function gridFor(
+  cells: readonly number[],
+  { width, height }: { readonly width: number; readonly height: number },
+): ShardGrid {
+  const fitting = Math.floor(Math.sqrt((width * height) / Math.max(1, cells.length)));
   const cell = Math.max(1, Math.min(fitting, 28));
   const columns = Math.max(1, Math.floor(width / cell));
-  return { columns, rows: Math.ceil(count / columns), cell, gap: cell >= 5 ? 1 : 0 };
+  return { cells, columns, rows: Math.ceil(cells.length / columns), cell, gap: cell >= 5 ? 1 : 0 };
 }
 
-/** Returns the shard at a position, or undefined if the position is outside the cells. */
-function shardUnder(
+/** Returns the index of the cell at a position, or undefined if the position is beside the grid. */
+function cellUnder(
   { columns, cell }: ShardGrid,
   { x, y }: { readonly x: number; readonly y: number },
-  count: number,
 ): number | undefined {
   const column = Math.floor(x / cell);
-  const shard = Math.floor(y / cell) * columns + column;
-  return column < 0 || column >= columns || shard < 0 || shard >= count ? undefined : shard;
+  return column < 0 || column >= columns ? undefined : Math.floor(y / cell) * columns + column;
 }

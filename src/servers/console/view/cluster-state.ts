@@ -166,3 +166,18 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
     pauses: node.pauses.filter(({ endsAt }) => endsAt > now),
   };
 }
+
+/** Lists the shards by owner, because neighboring shards have different owners. Each owner's `moved` shards are last. */
+export function shardsByOwner(
+  { ownerOf, shardCount }: Pick<ShardMapState, 'ownerOf' | 'shardCount'>,
+  moved: readonly number[],
+): number[] {
+  const isMoved = new Set(moved);
+  const groups: number[][] = [];
+  for (let shard = 0; shard < shardCount; shard++) {
+    const group = 2 * (ownerOf[shard] as number) + Number(isMoved.has(shard));
+    groups[group] ??= [];
+    groups[group].push(shard);
+  }
+  return groups.flat();
+}
