@@ -31,6 +31,8 @@ export interface RigOptions {
   readonly now?: number;
   readonly config?: Partial<ShardingConfig>;
   readonly wallOffsetMs?: number;
+  /** Whether the invariants are checked after every step, which is slow with many shards. Default: true. */
+  readonly isChecked?: boolean;
 }
 
 export class Rig {
@@ -46,8 +48,10 @@ export class Rig {
   readonly told: ShardingEvent[] = [];
   #term = 1 as Term;
   #last = 0;
+  readonly #isChecked: boolean;
 
   constructor(options: RigOptions = {}) {
+    this.#isChecked = options.isChecked ?? true;
     this.id = node(options.node ?? 'a');
     this.boot = boot(options.boot ?? 1);
     this.now = options.now ?? 1_000;
@@ -71,7 +75,7 @@ export class Rig {
   step(input: ShardingInput): this {
     this.effects = [];
     this.machine.step(input, this.now, this.effects);
-    this.machine.check();
+    if (this.#isChecked) this.machine.check();
     this.#note();
     return this;
   }
@@ -84,7 +88,7 @@ export class Rig {
       if (turns > 10_000) throw new Error('deadlines do not move on');
       this.now = Math.max(this.now, this.machine.nextDeadline());
       this.machine.tick(this.now, gathered);
-      this.machine.check();
+      if (this.#isChecked) this.machine.check();
     }
     this.now = end;
     this.effects = gathered;
