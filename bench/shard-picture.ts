@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { Boot, NodeId } from '../src/model/ids.ts';
 import type { Owner } from '../src/model/shard-map.ts';
-import { type Plan, planShards } from '../src/core/sharding/sharding.ts';
+import { type Plan, planShards, scatteredOrder } from '../src/core/sharding/sharding.ts';
 
 const SHARDS = 120;
 /** The nodes in each successive map, with one letter per node. */
@@ -83,7 +83,10 @@ function titleOf(before: string, nodes: string, moved: number): string {
 
 /** Draws a single path with one vertical stroke per shard, which is much smaller than one rectangle per shard. */
 function drawCells(shards: readonly number[], y: number, height: number, color: string | undefined): string {
-  const strokes = shards.map((shard) => `M${LEFT + shard * CELL + (CELL - 1) / 2} ${y}v${height}`).join('');
+  const order = scatteredOrder(SHARDS);
+  const strokes = shards
+    .map((shard) => `M${LEFT + order.indexOf(shard) * CELL + (CELL - 1) / 2} ${y}v${height}`)
+    .join('');
   return strokes === '' ? '' : `<path d="${strokes}" stroke="${color}" stroke-width="${CELL - 1}"/>`;
 }
 

@@ -16,7 +16,7 @@ import {
   shardOfString,
 } from '../src/model/shard-functions.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../src/model/shard-settings.ts';
-import { countLoads, type Plan, planShards } from '../src/core/sharding/sharding.ts';
+import { type Plan, planShards } from '../src/core/sharding/sharding.ts';
 import { decodeShardCommand, encodeShardCommand, type ShardPropose } from '../src/wire/sharding/map-entry.ts';
 import { decodeMapImage, encodeMapImage } from '../src/wire/sharding/map-image.ts';
 
@@ -89,9 +89,7 @@ function measure(shardCount: number, nodeCount: number): Row[] {
   const all = candidates(nodeCount);
   const others = all.slice(1);
   const worn = planAfterChurn(shardCount, all);
-  const loads = countLoads(worn.ownerOf, worn.owners.length);
-  const without = plan(shardCount, others, worn, loads);
-  const loadsWithout = countLoads(without.ownerOf, without.owners.length);
+  const without = plan(shardCount, others, worn);
   const proposal = proposalOf(worn);
   const bytes = encodeShardCommand(proposal);
   const epochs = Float64Array.from(worn.ownerOf, (_, i) => 1_000 + (i % 200));
@@ -106,11 +104,8 @@ function measure(shardCount: number, nodeCount: number): Row[] {
   };
   const rows = [
     timed('plan: one node out and in again', 'outAndIn', () => {
-      sink += plan(shardCount, others, worn, loads).ownerOf.length;
-      sink += plan(shardCount, all, without, loadsWithout).ownerOf.length;
-    }),
-    timed('count the loads, once for each map', '', () => {
-      sink += countLoads(worn.ownerOf, worn.owners.length).length;
+      sink += plan(shardCount, others, worn).ownerOf.length;
+      sink += plan(shardCount, all, without).ownerOf.length;
     }),
     timed('plan: from empty to all', 'fromEmpty', () => {
       sink += plan(shardCount, all).ownerOf.length;
@@ -152,11 +147,10 @@ function candidates(count: number): Candidate[] {
   });
 }
 
-function plan(shardCount: number, of: readonly Candidate[], previous?: Plan, loads?: Uint32Array): Plan {
+function plan(shardCount: number, of: readonly Candidate[], previous?: Plan): Plan {
   const made = planShards({
     shardCount,
     previous,
-    ...(loads === undefined ? {} : { loads }),
     pinned: NO_PINS,
     candidates: of,
     promised: [],

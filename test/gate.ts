@@ -6,6 +6,7 @@
 /** Files that would belong to `npm test`, but would make it take more than two minutes. */
 export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/fixed-seeds',
+  'core/sharding/outcome',
   'entities/failover',
   'io/transport/etcd-link',
   'core/serf/cluster',
@@ -38,6 +39,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'client/renewed-credentials',
   'core/cluster/kv/etcd-35-requests',
   'core/sharding/spread',
+  'core/sharding/key-spread',
   'core/cluster/health/nodes-without-shards',
   'io/storage/small-disk',
   'io/storage/refused-directory',

@@ -112,10 +112,10 @@ export interface ShardPlanReport {
   /** All nodes that are in the map before or after the plan, sorted by node ID. */
   readonly nodes: readonly PlannedNode[];
   readonly moves: readonly PlannedMoves[];
-  /** `moved` is the number of shards that change owner, and `fewest` is the minimum that any balanced plan needs. */
+  /** `moved` is the number of shards that change owner, and `fewest` is the minimum for the same balance. */
   readonly moved: number;
   readonly fewest: number;
-  /** False if shards have different costs, in which case `fewest` is only a lower bound. */
+  /** False if there are costs or avoid rules, in which case `fewest` is only a lower bound. */
   readonly isFewestExact: boolean;
   /**
    * `standbysMoved` is the number of new standbys. `standbysMovedForZones` counts those that are needed because the

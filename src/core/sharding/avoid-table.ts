@@ -60,6 +60,26 @@ export class AvoidTable {
     return table;
   }
 
+  /**
+   * Returns, for each segment, 1 for each open node that may have its shards. If the rules leave none, all open nodes
+   * may, because an unowned shard would be worse. Segments with the same nodes share one array.
+   */
+  *listAllowed(isOpen: readonly boolean[]): Sliced<Uint8Array[]> {
+    const open = Uint8Array.from(isOpen, Number);
+    const known = new Map<string, Uint8Array>();
+    const sets: Uint8Array[] = [];
+    yield* forEachIndex(this.starts.length - 1, (segment) => {
+      const permitted = open.slice();
+      for (let node = 0; node < open.length; node++) if (this.isForbiddenIn(segment, node)) permitted[node] = 0;
+      const allowed = permitted.includes(1) ? permitted : open;
+      const key: string = Reflect.apply(String.fromCharCode, undefined, allowed);
+      if (!known.has(key)) known.set(key, allowed);
+      sets.push(known.get(key) as Uint8Array);
+      return 100 + 5 * open.length;
+    });
+    return sets;
+  }
+
   segmentOf(slot: number): number {
     return this.#segmentOf[slot] as number;
   }

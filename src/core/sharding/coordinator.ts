@@ -19,7 +19,7 @@ import type { Owner } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
 import { ackWaitMs, type ShardingConfig } from './config.ts';
-import { countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
+import { type Goal, isSameColumn, type Plan, type PlanRequest, planInSlices } from './planner.ts';
 import { type Arrivals, arrivalsAmong, rollingUpdate } from './deployments.ts';
 import type { OwnerStatus, Grants, Candidates } from './grants.ts';
 import { ApplicationHealth } from './failing-applications.ts';
@@ -27,6 +27,7 @@ import { LoadBalancer } from './load-balancer.ts';
 import { findLosers, Losers, type ReleaseState } from './losers.ts';
 import type { MapState } from './map-state.ts';
 import type { ShardCommand, ShardingEffect, WrittenShardCommand } from './messages.ts';
+import { conditionsOf, describeConditions } from './plan-conditions.ts';
 import { explainPlan } from './plan-report.ts';
 import { type Numbering, numberingAfter } from './resizing.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
@@ -107,7 +108,10 @@ export class Coordinator {
   #awaitsSettled = false;
   /** The time before which the token bucket is empty. */
   #tokenAt: number = Number.NEGATIVE_INFINITY;
-  #loads: { readonly version: LogIndex; readonly counts: Uint32Array } | undefined;
+  /** The conditions under which this leader found the map, or '' once they have changed. */
+  #foundUnder: string | undefined;
+  /** The goal of a plan that takes several maps, and the conditions under which it remains valid (PL-6). */
+  #unfinished: { readonly goal: Goal; readonly conditions: string } | undefined;
   /**
    * Whether an acknowledgement is overdue, in which case the pending map must be replaced, even by an identical plan.
    */
@@ -210,14 +214,14 @@ export class Coordinator {
     const request = this.#planRequest({ ...candidates, settings: changed, now });
     const isLeft = (owner: number): boolean => !gone.has(owners[owner]?.node ?? ('' as NodeId));
     const newcomers = joined.filter((node) => !known.has(node)).map((node) => ({ node, boot: 0 as Boot }));
-    const assumed: PlanRequest = {
+    const assumed = this.#markInherited({
       ...request,
       candidates: [...candidates.eligible.filter(({ node }) => !gone.has(node)), ...newcomers].sort((a, b) =>
         a.node < b.node ? -1 : 1,
       ),
       pinned: new Set([...request.pinned].filter(isLeft)),
       leaving: new Set([...(request.leaving ?? [])].filter(isLeft)),
-    };
+    });
     const balancer = changed.balance === 'load' ? this.balancer : undefined;
     const report = yield* explainPlan({ active, request: balancer?.guide(assumed, now) ?? assumed });
     return report ?? { problem: 'no node would be left to take the shards' };
@@ -438,7 +442,7 @@ export class Coordinator {
     if (next === undefined || (base !== undefined && isSameMap(next.map, base) && !this.#mustReplace)) {
       this.#isPlanDone = true;
       this.#isRestDue &&= pending !== undefined;
-      if (pending === undefined && this.#lastRequest !== undefined) this.balancer?.onPlanned(this.#lastRequest);
+      if (pending === undefined) this.#onGoalReached(now);
       return;
     }
     const losers = findLosers(active, next.map);
@@ -448,6 +452,15 @@ export class Coordinator {
     );
     if (now > planning.startedAt && this.#hasSilent(losers, now, effects)) this.#defer(now + SLICE_PAUSE_MS);
     else if (planning.isUrgent || active === undefined || this.#takeToken(now)) this.#propose(next, now, effects);
+  }
+
+  #onGoalReached(now: number): void {
+    if (this.#lastRequest !== undefined) this.balancer?.onPlanned(this.#lastRequest);
+    if (this.#unfinished === undefined) return;
+    // A better map may have become possible in the meantime.
+    this.#unfinished = undefined;
+    this.#isPlanDone = false;
+    this.#defer(now + SLICE_PAUSE_MS);
   }
 
   /** Returns true if one of these owners has fallen silent while the plan was being computed (O-18). */
@@ -461,6 +474,8 @@ export class Coordinator {
     this.#isPlanDone = true;
     this.#isStable = false;
     this.#isRestDue = isPartial;
+    if (map.goal !== undefined && this.#lastRequest !== undefined)
+      this.#unfinished = { goal: map.goal, conditions: numberedConditionsOf(this.#lastRequest) };
     this.#stats.proposals += 1;
     const atMs = this.#wallMs === undefined ? {} : { atMs: Math.floor(this.#wallMs(now)) };
     const { shardCount, nextShardCount, owners, ownerOf, standbys } = map;
@@ -495,7 +510,9 @@ export class Coordinator {
     if (candidates.eligible.length === 0) return active;
     const mustMove = candidates.statuses.some((status) => status === 'gone' || status === 'leaving');
     const mayKeep = !mustMove && !this.#mustReplace && active !== undefined;
-    const request = this.#planRequest({ ...candidates, settings, now, releasing });
+    this.#foundUnder ??= describeConditions(active?.owners ?? [], { traits: this.#traits, settings });
+    const request = this.#markInherited(this.#planRequest({ ...candidates, settings, now, releasing }));
+    if (request.isInherited !== true) this.#foundUnder = '';
     if (this.balancer !== undefined) yield* this.balancer.prepare(request, now);
     this.#lastRequest = request;
     if (this.#isPaused && mayKeep) return this.#maps.pending ?? active;
@@ -504,11 +521,19 @@ export class Coordinator {
       const shards = this.#heldBy(active?.owners[owner] as Owner);
       if (shards !== undefined) held.set(owner, new Set(shards));
     }
+    if (this.#unfinished !== undefined && this.#unfinished.conditions !== numberedConditionsOf(request))
+      this.#unfinished = undefined;
+    const guided = this.balancer?.guide(request, now) ?? request;
     // If all nodes are excluded, the map is unchanged.
-    const plan = (yield* planInSlices({ ...(this.balancer?.guide(request, now) ?? request), held })) ?? active;
+    const plan = (yield* planInSlices({ ...guided, goal: guided.goal ?? this.#unfinished?.goal, held })) ?? active;
     if (plan === undefined) return undefined;
     const { shardCount, nextShardCount } = request;
     return { shardCount, ...(nextShardCount !== undefined && { nextShardCount }), ...plan };
+  }
+
+  /** An earlier version may have balanced the map a little differently, which is no reason to move shards (PL-4). */
+  #markInherited(request: PlanRequest): PlanRequest {
+    return { ...request, isInherited: this.#foundUnder !== '' && this.#foundUnder === conditionsOf(request) };
   }
 
   #planRequest({
@@ -519,9 +544,6 @@ export class Coordinator {
     releasing,
   }: Candidates & { settings: ShardSettings; now: number; releasing?: ReadonlySet<number> | undefined }): PlanRequest {
     const { active, pending, lastWorkerId } = this.#maps;
-    if (active !== undefined && this.#loads?.version !== active.version) {
-      this.#loads = { version: active.version, counts: countLoads(active.ownerOf, active.owners.length) };
-    }
     const pinned = new Set<number>();
     const leaving = new Set<number>();
     for (const [i, status] of statuses.entries()) {
@@ -534,7 +556,6 @@ export class Coordinator {
       ...(releasing !== undefined && { releasing }),
       previous: active,
       isPaused: this.#isPaused,
-      ...(this.#loads === undefined ? {} : { loads: this.#loads.counts }),
       pinned,
       leaving,
       candidates: eligible,
@@ -634,6 +655,10 @@ export class Coordinator {
   }
 }
 
+function numberedConditionsOf(request: PlanRequest): string {
+  return `${request.shardCount} ${request.nextShardCount} ${conditionsOf(request)}`;
+}
+
 function isSameCandidates({ statuses, eligible }: Candidates, other: Candidates | undefined): boolean {
   if (statuses.length !== other?.statuses.length) return false;
   return statuses.every((status, i) => status === other.statuses[i]) && isSameOwners(eligible, other.eligible);
@@ -650,10 +675,4 @@ function isSameMap(plan: PlannedMap, other: PlannedMap): boolean {
   const [standbys, others] = [plan.standbys ?? [], other.standbys ?? []];
   if (standbys.length !== others.length || !isSameColumn(plan.ownerOf, other.ownerOf)) return false;
   return standbys.every((column, rank) => isSameColumn(column, others[rank] as Uint16Array));
-}
-
-function isSameColumn(column: Uint16Array, other: Uint16Array): boolean {
-  if (column.length !== other.length) return false;
-  for (let i = 0; i < column.length; i++) if (column[i] !== other[i]) return false;
-  return true;
 }

@@ -21,14 +21,12 @@ import {
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
 import { AvoidTable } from './avoid-table.ts';
 import { rollingUpdate } from './deployments.ts';
-import { costsOf, countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
+import { balancesLater, costsOf, countLoads, type Plan, type PlanRequest, planInSlices } from './planner.ts';
 import { NO_TRAITS, type NodeTraits } from './targets.ts';
-import { computeShares } from './quotas.ts';
+import { sumCosts } from './spread.ts';
 import { forEachIndex, type Sliced } from './slices.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** The maximum number of steps to report for a plan that is limited by the move cap. Each step is one map. */
-const STEPS_MAX = 100_000;
 /** The maximum number of groups of moves to list. With a thousand nodes, almost every shard can form its own group. */
 const GROUPS_MAX = 2_000;
 const REASONS: readonly MoveReason[] = ['death', 'drain', 'excluded', 'pin', 'avoid', 'balance', 'new'];
@@ -43,12 +41,12 @@ export interface ReportRequest {
 /** Builds the report for a plan. Returns undefined if there are no candidates. */
 export function* explainPlan({ request, active }: ReportRequest): Sliced<ShardPlanReport | undefined> {
   const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
-  const plan = yield* planInSlices({ ...request, isPaused: false, settings: { ...settings, moveCap: 0 } });
+  const plan = yield* planInSlices({ ...request, isFinal: true, settings: { ...settings, moveCap: 0 } });
   if (plan === undefined) return undefined;
   const comparison = yield* compare(plan, { request, active });
   const tally = yield* tallyMoves(comparison);
-  const { moved, capped, groups } = tally;
-  const least = yield* fewestMoves(comparison);
+  const { moved, groups } = tally;
+  const fewest = yield* fewestMoves(comparison);
   const standbys = yield* standbyMoves(comparison);
   const moves = yield* listLargestGroups(groups);
   const notes = buildPlanNotes(request, settings);
@@ -62,16 +60,23 @@ export function* explainPlan({ request, active }: ReportRequest): Sliced<ShardPl
     nodes: listNodes(comparison, tally),
     moves,
     moved,
-    // During a rolling update, fewer shards move than balancing requires.
-    fewest: Math.min(least, moved),
-    isFewestExact: settings.shardCosts.length === 0 && request.costs === undefined,
+    fewest,
+    isFewestExact: settings.shardCosts.length + settings.avoided.length === 0 && request.costs === undefined,
     ...standbys,
-    steps:
-      settings.moveCap === 0
-        ? Number(moved > 0)
-        : Math.min(STEPS_MAX, Math.ceil(Math.max(capped, Number(moved > 0)) / settings.moveCap)),
+    steps: countSteps(tally, request),
     notes,
   };
+}
+
+/** Returns the number of maps that the moves take. */
+function countSteps({ groups }: MoveTally, request: PlanRequest): number {
+  const cap = request.settings?.moveCap || SHARD_COUNT_MAX;
+  const count = (...reasons: MoveReason[]): number =>
+    sum(Array.from(groups.values(), (group) => (reasons.includes(group.reason) ? group.count : 0)));
+  const [leaving, voluntary] = [count('drain', 'excluded'), count('pin', 'avoid', 'balance')];
+  const later = balancesLater(request) ? voluntary : 0;
+  const first = Math.max(leaving + voluntary - later, Math.min(1, count('death', 'new')));
+  return Math.ceil(first / cap) + Math.ceil(later / cap);
 }
 
 /** Returns, for each slot of the plan, the same shard's slot in the active map, or -1 if there is none. */
@@ -144,13 +149,11 @@ interface MoveTally {
   readonly movesIn: Map<NodeId, number>;
   readonly movesOut: Map<NodeId | '', number>;
   moved: number;
-  /** The number of moves that count toward the move cap. */
-  capped: number;
 }
 
 function* tallyMoves(comparison: Comparison): Sliced<MoveTally> {
   const { plan, active, settings } = comparison;
-  const tally: MoveTally = { groups: new Map(), movesIn: new Map(), movesOut: new Map(), moved: 0, capped: 0 };
+  const tally: MoveTally = { groups: new Map(), movesIn: new Map(), movesOut: new Map(), moved: 0 };
   const excluded = new Set(settings.excluded);
   yield* forEachIndex(plan.ownerOf.length, (slot) => {
     const owner = formerCopy(comparison, active?.ownerOf, slot);
@@ -169,7 +172,6 @@ function* tallyMoves(comparison: Comparison): Sliced<MoveTally> {
     tally.movesIn.set(to, (tally.movesIn.get(to) ?? 0) + 1);
     tally.movesOut.set(from, (tally.movesOut.get(from) ?? 0) + 1);
     tally.moved += 1;
-    if (reason !== 'death' && reason !== 'new') tally.capped += 1;
     return 100;
   });
   return tally;
@@ -259,75 +261,39 @@ function* standbyMoves(
 }
 
 /**
- * Returns the minimum number of moves in any plan that leaves each node within one shard of its share. This counts the
- * shards that cannot stay, plus each node's excess over its quota. If shards have different costs, the result is a
- * lower bound.
+ * Returns the minimum number of moves in any plan with the same balance. This counts the shards that cannot stay, plus
+ * each node's excess over its planned load. With costs or avoid rules, the result is a lower bound.
  */
 function* fewestMoves(comparison: Comparison): Sliced<number> {
-  const { plan, request, active, settings, present } = comparison;
-  const numberings = [{ base: 0, count: request.shardCount }];
+  const { plan, request, active } = comparison;
+  const numberings = [{ base: 0, costs: costsOf(request) }];
   if (request.nextShardCount !== undefined)
-    numberings.push({ base: request.shardCount, count: request.nextShardCount });
-  const keeps = plan.owners.map(({ node }) => !present.has(node));
+    numberings.push({ base: request.shardCount, costs: costsOf({ shardCount: request.nextShardCount }) });
   let fewest = 0;
-  for (const { base, count } of numberings) {
-    const stays = plan.owners.map((): number[] => []);
-    const floors = plan.owners.map(() => 0);
-    const costs = base === 0 ? costsOf(request) : new Uint32Array(count).fill(1);
-    let total = 0;
-    yield* forEachIndex(count, (shard) => {
+  for (const { base, costs } of numberings) {
+    const mayStay = plan.owners.map((): number[] => []);
+    const space = sumCosts(plan.ownerOf.subarray(base), costs, plan.owners.length);
+    yield* forEachIndex(costs.length, (shard) => {
       const slot = base + shard;
-      const cost = costs[shard] as number;
-      total += cost;
       const owner = formerCopy(comparison, active?.ownerOf, slot);
       const target = owner === NO_STANDBY ? -1 : (comparison.targetOf[owner] as number);
-      const pin = comparison.pinnedTo[slot] as number;
-      const isPinned = pin >= 0 && keeps[pin] === false;
-      if (isPinned) floors[pin] = (floors[pin] as number) + cost;
-      if (isPinned ? target !== pin : target < 0 || comparison.avoided.isForbidden(slot, owner)) fewest += 1;
-      else if (!isPinned) (stays[target] as number[]).push(cost);
+      const planned = plan.ownerOf[slot] as number;
+      const isPinned = comparison.pinnedTo[slot] === planned;
+      if (isPinned) space[planned] = (space[planned] as number) - (costs[shard] as number);
+      if (target !== planned && (isPinned || target < 0 || comparison.avoided.isForbidden(slot, owner))) fewest += 1;
+      else if (!isPinned) (mayStay[target] as number[]).push(costs[shard] as number);
       return 10;
     });
-    fewest += aboveShare({ plan, request, settings, keeps, stays, floors, total });
-    yield 10 * count;
+    for (const [target, own] of mayStay.entries()) {
+      let left = space[target] as number;
+      for (const cost of Uint32Array.from(own).sort()) {
+        left -= cost;
+        if (left < 0) fewest += 1;
+      }
+    }
+    yield 10 * costs.length;
   }
   return fewest;
-}
-
-function aboveShare(given: {
-  readonly plan: Plan;
-  readonly request: PlanRequest;
-  readonly settings: ShardSettings;
-  /** Whether each owner in the plan keeps its shards without being a candidate. */
-  readonly keeps: readonly boolean[];
-  readonly stays: readonly (readonly number[])[];
-  readonly floors: readonly number[];
-  readonly total: number;
-}): number {
-  const { plan, request, settings, keeps, stays, floors, total } = given;
-  const isWeighed = settings.shardCosts.length > 0 || request.costs !== undefined;
-  const bounds = floors.map((floor, i) => (keeps[i] === true ? sum(stays[i] ?? []) + floor : floor));
-  const weights = plan.owners.map(({ node }, i) =>
-    keeps[i] === true ? 0 : (settings.nodeWeights.get(node) ?? request.traits?.get(node)?.weight ?? 1),
-  );
-  const shares = computeShares({ weights, floors: bounds, total });
-  let odd = total - shares.reduce((all, share) => all + Math.floor(share + 1e-9), 0);
-  let above = 0;
-  for (const [i, costs] of stays.entries()) {
-    if (keeps[i] === true) continue;
-    const share = shares[i] as number;
-    const sorted = Uint32Array.from(costs).sort().reverse();
-    let excess = sum(costs) + (floors[i] as number) - (isWeighed ? share + (sorted[0] ?? 1) : Math.floor(share + 1e-9));
-    const isOdd = !isWeighed && odd > 0 && excess >= 1 && share - Math.floor(share + 1e-9) > 1e-9;
-    if (isOdd) odd -= 1;
-    excess -= Number(isOdd);
-    for (const cost of sorted) {
-      if (excess <= 1e-9) break;
-      excess -= cost;
-      above += 1;
-    }
-  }
-  return above;
 }
 
 function sum(numbers: readonly number[]): number {

@@ -1,31 +1,28 @@
 /**
  * The planner, which computes the next map from the current map and the live processes. It is pure and deterministic.
- * It moves only as many shards as balancing requires, and leaves each candidate's load within one shard of its share.
  *
  * - targets.ts lists the owners in the next map.
- * - quotas.ts computes how many shards each one gets.
  * - worker-ids.ts assigns their worker IDs.
- * - even-spread.ts distributes shards that have equal costs and no rules.
- * - weighted-spread.ts distributes all other shards.
+ * - spread.ts decides where the shards should end up. quotas.ts computes how many each owner gets, or level-search.ts
+ *   if there are costs or avoid rules, and shard-order.ts chooses them.
+ * - This file defers the moves that must wait for a later map.
  * - standbys.ts places the standbys.
  *
  * docs/internals/ownership.md section 10 lists the rules that a plan follows.
  */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../model/ids.ts';
-import type { SelectableNode } from '../../model/node-selector.ts';
 import { NO_STANDBY, type Owner } from '../../model/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
 import { AvoidTable } from './avoid-table.ts';
-import { type Arrivals, rollingUpdate, sharesInUpdate } from './deployments.ts';
-import { spreadEvenly } from './even-spread.ts';
+import { type Arrivals, rollingUpdate } from './deployments.ts';
 import { indexOfOwner } from './map-state.ts';
-import { computeQuotas, computeShares } from './quotas.ts';
 import type { OwnerPair } from './rules.ts';
 import { runToEnd, type Sliced } from './slices.ts';
-import { NO_TRAITS, type NodeTraits, type Target, targetOfOwners, planTargets } from './targets.ts';
+import { NO_TRAITS, type NodeTraits, type Target, targetOfOwners, planTargets, selectable } from './targets.ts';
 import { placeStandbys } from './standbys.ts';
-import { spreadByWeight } from './weighted-spread.ts';
+import { scatteredOrder } from './shard-order.ts';
+import { type Spread, spreadShards } from './spread.ts';
 import { assignWorkerIds } from './worker-ids.ts';
 
 export interface PlanRequest {
@@ -34,8 +31,6 @@ export interface PlanRequest {
   readonly nextShardCount?: number;
   /** The active map, or undefined if there is none yet. */
   readonly previous: PreviousMap | undefined;
-  /** The number of shards per previous owner, if the caller has already counted them. It is ignored during a resize. */
-  readonly loads?: Uint32Array;
   /**
    * The indexes of the previous owners whose shards must not change (O-18). None of them shares a node ID with a
    * candidate.
@@ -65,8 +60,16 @@ export interface PlanRequest {
   readonly settings?: ShardSettings;
   /** The cost of each of the `shardCount` shards. It replaces the costs in the settings (PL-10). */
   readonly costs?: Uint32Array;
-  /** If this is set together with `costs`, these shards go to these nodes, and no others move for balance (PL-11). */
-  readonly onlyMoves?: ReadonlyMap<number, NodeId>;
+  /** The nodes whose load is unknown. They neither gain nor lose shards because of `costs` (PL-15). */
+  readonly unmeasured?: ReadonlySet<NodeId>;
+  /** If true, the shards are first balanced without `costs`, which then only correct the result (PL-11). */
+  readonly startsByCount?: boolean;
+  /** The shards that it covers go to these owners if the rules allow it, and do not move for balance otherwise. */
+  readonly goal?: Goal | undefined;
+  /** Whether nothing has changed since this leader found the map. If so, a slight imbalance stays (PL-4). */
+  readonly isInherited?: boolean;
+  /** If true, the result is the map at the end of all moves, instead of the next map. */
+  readonly isFinal?: boolean;
   /** The owners in the pending map. A candidate that was assigned a worker ID in that map keeps the same ID. */
   readonly promised: readonly Owner[];
   readonly lastWorkerId: number;
@@ -82,9 +85,15 @@ export interface PreviousMap {
   readonly standbys?: readonly Uint16Array[];
 }
 
-export interface Plan {
+/** The owners that the shards should end up with. */
+export interface Goal {
   readonly owners: readonly Owner[];
   readonly ownerOf: Uint16Array;
+}
+
+export interface Plan extends Goal {
+  /** Set if moves have been deferred. The next plans must follow it, or they could undo half of a swap (PL-6). */
+  readonly goal?: Goal;
   /** The standbys, ordered by rank. This is omitted if no standbys are configured. */
   readonly standbys?: readonly Uint16Array[];
 }
@@ -107,21 +116,25 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
   if (!targets.some((target) => target.kind === 'candidate')) return undefined;
   yield TARGET_WORK * targets.length;
   const sections = listSections(request, previous);
-  const spreads: Uint16Array[] = [];
+  const spreads: Spread[] = [];
   for (const section of sections)
     spreads.push(yield* spreadSection(section, { request, previous, settings, targets, isUpdating }));
-  const ownerOf = spreads.length === 1 ? (spreads[0] as Uint16Array) : concatColumns(spreads);
+  const wanted = concatColumns(spreads.map((spread) => spread.ownerOf));
   const { isPaused = false, releasing = NO_OWNERS, held } = request;
   const hasLeavers = settings.moveCap > 0 || releasing.size > 0;
-  if (isPaused || hasLeavers) {
+  let ownerOf = wanted;
+  if (request.isFinal !== true && (isPaused || hasLeavers || balancesLater(request))) {
     const before = formerTargets(previous.ownerOf, { sections, targets, previous });
-    limitMoves(ownerOf, { before, targets, cap: settings.moveCap, isPaused, releasing, held });
-    yield 3 * ownerOf.length;
+    const successors = concatColumns(spreads.map((spread) => spread.successors));
+    const limits = { cap: settings.moveCap, isPaused, balancesLater: balancesLater(request), releasing, held };
+    ownerOf = limitMoves(wanted, { before, successors, targets, ...limits });
+    yield 6 * ownerOf.length;
   }
+  const rest = ownerOf === wanted ? {} : { goal: { owners: named, ownerOf: wanted } };
   const isEmptied = hasLeavers ? dropEmptied(targets, ownerOf) : undefined;
   const left = isEmptied === undefined ? targets : targets.filter((_, i) => !isEmptied(i));
   const owners = isEmptied === undefined ? named : named.filter((_, i) => !isEmptied(i));
-  if (settings.replicas === 0) return { owners, ownerOf };
+  if (settings.replicas === 0) return { owners, ownerOf, ...rest };
   const former = formerCopies({ sections, targets: left, previous });
   yield ownerOf.length * (1 + former.standbys.length);
   const rules = { avoided: settings.avoided, shardCount: request.shardCount, slots: ownerOf.length };
@@ -129,7 +142,15 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
   const standbys = yield* placeStandbys({ replicas: settings.replicas, targets: left, ownerOf, ...former, avoided });
   // The caller compares and encodes the columns next.
   yield 10 * ownerOf.length * standbys.length;
-  return { owners, ownerOf, standbys };
+  return { owners, ownerOf, standbys, ...rest };
+}
+
+/**
+ * Returns true if a map that takes over from an owner that is gone or leaving has no other moves, which could delay it
+ * (PL-5). Without standbys, costs or avoid rules, the takeover alone restores the balance.
+ */
+export function balancesLater({ previous, costs, settings = DEFAULT_SHARD_SETTINGS }: PlanRequest): boolean {
+  return (previous?.standbys ?? costs) !== undefined || settings.shardCosts.length + settings.avoided.length > 0;
 }
 
 /** Returns the number of shards per owner. */
@@ -220,86 +241,35 @@ interface SpreadContext {
   readonly isUpdating: boolean;
 }
 
-function* spreadSection(section: Section, context: SpreadContext): Sliced<Uint16Array> {
-  const { settings, request } = context;
+function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread> {
+  const { request, previous, settings, targets } = context;
+  const former = formerCopies({ sections: [{ ...section, base: 0 }], targets, previous });
+  yield section.count * (1 + former.standbys.length);
+  const goal = request.goal && goalTargets(request.goal, section, targets);
+  const isUpdating = context.isUpdating && section.baseBefore >= 0;
+  const common = { targets, ...former, goal, isUpdating, isInherited: request.isInherited === true };
   // During a resize, costs and rules apply only to the old set of shards.
-  const hasRules = settings.shardCosts.length + settings.pins.length + settings.avoided.length > 0;
-  const usesRules =
-    (hasRules || request.costs !== undefined) && section.base === 0 && section.count === request.shardCount;
-  if (usesRules) return yield* spreadWithRules(section, context);
-  const ownerOf = spreadPlain(section, context);
-  yield section.count * (2 + (context.previous.standbys?.length ?? 0));
-  return ownerOf;
+  if (section.base > 0) return yield* spreadShards({ ...common, rules: DEFAULT_SHARD_SETTINGS, stages: [{}] });
+  const byCount = settings.shardCosts.length > 0 ? { costs: costsOf({ shardCount: section.count, settings }) } : {};
+  const stages =
+    request.costs === undefined ? [byCount] : request.startsByCount === true ? [byCount, request] : [request];
+  return yield* spreadShards({ ...common, rules: settings, stages });
 }
 
-function spreadPlain(section: Section, { request, previous, targets, isUpdating }: SpreadContext): Uint16Array {
-  const { count, baseBefore } = section;
-  const isWhole = baseBefore === 0 && previous.ownerOf.length === count;
-  const ownerOf = isWhole ? previous.ownerOf : previous.ownerOf.subarray(baseBefore, baseBefore + count);
-  const standbys = (previous.standbys ?? []).map((column) => column.subarray(baseBefore, baseBefore + count));
-  const ownerCount = baseBefore < 0 ? 0 : previous.owners.length;
-  const loads =
-    isWhole && request.loads !== undefined
-      ? request.loads
-      : countLoads(baseBefore < 0 ? new Uint16Array(0) : ownerOf, ownerCount);
-  const held = targets.map(({ from }) => (from < 0 ? 0 : (loads[from] ?? 0)));
-  const floors = targets.map(({ kind }, i) => (kind === 'pinned' ? (held[i] as number) : 0));
-  const fair = computeShares({ weights: targets.map((target) => target.weight), floors, total: count });
-  const before = baseBefore < 0 ? undefined : { ownerOf, loads, standbys };
-  const wanted = before === undefined || standbys.length === 0 ? undefined : countStandbyClaims(targets, before);
-  const shares = isUpdating && before !== undefined ? sharesInUpdate(targets, { fair, held }) : fair;
-  const quotas = computeQuotas({ shares, total: count, held, ...(wanted && { wanted }) });
-  return spreadEvenly({ targets, quotas, shardCount: count, before });
-}
-
-/**
- * Returns, for each target, the number of shards that have lost their owner and have that target as their first
- * standby.
- */
-function countStandbyClaims(
-  targets: readonly Target[],
-  { ownerOf, loads, standbys }: { ownerOf: Uint16Array; loads: Uint32Array; standbys: readonly Uint16Array[] },
-): Uint32Array {
-  const targetOf = targetOfOwners(targets, loads.length);
-  const pull = new Uint32Array(targets.length);
-  const first = standbys[0] as Uint16Array;
-  for (let shard = 0; shard < ownerOf.length; shard++) {
-    if ((targetOf[ownerOf[shard] as number] as number) >= 0) continue;
-    const target = targetOf[first[shard] as number] ?? -1;
-    if (target >= 0) pull[target] = (pull[target] as number) + 1;
-  }
-  return pull;
-}
-
-function* spreadWithRules(
-  section: Section,
-  { request, previous, settings, targets, isUpdating }: SpreadContext,
-): Sliced<Uint16Array> {
-  const { count } = section;
-  const costs = costsOf(request);
-  const open = new Map(targets.flatMap(({ pair, kind }, i) => (kind === 'candidate' ? [[pair.node, i]] : [])));
-  const pinnedTo = new Int32Array(count).fill(-1);
-  for (const [shard, node] of request.onlyMoves ?? []) pinnedTo[shard] = open.get(node) ?? -1;
-  for (const { from, to, node } of settings.pins) pinnedTo.fill(open.get(node) ?? -1, from, to + 1);
-  const former = formerCopies({ sections: [section], targets, previous });
-  yield count * (1 + former.standbys.length);
-  const rules = { avoided: settings.avoided, shardCount: count, slots: count };
-  const avoided = yield* AvoidTable.build(selectable(targets), { ...rules, as: 'owner' });
-  // The shares for a rolling update are those under which no target loses a shard.
-  const keepsShards = isUpdating || request.onlyMoves !== undefined;
-  return yield* spreadByWeight({ targets, ...former, costs, pinnedTo, avoided, isUpdating: keepsShards });
+/** Returns the target of each of the section's shards in the goal, if the goal covers them. */
+function goalTargets(goal: Goal, { base, count }: Section, targets: readonly Target[]): Uint16Array | undefined {
+  if (goal.ownerOf.length < base + count) return undefined;
+  const indexOf = new Map(targets.map(({ pair }, i) => [pair.node, i]));
+  const targetOf = goal.owners.map(({ node }) => indexOf.get(node) ?? NO_STANDBY);
+  return goal.ownerOf.subarray(base, base + count).map((owner) => targetOf[owner] ?? NO_STANDBY);
 }
 
 /** Returns the cost of each of the `shardCount` shards. */
-export function costsOf({ costs, shardCount, settings = DEFAULT_SHARD_SETTINGS }: PlanRequest): Uint32Array {
-  if (costs !== undefined) return costs;
-  const configured = new Uint32Array(shardCount).fill(1);
-  for (const { from, to, cost } of settings.shardCosts) configured.fill(cost, from, to + 1);
+export function costsOf(request: Pick<PlanRequest, 'costs' | 'shardCount' | 'settings'>): Uint32Array {
+  if (request.costs !== undefined) return request.costs;
+  const configured = new Uint32Array(request.shardCount).fill(1);
+  for (const { from, to, cost } of request.settings?.shardCosts ?? []) configured.fill(cost, from, to + 1);
   return configured;
-}
-
-function selectable(targets: readonly Target[]): SelectableNode[] {
-  return targets.map(({ pair, tags }) => ({ node: pair.node, tags }));
 }
 
 interface Succession {
@@ -334,7 +304,9 @@ function formerTargets(column: Uint16Array, { sections, targets, previous }: Suc
 interface MoveLimit {
   /** The target that owned each slot, or `NO_STANDBY`. */
   readonly before: Uint16Array;
+  readonly successors: Uint16Array;
   readonly targets: readonly Target[];
+  readonly balancesLater: boolean;
   /** The maximum number of moves, or 0 for no limit. */
   readonly cap: number;
   readonly isPaused: boolean;
@@ -343,20 +315,38 @@ interface MoveLimit {
 }
 
 /**
- * Reverts the moves that exceed the cap, those that must wait for a slow release and, during a pause, all voluntary
- * moves. They are deferred to a later map. The shards of dead owners always move.
+ * Returns the owners in the next map, or `wanted` itself if they are the same. It defers the moves that exceed the cap,
+ * those that must wait for a slow release and, during a pause, all voluntary moves. The shards of dead owners always
+ * move.
  */
-function limitMoves(ownerOf: Uint16Array, { before, targets, cap, isPaused, releasing, held }: MoveLimit): void {
-  let moves = 0;
-  for (let slot = 0; slot < ownerOf.length; slot++) {
-    const target = before[slot] as number;
-    if (target === NO_STANDBY || target === ownerOf[slot]) continue;
-    const { kind, from } = targets[target] as Target;
-    const mayWait = isPaused && kind !== 'leaving';
-    if (!mayWait) moves += 1;
-    const isHeld = releasing.has(from) && held?.get(from)?.has(slot) !== false;
-    if (mayWait || (cap > 0 && moves > cap) || isHeld) ownerOf[slot] = target;
-  }
+function limitMoves(wanted: Uint16Array, limit: MoveLimit): Uint16Array {
+  const { before, successors, targets, releasing, held } = limit;
+  const ownerOf = before.slice();
+  const order = scatteredOrder(before.length);
+  let movesLeft = limit.cap > 0 ? limit.cap : before.length;
+  const move = (isVoluntary: boolean): boolean => {
+    let hasMoved = false;
+    for (let position = 0; position < order.length; position++) {
+      const slot = order[position] as number;
+      if (before[slot] === wanted[slot]) continue;
+      const owner = before[slot] === NO_STANDBY ? undefined : targets[before[slot] as number];
+      if ((owner?.kind === 'candidate') !== isVoluntary) continue;
+      const isHeld = owner !== undefined && releasing.has(owner.from) && held?.get(owner.from)?.has(slot) !== false;
+      if (owner !== undefined && (movesLeft-- <= 0 || isHeld)) continue;
+      ownerOf[slot] = (successors[slot] === NO_STANDBY ? wanted[slot] : successors[slot]) as number;
+      hasMoved = true;
+    }
+    return hasMoved;
+  };
+  const isTakeover = move(false);
+  if (!limit.isPaused && !(isTakeover && limit.balancesLater)) move(true);
+  return isSameColumn(ownerOf, wanted) ? wanted : ownerOf;
+}
+
+export function isSameColumn(column: Uint16Array, other: Uint16Array): boolean {
+  if (column.length !== other.length) return false;
+  for (let i = 0; i < column.length; i++) if (column[i] !== other[i]) return false;
+  return true;
 }
 
 /**

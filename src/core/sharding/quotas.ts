@@ -47,15 +47,13 @@ export interface QuotaRequest {
   readonly total: number;
   /** For each target, the number of its current shards that it may keep. */
   readonly held: ArrayLike<number>;
-  /** For each target, the number of unowned shards that have it as their first standby. */
-  readonly wanted?: ArrayLike<number>;
 }
 
 /**
  * Rounds the shares to integers. All are rounded down first. The leftover shards then go to the targets that already
- * have them, then to their standbys, then to the targets with the largest fractions, and finally in index order.
+ * have them, then to the targets with the largest fractions, and finally in index order.
  */
-export function computeQuotas({ shares, total, held, wanted }: QuotaRequest): number[] {
+export function computeQuotas({ shares, total, held }: QuotaRequest): number[] {
   const quotas = shares.map((share) => Math.floor(share + ROUNDING));
   let leftover = total;
   for (const quota of quotas) leftover -= quota;
@@ -69,8 +67,7 @@ export function computeQuotas({ shares, total, held, wanted }: QuotaRequest): nu
     } else open.push(i);
   }
   if (leftover > 0) {
-    for (const i of rankForLeftovers(open, { shares, quotas, held, wanted }).slice(0, leftover))
-      quotas[i] = (quotas[i] as number) + 1;
+    for (const i of rankForLeftovers(open, shares, quotas).slice(0, leftover)) quotas[i] = (quotas[i] as number) + 1;
     leftover -= Math.min(leftover, open.length);
   }
   assert(leftover === 0, 'the quotas must add up to the number of shards');
@@ -80,25 +77,12 @@ export function computeQuotas({ shares, total, held, wanted }: QuotaRequest): nu
 /**
  * Returns the order in which targets receive leftover shards. Usually all fractions are equal, so no sorting is needed.
  */
-function rankForLeftovers(
-  open: number[],
-  {
-    shares,
-    quotas,
-    held,
-    wanted,
-  }: Pick<QuotaRequest, 'shares' | 'held'> & {
-    readonly quotas: readonly number[];
-    readonly wanted: ArrayLike<number> | undefined;
-  },
-): number[] {
+function rankForLeftovers(open: number[], shares: readonly number[], quotas: readonly number[]): number[] {
   const first = shares[open[0] ?? 0];
-  if (wanted === undefined && open.every((i) => shares[i] === first)) return open;
+  if (open.every((i) => shares[i] === first)) return open;
   const fraction = (i: number): number => (shares[i] as number) - (quotas[i] as number);
-  const deficit = (i: number): number => Math.max(0, (quotas[i] as number) - (held[i] as number));
-  const pull = (i: number): number => ((wanted?.[i] ?? 0) > deficit(i) ? 1 : 0);
   return open.sort((a, b) => {
     const byFraction = fraction(b) - fraction(a);
-    return pull(b) - pull(a) || (Math.abs(byFraction) > ROUNDING ? byFraction : a - b);
+    return Math.abs(byFraction) > ROUNDING ? byFraction : a - b;
   });
 }

@@ -56,6 +56,7 @@ import { emptyStats } from './stats.ts';
 import { Strain, type StrainEvidence } from './strain.ts';
 
 export { countLoads, type Plan, planShards } from './planner.ts';
+export { scatteredOrder } from './shard-order.ts';
 export type { SettingsProblem } from './settings-change.ts';
 export { runSlice, SLICE_PAUSE_MS, type Sliced } from './slices.ts';
 

@@ -130,7 +130,7 @@ class StandbyPlacement {
    * balance.
    */
   *balance(): Sliced<boolean> {
-    const order = scatteredOrder(this.#request.avoided.starts);
+    const order = visitingOrder(this.#request.avoided.starts);
     yield 2 * order.length;
     let hasMoved = false;
     for (const [rank, column] of this.columns.entries()) {
@@ -264,7 +264,7 @@ class StandbyPlacement {
  * node. It takes turns between the segments that begin at `starts`, but not too often, because each turn rebuilds the
  * tournament.
  */
-function scatteredOrder(starts: readonly number[]): Uint16Array {
+function visitingOrder(starts: readonly number[]): Uint16Array {
   const order = new Uint16Array(starts.at(-1) as number);
   const segments = starts.length - 1;
   const rounds = Math.ceil(SEGMENT_TURNS / segments);

@@ -4,6 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../model/ids.ts';
+import type { SelectableNode } from '../../model/node-selector.ts';
 import type { Owner } from '../../model/shard-map.ts';
 import type { OwnerPair } from './rules.ts';
 
@@ -18,6 +19,8 @@ export interface NodeTraits {
    * passed it yet (`starting`). It is undefined if the application is healthy or is not checked.
    */
   readonly application?: 'down' | 'doubt' | 'starting' | undefined;
+  /** Whether the node has shards that its application has been unable to load for a while. */
+  readonly isLoading?: boolean;
   readonly deployment?: Deployment | undefined;
   /** The node's tags, for rules that select nodes by tag. */
   readonly tags?: ReadonlyMap<string, string> | undefined;
@@ -104,4 +107,8 @@ export function targetOfOwners(targets: readonly Target[], ownerCount: number): 
     if (from >= 0) targetOf[from] = i;
   }
   return targetOf;
+}
+
+export function selectable(targets: readonly Target[]): SelectableNode[] {
+  return targets.map(({ pair, tags }) => ({ node: pair.node, tags }));
 }

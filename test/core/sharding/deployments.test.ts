@@ -142,10 +142,10 @@ describe('a rolling update of ten nodes', () => {
 
   // The first node's shards can only move to old nodes, and the last new node needs its share, so 2,000 extra moves are
   // unavoidable.
-  it('moves 90% of the shards once if done in place, and loads no node more than a single outage would', () => {
+  it('moves 89% of the shards once if done in place, and loads no node more than a single outage would', () => {
     const cluster = ten();
     for (const name of TEN) cluster.stop(name).start('v2', [name]);
-    assert.deepEqual(cluster.counts(), { moves: 12_000, once: 9_000, peak: 1_112 });
+    assert.deepEqual(cluster.counts(), { moves: 12_000, once: 8_889, peak: 1_112 });
     assert.deepEqual(new Set(Object.values(cluster.loads())), new Set([1_000]));
     for (const name of TEN.toReversed()) cluster.stop(name).start('v1', [name]);
     const { moves, once, peak } = cluster.counts();

@@ -103,9 +103,9 @@ describe('sharding: planner edge cases', () => {
   const told = ({ owners, ownerOf }: Plan): string => Array.from(ownerOf, (owner) => owners[owner]?.node).join('');
 
   it("the remainder shard goes to the standby of the dead node's shards", () => {
-    assert.equal(told(plan('aabbccc', 'ab', {}, 'bbaabbb')), 'aabbbba');
-    const toB = countLoads(plan('aabbccc', 'ab', {}, 'bbaabbb').ownerOf, 2);
-    const toA = countLoads(plan('aabbccc', 'ab', {}, 'bbaaaaa').ownerOf, 2);
+    assert.equal(told(plan('aabbccc', 'ab', {}, 'bbaabbb')), 'aabbbbb');
+    const toB = countLoads(plan('aabbccc', 'ab', { isFinal: true }, 'bbaabbb').ownerOf, 2);
+    const toA = countLoads(plan('aabbccc', 'ab', { isFinal: true }, 'bbaaaaa').ownerOf, 2);
     assert.deepEqual(
       [[...toB], [...toA]],
       [
@@ -118,15 +118,15 @@ describe('sharding: planner edge cases', () => {
   it('with a move cap, an excluded node gives up that many shards per map, and other shards stay', () => {
     const settings = { ...DEFAULT_SHARD_SETTINGS, moveCap: 1, excluded: [node('c')] };
     const once = plan('aabbcc', 'abc', { settings });
-    assert.equal(told(once), 'aabbac');
+    assert.equal(told(once), 'aabbca');
     const free = plan('aabbcc', 'abc', { settings: { ...settings, moveCap: 0 } });
-    assert.equal(told(free), 'aabbab');
+    assert.equal(told(free), 'aabbba');
     const stranger = plan('aabbdd', 'abdc', { settings });
     assert.equal(told(stranger), 'aabbdd', 'who is excluded and has nothing matters to nobody');
     const leaving = plan('aabbcc', 'ab', {
       settings: { ...settings, excluded: [] },
       leaving: new Set([2]),
     });
-    assert.equal(told(leaving), 'aabbac');
+    assert.equal(told(leaving), 'aabbca');
   });
 });

@@ -1,146 +1,26 @@
 /** Tests the leader's decisions in placement by load, with Zipf loads that have the noise of random arrivals. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SeededRandom } from '../../../src/base/random.ts';
-import type { NodeTraits } from '../../../src/core/sharding/messages.ts';
 import { runToEnd } from '../../../src/core/sharding/slices.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { ShardMap } from '../../../src/model/shard-map.ts';
-import type { ShardSettingsChange } from '../../../src/model/shard-plan.ts';
 import { decodeShardCommand, encodeShardCommand } from '../../../src/wire/sharding/map-entry.ts';
 import { decodeMapImage } from '../../../src/wire/sharding/map-image.ts';
-import { index, node, Rig } from './rig.ts';
+import { Cluster, WALL_MS } from './outcome/cluster.ts';
+import { node } from './rig.ts';
 
-const WALL_MS = 1_800_000_000_000;
-
-/** A leader whose owners renew their leases, release shards at once, and report the load that `rates` describes. */
-class Cluster {
-  readonly rig: Rig;
-  readonly names: string[];
-  /** The mean number of requests per second for each shard. */
-  rates: number[] = [];
-  /** The number of shards that each map has moved. */
-  readonly moves: number[] = [];
-  readonly #random: SeededRandom = new SeededRandom(1);
-  #seconds = 0;
-
-  constructor(nodes: number, shardCount: number) {
-    this.names = [...'abcdefghij'.slice(0, nodes)];
-    this.rig = new Rig({ config: { shardCount, leaseMs: 10_000 }, wallOffsetMs: WALL_MS });
-    const ownerOf = Array.from({ length: shardCount }, (_, shard) => shard % nodes);
-    this.rig
-      .propose(
-        this.names.map((name) => [name, 1]),
-        ownerOf,
-      )
-      .commit();
-    this.rig.lead({ leaseUntil: Number.MAX_SAFE_INTEGER });
-    this.run(1).configure({ balance: 'load' });
-  }
-
-  get map(): ShardMap {
-    return this.rig.machine.activeMap() as ShardMap;
-  }
-
-  get state(): string | undefined {
-    return this.rig.machine.load()?.state;
-  }
-
-  configure(change: ShardSettingsChange): this {
-    const command = this.rig.machine.configure(change);
-    assert(command !== undefined && !('problem' in command));
-    this.rig.apply(command);
-    return this.run(1);
-  }
-
-  /** Spreads `rate` requests per second over 500 tenants on random shards. */
-  zipf(exponent: number, rate: number): this {
-    const weights = Array.from({ length: 500 }, (_, rank) => (rank + 1) ** -exponent);
-    const total = weights.reduce((sum, weight) => sum + weight);
-    this.rates = new Array<number>(this.map.shardCount).fill(0);
-    for (const weight of weights) {
-      const shard = Math.floor(this.#random.next() * this.rates.length);
-      this.rates[shard] = (this.rates[shard] as number) + (rate * weight) / total;
-    }
-    return this;
-  }
-
-  run(seconds: number): this {
-    for (let second = 0; second < seconds; second++) {
-      this.#seconds += 1;
-      for (const [at, name] of this.names.entries()) if ((this.#seconds + at) % 5 === 0) this.#report(name);
-      this.#renew();
-      this.rig.pass(1_000);
-      while (this.rig.unapplied !== undefined) {
-        const before = this.owners();
-        if (this.rig.applyAppended().kind === 'shardCommit')
-          this.moves.push([...this.owners()].filter((owner, shard) => owner !== before[shard]).length);
-        this.#renew();
-      }
-    }
-    return this;
-  }
-
-  /** Returns the number of shards that move in this time. */
-  countMoves(seconds: number): number {
-    this.moves.length = 0;
-    return this.run(seconds).moves.reduce((sum, moved) => sum + moved, 0);
-  }
-
-  owners(): string {
-    return this.rig.owners().slice(0, this.map.shardCount);
-  }
-
-  loadOf(name: string): number {
-    const owners = this.owners();
-    return this.rates.reduce((sum, rate, shard) => (owners[shard] === name ? sum + rate : sum), 0);
-  }
-
-  /** The load of the busiest node, relative to the mean or the hottest shard, whichever is higher. */
-  get excess(): number {
-    const mean = this.rates.reduce((sum, rate) => sum + rate) / this.names.length;
-    return Math.max(...this.names.map((name) => this.loadOf(name))) / Math.max(mean, ...this.rates) - 1;
-  }
-
-  setTraits(traitsOf: (name: string) => Partial<NodeTraits>): void {
-    const entries = this.names.map((name) => [node(name), { weight: 1, zone: '', ...traitsOf(name) }] as const);
-    this.rig.step({ kind: 'traits', nodes: new Map<NodeId, NodeTraits>(entries) });
-  }
-
-  send(name: string, loads: ReadonlyMap<number, number>): void {
-    const columns = { shards: Uint16Array.from(loads.keys()), loads: Float64Array.from(loads.values()) };
-    const report = { shardCount: this.rates.length, spanMs: 5_000, ...columns };
-    this.rig.step({ kind: 'load', node: node(name), report });
-  }
-
-  #report(name: string): void {
-    const owners = this.owners();
-    const loads = new Map<number, number>();
-    for (const [shard, rate] of this.rates.entries()) {
-      if (owners[shard] !== name || rate === 0) continue;
-      let count = -1;
-      for (let time = 0; time < 5; time += -Math.log(1 - this.#random.next()) / rate) count += 1;
-      if (count > 0) loads.set(shard, count);
-    }
-    if (loads.size > 0) this.send(name, loads);
-  }
-
-  #renew(): void {
-    const releasedVersion = this.rig.machine.pendingVersion ?? index(0);
-    if (releasedVersion > 0) this.rig.step({ kind: 'released', version: releasedVersion });
-    for (const name of this.names.slice(1)) this.rig.hear(name, { releasedVersion });
-  }
+function byLoad(nodes: number, shardCount: number): Cluster {
+  return new Cluster(nodes, shardCount, { inherited: (shard) => shard % nodes }).configure({ balance: 'load' });
 }
 
 /** Returns a cluster that has finished balancing a Zipf load. */
 function balanced(): Cluster {
-  return new Cluster(5, 300).zipf(0.8, 500).run(120);
+  return byLoad(5, 300).zipf(0.8, 500).run(120);
 }
 
 describe('placement by load', () => {
   for (const exponent of [0.8, 0.99])
     it(`PL-12: balances a Zipf load with s = ${exponent} in two minutes, and then ignores its noise`, () => {
-      const cluster = new Cluster(10, 500);
+      const cluster = byLoad(10, 500);
       for (const _ of ['at first', 'after the hot keys have changed']) {
         assert(cluster.zipf(exponent, 500).excess > 0.1);
         assert(cluster.run(120).excess < 0.1, `${cluster.excess}`);
@@ -149,7 +29,7 @@ describe('placement by load', () => {
     });
 
   it('PL-12: moves nothing without load, for a trickle of requests, or for one absurd report', () => {
-    const cluster = new Cluster(5, 300);
+    const cluster = byLoad(5, 300);
     assert.equal(cluster.countMoves(60), 0);
     assert.equal(cluster.state, 'no load is being reported');
     cluster.rates = new Array<number>(300).fill(0.01);
@@ -163,8 +43,9 @@ describe('placement by load', () => {
 
   it('PL-13: moves at most a fifth of the shards at once, and obeys the move cap', () => {
     for (const moveCap of [0, 10]) {
-      const cluster = new Cluster(2, 300).configure({ moveCap });
+      const cluster = byLoad(2, 300).configure({ moveCap });
       cluster.rates = Array.from({ length: 300 }, (_, shard) => (shard % 2) * 2);
+      assert(cluster.countMoves(35) <= 5, 'a node without any load is checked first');
       assert.equal(cluster.countMoves(35), 60);
       assert.equal(Math.max(...cluster.moves), moveCap || 60);
       assert(cluster.run(85).excess < 0.1);
@@ -230,7 +111,7 @@ describe('placement by load', () => {
   });
 
   it('PL-11: follows a weight that it has inherited, although no load is reported', () => {
-    const cluster = new Cluster(3, 40).configure({ balance: 'count' });
+    const cluster = byLoad(3, 40).configure({ balance: 'count' });
     cluster.configure({ balance: 'load', nodeWeights: new Map([[node('c'), 2]]) }).run(30);
     const c = cluster.map.owners.findIndex((owner) => owner.node === 'c');
     assert.equal(cluster.map.ownerOf.filter((owner) => owner === c).length, 20);
@@ -261,7 +142,7 @@ describe('placement by load', () => {
   });
 
   it('stores the setting in an entry type and an image format of its own, which it uses only while it is on', () => {
-    const { rig } = new Cluster(2, 10);
+    const { rig } = byLoad(2, 10);
     for (const [balance, type, format] of [
       ['load', 6, 3],
       ['count', 5, 2],

@@ -43,7 +43,7 @@ describe('sharding: cluster formation', () => {
     rig.pass(100).hear('c').pass(100).hear('b').pass(100).hear('c').pass(49);
     assert.equal(rig.unapplied, undefined);
     rig.pass(2);
-    assert.equal(ownersOf(rig.applyAppended()), 'aabbcc');
+    assert.equal(ownersOf(rig.applyAppended()), 'accbba');
   });
 
   it('the first map waits at most 500 ms after the first node arrives', () => {
@@ -198,7 +198,7 @@ describe('sharding: moving shards', () => {
   it('O-21: an inherited proposal that is still valid is resumed, with the acknowledgement timeout starting at readiness', () => {
     const rig = new Rig();
     rig.propose(AB, [0, 0, 0, 1, 1, 1]).commit();
-    const plan = proposal(ABC, [2, 0, 0, 2, 1, 1]);
+    const plan = proposal(ABC, [0, 0, 2, 1, 1, 2]);
     rig.apply(plan);
     const version = rig.lastIndex;
     rig.lead({ isReady: false }).pass(100);

@@ -70,7 +70,7 @@ function moves({ moves: all }: ShardPlanReport): string[] {
 describe('sharding: the plan report', () => {
   it('shows all shards of a first map as new', () => {
     const made = report(undefined, { takers: 'ab' });
-    assert.deepEqual(moves(made), ['>a 3 new (0 1 2)', '>b 3 new (3 4 5)']);
+    assert.deepEqual(moves(made), ['>a 3 new (0 4 5)', '>b 3 new (1 2 3)']);
     assert.deepEqual([made.mapVersion, made.shardCount, made.nextShardCount, made.moved, made.fewest], [0, 6, 0, 6, 6]);
     assert.deepEqual([made.steps, made.isFewestExact, made.notes], [1, true, []]);
     assert.equal(runToEnd(explainPlan({ active: undefined, request: { ...emptyRequest } })), undefined);
@@ -105,11 +105,11 @@ describe('sharding: the plan report', () => {
       ],
     );
     const grown = report(mapOf('aaaaaabbbbbb'), { takers: 'abcd' });
-    assert.deepEqual([grown.moved, grown.fewest, grown.moves.length], [6, 6, 2]);
-    assert.ok(grown.moves.every(({ reason, count }) => reason === 'balance' && count === 3));
+    assert.deepEqual([grown.moved, grown.fewest, grown.moves.length], [6, 6, 4]);
+    assert.ok(grown.moves.every(({ reason }) => reason === 'balance'));
     assert.deepEqual(
       grown.moves.map(({ from, to }) => `${from}${to}`),
-      ['ac', 'bd'],
+      ['ad', 'bc', 'ac', 'bd'],
     );
     const many = report(mapOf('a'.repeat(20)), { takers: 'b' });
     assert.deepEqual([many.moves[0]?.count, many.moves[0]?.examples], [20, [0, 1, 2, 3, 4, 5, 6, 7]]);
@@ -122,10 +122,10 @@ describe('sharding: the plan report', () => {
 
   it('distinguishes a drain from an exclusion', () => {
     const drained = report(mapOf('aabbcc'), { takers: 'ab', leaving: 'c' });
-    assert.deepEqual(moves(drained), ['c>a 1 drain (4)', 'c>b 1 drain (5)']);
+    assert.deepEqual(moves(drained), ['c>a 1 drain (5)', 'c>b 1 drain (4)']);
     assert.deepEqual([drained.moved, drained.fewest], [2, 2]);
     const excluded = report(mapOf('aabbcc'), { takers: 'abc', settings: { excluded: [node('c')] } });
-    assert.deepEqual(moves(excluded), ['c>a 1 excluded (4)', 'c>b 1 excluded (5)']);
+    assert.deepEqual(moves(excluded), ['c>a 1 excluded (5)', 'c>b 1 excluded (4)']);
   });
 
   it('covers pins, avoid rules, and pins to absent nodes', () => {
@@ -219,7 +219,7 @@ describe('sharding: the plan report', () => {
     const made = report(mapOf('aaabbb'), { takers: 'ab', request: { nextShardCount: 4 } });
     assert.deepEqual([made.shardCount, made.nextShardCount, made.moved, made.fewest], [6, 4, 4, 4]);
     assert.ok(made.moves.every(({ reason, from }) => reason === 'new' && from === ''));
-    assert.deepEqual(moves(made), ['>a 2 new (6 7)', '>b 2 new (8 9)']);
+    assert.deepEqual(moves(made), ['>a 2 new (6 9)', '>b 2 new (7 8)']);
     const pins = [{ from: 0, to: 1, node: node('b') }];
     const ruled = report(mapOf('aaabbb'), { takers: 'ab', request: { nextShardCount: 4 }, settings: { pins } });
     assert.ok(

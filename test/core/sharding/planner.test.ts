@@ -158,14 +158,12 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('is deterministic with or without precomputed loads, and does not change its own plan', () => {
+  it('is deterministic, and does not change its own plan', () => {
     fc.assert(
       fc.property(situations, (situation) => {
         const after = planFor(situation);
         assert.deepEqual(planFor(situation), after);
-        const { shardCount, before, pinned, candidates } = situation;
-        const loads = countLoads(before.ownerOf, before.owners.length);
-        assert.deepEqual(plan({ shardCount, previous: before, loads, pinned, candidates, lastWorkerId: 9 }), after);
+        const { shardCount, candidates } = situation;
         const stillPinned = new Set(
           after.owners.flatMap((owner, i) => (candidates.some(({ node: name }) => name === owner.node) ? [] : [i])),
         );

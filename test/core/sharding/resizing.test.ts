@@ -65,7 +65,7 @@ describe('sharding: resizing', () => {
     const rig = resizeStarted();
     const map = rig.machine.activeMap();
     assert.deepEqual([map?.shardCount, map?.nextShardCount], [6, 4]);
-    assert.deepEqual(slots(rig), [0, 1, 2, 6, 7]);
+    assert.deepEqual(slots(rig), [0, 1, 2, 6, 9]);
     assert.deepEqual(
       servedSlots(rig).map(([, epoch]) => epoch),
       [2, 2, 2, 5, 5],
@@ -78,7 +78,7 @@ describe('sharding: resizing', () => {
     configure(rig, { shardCount: 4, nextShardCount: 0 });
     rig.applyAppended();
     const version = rig.lastIndex;
-    assert.deepEqual(slots(rig), [6, 7], 'the older ones are served no more, at once');
+    assert.deepEqual(slots(rig), [6, 9], 'the older ones are served no more, at once');
     assert.deepEqual(
       rig.of('release').map((effect) => [effect.shards, effect.version]),
       [[[0, 1, 2], version]],
@@ -91,7 +91,7 @@ describe('sharding: resizing', () => {
     assert.equal(rig.machine.activeMap()?.nextShardCount, undefined);
     assert.deepEqual(servedSlots(rig), [
       [0, 5],
-      [1, 5],
+      [3, 5],
     ]);
     assert.deepEqual(rig.of('start'), [], 'nothing begins anew');
   });
@@ -131,7 +131,7 @@ describe('sharding: resizing', () => {
     rig.pass(350);
     configure(rig, { shardCount: 4, nextShardCount: 0 });
     assert.equal(rig.unapplied, undefined);
-    assert.deepEqual(slots(rig), [0, 1, 2, 6, 7]);
+    assert.deepEqual(slots(rig), [0, 1, 2, 6, 9]);
     rig.pass(W);
     assert.equal((rig.unapplied as ShardCommand | undefined)?.kind, 'shardPropose');
   });

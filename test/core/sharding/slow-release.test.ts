@@ -148,17 +148,17 @@ function leaderWithSlowLoser(): Rig {
   const rig = new Rig({ config: { shardCount: 12 } });
   rig.propose(ABC, [0, 0, 0, 0, 1, 1, 1, 1, 2, 2, 2, 2]).commit().lead();
   assert.deepEqual(run(rig, 100, { b: 'mute', c: 'prompt' }), []);
-  assert.deepEqual(run(rig, 200, { b: 'mute', c: 'prompt', d: 'prompt' }), ['daaadbbbdccc']);
+  assert.deepEqual(run(rig, 200, { b: 'mute', c: 'prompt', d: 'prompt' }), ['aaadbdbbccdc']);
   return rig;
 }
 
 describe('a leader with a slow loser', () => {
   it('O-31: commits the other moves first, proposes the rest once, and keeps granting leases', () => {
     const rig = leaderWithSlowLoser();
-    assert.deepEqual(run(rig, 10_000, { b: 'slow', c: 'prompt', d: 'prompt' }), ['daaabbbbdccc', 'daaadbbbdccc']);
-    assert.deepEqual([rig.owners(), rig.machine.stats.grantsRefused], ['daaabbbbdccc', 0]);
+    assert.deepEqual(run(rig, 10_000, { b: 'slow', c: 'prompt', d: 'prompt' }), ['aaadbbbbccdc', 'aaadbdbbccdc']);
+    assert.deepEqual([rig.owners(), rig.machine.stats.grantsRefused], ['aaadbbbbccdc', 0]);
     assert.deepEqual(run(rig, 25, { b: 'prompt', c: 'prompt', d: 'prompt' }), []);
-    assert.equal(rig.owners(), 'daaadbbbdccc');
+    assert.equal(rig.owners(), 'aaadbdbbccdc');
   });
 
   it('O-31: moves the shards of a dead node as soon as its lease has expired', () => {

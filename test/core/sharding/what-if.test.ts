@@ -119,7 +119,7 @@ describe('sharding: conditions for planning', () => {
     rig.hear('b').pass(50);
     assert.deepEqual(rig.appended(), []);
     rig.hear('c').pass(50);
-    assert.equal(ownersOf(rig.unapplied), 'aabbcc');
+    assert.equal(ownersOf(rig.unapplied), 'accbba');
   });
 
   it('O-22: maps for new nodes are rate-limited, even at less than one per second', () => {
