@@ -122,6 +122,8 @@ async function addAnswers(node: NodeRun, folder: string, surface: Listing): Prom
     // On a busy machine, a lease may expire, and commands that require all leases then fail briefly.
     for (let tries = 1; tries < 30 && code !== 0 && command !== STEP_DOWN; tries += 1) {
       await sleep(500);
+      // An overloaded leader also hands its vote to the other node, and a voter cannot be added.
+      if (command === 'node add b') words[2] = tries % 2 === 1 ? 'a' : 'b';
       ({ code, out } = await node.ctl(['--json', ...words]));
     }
     if (command === STEP_DOWN) continue;
