@@ -24,6 +24,8 @@ export const EXPIRING_CASES: readonly (readonly [Release, Security])[] = [
   ['0.3.0', 'secured'],
   ['0.4.0', 'plain'],
   ['0.4.0', 'secured'],
+  ['0.5.0', 'plain'],
+  ['0.5.0', 'secured'],
 ];
 
 const ROOT_PASSWORD = 'root-secret';

@@ -89,6 +89,8 @@ async function recordSingle(folder: string): Promise<ExpectedSet> {
   node.start(['--bootstrap']);
   await node.ready();
   const kv = await connectKvWithBuild(build, node.management);
+  // This setting is in the snapshot. The voters have it only in the log.
+  await ctl(node, 'shards', 'set', '--balance', 'load');
   // The node writes a snapshot after 32 to 48 MiB of entries.
   const page = 'a page of text that stays the same, '.repeat(29_127);
   for (let round = 1; round <= 49; round += 1) await kv.put('large', `${round}: ${page}`);
@@ -198,7 +200,7 @@ async function recordVoters(folder: string): Promise<ExpectedSet> {
   // This makes the nodes rewrite their keyring files.
   await ctl(n1, 'keys', 'install', second);
   await ctl(n1, 'keys', 'use', second);
-  await ctl(n2, 'shards', 'set', '--weight', 'n2=2', '--replicas', '1');
+  await ctl(n2, 'shards', 'set', '--weight', 'n2=2', '--replicas', '1', '--balance', 'load');
   await ctl(n1, 'event', 'deploy', 'v2');
   // This timing is only in the log. The application's timing is in a snapshot.
   await ctl(n1, 'timing', '--lease', '2100ms', '--heartbeat', '70ms', '--election-timeout', '420ms');

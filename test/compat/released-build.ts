@@ -13,7 +13,13 @@ import { fileURLToPath } from 'node:url';
 import { type Build, openBuild } from './build.ts';
 
 /** The commit of each release. Its options, types and data are recorded in `surface/` and `data/`. */
-export const RELEASES = { '0.1.0': '74fbfdf', '0.2.0': 'b159bd6', '0.3.0': 'cd1d986', '0.4.0': 'd0c4733' } as const;
+export const RELEASES = {
+  '0.1.0': '74fbfdf',
+  '0.2.0': 'b159bd6',
+  '0.3.0': 'cd1d986',
+  '0.4.0': 'd0c4733',
+  '0.5.0': 'b017455',
+} as const;
 export type Release = keyof typeof RELEASES;
 export const LATEST_RELEASE: Release = Object.keys(RELEASES).at(-1) as Release;
 
