@@ -23,6 +23,7 @@ export interface NearNode {
 export class NearestNode {
   readonly #inFlightByNode: Map<string, number> = new Map();
   readonly #deprioritizedAt: Map<string, number> = new Map();
+  readonly #lastTurnByNode: Map<string, number> = new Map();
   #turn = 0;
 
   /** Records that a request was sent to the node. Call the returned function once when the request finishes. */
@@ -46,14 +47,17 @@ export class NearestNode {
     this.#deprioritizedAt.set(node, now);
   }
 
-  /** Returns the node with the lowest cost, rotating among ties, or undefined if there are no nodes. */
+  /** Returns the node with the lowest cost, or undefined if there is none. The least recently chosen wins a tie. */
   choose<Node extends NearNode>(nodes: readonly Node[], now: number): Node | undefined {
-    this.#turn = (this.#turn + 1) % Math.max(1, nodes.length);
-    let [best, least]: [Node | undefined, number] = [undefined, Number.POSITIVE_INFINITY];
-    for (const node of [...nodes.slice(this.#turn), ...nodes.slice(0, this.#turn)]) {
+    // This bounds the entries of nodes that have left.
+    if (this.#lastTurnByNode.size > 2 * nodes.length) this.#lastTurnByNode.clear();
+    let [best, least, earliest]: [Node | undefined, number, number] = [undefined, Number.POSITIVE_INFINITY, 0];
+    for (const node of nodes) {
       const cost = this.#costOf(node, now);
-      if (cost < least) [best, least] = [node, cost];
+      const lastTurn = this.#lastTurnByNode.get(node.node) ?? 0;
+      if (cost < least || (cost === least && lastTurn < earliest)) [best, least, earliest] = [node, cost, lastTurn];
     }
+    if (best !== undefined) this.#lastTurnByNode.set(best.node, ++this.#turn);
     return best;
   }
 

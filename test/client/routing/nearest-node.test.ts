@@ -24,7 +24,34 @@ describe('a client in a zone', () => {
     const { cache } = cacheFor('a', { n1: 'a', n2: 'a', n3: 'b' });
     const asked = Array.from({ length: 100 }, () => chosenBy(cache).node);
     assert.deepEqual([...new Set(asked)].sort(), ['n1', 'n2']);
-    assert.ok(asked.filter((node) => node === 'n1').length >= 30);
+    assert.equal(asked.filter((node) => node === 'n1').length, 50);
+  });
+
+  it('gives equal nodes equal shares, for any layout of zones and any size of batch', () => {
+    for (const layout of ['aab', 'aba', 'aabbbbb', 'baaab', 'abcabcab', 'aaa', 'aaaa', 'bbc'])
+      for (const batch of [1, 2, 3, 4]) {
+        const { cache } = cacheFor('a', Object.fromEntries(layout.split('').map((zone, at) => [`n${at}`, zone])));
+        const chosen = Array.from({ length: 120 / batch }).flatMap(() => {
+          const requests = Array.from({ length: batch }, () => {
+            const target = chosenBy(cache);
+            return { node: target.node, end: cache.begin(target) };
+          });
+          for (const { end } of requests) end();
+          return requests;
+        });
+        const equal = layout.split('').flatMap((zone, at) => (zone === 'a' || !layout.includes('a') ? `n${at}` : []));
+        const counts = equal.map((name) => chosen.filter(({ node }) => node === name).length);
+        assert.deepEqual(counts, Array(equal.length).fill(120 / equal.length), `${layout} in batches of ${batch}`);
+      }
+  });
+
+  it('divides the share of a busy or unresponsive node equally', () => {
+    const nodes = ['busy', 'unresponsive', 'n1', 'n2'].map((node) => ({ node, isNear: true }));
+    const nearest = new NearestNode();
+    nearest.begin('busy');
+    nearest.deprioritize('unresponsive', 0);
+    const chosen = Array.from({ length: 100 }, () => nearest.choose(nodes, 0)?.node);
+    for (const name of ['n1', 'n2']) assert.equal(chosen.filter((node) => node === name).length, 50);
   });
 
   it('spills over to other zones under heavy load, and returns afterwards', () => {
