@@ -165,6 +165,52 @@ describe('the Grafana dashboard', () => {
     assert.equal(checked.status, 0, `${checked.stdout}${checked.stderr}`);
   });
 
+  it('counts a request or an event once, however many nodes report it', (test) => {
+    const promtool = peerOrSkip(test, 'promtool');
+    if (promtool === undefined) return;
+    const counter = (name: string, node: string, labels: string, perSecond: number): object => ({
+      series: `funknode_${name}_total{cluster="shop",instance="${node}:7950",${labels}}`,
+      values: `0+${15 * perSecond}x8`,
+    });
+    const routed = (from: string, to: string, perSecond: number): object =>
+      counter('routing_requests', from, `service="web",method="GET",destination="${to}"`, perSecond);
+    const series = [
+      // n1 receives 300 requests, a third for each node. n2 receives 20 more directly, and n3 has no router.
+      ...['n1', 'n2', 'n3'].map((owner) => routed('n1', owner, 100)),
+      routed('n2', 'n2', 120),
+      ...['n1', 'n2'].flatMap((node) => [
+        { series: `funknode_node_info{cluster="shop",instance="${node}:7950",node="${node}"}`, values: '1x8' },
+        counter('management_requests', node, 'method="Drain",code="NOT_FOUND"', 1),
+        counter('node_events', node, 'kind="leaderChanged"', 1),
+        counter('node_events', node, 'kind="leaseLost"', 1),
+      ]),
+    ];
+    const onEachNode = (labels: string): Record<string, number> => ({
+      [`instance="n1:7950",${labels}`]: 1,
+      [`instance="n2:7950",${labels}`]: 1,
+    });
+    const expected: Record<string, Record<string, number>> = {
+      'Requests by destination': { 'destination="n1"': 100, 'destination="n2"': 120, 'destination="n3"': 100 },
+      'Requests by method': { 'service="web",method="GET"': 320 },
+      'Management calls': onEachNode('method="Drain"'),
+      'Management errors': onEachNode('method="Drain",code="NOT_FOUND"'),
+      'Notable events': { 'kind="leaderChanged"': 60, 'kind="leaseLost"': 120 },
+    };
+    const panels = dashboards.flatMap((dashboard) => dashboard.panels);
+    const queries = Object.entries(expected).map(([title, samples]) => ({
+      expr: `round(${filledIn(panels.find((panel) => panel.title === title)?.targets?.[0]?.expr ?? '')})`,
+      eval_time: '2m',
+      exp_samples: Object.entries(samples).map(([labels, value]) => ({ labels: `{${labels}}`, value })),
+    }));
+    const file = join(tempDir('panels'), 'panels.yml');
+    writeFileSync(
+      file,
+      JSON.stringify({ tests: [{ interval: '15s', input_series: series, promql_expr_test: queries }] }),
+    );
+    const tested = spawnSync(promtool, ['test', 'rules', file], { encoding: 'utf8', timeout: 20_000 });
+    assert.equal(tested.status, 0, `${tested.stdout}${tested.stderr}`);
+  });
+
   it('comes with alerts that fire on problems and stay silent for a healthy cluster', (test) => {
     const promtool = peerOrSkip(test, 'promtool');
     if (promtool === undefined) return;
