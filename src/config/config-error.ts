@@ -5,6 +5,10 @@
 import { FunkError } from '../base/errors.ts';
 import type { NodeConfig } from './node-config.ts';
 
+const DNS_LABEL_BYTES_MAX = 63;
+/** With `--zeroconf`, the cluster name, kind and node ID share one DNS label: `<cluster>_<kind>_<id>`. */
+const NAMES_BYTES_MAX: number = DNS_LABEL_BYTES_MAX - '_serf_'.length;
+
 /** The settings are invalid. The node was not started. */
 export class ConfigError extends FunkError {
   readonly code = 'FUNK_BAD_CONFIG';
@@ -59,4 +63,28 @@ export function openRpcProblem({ serfRpc }: NodeConfig): string | undefined {
 export function ownLogProblem(config: NodeConfig, bound: string | undefined): string | undefined {
   if (config.etcd === undefined || bound === undefined) return undefined;
   return `the data directory holds the Raft log of cluster ${bound}, which cannot be used with etcd (etcd-endpoints): use an empty directory`;
+}
+
+/**
+ * Returns an error message if the node would announce a name that is too long for mDNS. The last two arguments say
+ * where the names come from, and the defaults suit an ID from the data directory. Both names are ASCII.
+ */
+export function mdnsNameProblem(
+  { clusterName, zeroconf, serfDiscover }: NodeConfig,
+  nodeId: string,
+  idText: string = `the saved node ID "${nodeId}"`,
+  clusterOption: string = 'the cluster name',
+): string | undefined {
+  const bytes = clusterName.length + nodeId.length;
+  if (zeroconf && bytes > NAMES_BYTES_MAX)
+    return (
+      `${clusterOption} "${clusterName}" and ${idText} are ${bytes} bytes long in total; ` +
+      `at most ${NAMES_BYTES_MAX} fit into one mDNS name: use shorter names, or --join instead of --zeroconf`
+    );
+  if (serfDiscover !== undefined && nodeId.length > DNS_LABEL_BYTES_MAX)
+    return (
+      `${idText} is ${nodeId.length} bytes long; at most ${DNS_LABEL_BYTES_MAX} fit into one mDNS name: ` +
+      'use a shorter ID, or --join instead of --serf-discover'
+    );
+  return undefined;
 }

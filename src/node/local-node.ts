@@ -21,7 +21,13 @@ import type { NodeEvent } from '../model/node-event.ts';
 import { type ReloadReport, withProblems } from '../model/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { AddressWatch } from '../config/address-watch.ts';
-import { ConfigError, emptyDirectoryProblem, openRpcProblem, ownLogProblem } from '../config/config-error.ts';
+import {
+  ConfigError,
+  emptyDirectoryProblem,
+  mdnsNameProblem,
+  openRpcProblem,
+  ownLogProblem,
+} from '../config/config-error.ts';
 import { withInterface } from '../config/options/endpoints.ts';
 import { type HostInterface, thisHost } from '../config/host-interface.ts';
 import { followsPeers, onPeersNetwork } from '../config/peer-network.ts';
@@ -207,6 +213,8 @@ export class LocalNode implements NodeRunner {
     const random = new SystemRandom();
     checkForEtcdData(this.#config, this.#logger('storage'));
     const storage = await this.#openStorage();
+    const tooLong = mdnsNameProblem(this.#config, storage.nodeId);
+    if (tooLong !== undefined) throw new ConfigError([tooLong]);
     const snapshot = await GossipSnapshot.fromConfig(this.#config, this.#logger('gossip'));
     if (snapshot !== undefined) this.#closers.push(() => snapshot.close());
     const remembered = [...(await readPeers(this.dataDir)), ...(snapshot?.otherMemberAddresses(storage.nodeId) ?? [])];

@@ -198,12 +198,21 @@ describe('settings', () => {
   });
 
   it('C5: limit the cluster name and node ID so that both fit in one mDNS label', () => {
-    assert.deepEqual(problemsOf({ clusterName: 'c'.repeat(40), nodeId: 'n'.repeat(17) }), []);
+    assert.deepEqual(problemsOf({ zeroconf: true, clusterName: 'c'.repeat(40), nodeId: 'n'.repeat(17) }), []);
     assert.match(
-      problemsOf({ clusterName: 'c'.repeat(40), nodeId: 'n'.repeat(18) })[0] ?? '',
+      problemsOf({ zeroconf: true, clusterName: 'c'.repeat(40), nodeId: 'n'.repeat(18) })[0] ?? '',
       /58 bytes long in total; at most 57/,
     );
-    assert.match(problemsOf({ clusterName: 'c'.repeat(42) })[0] ?? '', /random node id \(16 bytes\)/);
+    assert.match(problemsOf({ zeroconf: true, clusterName: 'c'.repeat(42) })[0] ?? '', /random node id \(16 bytes\)/);
+  });
+
+  it('apply the limits of mDNS only to the names that are announced', () => {
+    const longest = { zeroconf: false, bootstrap: true, clusterName: 'c'.repeat(64), nodeId: 'n'.repeat(64) };
+    assert.deepEqual(problemsOf(longest), []);
+    assert.deepEqual(problemsOf({ ...longest, nodeId: undefined }), []);
+    assert.deepEqual(problemsOf({ ...longest, serfDiscover: 'lab', nodeId: 'n'.repeat(63) }), []);
+    assert.match(problemsOf({ ...longest, serfDiscover: 'lab' })[0] ?? '', /64 bytes long; at most 63/);
+    assert.match(problemsOf({ ...longest, clusterName: 'c'.repeat(65) })[0] ?? '', /up to 64 characters/);
   });
 
   it('report which tag is too long, and by how much', () => {

@@ -41,8 +41,11 @@ describe('a service node', () => {
 
   it('counts its longer ID towards the mDNS name length limit', () => {
     const clusterName = 'c'.repeat(40);
-    assert.equal(configOf({ clusterName }).clusterName, clusterName);
-    assert.throws(() => configOf({ clusterName, serviceName: 'shop' }), /a random node id \(20 bytes\)/);
+    assert.equal(configOf({ clusterName, zeroconf: true }).clusterName, clusterName);
+    assert.throws(
+      () => configOf({ clusterName, zeroconf: true, serviceName: 'shop' }),
+      /a random node id \(20 bytes\)/,
+    );
   });
 });
 

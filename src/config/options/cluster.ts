@@ -2,6 +2,7 @@
 import type { RaftProfile } from '../../core/raft/config.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeKind } from '../../model/node-state.ts';
+import { mdnsNameProblem } from '../config-error.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { choice, matching, integerInRange } from '../option-values.ts';
@@ -84,14 +85,12 @@ export interface ClusterValues {
 
 export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
 const NAME = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
-/** In mDNS, the cluster name, kind and node ID share one 63-byte DNS label: `<cluster>_<kind>_<id>`. */
-const NAMES_BYTES_MAX = 57;
 
 export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   clusterName: option(matching(NAME).default(DEFAULT_CLUSTER_NAME), {
     group: 'Cluster',
     text: 'name of the cluster; nodes with a different cluster name cannot join',
-    expected: 'a name containing only letters, digits, "-", "." and "_"',
+    expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
     valueName: 'name',
     fallback: DEFAULT_CLUSTER_NAME,
     aliases: [{ name: 'initial-cluster-token' }],
@@ -130,7 +129,7 @@ export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {
   serviceName: option(matching(NAME).optional(), {
     group: 'Cluster',
     text: 'run as a gossip-only non-member that publishes endpoints under this service name',
-    expected: 'a name containing only letters, digits, "-", "." and "_"',
+    expected: 'a name of up to 64 characters, containing only letters, digits, "-", "." and "_"',
     valueName: 'name',
     fallback: 'the cluster name',
   }),
@@ -188,17 +187,12 @@ export function clusterProblems(
 ): string[] {
   const problems: string[] = [];
   const randomId = idPrefixOf(config) + '0'.repeat(16);
-  const names = Buffer.byteLength(config.clusterName) + Buffer.byteLength(config.nodeId ?? randomId);
-  if (names > NAMES_BYTES_MAX) {
-    const id =
-      config.nodeId === undefined
-        ? `a random node id (${randomId.length} bytes)`
-        : `${placeOf('nodeId')} "${config.nodeId}"`;
-    problems.push(
-      `${placeOf('clusterName')} "${config.clusterName}" and ${id} are ${names} bytes long in total; ` +
-        `at most ${NAMES_BYTES_MAX} fit into one mDNS name`,
-    );
-  }
+  const idText =
+    config.nodeId === undefined
+      ? `a random node id (${randomId.length} bytes)`
+      : `${placeOf('nodeId')} "${config.nodeId}"`;
+  const tooLong = mdnsNameProblem(config, config.nodeId ?? randomId, idText, placeOf('clusterName'));
+  if (tooLong !== undefined) problems.push(tooLong);
   if (values.leaseReads && !values.hostsNeverSuspend) {
     problems.push(
       `${placeOf('leaseReads')}: requires ${placeOf('hostsNeverSuspend')}, since a leader whose machine was suspended ` +
