@@ -32,7 +32,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     configuration,
     minVoters: ownMember.size.agreedVotersMin,
     shrunkFrom: ownMember.size.shrunkFrom,
-    commitIndex: replica.raft?.commitIndex ?? replica.state.appliedIndex,
+    commitIndex: (replica.isInGroup(self) ? replica.raft?.commitIndex : undefined) ?? replica.state.appliedIndex,
     appliedIndex: replica.state.appliedIndex,
     // A cluster that has yielded to another does not own any shards, so clients must not be routed to its nodes.
     shardMap: replica.yieldsTo === undefined && !context.startCheck.isReplaying ? sharding.activeMap() : undefined,

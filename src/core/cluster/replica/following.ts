@@ -293,6 +293,14 @@ export class FollowClient {
     this.#nextPollAt = now + this.pace.retryMs;
   }
 
+  /** Follows a voter that this node has just heard from in another way. */
+  startWith(voter: MemberId, now: MonotonicMs): void {
+    this.#followed = voter;
+    this.#chosenAt = now;
+    this.#heardAt = now;
+    this.#nextPollAt = now;
+  }
+
   /** Makes the next poll due immediately, because more entries are available. */
   pollNow(now: MonotonicMs): void {
     this.#nextPollAt = now;

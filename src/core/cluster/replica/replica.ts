@@ -111,6 +111,8 @@ export class Replica {
   #leaderHeardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** Whether, as of the last tick, this node is the leader or is receiving messages from one. */
   #hasLiveLeader = false;
+  /** Whether this process has applied its own removal from the group, even if it was added again later. */
+  #wasRemoved = false;
   /** The cluster that this node belongs to. It is set by {@link OwnMember}. */
   clusterId: ClusterId | undefined;
   /** The cluster that this cluster has yielded to. While it is set, nothing new is written. */
@@ -224,8 +226,28 @@ export class Replica {
    * have no election timer and keep reporting a dead leader.
    */
   #hasLiveLeaderAt(now: MonotonicMs): boolean {
-    if (this.#consensus?.leader === undefined) return false;
+    if (this.raftLeader === undefined) return false;
     return this.isLeader || !this.hasVoters || now - this.#leaderHeardAt <= leaderSilentMs(this.#context.timing);
+  }
+
+  /** Raft's leader, or undefined once this node has left the group, because Raft then never learns of a new one. */
+  get raftLeader(): MemberId | undefined {
+    const raft = this.#consensus;
+    if (!this.#wasRemoved || raft === undefined) return raft?.leader;
+    return this.#isIn(raft.configuration) || this.#isIn(this.state.configuration) ? raft.leader : undefined;
+  }
+
+  #isIn(configuration: Configuration): boolean {
+    return this.#self !== undefined && isInConfiguration(configuration, this.#self);
+  }
+
+  /** Starts to follow the leader that has removed this node from the group, so that the node keeps its lease. */
+  #onRemoved(now: MonotonicMs): void {
+    const { leader, term } = this.#consensus as Consensus;
+    this.#wasRemoved = true;
+    if (leader === undefined || this.isLeader) return;
+    this.#followedLeader = { leader: nodeIdOf(leader), term };
+    this.#client.startWith(leader, now);
   }
 
   /** The time of the last Raft message from a leader. */
@@ -239,9 +261,12 @@ export class Replica {
 
   knownLeader(self: MemberId, now: MonotonicMs): KnownLeader {
     const raft = this.#consensus;
-    // A node that has followed a voter keeps serving while the leader fills its new log.
-    const isFillingLog = raft !== undefined && this.state.appliedIndex > raft.commitIndex && this.#hasLiveLeaderAt(now);
-    if (raft === undefined || !(isFillingLog || this.isInGroup(self))) {
+    // A node keeps serving while the leader fills its new log, and while its removal is being committed.
+    const isInTransition =
+      raft !== undefined &&
+      (this.state.appliedIndex > raft.commitIndex || this.#isIn(this.state.configuration)) &&
+      this.#hasLiveLeaderAt(now);
+    if (raft === undefined || !(isInTransition || this.isInGroup(self))) {
       // A follower needs up to three intervals to notice that its voter is silent and to hear from another one.
       const silentMs = Math.max(leaderSilentMs(this.#context.timing), 4 * this.pace.intervalMs);
       const isFresh = now - this.#client.heardAt <= silentMs;
@@ -400,7 +425,7 @@ export class Replica {
 
   /** Responds to a follower's poll. Without a leader, not responding makes the follower switch to another voter. */
   answerPoll(to: MemberId, when: 'routine' | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#consensus?.leader !== undefined) this.#sendEntries(to, when, now, effects);
+    if (this.raftLeader !== undefined) this.#sendEntries(to, when, now, effects);
   }
 
   check(): void {
@@ -416,7 +441,7 @@ export class Replica {
       case 'follow':
         // Without a leader, this node's entries may be stale. Not responding makes the follower switch to another
         // voter.
-        if (this.#consensus?.leader === undefined || !features.mayFollow(from, message.reads, effects)) return;
+        if (this.raftLeader === undefined || !features.mayFollow(from, message.reads, effects)) return;
         if (this.#followers.onFollow(from, message.appliedIndex, now, this.links.has(from)))
           this.#onPoll(from, now, effects);
         return;
@@ -565,11 +590,14 @@ export class Replica {
 
   #apply(entries: readonly Entry[], now: MonotonicMs, effects: ClusterEffect[]): void {
     let last = this.state.appliedIndex;
+    const before = this.state.configuration;
     for (const entry of entries) {
       // A node that followed a voter before it became a member may already have applied this entry.
       if (entry.index > this.state.appliedIndex && !this.#applyOne(entry, now, effects)) return;
       last = entry.index;
     }
+    const after = this.state.configuration;
+    if (after !== before && this.hasVoters && this.#isIn(before) && !this.#isIn(after)) this.#onRemoved(now);
     this.#context.ownMember.onApplied(this.state.appliedIndex, now, effects);
     this.step({ kind: 'applied', index: last }, now, effects);
     this.#followers.schedulePush(now);

@@ -115,8 +115,7 @@ export class ChecksumExchange {
   onApplied(index: LogIndex, digest: number, effects: ClusterEffect[]): string | undefined {
     this.#own.set(index, digest);
     for (const old of this.#own.keys()) if (this.#own.size > KEPT_MAX) this.#own.delete(old);
-    const { self, raft } = this.#replica;
-    const leader = raft?.leader;
+    const { self, raftLeader: leader } = this.#replica;
     if (self !== undefined && leader === self) {
       this.#digests.note(self, index, digest);
       return this.#judge(self, index, effects);
@@ -135,8 +134,7 @@ export class ChecksumExchange {
 
   /** Handles a digest report or a mismatch notification. Returns a reason if this node must stop. */
   onMessage(from: MemberId, message: ChecksumMessage, effects: ClusterEffect[]): string | undefined {
-    const { self, raft } = this.#replica;
-    const leader = raft?.leader;
+    const { self, raftLeader: leader } = this.#replica;
     if (message.kind === 'digestDiffers') {
       const isTrusted = from === leader || this.#replica.configuration.voters.includes(from);
       const own = this.#own.get(message.index);
