@@ -191,6 +191,22 @@ groups:
           summary: Node {{ $labels.peer }} of {{ $labels.cluster }} has too little memory for the stored data
           description: It is not promoted, and limits the quota if it is already a voter. Raise its memory limit.
 
+      - alert: FunknodeZoneLossStopsCluster
+        expr: max by (cluster) (funknode_health_voter_in_critical_zone) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The loss of one zone would stop {{ $labels.cluster }}
+          description: Too many voters are in the same zone. `funkctl status` shows which, and the remedy.
+
+      - alert: FunknodePlacementRuleUnmet
+        expr: max by (cluster) (funknode_health_placement_rule_unmet) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A pin or an avoid rule of {{ $labels.cluster }} cannot be met
+          description: Shards are on nodes that a rule forbids, or lack standbys. `funkctl status` shows the rule.
+
       - alert: FunknodeStoreNearlyFull
         expr: >-
           (max by (cluster) (funknode_health_store_used_ratio and on (instance) funknode_health_store_full)

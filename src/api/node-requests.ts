@@ -22,6 +22,7 @@ import type { GossipOutcome, GossipRequest } from '../model/gossip-request.ts';
 import { isNodeId, type NodeId } from '../model/ids.ts';
 import type { ListDelivery } from '../model/item-list.ts';
 import type { KvRequest } from '../model/kv.ts';
+import { isRuleTarget } from '../model/node-selector.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
 import type { ShardSettings } from '../model/shard-settings.ts';
 import type { TimingChange } from '../model/timing.ts';
@@ -109,6 +110,8 @@ const gossipRequest: Check = kinds({
 
 const shards = { from: count, to: count };
 const rules: Check = optional(listOf(fields({ ...shards, node: nodeId })));
+const ruleTarget: Check = kind('a node id or a selector', (value) => typeof value === 'string' && isRuleTarget(value));
+const avoidRules: Check = optional(listOf(fields({ ...shards, node: ruleTarget })));
 const nodes: Check = listOf(nodeId);
 const settingsChange: Check = fields({
   balance: optional(oneOf('count', 'load')),
@@ -119,8 +122,8 @@ const settingsChange: Check = fields({
   shardCosts: optional(listOf(fields({ ...shards, cost: number }))),
   unpin: optional(listOf(fields(shards))),
   pin: rules,
-  unavoid: rules,
-  avoid: rules,
+  unavoid: avoidRules,
+  avoid: avoidRules,
   include: optional(nodes),
   exclude: optional(nodes),
   resize: optional(kinds({ begin: fields({ to: count }), done: fields({}), abort: fields({}) })),

@@ -194,12 +194,16 @@ export class ManagementClient implements Disposable {
   /**
    * Changes the shard placement settings, and resolves with the complete new settings. The nodes start moving shards
    * immediately. If the cluster rejects the call, nothing was changed. After a timeout, the change may still take
-   * effect.
+   * effect. `warnings` is present if a pin or an avoid rule cannot be met, or a new selector matches no node.
    */
   async configureShards(
     change: ShardSettingsChange,
     options?: ManagementCallOptions,
-  ): Promise<{ readonly leaderId: string; readonly settings: ShardSettingsAnswer }> {
+  ): Promise<{
+    readonly leaderId: string;
+    readonly settings: ShardSettingsAnswer;
+    readonly warnings?: readonly string[];
+  }> {
     // Older versions would ignore the field, apply the rest of the change, and report success.
     const current = change.balance === 'load' ? await this.shardMap({ ownersOnly: true }, options) : undefined;
     if (current?.settings?.balance === '') {
@@ -207,9 +211,9 @@ export class ManagementClient implements Disposable {
       throw new CallRefusedError({ message, status: 'FAILED_PRECONDITION', reason: 'FUNK_REFUSED' });
     }
     const request = { change: changeMessage(change) };
-    const { leaderId, settings } = await this.#call(this.#node.ConfigureShards, request, options);
+    const { leaderId, settings, warnings } = await this.#call(this.#node.ConfigureShards, request, options);
     if (settings === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
-    return { leaderId, settings };
+    return { leaderId, settings, ...(warnings.length > 0 && { warnings }) };
   }
 
   /** Returns the load of each owner and of the hottest shards. It is measured only while `balance` is `load`. */

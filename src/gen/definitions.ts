@@ -2240,6 +2240,11 @@ export const DEFINITIONS: object = {
         "settings": {
          "type": "ShardSettings",
          "id": 2
+        },
+        "warnings": {
+         "rule": "repeated",
+         "type": "string",
+         "id": 3
         }
        }
       },

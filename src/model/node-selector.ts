@@ -1,7 +1,8 @@
 /**
  * Selects nodes by tag wherever a shard rule accepts a node ID. Examples are `disk=ssd`, `disk!=ssd` and, for standbys
  * only, `standby:zone!=c`. In the log, a selector is encoded as a node ID that does not belong to any node, so that
- * members running any version can read it. Older versions place shards as if the rule did not exist.
+ * members running any version can read it. Older versions place shards as if the rule did not exist. A selector of
+ * more than 44 bytes is too long for a node ID, and needs the `long-selectors` feature.
  */
 import { decodeBase64, encodeBase64 } from '../base/base64.ts';
 import { utf8 } from '../base/bytes.ts';
@@ -9,6 +10,9 @@ import { isNodeId, type NodeId } from './ids.ts';
 
 const PREFIX = '_tag.';
 const FORM = /^(standby:)?([^=!:]+)(!?=)(.*)$/s;
+/** This is enough for any Kubernetes label, which has a name of up to 317 bytes and a value of up to 63. */
+export const SELECTOR_BYTES_MAX = 400;
+export const SELECTOR_ID_BYTES_MAX: number = PREFIX.length + Math.ceil((SELECTOR_BYTES_MAX * 4) / 3);
 
 interface Selector {
   readonly isForStandbys: boolean;
@@ -17,12 +21,20 @@ interface Selector {
   readonly value: string;
 }
 
-/** Encodes a selector as an ID. Returns undefined if the text is not a selector or is longer than 44 bytes. */
+/** Encodes a selector as an ID. Returns undefined if the text is not a selector or is too long. */
 export function selectorId(text: string): NodeId | undefined {
-  if (!FORM.test(text)) return undefined;
+  if (!FORM.test(text) || utf8(text).length > SELECTOR_BYTES_MAX) return undefined;
   const encoded = encodeBase64(utf8(text)).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
-  const id = PREFIX + encoded;
-  return isNodeId(id) ? id : undefined;
+  return (PREFIX + encoded) as NodeId;
+}
+
+/** Returns true for a node ID or an encoded selector. */
+export function isRuleTarget(id: string): id is NodeId {
+  return isNodeId(id) || (id.length <= SELECTOR_ID_BYTES_MAX && /^_tag\.[\w-]+$/.test(id));
+}
+
+export function hasLongSelector(rules: readonly { readonly node: string }[] = []): boolean {
+  return rules.some(({ node }) => !isNodeId(node));
 }
 
 /** Decodes a selector from an ID. Returns undefined for an ordinary node ID. */

@@ -1,18 +1,19 @@
 /** Tests shard rules that select nodes by tag. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { Boot, NodeId } from '../../src/model/ids.ts';
+import { type Boot, isNodeId, type NodeId } from '../../src/model/ids.ts';
 import { compileSelector, selectorId, selectorText } from '../../src/model/node-selector.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../src/model/shard-settings.ts';
 import { planShards } from '../../src/core/sharding/planner.ts';
 
-it('a selector has the form of a node ID, and round-trips', () => {
-  for (const text of ['disk=ssd', 'disk!=', 'standby:zone!=rack 7/ö', `t=${'x'.repeat(42)}`]) {
+it('a selector round-trips, and a short one has the form of a node ID', () => {
+  for (const text of ['disk=ssd', 'disk!=', 'standby:zone!=rack 7/ö', `t=${'x'.repeat(42)}`, `t=${'x'.repeat(398)}`]) {
     const id = selectorId(text);
     assert.ok(id !== undefined, text);
     assert.equal(selectorText(id), text);
+    assert.equal(isNodeId(id), text.length <= 44);
   }
-  for (const none of ['n1', '', '=x', `t=${'x'.repeat(43)}`]) assert.equal(selectorId(none), undefined, none);
+  for (const none of ['n1', '', '=x', `t=${'x'.repeat(399)}`]) assert.equal(selectorId(none), undefined, none);
   assert.equal(selectorText('_tag.n1' as NodeId), undefined);
   const n1 = { node: 'n1' as NodeId, tags: new Map([['disk', 'ssd']]) };
   const means = (text: string): boolean => compileSelector(selectorId(text) ?? (text as NodeId), 'owner')(n1);

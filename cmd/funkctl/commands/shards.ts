@@ -205,7 +205,12 @@ export async function showSettings(options: GlobalOptions): Promise<void> {
 }
 
 export async function configureShards(change: ShardSettingsChange, options: GlobalOptions): Promise<void> {
-  const { leaderId, settings, unknown } = await withNode(options, async (client) => {
+  const {
+    leaderId,
+    settings,
+    unknown,
+    warnings = [],
+  } = await withNode(options, async (client) => {
     const applied = await client.configureShards(change);
     const memberNames = new Set((await client.members()).members.map(({ name }) => name));
     return { ...applied, unknown: nodesIn(change).filter((node) => !memberNames.has(node)) };
@@ -213,6 +218,7 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
   // Settings may name nodes that will join later, so a mistyped name is not an error.
   for (const node of unknown)
     printNotice(`Warning: there is no node ${printable(node)}. The setting takes effect if it joins.`);
+  for (const warning of warnings) printNotice(`Warning: ${printable(warning)}`);
   if (options.json) return printJson({ leaderId, settings });
   printLine('The settings are now:');
   printSettings(settings);

@@ -3,6 +3,7 @@ import { InvariantError, unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type MemberId, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
+import { hasLongSelector } from '../../model/node-selector.ts';
 import type { ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import {
   TAG_CERTIFICATE,
@@ -257,7 +258,9 @@ export class Requests {
     const refuse = (reason: string): void => done(refusal('REFUSED', reason), now, effects);
     const command = ownMember.shardingDriver.sharding.configure(change);
     if (command === undefined || 'problem' in command) return refuse(command?.problem ?? NOT_READY);
-    const obstacle = change.balance === 'load' ? ownMember.features.enable('load', now, effects) : undefined;
+    const obstacle =
+      (hasLongSelector(change.avoid) ? ownMember.features.enable('long-selectors', now, effects) : undefined) ??
+      (change.balance === 'load' ? ownMember.features.enable('load', now, effects) : undefined);
     if (obstacle !== undefined) return refuse(obstacle);
     ownMember.proposals.submit({ kind: 'shard', bytes: encodeShardCommand(command) }, done, now, effects, (index) => {
       const { settings } = ownMember.shardingDriver.sharding;

@@ -1,6 +1,7 @@
 /** Pure functions that apply an operator's change to the shard settings, or explain why it is rejected. */
 import type { NodeId } from '../../model/ids.ts';
 import { isNodeId } from '../../model/ids.ts';
+import { isRuleTarget } from '../../model/node-selector.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import type { ShardResize, ShardSettingsChange } from '../../model/shard-plan.ts';
 import {
@@ -84,8 +85,8 @@ function validateChange(change: ShardSettingsChange, map: Numbering | undefined)
       return `a shard's cost must be from 1 to ${SHARD_COST_MAX}, not ${cost}`;
   }
   const rules = [...(change.pin ?? []), ...(change.avoid ?? []), ...(change.unavoid ?? [])];
-  const nodes = [...rules.map((rule) => rule.node), ...(change.exclude ?? []), ...(change.include ?? [])];
-  const invalidId = nodes.find((node) => !isNodeId(node));
+  const nodes = [...(change.pin ?? []).map((rule) => rule.node), ...(change.exclude ?? []), ...(change.include ?? [])];
+  const invalidId = nodes.find((node) => !isNodeId(node)) ?? rules.find(({ node }) => !isRuleTarget(node))?.node;
   if (invalidId !== undefined) return `"${invalidId}" is not a node id`;
   const ranges: ShardRange[] = [...rules, ...(change.shardCosts ?? []), ...(change.unpin ?? [])];
   const most = map?.shardCount ?? SHARD_COUNT_MAX;

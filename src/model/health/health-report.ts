@@ -3,6 +3,8 @@
  * `stalled=n3 raft=n3:7947`, so that every node can assess the whole cluster. A healthy node has no such tag.
  */
 import { isNodeId, type NodeId } from '../ids.ts';
+import { isRuleTarget } from '../node-selector.ts';
+import type { ShardRule } from '../shard-settings.ts';
 
 /** The ports that nodes use among themselves. */
 export const SERVICES = {
@@ -44,6 +46,14 @@ export interface PeerContact {
 const STORE_PROBLEMS = ['low', 'full', 'alarm'] as const;
 export type StoreProblem = (typeof STORE_PROBLEMS)[number];
 
+/** The fields that list placement rules, each named after the reason why its rules cannot be met. */
+export const RULE_PROBLEMS = ['noOwner', 'noStandby', 'pinAbsent', 'pinAvoided'] as const;
+export type RuleProblem = (typeof RULE_PROBLEMS)[number];
+
+export interface UnmetRule extends ShardRule {
+  readonly problem: RuleProblem;
+}
+
 /** The fields that list nodes, in their order in the tag. */
 const NODE_LISTS = [
   // From the leader: the voters that do not respond to it, or that lack entries committed several seconds ago.
@@ -56,6 +66,8 @@ const NODE_LISTS = [
   'noEntities',
   // This node, if it owns shards and knows the leader, but has no lease.
   'noLease',
+  // From the leader: the voters in a zone whose loss would break the quorum, although there are three or more zones.
+  'sameZone',
 ] as const;
 export type NodeList = (typeof NODE_LISTS)[number];
 
@@ -65,6 +77,8 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
   readonly discovered: readonly DiscoveredNode[];
   /** From the leader, whose quota is the one in force. */
   readonly store: StoreProblem | undefined;
+  /** From the leader. */
+  readonly unmetRules: readonly UnmetRule[];
 }
 
 /** The maximum length of each list in a tag. */
@@ -74,12 +88,15 @@ const ITEMS_MAX = 8;
 export function formatHealthReport(report: HealthReport): string | undefined {
   const portsOf = (name: Service): string[] =>
     report.unreachable.filter(({ service }) => service === name).map(({ node, port }) => `${node}:${port}`);
+  const rulesWith = (name: RuleProblem): string[] =>
+    report.unmetRules.filter(({ problem }) => problem === name).map(({ from, to, node }) => `${from}-${to}:${node}`);
   const field = (name: string, items: readonly string[]): string[] =>
     items.length === 0 ? [] : [`${name}=${[...new Set(items)].sort().slice(0, ITEMS_MAX).join()}`];
   const fields = [
     ...field('store', report.store === undefined ? [] : [report.store]),
     ...NODE_LISTS.flatMap((name) => field(name, report[name])),
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
+    ...RULE_PROBLEMS.flatMap((name) => field(name, rulesWith(name))),
     ...field(
       'discovered',
       report.discovered.filter(isWellFormed).map(({ node, address }) => `${node}@${address}`),
@@ -104,6 +121,12 @@ export function parseHealthReport(text: string): HealthReport {
       .map((item) => item.split('@'))
       .map(([node = '', address = '']) => ({ node, address }))
       .filter(isWellFormed),
+    unmetRules: RULE_PROBLEMS.flatMap((problem) =>
+      items(problem).flatMap((item) => {
+        const [, from, to, node = ''] = /^(\d{1,5})-(\d{1,5}):(.+)$/.exec(item) ?? [];
+        return isRuleTarget(node) ? [{ problem, from: Number(from), to: Number(to), node }] : [];
+      }),
+    ),
     ...(lists as Record<NodeList, NodeId[]>),
     store: STORE_PROBLEMS.find((problem) => problem === fields.get('store')),
   };

@@ -16,6 +16,7 @@ import {
   TAG_MIN_VOTERS,
   TAG_ROLE,
   TAG_STORAGE,
+  TAG_ZONE,
 } from '../tags.ts';
 
 export interface MemberFacts {
@@ -31,6 +32,7 @@ export interface MemberFacts {
   readonly isDispensable?: boolean;
   /** The host at which the member was last seen. */
   readonly host?: string;
+  readonly zone?: string;
   /** The value of the `fn.storage` tag: `low`, `full` or empty. */
   readonly room: string;
   /** The value of the `fn.ailment` tag: `disk`, `loop` or empty. */
@@ -90,11 +92,13 @@ export function factsFromTags(
   const isOurs = !clusterId || (tag(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
   const report = isOurs ? tag(TAG_HEALTH) : undefined;
   const host = parseEndpoint(tag(TAG_EP_RAFT) ?? '')?.host;
+  const zone = tag(TAG_ZONE);
   const votersMin = Number(tag(TAG_MIN_VOTERS));
   return {
     ...(isOurs && tag(TAG_ROLE) === 'voter' && { mayVote: true }),
     ...(votersMin > 0 && { votersMin }),
     ...(host !== undefined && { host }),
+    ...(zone !== undefined && { zone }),
     room: tag(TAG_STORAGE) ?? '',
     ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
     ...(tag(TAG_DRAINED) !== undefined && { isDrained: true }),

@@ -1,13 +1,26 @@
 /** Describes the problems in the members' health reports. `NODE_PROBLEMS` has a row for each that concerns a node. */
 import { type Finding, list, type Severity } from './finding.ts';
-import { type HealthReport, type NodeList, type NodePort, SERVICES, type StoreProblem } from './health-report.ts';
+import {
+  type HealthReport,
+  type NodeList,
+  type NodePort,
+  RULE_PROBLEMS,
+  type RuleProblem,
+  SERVICES,
+  type StoreProblem,
+  type UnmetRule,
+} from './health-report.ts';
 import { isRunning, type MemberFacts } from './member-facts.ts';
+import { selectorText } from '../node-selector.ts';
+import { printable } from '../text/printed-text.ts';
 
 /** The lines of `funkctl check` for reported problems, each with its text when there is none. */
 export const REPORT_CHECKS = {
   network: 'no node reports an unreachable port',
   store: 'no quota or memory problem is reported',
   entities: 'no node reports unreachable entities',
+  zones: 'no avoidable dependence on one zone is reported',
+  placement: 'no unmet pin or avoid rule is reported',
 } as const;
 export type ReportCheck = keyof typeof REPORT_CHECKS;
 
@@ -18,7 +31,7 @@ export interface NodeProblem {
   readonly applies?: (member: MemberFacts) => boolean;
   readonly check: ReportCheck;
   readonly severity: Severity;
-  readonly text: (nodes: string, isOne: boolean) => string;
+  readonly text: (nodes: string, isOne: boolean, first: MemberFacts) => string;
   readonly advice: string;
   /** The gauge that the reporting node exports for each node in the field, with the label `peer`. */
   readonly metric?: { readonly name: string; readonly help: string };
@@ -61,7 +74,47 @@ export const NODE_PROBLEMS: readonly NodeProblem[] = [
       help: 'A node that has too little memory for the stored data; always 1. Only on the leader.',
     },
   },
+  {
+    field: 'sameZone',
+    check: 'zones',
+    severity: 'warning',
+    text: (nodes, _isOne, { zone = '' }) =>
+      `The loss of zone ${printable(zone)} would stop the cluster, because too many voters are in it: ${nodes}.`,
+    advice:
+      'Unless moves are paused or --auto-join is off, the leader moves votes to spare nodes in other zones. If there ' +
+      'are none, start more nodes there.',
+    metric: {
+      name: 'funknode_health_voter_in_critical_zone',
+      help: 'A voter in a zone whose loss would break the quorum, although there are three or more zones; always 1. Only on the leader.',
+    },
+  },
 ];
+
+const AVOID_ADVICE =
+  "Check the spelling against the nodes' tags, add a suitable node, or run funkctl shards unset --avoid.";
+
+const RULE_TEXTS: Readonly<Record<RuleProblem, Readonly<Record<'noun' | 'predicate' | 'advice', string>>>> = {
+  noOwner: {
+    noun: 'avoid rule',
+    predicate: 'cannot be met: no available node is allowed, so shards are placed on avoided nodes',
+    advice: AVOID_ADVICE,
+  },
+  noStandby: {
+    noun: 'avoid rule',
+    predicate: 'cannot be met: too few available nodes are allowed, so shards lack standbys',
+    advice: AVOID_ADVICE,
+  },
+  pinAbsent: {
+    noun: 'pin',
+    predicate: 'cannot be met: the node is not accepting shards, so they are placed elsewhere',
+    advice: 'Check that the node is running and is neither drained nor excluded, or run funkctl shards unset --pin.',
+  },
+  pinAvoided: {
+    noun: 'pin',
+    predicate: 'cannot be met without breaking an avoid rule, so that rule is ignored for the pinned shards',
+    advice: 'Remove the pin or the avoid rule with funkctl shards unset.',
+  },
+};
 
 /** The maximum number of sentences about unreachable ports, because a partition affects many pairs of nodes. */
 const SENTENCES_MAX = 6;
@@ -104,15 +157,32 @@ export function reportedFindings(members: readonly MemberFacts[], only?: ReportC
     ...about('entities', ifAny('fault', entityPorts && `Entity calls fail: ${entityPorts}`, NETWORK_ADVICE)),
     ...about('network', ifAny('warning', otherPorts, NETWORK_ADVICE)),
     ...about('network', ifAny('warning', discoveredText(members), DISCOVERED_ADVICE)),
+    ...about('placement', ruleFindings(members.flatMap(({ report }) => report?.unmetRules ?? []))),
   ];
+}
+
+/** Describes the rules in the form that `funkctl shards set` accepts. */
+export function ruleFindings(unmet: readonly UnmetRule[]): Finding[] {
+  const format = ({ from, to, node }: UnmetRule): string =>
+    `${from === to ? from : `${from}-${to}`}=${printable(selectorText(node) ?? node)}`;
+  return RULE_PROBLEMS.flatMap((name): Finding[] => {
+    const rules = [...new Set(unmet.filter(({ problem }) => problem === name).map(format))];
+    if (rules.length === 0) return [];
+    const { noun, predicate, advice } = RULE_TEXTS[name];
+    return [
+      { severity: 'warning', text: `The ${noun}${rules.length === 1 ? '' : 's'} ${list(rules)} ${predicate}.`, advice },
+    ];
+  });
 }
 
 function describe({ field, applies, severity, text, advice }: NodeProblem, members: readonly MemberFacts[]): Finding[] {
   const reported = new Set(members.flatMap(({ report }) => report?.[field] ?? []));
-  const nodes = members
-    .filter((member) => isRunning(member) && reported.has(member.name) && applies?.(member) !== false)
-    .map(({ name }) => name);
-  return nodes.length === 0 ? [] : [{ severity, text: text(list(nodes), nodes.length === 1), advice }];
+  const nodes = members.filter(
+    (member) => isRunning(member) && reported.has(member.name) && applies?.(member) !== false,
+  );
+  const [first] = nodes;
+  if (first === undefined) return [];
+  return [{ severity, text: text(list(nodes.map(({ name }) => name)), nodes.length === 1, first), advice }];
 }
 
 function ifAny(severity: Severity, text: string, advice: string): Finding[] {

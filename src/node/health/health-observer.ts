@@ -2,11 +2,12 @@
 import type { PortState } from '../../io/transport/tcp-probe.ts';
 import { endpointTag } from '../../model/cluster-source.ts';
 import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
-import type { HealthReport, NodePort, PeerContact, Service } from '../../model/health/health-report.ts';
+import type { HealthReport, NodePort, PeerContact, Service, UnmetRule } from '../../model/health/health-report.ts';
 import { type NodeId, nodeIdOf } from '../../model/ids.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import { isTooSmallToVote, storeProblem } from '../../model/health/store-problem.ts';
+import { isSamePlacement, type Placement, placementOf, unmetRules } from '../../model/health/unmet-rules.ts';
 import {
   TAG_CAPACITY,
   TAG_CLUSTER_ID,
@@ -17,6 +18,7 @@ import {
   TAG_EP_MANAGEMENT,
   TAG_EP_RAFT,
   TAG_ROLE,
+  TAG_ZONE,
 } from '../../model/tags.ts';
 import { DiscoveredPeers, type PeerDiscovery } from './discovered-peers.ts';
 import type { PortChecks } from './port-checks.ts';
@@ -35,6 +37,8 @@ const SUSPECT_MS = 5_000;
 const REQUESTED_MS = 1_000;
 /** In larger clusters, only voters report a lost lease, because an overloaded leader would cause a flood of reports. */
 const LEASE_REPORTERS_MAX = 64;
+/** With fewer zones or voters than this, the quorum always depends on one zone. */
+const ZONES_MIN = 3;
 
 export interface HealthSample {
   readonly view: NodeView;
@@ -53,6 +57,8 @@ export class HealthObserver {
   #previousSince: Map<string, number> = new Map();
   /** The commit index at recent samples, oldest first. */
   readonly #commits: { readonly at: number; readonly index: number }[] = [];
+  /** The last evaluation of the placement rules, which takes time in proportion to the rules times the nodes. */
+  #rules: { readonly placement: Placement; readonly unmet: readonly UnmetRule[] } | undefined;
 
   constructor(ports: PortChecks, discovery?: PeerDiscovery) {
     this.#ports = ports;
@@ -95,8 +101,18 @@ export class HealthObserver {
         ...(this.#hasFailedEntities(sample) ? [view.id] : []),
       ],
       noLease: this.#lacksLease(sample) ? [view.id] : [],
+      sameZone: isLeader ? votersInCriticalZone(view) : [],
+      unmetRules: isLeader ? this.#unmetRules(view) : [],
       store: isLeader ? storeProblem(stats.kv) : undefined,
     };
+  }
+
+  #unmetRules(view: NodeView): readonly UnmetRule[] {
+    const placement = placementOf(view, view.shardSettings);
+    if (placement === undefined) return [];
+    if (this.#rules === undefined || !isSamePlacement(this.#rules.placement, placement))
+      this.#rules = { placement, unmet: unmetRules(placement) };
+    return this.#rules.unmet;
   }
 
   /** Records that a condition holds. It is forgotten at the first sample in which this is not called. */
@@ -200,6 +216,19 @@ function smallNodes({ view, stats: { kv } }: HealthSample): string[] {
     return raft === 'Voter' ? isShort && capacity <= bytesMax : isTooSmallToVote(capacity, bytesMax, chargedBytes);
   };
   return view.members.filter(isSmall).map(({ name }) => name);
+}
+
+/** Returns the voters in a zone that the quorum depends on, if there are enough zones to avoid that. */
+function votersInCriticalZone({ members, clusterId, configuration }: NodeView): string[] {
+  const { voters } = configuration;
+  const zoneOf = ({ tags }: MemberView): string => tags.get(TAG_ZONE) ?? '';
+  const zoned = members.filter((member) => zoneOf(member) !== '');
+  const mayVote = ({ status, tags }: MemberView): boolean =>
+    status === 'alive' && tags.get(TAG_ROLE) === 'voter' && (tags.get(TAG_CLUSTER_ID) ?? clusterId) === clusterId;
+  if (voters.length < ZONES_MIN || new Set(zoned.filter(mayVote).map(zoneOf)).size < ZONES_MIN) return [];
+  const voting = zoned.filter(({ memberId }) => memberId !== undefined && voters.includes(memberId));
+  const groups = voting.map((voter) => voting.filter((other) => zoneOf(other) === zoneOf(voter)));
+  return groups.find(({ length }) => 2 * length >= voters.length)?.map(({ name }) => name) ?? [];
 }
 
 // Chooses the peers and ports that a node tests. Their number is bounded, regardless of the size of the cluster.

@@ -2,8 +2,11 @@
 import type { PlanShardsResponse } from '../../gen/funk/v1/PlanShardsResponse.ts';
 import type { ShardSettings as SettingsMessage } from '../../gen/funk/v1/ShardSettings.ts';
 import type { ShardSettingsChange__Output } from '../../gen/funk/v1/ShardSettingsChange.ts';
+import { ruleFindings } from '../../model/health/reported-problems.ts';
+import { placementOf, unmetRules } from '../../model/health/unmet-rules.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { selectorId, selectorText } from '../../model/node-selector.ts';
+import { compileSelector, SELECTOR_BYTES_MAX, selectorId, selectorText } from '../../model/node-selector.ts';
+import type { NodeView } from '../../model/node-view.ts';
 import type { ShardPlanReport, ShardResize, ShardSettingsChange } from '../../model/shard-plan.ts';
 import type { ShardRule, ShardSettings } from '../../model/shard-settings.ts';
 import { requireNodeId } from './arguments.ts';
@@ -23,6 +26,22 @@ export function settingsMessage(settings: ShardSettings): SettingsMessage {
     nextShardCount: settings.nextShardCount,
     balance: settings.balance ?? 'count',
   };
+}
+
+/** Describes the rules that cannot be met after a change, and the change's selectors that have no effect. */
+export function ruleWarnings(view: NodeView, settings: ShardSettings, { avoid = [] }: ShardSettingsChange): string[] {
+  const placement = placementOf(view, settings);
+  if (placement === undefined) return [];
+  const members = view.members.map(({ name, tags }) => ({ node: name as NodeId, tags }));
+  const unused = [...new Set(avoid.map(({ node }) => node))].flatMap((id) => {
+    const text = selectorText(id);
+    // If `disk!=ssd` matches no node, they all have that tag, so it is not mistyped.
+    if (text === undefined || text.includes('!=') || members.some(compileSelector(id, 'standby'))) return [];
+    return [`No node matches ${text}. The rule takes effect when one does.`];
+  });
+  // The active map does not reflect the change yet.
+  const unmet = unmetRules({ ...placement, placed: undefined });
+  return [...ruleFindings(unmet).map(({ text, advice }) => `${text} ${advice}`), ...unused];
 }
 
 export function planMessage(report: ShardPlanReport, leaderId: NodeId): PlanShardsResponse {
@@ -74,7 +93,11 @@ function ruleMessage({ from, to, node }: ShardRule): { from: number; to: number;
 
 /** Parses an avoidance rule, which can also select nodes by tag. */
 function parseAvoidRule({ from, to, nodeId }: { from: number; to: number; nodeId: string }): ShardRule {
-  return { from, to, node: selectorId(nodeId) ?? requireNodeId(nodeId) };
+  const node = nodeId.includes('=') ? selectorId(nodeId) : requireNodeId(nodeId);
+  if (node !== undefined) return { from, to, node };
+  throw new InvalidRequestError(
+    `a selector must have the form tag=value or tag!=value, optionally after "standby:", and at most ${SELECTOR_BYTES_MAX} bytes; the tag's name must not contain ":" or "!"`,
+  );
 }
 
 function parseShardRule({ from, to, nodeId }: { from: number; to: number; nodeId: string }): ShardRule {

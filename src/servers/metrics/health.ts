@@ -47,6 +47,11 @@ export function registerHealth(families: Families): void {
     ['peer', 'address'],
     ({ view }) => ownReport(view).discovered.map(({ node, address }) => [node, address, 1]),
   );
+  families.gauge(
+    'funknode_health_placement_rule_unmet',
+    'Whether a pin or an avoid rule cannot be met: 1 or 0. Only on the leader.',
+    ({ view }) => (view.role === 'Leader' ? Number(ownReport(view).unmetRules.length > 0) : undefined),
+  );
   for (const { field, metric } of NODE_PROBLEMS)
     if (metric !== undefined)
       families.gauges(metric.name, metric.help, ['peer'], ({ view }) =>

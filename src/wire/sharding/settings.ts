@@ -6,6 +6,7 @@ import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { LogIndex, NodeId } from '../../model/ids.ts';
+import { isRuleTarget, SELECTOR_ID_BYTES_MAX } from '../../model/node-selector.ts';
 import {
   MOVE_CAP_MAX,
   NODE_WEIGHT_MAX,
@@ -56,7 +57,7 @@ export function readSettings(reader: ByteReader, version: LogIndex, isByLoad: bo
     return { ...range, cost };
   });
   const pins = readList(reader, () => readRule(reader));
-  const avoided = readList(reader, () => readRule(reader));
+  const avoided = readList(reader, () => readAvoidRule(reader));
   const excluded = readList(reader, () => readId(reader, isNodeId));
   checkSorted(shardCosts, (a, b) => a.to < b.from);
   checkSorted(pins, (a, b) => a.to < b.from);
@@ -93,6 +94,13 @@ function readWeights(reader: ByteReader): Map<NodeId, number> {
 function readRule(reader: ByteReader): ShardRule {
   const range = readRange(reader);
   return { ...range, node: readId(reader, isNodeId) };
+}
+
+function readAvoidRule(reader: ByteReader): ShardRule {
+  const range = readRange(reader);
+  const node = reader.text(SELECTOR_ID_BYTES_MAX);
+  if (!isRuleTarget(node)) throw new DecodeError('a node id or selector is malformed');
+  return { ...range, node };
 }
 
 function readRange(reader: ByteReader): ShardRange {

@@ -106,6 +106,26 @@ describe('the health report', () => {
     assert.equal(await new Leader({ raft: '', tags: { 'fn.capacity': '33554432' } }).after(1), '');
   });
 
+  it('names the voters in a zone whose loss would break the quorum, only if there are enough zones', async () => {
+    const report = (voters: string, spares: string, role = 'voter'): Promise<string> => {
+      const members = [...voters, ...spares].map(
+        (zone, at): FakeMember => ({
+          name: `n${at + 1}`,
+          raft: at < voters.length ? 'Voter' : '',
+          tags: { 'fn.role': at < voters.length ? 'voter' : role, ...(zone !== '-' && { zone }) },
+        }),
+      );
+      return Object.assign(new Leader(), { view: fakeView({ id: 'n1', leader: 'n1', members }) }).after(1);
+    };
+    assert.equal(await report('aaabb', 'c'), 'sameZone=n1,n2,n3');
+    assert.equal(await report('abbbc', ''), 'sameZone=n2,n3,n4');
+    assert.equal(await report('abcc', ''), 'sameZone=n3,n4');
+    assert.equal(await report('aabbc', 'a'), '');
+    assert.equal(await report('aaabb', 'b-'), '');
+    assert.equal(await report('aaabb', 'c', 'non-voter'), '');
+    assert.equal(await report('---', ''), '');
+  });
+
   it('names this node if it keeps its shards although its entities have no database', async () => {
     const leader = new Leader();
     leader.view = fakeView({ id: 'n1', leader: 'n1', members: [{ name: 'n1', tags: { 'fn.entities': 'down' } }] });

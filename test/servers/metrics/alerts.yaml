@@ -208,6 +208,8 @@ tests:
       - { series: 'funknode_health_store_full{cluster="c", node="a", instance="a"}', values: '1x40' }
       - { series: 'funknode_health_shards_unserved{cluster="c", node="a", instance="a"}', values: '1x40' }
       - { series: 'funknode_health_owner_without_entities{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_health_voter_in_critical_zone{cluster="c", node="a", instance="a"}', values: '1x40' }
+      - { series: 'funknode_health_placement_rule_unmet{cluster="c", node="a", instance="a"}', values: '1x40' }
       - { series: 'funknode_health_node_too_small{cluster="c", node="a", instance="a"}', values: '1x40' }
       - { series: 'funknode_node_cluster_stopped{cluster="c", node="a", instance="a"}', values: '1x40' }
       - { series: 'funknode_health_port_unreachable{cluster="c", node="a", instance="a", purpose="entities"}', values: '1x40' }
@@ -220,6 +222,8 @@ tests:
           - { labels: '{alertname="FunknodeStoreFull", severity="critical"}', value: 1 }
           - { labels: '{alertname="FunknodeShardsNotReassigned", severity="critical"}', value: 1 }
           - { labels: '{alertname="FunknodeOwnerWithoutEntities", severity="critical"}', value: 1 }
+          - { labels: '{alertname="FunknodeZoneLossStopsCluster", severity="warning"}', value: 1 }
+          - { labels: '{alertname="FunknodePlacementRuleUnmet", severity="warning"}', value: 1 }
           - { labels: '{alertname="FunknodeNodeTooSmall", severity="warning"}', value: 1 }
           - { labels: '{alertname="FunknodeClusterStopped", severity="critical"}', value: 1 }
           - { labels: '{alertname="FunknodeEntitiesUnreachable", severity="critical"}', value: 1 }

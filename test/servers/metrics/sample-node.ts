@@ -88,7 +88,7 @@ export function countingStats(): NodeStats {
 
 export function sampleNode(): FakeNodeHandle {
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
-  const report = ['fn.health', 'small=n2 noEntities=n2 raft=n3:7947 discovered=n4@10.0.0.4:7946'] as const;
+  const report = ['fn.health', 'small=n2 noEntities=n2 sameZone=n2 raft=n3:7947 discovered=n4@10.0.0.4:7946'] as const;
   const { members } = handle.view();
   handle.change({
     members: members.map((one) => (one.name === 'n1' ? { ...one, tags: new Map([...one.tags, report]) } : one)),

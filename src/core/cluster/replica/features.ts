@@ -47,8 +47,8 @@ interface FeaturesContext extends Pick<BaseContext, 'config' | 'nextRequestId' |
 export class Features {
   readonly #context: FeaturesContext;
   readonly #known: readonly Feature[];
-  /** The entry that enables a feature, if this leader has appended it but not yet applied it. */
-  #appended: { readonly number: number; readonly term: Term } | undefined;
+  /** The features for which this leader has appended an entry, which it may not have applied yet. */
+  #appended: { readonly numbers: readonly number[]; readonly term: Term } | undefined;
   /** Set while that entry is being proposed, because Raft may reject it synchronously. */
   #proposing: RequestId | undefined;
   /** The locked-out members that have already been reported. */
@@ -73,7 +73,7 @@ export class Features {
     const feature = FEATURES.find((one) => one.name === name) as Feature;
     const { number } = feature;
     const { replica } = this.#context.ownMember;
-    if (replica.state.features.has(number) || this.#pending() === number) return undefined;
+    if (replica.state.features.has(number) || this.#pending().includes(number)) return undefined;
     const laggards = this.#laggards(number);
     if (laggards.length > 0) return refusalText(feature, laggards);
     const requestId = this.#context.nextRequestId();
@@ -82,7 +82,8 @@ export class Features {
     // This is the smallest possible entry. If Raft rejected it, Raft will also reject the caller's next proposal and
     // report the reason then.
     const { raft } = replica;
-    if (this.#proposing === requestId && raft !== undefined) this.#appended = { number, term: raft.term };
+    if (this.#proposing === requestId && raft !== undefined)
+      this.#appended = { numbers: [...this.#pending(), number], term: raft.term };
     this.#proposing = undefined;
     return undefined;
   }
@@ -117,7 +118,7 @@ export class Features {
    * The feature level that a node must support to participate in the cluster, or 0 if every version can participate.
    */
   get needed(): number {
-    return Math.max(this.#pending() ?? 0, this.#context.ownMember.replica.state.highestFeature);
+    return Math.max(...this.#pending(), this.#context.ownMember.replica.state.highestFeature);
   }
 
   /** Returns true if the log may contain entries that the member cannot read. */
@@ -230,9 +231,10 @@ export class Features {
     return this.#known[number - 1]?.since ?? '';
   }
 
-  #pending(): number | undefined {
+  #pending(): readonly number[] {
     const { raft, isLeader } = this.#context.ownMember.replica;
-    return isLeader && this.#appended?.term === raft?.term ? this.#appended?.number : undefined;
+    const appended = this.#appended;
+    return isLeader && appended !== undefined && appended.term === raft?.term ? appended.numbers : [];
   }
 
   /**

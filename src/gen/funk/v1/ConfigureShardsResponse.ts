@@ -5,9 +5,11 @@ import type { ShardSettings as _funk_v1_ShardSettings, ShardSettings__Output as 
 export interface ConfigureShardsResponse {
   'leaderId'?: (string);
   'settings'?: (_funk_v1_ShardSettings | null);
+  'warnings'?: (string)[];
 }
 
 export interface ConfigureShardsResponse__Output {
   'leaderId': (string);
   'settings': (_funk_v1_ShardSettings__Output | null);
+  'warnings': (string)[];
 }

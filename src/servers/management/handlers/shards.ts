@@ -4,6 +4,8 @@ import { InvalidRequestError, NotOperationalError } from '../../../api/managemen
 import type { NodeHandle } from '../../../api/node-handle.ts';
 import type { ConfigureShardsRequest__Output } from '../../../gen/funk/v1/ConfigureShardsRequest.ts';
 import type { ConfigureShardsResponse } from '../../../gen/funk/v1/ConfigureShardsResponse.ts';
+import type { FeatureName } from '../../../model/features.ts';
+import { hasLongSelector } from '../../../model/node-selector.ts';
 import type { GetLoadRequest__Output } from '../../../gen/funk/v1/GetLoadRequest.ts';
 import type { GetLoadResponse } from '../../../gen/funk/v1/GetLoadResponse.ts';
 import type { GetShardDistributionRequest__Output } from '../../../gen/funk/v1/GetShardDistributionRequest.ts';
@@ -28,7 +30,7 @@ import { requireNodeId } from '../arguments.ts';
 import { atLeader } from '../leader-forwarder.ts';
 import { shardMapMessage } from '../node-messages.ts';
 import type { HandlerContext, UnaryCall } from '../rpc.ts';
-import { parseSettingsChange, planMessage, settingsMessage } from '../shard-messages.ts';
+import { parseSettingsChange, planMessage, ruleWarnings, settingsMessage } from '../shard-messages.ts';
 
 /**
  * Implements funk.v1 Owns, which returns whether this node holds the lease for a shard at this instant, according to
@@ -166,12 +168,18 @@ export function configureShards(
   const { handle, protos } = context;
   const change = parseSettingsChange(call.request.change);
   const { leader = '', features = [] } = handle.view();
+  const leaderLacks = (feature: FeatureName): boolean =>
+    features.some(({ name, lagging }) => name === feature && lagging.some((node) => node === leader));
+  if (hasLongSelector(change.avoid) && leaderLacks('long-selectors'))
+    throw new RefusedError(
+      `a selector of more than 44 bytes requires version 0.6.0 or newer on every node: upgrade ${leader}`,
+    );
   // An older leader would ignore the field, apply the rest of the change, and report success.
-  const lagging: readonly string[] = features.find(({ name }) => name === 'load')?.lagging ?? [];
-  if (change.balance === 'load' && lagging.includes(leader))
+  if (change.balance === 'load' && leaderLacks('load'))
     throw new RefusedError(`placement by load requires version 0.5.0 or newer on every node: upgrade ${leader}`);
   return atLeader(context, call, protos.node.ConfigureShards, async (): Promise<ConfigureShardsResponse> => {
     const settings = await handle.ask('configureShards', { change }, call);
-    return { leaderId: handle.view().id, settings: settingsMessage(settings) };
+    const view = handle.view();
+    return { leaderId: view.id, settings: settingsMessage(settings), warnings: ruleWarnings(view, settings, change) };
   });
 }

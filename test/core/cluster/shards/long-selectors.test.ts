@@ -1,0 +1,37 @@
+/** Tests avoid rules whose selector is too long for version 0.5.0 to read. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { featureNumber, LAST_FEATURE } from '../../../../src/model/features.ts';
+import type { NodeId } from '../../../../src/model/ids.ts';
+import { selectorId } from '../../../../src/model/node-selector.ts';
+import { quietOptions } from '../../../sim/options.ts';
+import { whole } from '../../../sim/scenarios.ts';
+import { Simulation } from '../../../sim/simulation.ts';
+import { Trace } from '../../../sim/trace.ts';
+
+it('a long selector is rejected until every node can read it', () => {
+  const simulation = new Simulation(quietOptions(1, { voters: 1, nonVoters: 1 }), new Trace());
+  const [leader, old] = [simulation.addMachine('voter'), simulation.addMachine('non-voter')];
+  old.reads = featureNumber('applications');
+  for (const machine of simulation.machines) simulation.start(machine);
+  whole(simulation, 'creation', 20_000);
+  const avoid = (bytes: number): string => {
+    const node = selectorId('t='.padEnd(bytes, 'x')) as NodeId;
+    const change = { balance: 'load', avoid: [{ from: 0, to: 9, node }] } as const;
+    let result = '';
+    simulation.request(leader, { kind: 'configureShards', change }, (outcome) => {
+      result = outcome.kind === 'refused' ? outcome.reason : outcome.kind;
+    });
+    simulation.run(2_000);
+    return result;
+  };
+  assert.match(avoid(45), /requires version 0\.6\.0 or newer on every node/);
+  assert.equal(avoid(44), 'shardSettings');
+
+  simulation.crash(old, 'killed');
+  old.reads = LAST_FEATURE;
+  simulation.start(old);
+  whole(simulation, 'the upgrade', 60_000);
+  assert.equal(avoid(400), 'shardSettings');
+  assert.equal(simulation.view(old)?.shardSettings?.avoided.length, 2);
+});
