@@ -66,6 +66,7 @@ export const GATE_SIMULATIONS: readonly string[] = [
   'sim/schedule',
   'sim/progress',
   'sim/deployment-stories',
+  'sim/zones',
   'io/storage/disk-log-crash',
   'io/storage/beginning-crash',
 ];
@@ -102,6 +103,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/mdns-links',
   'e2e/grpc-client',
   'e2e/metrics',
+  'e2e/placement-rules',
   'recipes/real-stores',
   'recipes/real-transport',
   'recipes/full-store',

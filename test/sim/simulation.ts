@@ -22,6 +22,7 @@ import {
   TAG_PRIORITY,
   TAG_ROLE,
   TAG_SERVICE_NAME,
+  TAG_ZONE,
 } from '../../src/model/tags.ts';
 import { formatTimingChange } from '../../src/model/text/timing-text.ts';
 import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
@@ -87,6 +88,8 @@ export interface Machine {
   votersMin: number;
   /** The `--deployment` for the next start. */
   deployment: string | undefined;
+  /** The `zone` tag of the machine's next process. */
+  zone?: string;
   /** Settings that override the generated ones at the next start. */
   settings?: Partial<ClusterConfig> | undefined;
 }
@@ -208,6 +211,7 @@ export class Simulation implements ProcessHost {
     const endpoints = endpointsOf(machine);
     const gossip = endpoints.get('gossip') as Endpoint;
     const tags = tagsOf(machine, endpoints, this.options.priorities[machine.number]);
+    if (machine.zone !== undefined) tags.set(TAG_ZONE, machine.zone);
     if (machine.deployment !== undefined) tags.set(TAG_DEPLOYMENT, `${machine.deployment}@${Math.floor(clock.wall())}`);
     const process = new SimulatedProcess(
       {

@@ -76,6 +76,7 @@ export interface Peer {
   readonly votersMin: number;
   /** The largest quota that the peer has the memory for, if that is limited. */
   readonly capacityBytes?: number | undefined;
+  readonly zone?: string | undefined;
 }
 
 /** The reason that joining through an address failed. */
@@ -489,6 +490,7 @@ export class Peers {
       priority: parsePriorityTag(member.tags.get(TAG_PRIORITY)),
       votersMin: Number(/^[1-7]$/.exec(member.tags.get(TAG_MIN_VOTERS) ?? '')?.[0] ?? 0),
       capacityBytes: parseCapacityTag(member.tags.get(TAG_CAPACITY)),
+      zone: member.tags.get(TAG_ZONE),
     };
   }
 }

@@ -9,6 +9,7 @@ import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
 import { majorityOf } from '../../raft/raft.ts';
+import { bestAdditions, overlapWith, type Zones, zoneSize } from './voter-zones.ts';
 
 /**
  * A voter that has been down for this long is replaced, if another node can take its place. A voter that has left
@@ -48,7 +49,7 @@ export interface VoterCandidate {
  */
 export type Presence = 'running' | 'stopped' | 'unknown';
 
-export interface AutopilotInput {
+export interface AutopilotInput extends Zones {
   readonly self: MemberId;
   readonly now: MonotonicMs;
   readonly configuration: Configuration;
@@ -62,6 +63,8 @@ export interface AutopilotInput {
   readonly isAutoJoin: boolean;
   /** Whether an operator has paused voluntary moves. */
   readonly isPaused: boolean;
+  /** Whether the restart permit is held, or a member of the group has yet to be upgraded. */
+  readonly isRestarting: boolean;
   /**
    * The live nodes, including this one, that may vote, are not excluded, and belong to this cluster or to none. They
    * are sorted by uptime, longest first.
@@ -75,6 +78,10 @@ export interface AutopilotInput {
   readonly isOverdue: (member: MemberId) => boolean;
   /** Returns true if a spare node does not respond to the leader, or recently did not when it was a learner. */
   readonly isUnreachable: (member: MemberId) => boolean;
+  /** Returns true if the member reports a nearly full disk or a health problem. */
+  readonly isUnfit: (member: MemberId) => boolean;
+  /** Returns the member's leader priority. */
+  readonly priorityOf: (member: MemberId) => number;
   /** Returns how long gossip has considered the member failed or unknown, or 0 if it is alive. */
   readonly absentForMs: (member: MemberId) => number;
   /** Returns true if the member has left gossip gracefully and does not respond to the leader. */
@@ -109,6 +116,7 @@ export function nextChange(input: AutopilotInput): MembershipChange | undefined 
         makeOdd(input) ??
         replaceDead(input) ??
         dropLearners(input) ??
+        spreadOverZones(input) ??
         prepareSpares(input))
       : undefined)
   );
@@ -185,9 +193,12 @@ function mayShrink(input: AutopilotInput): boolean {
 
 /** Returns a node outside the group that can be added as a learner now. */
 function spareToAdd(input: AutopilotInput): MemberId | undefined {
-  if (input.configuration.learners.length >= LEARNERS_MAX) return undefined;
+  const { voters, learners } = input.configuration;
+  if (learners.length >= LEARNERS_MAX) return undefined;
   const spares = sparesOutside(input);
-  return spares.find((member) => !input.isUnreachable(member)) ?? spares[0];
+  const reachable = spares.filter((member) => !input.isUnreachable(member));
+  const staying = [...voters, ...learners].filter((member) => isHealthy(input, member));
+  return bestAdditions(input, staying, reachable)[0] ?? spares[0];
 }
 
 function sparesOutside({ configuration: { voters, learners }, candidates, retiring }: AutopilotInput): MemberId[] {
@@ -209,14 +220,14 @@ function grow(input: AutopilotInput): MembershipChange | undefined {
   const wantedCount = target(input);
   const isHurried = input.isNewCluster || voters.length < 3;
   const mayChange = isHurried || input.now - input.lastChangeAt >= BETWEEN_CHANGES_MS;
-  const promotable = readyLearners(input).filter((member) => isHurried || aliveFor(input, member) >= STABILIZATION_MS);
+  const promotable = isHurried ? readyLearners(input) : stable(input, readyLearners(input));
   const missing = wantedCount - voters.length;
   if (missing > 0 && mayChange) {
     // Go from one odd number to the next in a single step. An even number in between would need a larger quorum without
     // tolerating more failures.
     const promotableCount = Math.min(missing, promotable.length);
     const count = (voters.length + promotableCount) % 2 === 1 ? promotableCount : promotableCount - 1;
-    if (count > 0) return { kind: 'exchange', promote: promotable.slice(0, count), remove: [] };
+    if (count > 0) return { kind: 'exchange', promote: bestAdditions(input, voters, promotable, count), remove: [] };
   }
   // Keep one learner ready while there is room for more voters, or while the only voter needs a successor.
   const needsSuccessor = voters.length === 1 && input.retiring.has(input.self);
@@ -254,10 +265,57 @@ function makeOdd(input: AutopilotInput): MembershipChange | undefined {
   if (voters.length % 2 === 1 || input.evenSince === undefined || !mayShrink(input)) return undefined;
   if (input.now - input.evenSince < EVEN_VOTERS_TIMEOUT_MS || target(input) > voters.length) return undefined;
   if (!voters.every((voter) => isHealthy(input, voter))) return undefined;
-  // Demote the voter with the shortest uptime. A leader never demotes itself.
-  const order = input.candidates.map(({ member }) => member).filter((member) => member !== input.self);
-  const youngest = order.reverse().find((member) => voters.includes(member));
-  return youngest === undefined ? undefined : { kind: 'demote', member: youngest };
+  const [member] = surplusVoters(input);
+  return member && { kind: 'demote', member };
+}
+
+/** Returns the voters in the zones that have the most, shortest uptime first. A leader never gives up its own vote. */
+function surplusVoters(input: AutopilotInput): MemberId[] {
+  const { voters } = input.configuration;
+  const others = input.candidates
+    .map(({ member }) => member)
+    .filter((one) => one !== input.self && voters.includes(one));
+  const most = Math.max(...others.map((voter) => zoneSize(input, voters, voter)));
+  return others.filter((voter) => zoneSize(input, voters, voter) === most).reverse();
+}
+
+/**
+ * Returns the next step in replacing a voter with the best of the `ready` learners, or undefined if there are none. If
+ * one of the `alternatives` is in a zone with fewer voters, it first gets one chance to catch up.
+ */
+export function replaceVoter(
+  input: AutopilotInput,
+  voter: MemberId,
+  ready: readonly MemberId[],
+  alternatives: readonly MemberId[],
+): MembershipChange | 'wait' | undefined {
+  const { voters, learners } = input.configuration;
+  const rest = voters.filter((other) => other !== voter);
+  const [substitute] = bestAdditions(input, rest, ready);
+  if (substitute === undefined) return undefined;
+  const exchange: MembershipChange = { kind: 'exchange', promote: [substitute], remove: [voter] };
+  const overlap = overlapWith(input, rest);
+  const better = alternatives.filter((spare) => overlap(spare) < overlap(substitute));
+  const tried = better.filter((spare) => learners.includes(spare));
+  if (tried.length > 0) return tried.some((learner) => isStuck(input, learner)) ? exchange : 'wait';
+  const [member] = bestAdditions(
+    input,
+    rest,
+    better.filter((spare) => !isStuck(input, spare)),
+  );
+  return member !== undefined && learners.length < LEARNERS_MAX ? { kind: 'addLearner', member } : exchange;
+}
+
+/** Returns the healthy candidates that have no vote, including learners. */
+export function fitSpares(input: AutopilotInput): MemberId[] {
+  const { voters } = input.configuration;
+  return input.candidates
+    .map(({ member }) => member)
+    .filter((member) => !voters.includes(member) && !input.retiring.has(member) && !input.isUnfit(member));
+}
+
+function isStuck(input: AutopilotInput, spare: MemberId): boolean {
+  return input.isUnreachable(spare) || input.isOverdue(spare);
 }
 
 /**
@@ -273,9 +331,10 @@ function replaceLeft(input: AutopilotInput): MembershipChange | undefined {
   const gone = voters.filter((voter) => input.hasLeft(voter) || votesWithNewData(voter));
   const [left] = gone;
   if (left === undefined || input.isPaused) return undefined;
-  const [substitute] = readyLearners(input);
-  if (substitute !== undefined) return { kind: 'exchange', promote: [substitute], remove: [left] };
-  return prepareLearners(input, gone.length);
+  // Waiting for a spare in a better zone must not turn the replacement into a scale-in.
+  const isUrgent = gone.length > 1 || lowersQuorum(input, 1) || input.absentForMs(left) >= SCALED_IN_AFTER_MS;
+  const step = replaceVoter(input, left, readyLearners(input), isUrgent ? [] : fitSpares(input));
+  return step === 'wait' ? undefined : (step ?? prepareLearners(input, gone.length));
 }
 
 /** Removes a voter that was scaled in, because it would count as a failure for as long as it has a vote. */
@@ -310,9 +369,62 @@ function replaceDead(input: AutopilotInput): MembershipChange | undefined {
     const rest = voters.filter((voter) => voter !== dead);
     return isViable(input, rest) ? { kind: 'remove', member: dead } : undefined;
   }
-  const substitute = readyLearners(input).find((member) => aliveFor(input, member) >= STABILIZATION_MS);
-  if (substitute !== undefined) return { kind: 'exchange', promote: [substitute], remove: [dead] };
-  return addLearner(input) ?? prepareLearners(input, 1);
+  const step = replaceVoter(input, dead, stable(input, readyLearners(input)), stable(input, fitSpares(input)));
+  return step === 'wait' ? undefined : (step ?? addLearner(input) ?? prepareLearners(input, 1));
+}
+
+/**
+ * Moves a vote to a zone that has at least two voters fewer. Every such move makes the spread more even, so the moves
+ * end, and the receiving zone remains a minority.
+ */
+function spreadOverZones(input: AutopilotInput): MembershipChange | undefined {
+  const { voters, learners } = input.configuration;
+  const overlap = overlapWith(input, voters);
+  const fit = fitSpares(input);
+  if (fit.every((spare) => input.zoneOf(spare) === '') || !mayMoveVote(input)) return undefined;
+  // Adding voters comes first, and may make the move unnecessary.
+  if (voters.length + 2 <= input.votersWanted && fit.filter((one) => !isStuck(input, one)).length >= 2)
+    return undefined;
+  const voter = voterToMove(input);
+  if (voter === undefined) return undefined;
+  const size = zoneSize(input, voters, voter);
+  const spares = (input.isNewCluster ? fit : stable(input, fit))
+    .filter((spare) => overlap(spare) <= size - 2)
+    .sort((a, b) => input.priorityOf(b) - input.priorityOf(a));
+  const tried = spares.filter((spare) => learners.includes(spare));
+  const ready = tried.filter((learner) => input.isCaughtUp(learner) && !input.isStalled(learner));
+  const step = replaceVoter(input, voter, ready, spares);
+  if (step !== undefined) return step === 'wait' ? undefined : step;
+  const [member] = bestAdditions(
+    input,
+    voters,
+    spares.filter((spare) => !isStuck(input, spare)),
+  );
+  if (member === undefined || tried.some((learner) => !isStuck(input, learner))) return undefined;
+  if (learners.length < LEARNERS_MAX) return { kind: 'addLearner', member };
+  const idle =
+    learners.find((learner) => input.isUnreachable(learner)) ?? (tried.length === 0 ? learners[0] : undefined);
+  return idle && { kind: 'remove', member: idle };
+}
+
+/** Returns true if all voters are healthy, and nothing else is changing or restarting them. */
+function mayMoveVote(input: AutopilotInput): boolean {
+  const { voters } = input.configuration;
+  if (input.isPaused || input.isRestarting || input.wanted.size > 0 || voters.length % 2 === 0) return false;
+  const isWorking = (voter: MemberId): boolean =>
+    isHealthy(input, voter) && input.presence(voter) === 'running' && !input.isStalled(voter);
+  if (!voters.every(isWorking)) return false;
+  if (input.isNewCluster) return true;
+  return input.now - input.lastChangeAt >= BETWEEN_CHANGES_MS && stable(input, voters).length === voters.length;
+}
+
+/** Chooses an unfit voter or else one with a low priority, but never the one that is about to become the leader. */
+function voterToMove(input: AutopilotInput): MemberId | undefined {
+  const { configuration, isUnfit, priorityOf } = input;
+  const surplus = surplusVoters(input).sort((a, b) => priorityOf(a) - priorityOf(b));
+  const isPreferred = (voter: MemberId): boolean =>
+    configuration.voters.every((other) => other === voter || priorityOf(other) < priorityOf(voter));
+  return surplus.find(isUnfit) ?? surplus.find((voter) => !isPreferred(voter));
 }
 
 function dropLearners(input: AutopilotInput): MembershipChange | undefined {
@@ -337,7 +449,8 @@ function prepareSpares(input: AutopilotInput): MembershipChange | undefined {
   return member !== undefined && hasReachableSpare(input) ? { kind: 'remove', member } : undefined;
 }
 
-function aliveFor(input: AutopilotInput, member: MemberId): number {
-  const known = input.candidates.find((candidate) => candidate.member === member);
-  return known === undefined ? 0 : input.now - known.aliveSince;
+/** Returns those of the members that have been alive for long enough to be promoted. */
+function stable({ candidates, now }: AutopilotInput, members: readonly MemberId[]): MemberId[] {
+  const since = new Map(candidates.map(({ member, aliveSince }) => [member, aliveSince]));
+  return members.filter((member) => now - (since.get(member) ?? now) >= STABILIZATION_MS);
 }

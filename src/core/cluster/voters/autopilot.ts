@@ -4,6 +4,7 @@
  * change at a time (raft.md 9.2 rule 2).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
+import { featureNumber, LAST_FEATURE } from '../../../model/features.ts';
 import type { MemberId, NodeId, RequestId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
@@ -463,6 +464,9 @@ export class Autopilot {
       .filter((peer) => founders.length === 0 || founders.includes(peer.node))
       .map((peer) => ({ member: peer.member, aliveSince: this.#aliveSince.get(peer.member) ?? now }))
       .sort((a, b) => a.aliveSince - b.aliveSince || (a.member < b.member ? -1 : 1));
+    // Before version 0.6.0, which introduced this feature, a running node lost its lease when it left the group.
+    const isOlder = (member: MemberId): boolean =>
+      (peers.peer(member)?.reads ?? LAST_FEATURE) < featureNumber('long-selectors');
     const hasLeftGossip = (member: MemberId): boolean => peers.hasLeft(member) || serf.hasLeftUnseen(nodeIdOf(member));
     return {
       self,
@@ -473,7 +477,11 @@ export class Autopilot {
       declaredSize: ownMember.size.declaredSize,
       isAutoJoin: config.isAutoJoin,
       isPaused: ownMember.pauses.active(now).length > 0,
+      isRestarting: replica.state.permit !== undefined || membersOf(replica.configuration).some(isOlder),
       candidates,
+      zoneOf: (member) => peers.peer(nodeIdOf(member))?.zone ?? '',
+      priorityOf: (member) => peers.peer(member)?.priority ?? 0,
+      isUnfit: (member) => peers.peer(member)?.isUnfit === true,
       isCaughtUp: (member) => replica.raft?.isCaughtUp?.(member) === true,
       isStalled: (member) => replica.raft?.isStalled?.(member) === true,
       isOverdue: (member) => this.#learners.isOverdue(member, now),

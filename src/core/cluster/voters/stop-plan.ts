@@ -5,10 +5,19 @@
  */
 import type { MemberId } from '../../../model/ids.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
-import { type AutopilotInput, lowersQuorum, prepareLearners, readyLearners } from './autopilot-plan.ts';
+import {
+  type AutopilotInput,
+  fitSpares,
+  lowersQuorum,
+  prepareLearners,
+  readyLearners,
+  replaceVoter,
+} from './autopilot-plan.ts';
 
 /** How long a stopping voter waits for a spare node to catch up, if the quorum does not depend on it. */
 const TAKEOVER_MS = 2_000;
+/** For this part of that time, it waits for a spare node in a better zone even though another one is ready. */
+const BETTER_ZONE_MS = 1_000;
 /** If the leader is not stopped within this time too, the stops are a scale-in and not a stop of all nodes. */
 const SCALE_IN_MS = 500;
 
@@ -45,7 +54,8 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   const hasSpare = input.candidates.some(({ member }) => !voters.includes(member) && !input.isUnreachable(member));
   const wouldStall = keepsQuorum && hasSpare && storing.length <= voters.length / 2;
   const patient = stopping.filter(({ waitingForMs }) => wouldStall || waitingForMs < TAKEOVER_MS);
-  const takeover = input.isPaused && keepsQuorum && !wouldStall ? undefined : planTakeover(input, patient);
+  const isOptional = keepsQuorum && !wouldStall;
+  const takeover = input.isPaused && isOptional ? undefined : planTakeover(input, patient, isOptional);
   if (takeover !== undefined) return takeover;
   if (keepsQuorum) return planScaleIn(input, stopping) ?? KEEP_VOTES;
   const shrink = planShrink(input, waiting, others);
@@ -90,12 +100,16 @@ function planShrink(input: AutopilotInput, waiting: readonly MemberId[], others:
 }
 
 /** Plans to hand a stopping voter's vote to a spare node. Returns undefined if there is no spare node. */
-function planTakeover(input: AutopilotInput, stopping: readonly StoppingVoter[]): StopPlan | undefined {
+function planTakeover(
+  input: AutopilotInput,
+  stopping: readonly StoppingVoter[],
+  isOptional: boolean = false,
+): StopPlan | undefined {
   const [voter] = stopping;
   if (voter === undefined || !input.isAutoJoin) return undefined;
-  const [ready] = readyLearners(input);
-  if (ready !== undefined)
-    return { kind: 'change', change: { kind: 'exchange', promote: [ready], remove: [voter.member] }, shrinks: false };
+  const mayWait = isOptional && stopping.every(({ waitingForMs }) => waitingForMs < BETTER_ZONE_MS);
+  const step = replaceVoter(input, voter.member, readyLearners(input), mayWait ? fitSpares(input) : []);
+  if (step !== undefined) return step === 'wait' ? WAIT : { kind: 'change', change: step, shrinks: false };
   const { voters, learners } = input.configuration;
   // The replacements for all departing voters catch up at the same time.
   const departing = voters.filter((one) => input.retiring.has(one) || input.presence(one) === 'stopped');
