@@ -14,7 +14,7 @@ const FORM = /^(standby:)?([^=!:]+)(!?=)(.*)$/s;
 export const SELECTOR_BYTES_MAX = 400;
 export const SELECTOR_ID_BYTES_MAX: number = PREFIX.length + Math.ceil((SELECTOR_BYTES_MAX * 4) / 3);
 
-interface Selector {
+export interface Selector {
   readonly isForStandbys: boolean;
   readonly tag: string;
   readonly isEqual: boolean;
@@ -59,7 +59,7 @@ export function compileSelector(id: NodeId, as: 'owner' | 'standby'): (node: Sel
   return ({ tags }) => ((tags?.get(selector.tag) ?? '') === selector.value) === selector.isEqual;
 }
 
-function parseSelector(id: NodeId): Selector | undefined {
+export function parseSelector(id: NodeId): Selector | undefined {
   const [, scope, tag = '', sign, value = ''] = FORM.exec(selectorText(id) ?? '') ?? [];
   if (sign === undefined) return undefined;
   return { isForStandbys: scope !== undefined, tag, isEqual: sign === '=', value };

@@ -41,7 +41,8 @@ class Workload {
   }
 
   #loadOf(shard: number): number {
-    return 100 * (1 + shard) ** -0.8;
+    // Neighboring shards are on different nodes, so the hot ones are 13 apart, which puts several on one node.
+    return 100 * (1 + ((shard * 77) % SHARDS)) ** -0.8;
   }
 }
 

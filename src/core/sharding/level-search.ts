@@ -4,8 +4,8 @@
  *
  * The search *descends* by moving shards from the busiest target to one that remains less busy. With small shards, that
  * ends within a shard or two of the optimum, whatever the rules are. Large shards make the problem NP-hard, and can
- * block the descent. The search then *forces* one of them onto another target, descends from there, and keeps the result
- * only if it is better. This finds swaps, chains of moves, and exchanges of one large shard for many small ones.
+ * block the descent. The search then *forces* one of them onto another target, descends from there, and keeps the
+ * result only if it is better. This finds swaps, chains of moves, and exchanges of one large shard for many small ones.
  */
 import { NO_STANDBY } from '../../model/shard-map.ts';
 import { forEachIndex, type Sliced } from './slices.ts';

@@ -92,10 +92,13 @@ export class LoadBalancer {
       estimate !== undefined &&
       this.#impaired(request, now).length + this.#receivers.unproven(estimate, now).length === 0;
     const measured = isReliable && { costs: toCosts(estimate.shares, settings) };
-    if (conditionsOf(request) !== this.#spreadFor || isUpdating(request))
-      return { ...request, ...measured, startsByCount: true };
-    const goal = this.#goal ?? { owners: previous.owners, ownerOf: previous.ownerOf.subarray(0, shardCount) };
-    return { ...request, ...measured, goal };
+    if (isUpdating(request)) return { ...request, ...measured };
+    const current = { owners: previous.owners, ownerOf: previous.ownerOf.subarray(0, shardCount) };
+    if (conditionsOf(request) === this.#spreadFor) return { ...request, ...measured, goal: this.#goal ?? current };
+    // The previous leader's failure must not undo its work, although this one has yet to measure anything.
+    if (this.#inheritedAt !== undefined && this.#estimate === undefined && this.#hasOnlyLostOwners(request, current))
+      return { ...request, costs: toCosts(assumeBalanced(current, request), settings), goal: current };
+    return { ...request, ...measured, startsByCount: true };
   }
 
   /**
@@ -105,12 +108,13 @@ export class LoadBalancer {
   *prepare(request: PlanRequest, now: MonotonicMs): Sliced<void> {
     const conditions = conditionsOf(request);
     if (conditions === this.#spreadFor || request.previous === undefined) return;
+    const guided = this.guide(request, now);
     this.#spreadFor = undefined;
     this.#goal = undefined;
     this.#trial = undefined;
     this.#unchecked = undefined;
     if (request.isPaused === true || isUpdating(request) || request.shardCount !== this.meter.shares.length) return;
-    this.#goal = yield* planGoal(this.guide(request, now));
+    this.#goal = yield* planGoal(guided);
     if (this.#goal === undefined) return;
     this.#spreadFor = conditions;
     this.#isSpreading = true;
@@ -164,6 +168,12 @@ export class LoadBalancer {
     }
     const nodes = owners.map(({ node }, owner) => ({ node, load: (loads[owner] as number) * total }));
     return { state: this.#state, nodes, hottest };
+  }
+
+  #hasOnlyLostOwners(request: PlanRequest, { owners }: Goal): boolean {
+    const known = new Set(owners.map(({ node }) => node));
+    const hasNewcomer = request.candidates.some(({ node }) => !known.has(node) && weightOf(node, request) > 0);
+    return !hasNewcomer && describeConditions(owners, request) === this.#spreadFor;
   }
 
   /** Returns the estimate if it shows any difference between the shards. */
@@ -274,6 +284,13 @@ export class LoadBalancer {
     this.#isCorrectionDue = !isCorrection;
     return true;
   }
+}
+
+/** Returns the relative loads of the shards under which each owner has its weighted share. */
+function assumeBalanced({ owners, ownerOf }: Goal, request: PlanRequest): Float64Array {
+  const counts = countLoads(ownerOf, owners.length);
+  const loads = owners.map(({ node }, owner) => weightOf(node, request) / (counts[owner] as number));
+  return Float64Array.from(ownerOf, (owner) => loads[owner] as number);
 }
 
 /** Returns the owners that report at least their weighted share of the load. */

@@ -1,7 +1,7 @@
 /**
- * Estimates each shard's demand from noisy measurements (ownership.md PL-10). With many shards and few requests, a shard
- * that happened to be hit looks busy, and all others look idle. A measurement is therefore used as it is only if it
- * stands out clearly. The other shards form a *pool*, in which differences count only as far as noise cannot explain
+ * Estimates each shard's demand from noisy measurements (ownership.md PL-10). With many shards and few requests, a
+ * shard that happened to be hit looks busy, and all others look idle. A measurement is therefore used as it is only if
+ * it stands out clearly. The other shards form a *pool*, in which differences count only as far as noise cannot explain
  * them (the James-Stein estimator). With little evidence, all shards come out equal.
  */
 import type { ShardSettings } from '../../model/shard-settings.ts';

@@ -50,22 +50,13 @@ export function* placeStandbys(request: StandbyRequest): Sliced<Uint16Array[]> {
   return placement.columns;
 }
 
-/** Returns the maximum number of copies of a shard per zone, which is one if there are enough zones. */
-export function copiesPerZone(targets: readonly Target[], replicas: number): number {
-  const zones = new Set<string>();
-  let candidateCount = 0;
-  for (const target of targets) {
-    if (target.kind !== 'candidate') continue;
-    zones.add(target.zone);
-    candidateCount += 1;
-  }
-  return Math.ceil(Math.min(replicas + 1, Math.max(1, candidateCount)) / Math.max(1, zones.size));
-}
-
 class StandbyPlacement {
   readonly columns: Uint16Array[];
   readonly #request: StandbyRequest;
-  readonly #perZone: number;
+  /** The number of copies of each shard, including the owner's. */
+  readonly #copyCount: number;
+  /** For each segment of the avoid rules, the zones that may have standbys. */
+  readonly #zonesIn: (ReadonlySet<number> | undefined)[] = [];
   readonly #zoneOf: Int32Array;
   readonly #isOpen: readonly boolean[];
   readonly #weights: Float64Array;
@@ -87,9 +78,9 @@ class StandbyPlacement {
     const zones = new Map(targets.map(({ zone }, i) => [zone, i]));
     this.#request = request;
     this.columns = Array.from({ length: replicas }, () => new Uint16Array(ownerOf.length).fill(NO_STANDBY));
-    this.#perZone = copiesPerZone(targets, replicas);
     this.#zoneOf = Int32Array.from(targets, ({ zone }) => zones.get(zone) as number);
     this.#isOpen = targets.map(({ kind }) => kind === 'candidate');
+    this.#copyCount = Math.min(replicas + 1, this.#isOpen.filter(Boolean).length);
     this.#weights = Float64Array.from(targets, ({ weight }) => weight || 1);
     this.#loads = new Float64Array(targets.length);
     this.#nextLevels = this.#weights.map((weight) => 1 / weight);
@@ -109,7 +100,7 @@ class StandbyPlacement {
         const target = column[shard] as number;
         if (rank < replicas && target !== NO_STANDBY && this.#mayKeep(shard, target)) this.#put(shard, rank++, target);
       }
-      return standbys.length * SLOT_WORK;
+      return this.#takeWork();
     });
   }
 
@@ -227,21 +218,42 @@ class StandbyPlacement {
       const taken = (columns[other] as Uint16Array)[shard] as number;
       if (taken !== NO_STANDBY) this.#copies[this.#zoneOf[taken] as number] = 0;
     }
-    this.#addCopy(owner);
+    const perZone = this.#copiesPerZone(shard, owner);
+    this.#addCopy(owner, perZone);
     for (let other = 0; other < columns.length; other++) {
       const taken = (columns[other] as Uint16Array)[shard] as number;
-      if (taken !== NO_STANDBY && other !== rank) this.#addCopy(taken);
+      if (taken !== NO_STANDBY && other !== rank) this.#addCopy(taken, perZone);
     }
     this.#allowed.work += SLOT_WORK;
   }
 
-  #addCopy(target: number): void {
+  /** Returns the most copies of the shard that a zone may have, which is one if the rules leave enough zones. */
+  #copiesPerZone(shard: number, owner: number): number {
+    const segment = this.#request.avoided.segmentOf(shard);
+    const zones = this.#zonesIn[segment] ?? this.#listZones(segment);
+    // An owner in any other zone leaves these zones to the standbys.
+    const copies = this.#copyCount - Number(!zones.has(this.#zoneOf[owner] as number));
+    return Math.ceil(copies / Math.max(1, zones.size));
+  }
+
+  #listZones(segment: number): ReadonlySet<number> {
+    const zones = new Set<number>();
+    for (let target = 0; target < this.#zoneOf.length; target++) {
+      if (this.#isOpen[target] === true && !this.#request.avoided.isForbiddenIn(segment, target))
+        zones.add(this.#zoneOf[target] as number);
+    }
+    this.#zonesIn[segment] = zones;
+    this.#allowed.work += 3 * this.#zoneOf.length;
+    return zones;
+  }
+
+  #addCopy(target: number, perZone: number): void {
     const excluded = this.#excluded;
     const zone = this.#zoneOf[target] as number;
     const copies = (this.#copies[zone] as number) + 1;
     this.#copies[zone] = copies;
     excluded.targets[target] = excluded.mark;
-    if (copies >= this.#perZone) excluded.zones[zone] = excluded.mark;
+    if (copies >= perZone) excluded.zones[zone] = excluded.mark;
   }
 
   #put(shard: number, rank: number, target: number): void {

@@ -1,7 +1,7 @@
 /**
  * Distributes shards that have different costs, or that must avoid some nodes. Shards with the same cost and the same
- * allowed targets are interchangeable, and form a group. `level-search.ts` finds out how many shards of each group every
- * target gets. Only then are the shards chosen, so the search can take detours without causing moves.
+ * allowed targets are interchangeable, and form a group. `level-search.ts` finds out how many shards of each group
+ * every target gets. Only then are the shards chosen, so the search can take detours without causing moves.
  */
 import { NO_STANDBY } from '../../model/shard-map.ts';
 import { type Group, LevelSearch } from './level-search.ts';

@@ -66,6 +66,8 @@ const NODE_LISTS = [
   'noEntities',
   // This node, if it owns shards and knows the leader, but has no lease.
   'noLease',
+  // This node, if shards are placed by load and its application has been loading some of them for a while.
+  'loading',
   // From the leader: the voters in a zone whose loss would break the quorum, although there are three or more zones.
   'sameZone',
 ] as const;

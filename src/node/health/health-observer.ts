@@ -101,6 +101,7 @@ export class HealthObserver {
         ...(this.#hasFailedEntities(sample) ? [view.id] : []),
       ],
       noLease: this.#lacksLease(sample) ? [view.id] : [],
+      loading: this.#isStillLoading(sample) ? [view.id] : [],
       sameZone: isLeader ? votersInCriticalZone(view) : [],
       unmetRules: isLeader ? this.#unmetRules(view) : [],
       store: isLeader ? storeProblem(stats.kv) : undefined,
@@ -136,6 +137,11 @@ export class HealthObserver {
     if (!hasFailed || view.leader === undefined || view.waiting?.reason === 'conflict') return false;
     const isNeeded = view.shardMap === undefined || ownsShards(view, view.id);
     return isNeeded && this.#persists('own entities', now, ENTITIES_FAILED_MS);
+  }
+
+  /** Shards that are not served cause no load, so the leader must not take this node for an idle one. */
+  #isStillLoading({ view, stats, now }: HealthSample): boolean {
+    return view.shardSettings?.balance === 'load' && stats.sharding.shardsLoading > 0 && this.#persists('loading', now);
   }
 
   #lacksLease({ view, now }: HealthSample): boolean {

@@ -10,7 +10,7 @@ import { node } from './rig.ts';
 
 const SEEDS = budget({ quick: 40, full: 400, long: 2_000 });
 /** Seeds that have failed. */
-const PAST_SEEDS: readonly number[] = [142, 181, 195, 258];
+const PAST_SEEDS: readonly number[] = [142, 181, 195, 258, 479, 735];
 
 const counts = (cluster: Cluster): number[] => cluster.names.map((name) => cluster.countOf(name)).sort((a, b) => b - a);
 const disks =
@@ -87,6 +87,13 @@ describe('a standby', () => {
       for (const [shard, owner] of [...cluster.owners()].entries())
         assert([before[shard], owners[standby?.[shard] as number]?.node].includes(owner), `shard ${shard}`);
     });
+
+  it("shares the owner's zone if a rule leaves no other", () => {
+    const traitsOf = (name: string): object => ({ zone: zoneOf(name), tags: new Map([['zone', zoneOf(name)]]) });
+    const avoid = [{ from: 0, to: 99, node: selectorId('standby:zone!=west') as NodeId }];
+    const { owners, standbys } = new Cluster(4, 100, { traitsOf }).configure({ replicas: 1, avoid }).map;
+    assert.match(Array.from(standbys?.[0] ?? [], (standby) => owners[standby]?.node).join(''), /^[cd]{100}$/);
+  });
 
   it('is not overloaded by a rolling update', () => {
     const updated = new Set<string>();

@@ -5,6 +5,7 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Random, randomBelow } from '../../../base/random.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
+import { parseHealthReport } from '../../../model/health/health-report.ts';
 import { formatEndpoint, parseEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { isClusterId, isNodeId, isDataId, memberId, nodeIdOf } from '../../../model/ids.ts';
@@ -15,6 +16,7 @@ import type { NodeKind } from '../../../model/node-state.ts';
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../../model/shard-settings.ts';
 import {
   applicationState,
+  TAG_HEALTH,
   TAG_HEALTH_PROBLEM,
   TAG_CLUSTER_ID,
   TAG_EP_LIVENESS,
@@ -218,7 +220,9 @@ export class Peers {
         const weight = published >= NODE_WEIGHT_MIN && published <= NODE_WEIGHT_MAX ? published : 1;
         const application = applicationState((name) => tags?.get(name));
         const zone = tags?.get(TAG_ZONE) ?? '';
-        return [node, { weight, zone, application, deployment: parseDeploymentTag(tags), tags }];
+        const report = tags?.get(TAG_HEALTH);
+        const isLoading = report !== undefined && parseHealthReport(report).loading.includes(node);
+        return [node, { weight, zone, application, isLoading, deployment: parseDeploymentTag(tags), tags }];
       }),
     );
     return this.#traits;

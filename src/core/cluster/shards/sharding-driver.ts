@@ -611,6 +611,7 @@ function isSameTraits(a: NodeTraits | undefined, b: NodeTraits): boolean {
     a?.weight === b.weight &&
     a.zone === b.zone &&
     a.application === b.application &&
+    a.isLoading === b.isLoading &&
     a.deployment?.name === b.deployment?.name &&
     a.deployment?.startedMs === b.deployment?.startedMs &&
     isSameTags(a.tags, b.tags)

@@ -167,7 +167,9 @@ export function toClusterFacts(picture: ClusterState): ClusterFacts {
   };
 }
 
-/** Lists the shards by owner, because neighboring shards have different owners. Each owner's `moved` shards are last. */
+/**
+ * Lists the shards by owner, because neighboring shards have different owners. Each owner's `moved` shards are last.
+ */
 export function shardsByOwner(
   { ownerOf, shardCount }: Pick<ShardMapState, 'ownerOf' | 'shardCount'>,
   moved: readonly number[],

@@ -1,7 +1,12 @@
 /** Tests the path from a node's view, through the messages to the console, to the console's cluster state. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { toClusterFacts, shardAt, withMessage } from '../../../../src/servers/console/view/cluster-state.ts';
+import {
+  toClusterFacts,
+  shardAt,
+  shardsByOwner,
+  withMessage,
+} from '../../../../src/servers/console/view/cluster-state.ts';
 import { diagnoseCluster } from '../../../../src/model/health/verdict.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { fakePicture, pictureOf } from './pictures.ts';
@@ -48,4 +53,9 @@ describe("the console's cluster state", () => {
     const facts = toClusterFacts(pictureOf({ ...view, members: view.members.filter(({ name }) => name !== 'n3') }));
     assert.deepEqual(facts.members.at(-1), { name: 'n3', status: '', isVoter: true, room: '', ailment: '' });
   });
+});
+
+it("the shard map's cells are grouped by owner, with the moved shards last, and without those of a resize", () => {
+  const map = { shardCount: 6, ownerOf: Uint16Array.of(2, 0, 2, 0, 0, 2, 1, 1) };
+  assert.deepEqual(shardsByOwner(map, [0, 3]), [1, 4, 3, 2, 5, 0]);
 });
