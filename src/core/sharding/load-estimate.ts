@@ -8,7 +8,9 @@ import type { ShardSettings } from '../../model/shard-settings.ts';
 import type { Sliced } from './slices.ts';
 import { sumCosts } from './spread.ts';
 
-/** The number of standard errors by which a shard, or an owner's part of the pool, must differ from the rest. */
+/** The number of standard errors by which one shard must stand out. It is high, because there are so many shards. */
+const OUTSTANDING = 6;
+/** The same for differences within the pool. */
 const SIGNIFICANT = 4;
 /** The same for an owner to be quiet. It is lower, because a mistake only delays moves. */
 const QUIET = 3;
@@ -42,7 +44,7 @@ export function* estimateShares(measurement: Measurement, ownerOf: Uint16Array, 
   for (let pass = 0; pass < POOL_PASSES && pool.mean > 0; pass++) {
     // The square root of a count has the same standard error, whatever the count is.
     const error = Math.sqrt(pool.noise / pool.mean) / 2;
-    pool = poolUpTo((Math.sqrt(pool.mean) + SIGNIFICANT * error) ** 2, measurement);
+    pool = poolUpTo((Math.sqrt(pool.mean) + OUTSTANDING * error) ** 2, measurement);
     yield 3 * shares.length;
   }
   const { limit, mean, noise } = pool;
@@ -58,7 +60,9 @@ export function* estimateShares(measurement: Measurement, ownerOf: Uint16Array, 
   yield 5 * shares.length;
   const spread = shares.reduce((sum, share, shard) => sum + (share - (expected[shard] as number)) ** 2, 0);
   const size = counts.reduce((sum, count) => sum + count, 0);
-  const isReal = spread > noise * (NOISE_MARGIN * size + SIGNIFICANT * Math.sqrt(2 * size));
+  // With fewer requests than shards, it is the requests that limit the evidence.
+  const evidence = noise > mean ** 2 ? (size * mean ** 2) / noise : size;
+  const isReal = spread > noise * size * (NOISE_MARGIN + SIGNIFICANT * Math.sqrt(2 / evidence));
   const trust = isReal ? 1 - (noise * size) / spread : 0;
   return expected.map((its, shard) => its + trust * ((shares[shard] as number) - its));
 }
