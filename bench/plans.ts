@@ -29,7 +29,7 @@ const OWN_BUILD = fileURLToPath(new URL('../..', import.meta.url));
 const PROBE = new URL('./lib/stall-probe.js', import.meta.url).href;
 const CASES = 'plain,standbys,avoid-half,costs,everything,resize';
 /** The time after which a case of the other build is given up. */
-const BESIDE_LIMIT_MS = 4_000;
+const BESIDE_LIMIT_MS = 20_000;
 const OWN_LIMIT_MS = 60_000;
 const OBSERVE_MS = 4_000;
 const AVOID = '0-32767=disk!=ssd';
@@ -46,8 +46,10 @@ async function measureCore(build: string, name: string, size: string, timeout: n
   const script = fileURLToPath(new URL('./lib/plan-cases.js', import.meta.url));
   try {
     const { stdout } = await run(process.execPath, [script, build, name, size], { timeout });
-    const { longestMs, reportMs, changeMs, failureMs } = JSON.parse(stdout) as Record<string, number>;
-    return [longestMs, reportMs, changeMs, failureMs].map((ms) => (ms ?? 0).toFixed(0).padStart(8)).join('');
+    const { longestMs, reportMs, changeMs, failureMs, proposalBytes } = JSON.parse(stdout) as Record<string, number>;
+    return [longestMs, reportMs, changeMs, failureMs, proposalBytes]
+      .map((ms) => (ms ?? 0).toFixed(0).padStart(8))
+      .join('');
   } catch (error) {
     if ((error as { readonly killed?: boolean }).killed !== true) throw error;
     return `    not finished in ${timeout / 1_000} s`;
@@ -55,7 +57,7 @@ async function measureCore(build: string, name: string, size: string, timeout: n
 }
 
 async function onCore(): Promise<void> {
-  const columns = '   stall  report  change failure';
+  const columns = '   stall  report  change failure   bytes';
   print(`case         nodes${columns}${flags.beside ? `  |${columns}` : ''}`);
   for (const name of (flags.cases || CASES).split(',')) {
     for (const size of (flags.sizes || '4,100,1000').split(',')) {

@@ -51,6 +51,8 @@ function readCpuMs(): number {
 
 class Leader {
   longestMs = 0;
+  /** The size of the last proposal. */
+  proposalBytes = 0;
   readonly #machine: Sharding;
   readonly #alive: Set<NodeId> = new Set(nodes.slice(1));
   readonly #inputs: ShardingInput[] = [];
@@ -80,9 +82,9 @@ class Leader {
   }
 
   /** Runs until the core has nothing left to do for a second. */
-  settle(): void {
+  settle(mapsMax: number = MAPS_MAX): void {
     const machine = this.#machine;
-    for (this.#maps = 0; this.#maps < MAPS_MAX; ) {
+    for (this.#maps = 0; this.#maps < mapsMax; ) {
       const input = this.#inputs.shift();
       if (input !== undefined) this.#step((effects) => machine.step(input, this.#now, effects));
       else if (machine.nextDeadline() > this.#now + 1_000) return;
@@ -108,10 +110,11 @@ class Leader {
     if (answer !== undefined && 'next' in answer) while (this.#time(() => core.runSlice(answer)) === undefined);
   }
 
+  /** Runs until the node's shards have new owners. */
   lose(node: NodeId): void {
     this.#alive.delete(node);
     this.#inputs.push({ kind: 'received', message: { kind: 'release', node, boot: 1 as Boot } });
-    this.settle();
+    this.settle(1);
   }
 
   #time<T>(act: () => T): T {
@@ -138,7 +141,10 @@ class Leader {
     if (command instanceof Error) throw command;
     this.#index += 1;
     this.#machine.step({ kind: 'applied', index: this.#index as LogIndex, term: TERM, command }, this.#now, effects);
-    if (command.kind === 'shardPropose') this.#renewAll();
+    if (command.kind === 'shardPropose') {
+      this.proposalBytes = entry.length;
+      this.#renewAll();
+    }
     if (command.kind === 'shardCommit') this.#maps += 1;
   }
 
@@ -165,4 +171,5 @@ const totals = [
   return readCpuMs() - startMs;
 });
 const [, reportMs, changeMs, failureMs] = totals;
-process.stdout.write(JSON.stringify({ longestMs: leader.longestMs, reportMs, changeMs, failureMs }));
+const { longestMs, proposalBytes } = leader;
+process.stdout.write(JSON.stringify({ longestMs, reportMs, changeMs, failureMs, proposalBytes }));

@@ -223,7 +223,7 @@ export class Coordinator {
       leaving: new Set([...(request.leaving ?? [])].filter(isLeft)),
     });
     const balancer = changed.balance === 'load' ? this.balancer : undefined;
-    const report = yield* explainPlan({ active, request: balancer?.guide(assumed, now) ?? assumed });
+    const report = yield* explainPlan({ active, request: balancer?.guide(assumed) ?? assumed });
     return report ?? { problem: 'no node would be left to take the shards' };
   }
 
@@ -249,8 +249,21 @@ export class Coordinator {
     this.#retryAppendIfDue(now);
     if (this.#inFlight !== undefined) return;
     if (this.#maps.pending !== undefined && this.#commitOrLeaveOut(now, effects)) return;
+    if (this.#planning?.isUrgent === false && this.#hasLostOwner(now, effects)) {
+      this.#planning = undefined;
+      this.#grants.noteChange();
+    }
     if (this.#planning !== undefined) this.#continuePlan(this.#planning, now, effects);
     if (this.#planning === undefined && this.#inFlight === undefined) this.#planIfChanged(now, effects);
+  }
+
+  /** A long plan for balance must not delay a failover. This is checked once for each slice. */
+  #hasLostOwner(now: number, effects: ShardingEffect[]): boolean {
+    const mayHaveChanged = this.#grants.hasChanged || now >= this.#candidatesChangeAt;
+    if (!mayHaveChanged || this.#planning?.done !== undefined || now < (this.#planning?.resumeAt ?? NEVER))
+      return false;
+    const { statuses } = this.#grants.candidates(this.#maps.active?.owners ?? [], now, effects);
+    return statuses.some((status) => status === 'gone' || status === 'leaving');
   }
 
   /** Starts, stops and drives placement by load (PL-10). A new set of shards needs a new measurement. */
@@ -513,7 +526,7 @@ export class Coordinator {
     this.#foundUnder ??= describeConditions(active?.owners ?? [], { traits: this.#traits, settings });
     const request = this.#markInherited(this.#planRequest({ ...candidates, settings, now, releasing }));
     if (request.isInherited !== true) this.#foundUnder = '';
-    if (this.balancer !== undefined) yield* this.balancer.prepare(request, now);
+    if (this.balancer !== undefined) yield* this.balancer.prepare(request);
     this.#lastRequest = request;
     if (this.#isPaused && mayKeep) return this.#maps.pending ?? active;
     const held = new Map<number, ReadonlySet<number>>();
@@ -523,7 +536,7 @@ export class Coordinator {
     }
     if (this.#unfinished !== undefined && this.#unfinished.conditions !== numberedConditionsOf(request))
       this.#unfinished = undefined;
-    const guided = this.balancer?.guide(request, now) ?? request;
+    const guided = this.balancer?.guide(request) ?? request;
     // If all nodes are excluded, the map is unchanged.
     const plan = (yield* planInSlices({ ...guided, goal: guided.goal ?? this.#unfinished?.goal, held })) ?? active;
     if (plan === undefined) return undefined;

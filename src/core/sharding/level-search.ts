@@ -12,6 +12,8 @@ import { forEachIndex, type Sliced } from './slices.ts';
 
 /** Levels that differ by less than this fraction are close enough, and a shard below it is small. */
 const CLOSE = 0.02;
+/** A shard above this fraction of the mean load is likely to block the descent. */
+const LARGE = 0.1;
 const ROUNDING = 1e-9;
 /** The work that one plan may spend on forced moves (slices.ts). */
 const FORCING_WORK = 2_000_000;
@@ -49,8 +51,8 @@ export class LevelSearch {
   #totalCost = 0;
   #shardCount = 0;
   #hasUnitCosts = true;
-  /** The changes since a shard was forced into `holding`, which must keep it. */
-  #attempt: { readonly holding: Holding; readonly changes: [Holding, number][] } | undefined;
+  /** The changes in the current attempt, and the holdings that must keep the shards that were forced into them. */
+  #attempt: { readonly forced: Set<Holding>; readonly changes: [Holding, number][] } | undefined;
   #work = 0;
   #workLeft = 0;
 
@@ -104,6 +106,8 @@ export class LevelSearch {
   *improve(work: number): Sliced<void> {
     this.#workLeft = work;
     yield* this.#descend();
+    while (this.#workLeft > 0 && (yield* this.#try(this.#separateLargeShards(), this.#rankLevels())))
+      yield* this.#descend();
     this.#workLeft = Math.min(this.#workLeft, FORCING_WORK);
     while (yield* this.#forceMove()) yield* this.#descend();
   }
@@ -146,7 +150,7 @@ export class LevelSearch {
 
   #canGive(holding: Holding, to: number, space: number): boolean {
     const { cost, allowed } = holding.group;
-    return holding.count > 0 && cost > 0 && cost < space && allowed[to] === 1 && holding !== this.#attempt?.holding;
+    return holding.count > 0 && cost > 0 && cost < space && allowed[to] === 1 && !this.#attempt?.forced.has(holding);
   }
 
   /** Returns the least busy target that can take a shard of `from`. */
@@ -196,7 +200,7 @@ export class LevelSearch {
           const lowest = ((this.#floors[to] as number) + holding.group.cost) / this.#weight(to);
           if (to === from || holding.group.allowed[to] === 0 || lowest > (levels[0] as number)) continue;
           if (this.#workLeft <= 0) return false;
-          if (yield* this.#tryMove(holding, to, levels)) return true;
+          if (yield* this.#try(this.#force(holding, to), levels)) return true;
         }
         this.#work += 3 * ascending.length;
         yield this.#takeWork();
@@ -205,13 +209,48 @@ export class LevelSearch {
     return false;
   }
 
-  /** Moves one shard and descends. Reverts all of that unless the result is clearly better than `before`. */
-  *#tryMove(from: Holding, to: number, before: readonly number[]): Sliced<boolean> {
-    const [holding, changes] = [this.#holding(from.group, to), [] as [Holding, number][]];
-    this.#attempt = { holding, changes };
+  /**
+   * Forces a shard from every target that has only large ones left to the target with the least load in large ones. A
+   * large cluster may have too many such targets to try them one at a time.
+   */
+  *#separateLargeShards(): Sliced<void> {
+    const small = (LARGE * this.#totalCost) / this.#open.length;
+    const large = this.#holdings.map((all) => all.filter(({ group, count }) => count > 0 && group.cost > small));
+    const bulk = large.map((own, target) =>
+      own.reduce((sum, { group, count }) => sum + count * group.cost, this.#floors[target] as number),
+    );
+    for (const from of this.#open) {
+      const [holding] = (large[from] as Holding[]).sort((a, b) => a.group.cost - b.group.cost);
+      if (holding === undefined || (bulk[from] as number) < (1 - CLOSE) * (this.loads[from] as number)) continue;
+      const { cost, allowed } = holding.group;
+      let [best, lowest] = [NONE, (1 - 2 * CLOSE) * this.#level(from)];
+      for (const to of this.#open) {
+        const level = ((bulk[to] as number) + cost) / this.#weight(to);
+        if (allowed[to] === 1 && level < lowest && this.#level(to) < (1 - 2 * CLOSE) * this.#level(from))
+          [best, lowest] = [to, level];
+      }
+      yield 3 * this.#open.length;
+      if (best === NONE) continue;
+      bulk[best] = (bulk[best] as number) + cost;
+      bulk[from] = (bulk[from] as number) - cost;
+      yield* this.#force(holding, best);
+    }
+  }
+
+  *#force(from: Holding, to: number): Sliced<void> {
+    const holding = this.#holding(from.group, to);
+    this.#attempt?.forced.add(holding);
     this.#change(from, -1);
     this.#change(holding, 1);
-    yield* this.#descend();
+    yield this.#takeWork();
+  }
+
+  /** Runs the forced moves and descends. Reverts all of that unless the levels are clearly better than `before`. */
+  *#try(moves: Sliced<void>, before: readonly number[]): Sliced<boolean> {
+    const changes: [Holding, number][] = [];
+    this.#attempt = { forced: new Set(), changes };
+    yield* moves;
+    if (changes.length > 0) yield* this.#descend();
     this.#attempt = undefined;
     const reliefs = this.#rankLevels().map((level, rank) => 1 - level / (before[rank] as number));
     const first = reliefs.find((relief) => Math.abs(relief) > ROUNDING) ?? 0;

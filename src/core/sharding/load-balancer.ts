@@ -2,7 +2,7 @@
  * Placement by load, on the leader (ownership.md PL-10 to PL-13). It turns the measured load into the planner's costs,
  * and decides when the planner may move shards between live owners:
  *
- * - After a change of the nodes or the rules, the planner spreads the shards by count, and corrects that for load.
+ * - After a change of the nodes or the rules, the planner spreads the shards once, as it always does.
  * - Otherwise, all shards stay, except for the moves of a trial plan that has shown a clear gain.
  *
  * Moves for load happen only in a *round*, which starts with a new measurement. An average that mixes the load before
@@ -16,12 +16,12 @@ import type { Owner, ShardMap } from '../../model/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../model/shard-settings.ts';
 import { formatList } from '../../model/text/lists.ts';
 import { rollingUpdate } from './deployments.ts';
-import { estimateShares, findQuietOwners, type Measurement, toCosts } from './load-estimate.ts';
+import { estimateShares, findQuietOwners, type Measurement, raiseToMedian, toCosts } from './load-estimate.ts';
 import { LoadMeter, SAMPLE_MS } from './load-meter.ts';
 import { type Estimate, LoadReceivers } from './load-receivers.ts';
 import { planGoal, type Relief, type TrialResult, tryPlan } from './load-trial.ts';
-import { conditionsOf, describeConditions, weightOf } from './plan-conditions.ts';
-import { countLoads, type Goal, type PlanRequest } from './planner.ts';
+import { conditionsOf, describeConditions, type Weighting, weightOf } from './plan-conditions.ts';
+import { costsOf, countLoads, type Goal, type PlanRequest } from './planner.ts';
 import { runSlice, SLICE_PAUSE_MS, type Sliced } from './slices.ts';
 import { sumCosts } from './spread.ts';
 import type { NodeTraits } from './targets.ts';
@@ -60,8 +60,8 @@ export class LoadBalancer {
   /** The moves that have been decided. They may take several maps. */
   #goal: Goal | undefined;
   #isSpreading = false;
-  /** Set while the map is assumed to be balanced only because this balancer found it that way. */
-  #inheritedAt: MonotonicMs | undefined;
+  /** The shares under which the map that this balancer found is balanced. They stand in for the first estimate. */
+  #inherited: { readonly at: MonotonicMs; readonly shares: Float64Array } | undefined;
   #trial: Trial | undefined;
   #isCorrectionDue = false;
   #sampleAt: MonotonicMs;
@@ -73,7 +73,7 @@ export class LoadBalancer {
     const nodes = active.owners.filter((_, owner) => counts[owner] !== 0);
     this.meter = new LoadMeter(active.shardCount, now);
     this.#spreadFor = describeConditions(nodes, { traits, settings });
-    this.#inheritedAt = now;
+    this.#inherited = { at: now, shares: assumeBalanced(active, { traits, settings }) };
     this.#sampleAt = now + SAMPLE_MS;
     this.#trialAt = now + 2 * TRIAL_MS;
   }
@@ -83,38 +83,29 @@ export class LoadBalancer {
   }
 
   /** Adds the costs and the permitted moves to a request. It has no side effects. */
-  guide(request: PlanRequest, now: MonotonicMs): PlanRequest {
+  guide(request: PlanRequest): PlanRequest {
     const { previous, shardCount, settings = DEFAULT_SHARD_SETTINGS } = request;
     if (previous === undefined || shardCount !== this.meter.shares.length) return request;
-    const estimate = this.#unevenEstimate();
-    // If any owner's reports are in doubt, the shards are spread by count, and only trials move them for load.
-    const isReliable =
-      estimate !== undefined &&
-      this.#impaired(request, now).length + this.#receivers.unproven(estimate, now).length === 0;
-    const measured = isReliable && { costs: toCosts(estimate.shares, settings) };
-    if (isUpdating(request)) return { ...request, ...measured };
-    const current = { owners: previous.owners, ownerOf: previous.ownerOf.subarray(0, shardCount) };
-    if (conditionsOf(request) === this.#spreadFor) return { ...request, ...measured, goal: this.#goal ?? current };
-    // The previous leader's failure must not undo its work, although this one has yet to measure anything.
-    if (this.#inheritedAt !== undefined && this.#estimate === undefined && this.#hasOnlyLostOwners(request, current))
-      return { ...request, costs: toCosts(assumeBalanced(current, request), settings), goal: current };
-    return { ...request, ...measured, startsByCount: true };
+    const shares = this.#sharesToSpread();
+    const guided = shares === undefined ? request : { ...request, costs: toCosts(shares, settings) };
+    if (conditionsOf(request) !== this.#spreadFor || isUpdating(request)) return { ...guided, startsByCount: true };
+    const goal = this.#goal ?? { owners: previous.owners, ownerOf: previous.ownerOf.subarray(0, shardCount) };
+    return { ...guided, goal };
   }
 
   /**
    * Called before the coordinator plans a map. If the nodes or the rules have changed, it decides all moves at once,
    * because a planner whose costs keep changing might never be done.
    */
-  *prepare(request: PlanRequest, now: MonotonicMs): Sliced<void> {
+  *prepare(request: PlanRequest): Sliced<void> {
     const conditions = conditionsOf(request);
     if (conditions === this.#spreadFor || request.previous === undefined) return;
-    const guided = this.guide(request, now);
     this.#spreadFor = undefined;
     this.#goal = undefined;
     this.#trial = undefined;
     this.#unchecked = undefined;
     if (request.isPaused === true || isUpdating(request) || request.shardCount !== this.meter.shares.length) return;
-    this.#goal = yield* planGoal(guided);
+    this.#goal = yield* planGoal(this.guide(request));
     if (this.#goal === undefined) return;
     this.#spreadFor = conditions;
     this.#isSpreading = true;
@@ -125,7 +116,8 @@ export class LoadBalancer {
   onPlanned(request: PlanRequest): void {
     // A spread that was held up starts again later.
     if (this.#isSpreading && findObstacle(request) !== undefined) this.#spreadFor = undefined;
-    if (this.#goal !== undefined && !this.#isSpreading) this.meter.restart();
+    // What a shard's former owner has reported says nothing about its new owner.
+    if (this.#goal !== undefined) this.meter.restart();
     this.#isSpreading = false;
     this.#goal = undefined;
   }
@@ -170,24 +162,20 @@ export class LoadBalancer {
     return { state: this.#state, nodes, hottest };
   }
 
-  #hasOnlyLostOwners(request: PlanRequest, { owners }: Goal): boolean {
-    const known = new Set(owners.map(({ node }) => node));
-    const hasNewcomer = request.candidates.some(({ node }) => !known.has(node) && weightOf(node, request) > 0);
-    return !hasNewcomer && describeConditions(owners, request) === this.#spreadFor;
-  }
-
-  /** Returns the estimate if it shows any difference between the shards. */
-  #unevenEstimate(): Estimate | undefined {
-    const shares = this.#estimate?.shares;
-    return shares?.some((share) => share !== shares[0]) === true ? this.#estimate : undefined;
+  /** Returns undefined if there is no evidence that the shards differ. */
+  #sharesToSpread(): Float64Array | undefined {
+    if (this.#estimate === undefined) return this.#inherited?.shares;
+    const { shares, map, weights } = this.#estimate;
+    if (shares.every((share) => share === shares[0])) return undefined;
+    return raiseToMedian(shares, map.ownerOf.subarray(0, shares.length), weights);
   }
 
   /** The previous leader may not have finished a spread, and with little load no trial would notice. */
   #doubtsInheritedMap(now: MonotonicMs): boolean {
     const isIdle = this.meter.total === 0 && this.#estimate === undefined;
-    if (now <= (this.#inheritedAt ?? now) + (isIdle ? INHERITED_MS.idle : INHERITED_MS.busy)) return false;
-    this.#inheritedAt = undefined;
-    if (this.#unevenEstimate() === undefined) this.#spreadFor = undefined;
+    if (now <= (this.#inherited?.at ?? now) + (isIdle ? INHERITED_MS.idle : INHERITED_MS.busy)) return false;
+    this.#inherited = undefined;
+    if (this.#sharesToSpread() === undefined) this.#spreadFor = undefined;
     return this.#spreadFor === undefined;
   }
 
@@ -219,12 +207,15 @@ export class LoadBalancer {
     measurement: Measurement,
     { request, active, now }: { readonly request: PlanRequest; readonly active: ShardMap; readonly now: MonotonicMs },
   ): Trial['steps'] {
-    const estimate = yield* this.#updateEstimate(measurement, active);
     const obstacle = findObstacle(request);
     if (obstacle !== undefined) this.#state = obstacle;
-    if (obstacle !== undefined || conditionsOf(request) !== this.#spreadFor) return undefined;
-    this.#receivers.forget(findBusyOwners(estimate, request), now);
+    // A spread that is held up needs the estimate and the weights from before the change.
+    if (conditionsOf(request) !== this.#spreadFor) return undefined;
+    const estimate = yield* this.#updateEstimate(measurement, active, request);
+    if (obstacle !== undefined) return undefined;
+    this.#receivers.forget(findBusyOwners(estimate), now);
     const reversal = this.#unchecked && this.#receivers.check(this.#unchecked, estimate, now);
+    if (reversal !== undefined) this.#estimate = this.#unchecked;
     this.#unchecked = undefined;
     if (reversal !== undefined) return reversal;
     const impaired = this.#impaired(request, now);
@@ -239,7 +230,7 @@ export class LoadBalancer {
     return undefined;
   }
 
-  *#updateEstimate(measurement: Measurement, map: ShardMap): Sliced<Estimate> {
+  *#updateEstimate(measurement: Measurement, map: ShardMap, request: PlanRequest): Sliced<Estimate> {
     const { owners } = map;
     const ownerOf = map.ownerOf.subarray(0, map.shardCount);
     const shares = yield* estimateShares(measurement, ownerOf, owners.length);
@@ -251,6 +242,7 @@ export class LoadBalancer {
     this.#estimate = {
       map,
       shares,
+      weights: owners.map(({ node }) => weightOf(node, request)),
       loads: sumCosts(ownerOf, measurement.shares, owners.length),
       error: Math.sqrt(noise / (this.#roundSamples(owners.length) / 4)),
       quiet: owners.flatMap(({ node }, owner) => (isQuiet[owner] === true ? [node] : [])),
@@ -287,17 +279,17 @@ export class LoadBalancer {
 }
 
 /** Returns the relative loads of the shards under which each owner has its weighted share. */
-function assumeBalanced({ owners, ownerOf }: Goal, request: PlanRequest): Float64Array {
-  const counts = countLoads(ownerOf, owners.length);
-  const loads = owners.map(({ node }, owner) => weightOf(node, request) / (counts[owner] as number));
-  return Float64Array.from(ownerOf, (owner) => loads[owner] as number);
+function assumeBalanced({ owners, ownerOf, shardCount }: ShardMap, weighting: Weighting): Float64Array {
+  const held = sumCosts(ownerOf, costsOf({ ...weighting, shardCount }), owners.length);
+  const loads = owners.map(({ node }, owner) => weightOf(node, weighting) / (held[owner] as number));
+  return new Float64Array(shardCount).map((_, shard) => loads[ownerOf[shard] as number] as number);
 }
 
 /** Returns the owners that report at least their weighted share of the load. */
-function findBusyOwners({ map, loads }: Estimate, request: PlanRequest): Set<NodeId> {
-  const total = map.owners.reduce((sum, { node }) => sum + weightOf(node, request), 0);
+function findBusyOwners({ map, loads, weights }: Estimate): Set<NodeId> {
+  const total = weights.reduce((sum, weight) => sum + weight, 0);
   const nodes = map.owners.map(({ node }) => node);
-  return new Set(nodes.filter((node, owner) => (loads[owner] as number) >= weightOf(node, request) / total));
+  return new Set(nodes.filter((_, owner) => (loads[owner] as number) >= (weights[owner] as number) / total));
 }
 
 /** Like the planner, it ignores excluded nodes. */

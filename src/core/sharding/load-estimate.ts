@@ -92,6 +92,24 @@ export function findQuietOwners(shares: Float64Array, ownerOf: Uint16Array, owne
   });
 }
 
+/**
+ * Scales up the shares of each owner that is below the median. It may be failing or saturated, which only a trial can
+ * check, so no other plan may rely on its spare capacity (PL-15).
+ */
+export function raiseToMedian(shares: Float64Array, ownerOf: Uint16Array, weights: readonly number[]): Float64Array {
+  const [loads, counts] = [sumCosts(ownerOf, shares, weights.length), sumCosts(ownerOf, undefined, weights.length)];
+  const levels = loads.flatMap((load, owner) => (load > 0 && weights[owner] ? [load / weights[owner]] : []));
+  levels.sort((a, b) => a - b);
+  // The lowest level is the most doubtful one, so it does not count.
+  const middle = levels[levels.length >> 1] ?? 0;
+  const median = (middle + (levels[(levels.length + 1) >> 1] ?? middle)) / 2;
+  return shares.map((share, shard) => {
+    const owner = ownerOf[shard] as number;
+    const [load, assumed] = [loads[owner] as number, median * (weights[owner] as number)];
+    return load === 0 ? assumed / (counts[owner] as number) : share * Math.max(1, assumed / load);
+  });
+}
+
 /** Scales the shares so that the shards without a cost in the settings have `AVERAGE_COST` on average. */
 export function toCosts(shares: Float64Array, { shardCosts }: ShardSettings): Uint32Array {
   const costs = new Uint32Array(shares.length);

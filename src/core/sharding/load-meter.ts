@@ -84,7 +84,7 @@ export class LoadMeter {
     this.samples = 0;
   }
 
-  /** Adds a sample. The first `memory` samples count equally, and older ones then fade exponentially. */
+  /** Adds a sample. The first `memory` samples, or two reports, count equally. Older ones then fade exponentially. */
   sample(now: MonotonicMs, map: ShardMap, memory: number): void {
     const blocks = this.#blocks?.map === map ? this.#blocks : this.#onMap(map, now);
     const current = this.#currentSenders(now);
@@ -92,7 +92,7 @@ export class LoadMeter {
     this.total = total;
     if (total === 0) this.#resumeAt = Math.max(this.#resumeAt, now + WARM_UP_MS);
     if (now < this.#resumeAt) return;
-    const weight = 1 / Math.min(++this.samples, memory);
+    const weight = 1 / Math.min(++this.samples, Math.max(memory, 2 * this.#samplesPerReport));
     const { shares } = this;
     const latest = new Float64Array(shares.length);
     this.#samplesPerReport *= 1 - weight;

@@ -20,6 +20,8 @@ export interface Estimate {
   readonly map: ShardMap;
   /** Each shard's estimated share of the demand. */
   readonly shares: Float64Array;
+  /** Each owner's weight at the time. */
+  readonly weights: readonly number[];
   /** Each owner's measured share of the load. */
   readonly loads: readonly number[];
   /** The standard error of a measured share, divided by the share's square root. */

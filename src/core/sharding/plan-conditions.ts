@@ -4,7 +4,7 @@ import { parseSelector } from '../../model/node-selector.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../model/shard-settings.ts';
 import type { PlanRequest } from './planner.ts';
 
-type Weighting = Pick<PlanRequest, 'traits' | 'settings'>;
+export type Weighting = Pick<PlanRequest, 'traits' | 'settings'>;
 
 export function weightOf(node: NodeId, { traits, settings = DEFAULT_SHARD_SETTINGS }: Weighting): number {
   return settings.excluded.includes(node) ? 0 : (settings.nodeWeights.get(node) ?? traits?.get(node)?.weight ?? 1);

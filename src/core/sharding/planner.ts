@@ -62,7 +62,7 @@ export interface PlanRequest {
   readonly costs?: Uint32Array;
   /** The nodes whose load is unknown. They neither gain nor lose shards because of `costs` (PL-15). */
   readonly unmeasured?: ReadonlySet<NodeId>;
-  /** If true, the shards are first balanced without `costs`, which then only correct the result (PL-11). */
+  /** If true, nodes without shards first get their share by count, and `costs` only correct the result (PL-11). */
   readonly startsByCount?: boolean;
   /** The shards that it covers go to these owners if the rules allow it, and do not move for balance otherwise. */
   readonly goal?: Goal | undefined;
@@ -247,13 +247,24 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread
   yield section.count * (1 + former.standbys.length);
   const goal = request.goal && goalTargets(request.goal, section, targets);
   const isUpdating = context.isUpdating && section.baseBefore >= 0;
-  const common = { targets, ...former, goal, isUpdating, isInherited: request.isInherited === true };
+  // A pause or a rolling update forbids the moves that would follow, and a live owner can hand its shards over.
+  const promotes = !(isUpdating || request.isPaused === true) || hasDeadOwner(context);
+  const common = { targets, ...former, goal, isUpdating, promotes, isInherited: request.isInherited === true };
   // During a resize, costs and rules apply only to the old set of shards.
   if (section.base > 0) return yield* spreadShards({ ...common, rules: DEFAULT_SHARD_SETTINGS, stages: [{}] });
   const byCount = settings.shardCosts.length > 0 ? { costs: costsOf({ shardCount: section.count, settings }) } : {};
   const stages =
-    request.costs === undefined ? [byCount] : request.startsByCount === true ? [byCount, request] : [request];
+    request.costs === undefined
+      ? [byCount]
+      : request.startsByCount === true
+        ? [{ ...byCount, isForNewcomers: true }, request]
+        : [request];
   return yield* spreadShards({ ...common, rules: settings, stages });
+}
+
+function hasDeadOwner({ request, previous }: SpreadContext): boolean {
+  const live = new Set(request.candidates.map(({ node }) => node));
+  return previous.owners.some(({ node }, i) => !(live.has(node) || request.pinned.has(i) || request.leaving?.has(i)));
 }
 
 /** Returns the target of each of the section's shards in the goal, if the goal covers them. */

@@ -22,6 +22,8 @@ export interface SpreadRequest {
   /** Each stage balances the result of the one before. */
   readonly stages: readonly Stage[];
   readonly isUpdating: boolean;
+  /** Whether the shards of an owner that is gone or leaving go to their standbys, even beyond the shares. */
+  readonly promotes: boolean;
   readonly isInherited: boolean;
 }
 
@@ -30,6 +32,8 @@ interface Stage {
   readonly costs?: Uint32Array;
   /** The nodes that take no part in balancing. */
   readonly unmeasured?: ReadonlySet<NodeId>;
+  /** If true, only the nodes without shards get any. */
+  readonly isForNewcomers?: boolean;
 }
 
 export interface Spread {
@@ -48,16 +52,23 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
   const { fixed, kept, promoted, successors, movable } = yield* applyRules(request, allowedFor);
   const isRestricted = allowed.some((set) => targets.some(({ kind }, i) => kind === 'candidate' && set[i] === 0));
   const keepsShards = request.isUpdating || request.goal !== undefined;
-  const mode = { keepsShards, isUrgent: before.includes(NO_STANDBY), isInherited: request.isInherited };
+  // In a rolling update, a target that the rules force above its share passes other shards on.
+  const balances = !keepsShards || (isRestricted && request.goal === undefined && kept.includes(NO_STANDBY));
+  const mode = { balances, isUrgent: before.includes(NO_STANDBY), isInherited: request.isInherited };
   let ownerOf = keepsShards ? kept : promoted;
-  for (const { costs, unmeasured } of keepsShards ? request.stages.slice(-1) : request.stages) {
+  for (const { costs, unmeasured, isForNewcomers } of keepsShards ? request.stages.slice(-1) : request.stages) {
     const [floors, held] = [sumCosts(fixed, costs, targets.length), sumCosts(ownerOf, costs, targets.length)];
     const total = costs?.reduce((sum, cost) => sum + cost, 0) ?? count;
     const fair = computeShares({ weights: targets.map(({ weight }) => weight), floors, total });
-    const shares = keepsShards ? sharesInUpdate(targets, { fair, held }) : fair;
+    const usual = keepsShards ? sharesInUpdate(targets, { fair, held }) : fair;
+    const shares = isForNewcomers ? sharesWithNewcomers({ fair, held, floors, total }) : usual;
+    if (shares === undefined) continue;
     yield 2 * count;
     if (costs !== undefined || isRestricted) {
-      const weights = targets.map(({ pair, weight }) => (unmeasured?.has(pair.node) === true ? 0 : weight));
+      const weights = targets.map(({ pair, weight }, i) => {
+        if (weight === 0 || unmeasured?.has(pair.node) === true) return 0;
+        return shares === fair ? weight : (shares[i] as number);
+      });
       const columns = { before: promoted, start: ownerOf, standbys, costs, movable };
       ownerOf = yield* spreadByWeight({ ...columns, allowedFor, weights, floors, shares, ...mode });
       continue;
@@ -70,6 +81,18 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
     yield count * (1 + standbys.length);
   }
   return { ownerOf, successors };
+}
+
+/** Takes the newcomers' shares from all other targets in proportion. Returns undefined if there are no newcomers. */
+function sharesWithNewcomers(
+  given: Record<'fair' | 'held' | 'floors', readonly number[]> & { readonly total: number },
+): number[] | undefined {
+  const { fair, held, floors, total } = given;
+  const weights = fair.map((share, i) => (held[i] === floors[i] ? Math.max(0, share - (floors[i] as number)) : 0));
+  const part = weights.reduce((sum, share) => sum + share, 0) / total;
+  if (part === 0) return undefined;
+  const kept = held.map((load, i) => Math.max(floors[i] as number, Math.ceil(load * (1 - part))));
+  return computeShares({ weights, floors: kept, total });
 }
 
 /** The owners that follow from the rules alone. Each of the first three columns adds to the one before. */
@@ -104,7 +127,7 @@ function* applyRules(request: SpreadRequest, allowedFor: (shard: number) => Uint
       const allowed = allowedFor(shard);
       order[movableCount++] = shard;
       target = firstAllowed(choices, shard, allowed);
-      if (kind !== 'candidate') successors[shard] = firstAllowed(standbys, shard, allowed);
+      if (kind !== 'candidate' && request.promotes) successors[shard] = firstAllowed(standbys, shard, allowed);
     }
     kept[shard] = target;
     promoted[shard] = target === NO_STANDBY ? (successors[shard] as number) : target;

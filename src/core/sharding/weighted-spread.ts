@@ -33,8 +33,8 @@ export interface WeightedSpread {
   readonly floors: readonly number[];
   /** Each target's load if shards could be divided, and could go anywhere. */
   readonly shares: readonly number[];
-  /** If true, only the shards without an owner in `start` are placed, in order to reach the shares. */
-  readonly keepsShards: boolean;
+  /** If false, only the shards without an owner in `start` are placed. */
+  readonly balances: boolean;
   /** Whether shards are waiting for this plan because their owner is gone. */
   readonly isUrgent: boolean;
   readonly isInherited: boolean;
@@ -42,16 +42,16 @@ export interface WeightedSpread {
 
 /** Returns the target of each shard. */
 export function* spreadByWeight(spread: WeightedSpread): Sliced<Uint16Array> {
-  const { before, start, standbys, shares, keepsShards } = spread;
+  const { before, start, standbys, shares, balances } = spread;
   const isComplete = !start.includes(NO_STANDBY);
-  if (isComplete && keepsShards) return start;
+  if (isComplete && !balances) return start;
   const groups = yield* groupShards(spread);
-  const search = new LevelSearch(keepsShards ? shares : spread.weights, spread.floors);
+  const search = new LevelSearch(spread.weights, spread.floors);
   for (const group of groups) yield* search.add(group, { start, before });
   const loads = [...search.loads];
   if (isComplete && loads.every((load, i) => Math.abs(load - (shares[i] as number)) < 1 - ROUNDING)) return start;
   for (const group of groups) yield* search.placeUnowned(group);
-  if (!keepsShards) yield* search.improve(spread.isUrgent ? SEARCH_WORK.urgent : SEARCH_WORK.otherwise);
+  if (balances) yield* search.improve(spread.isUrgent ? SEARCH_WORK.urgent : SEARCH_WORK.otherwise);
   const isClose = (load: number, i: number): boolean =>
     Math.abs(load - (search.loads[i] as number)) <=
     Math.max(TOLERANCE * (search.loads[i] as number), search.averageCost);

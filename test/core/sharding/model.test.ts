@@ -140,6 +140,8 @@ function overlapsAfterPartition(seed: number, mistake: ApplicationMistake | unde
   const application = new Application(timeline, member, 1, mistake, () => undefined);
   timeline.runUntil(3_000);
   for (const voter of voters) network.cut(member.name, voter);
+  // With one node fewer, this one does not get the same shards back.
+  cluster.kill(cluster.members().find((other) => !other.isVoter && other !== member) as Member);
   timeline.runUntil(4_300);
   network.heal();
   const others = cluster.members().filter((other) => other !== member);

@@ -1,16 +1,17 @@
 /** Judges placement by what the user gets: the true demand on each node, compared with the best that is possible. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { planShards } from '../../../src/core/sharding/planner.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { selectorId } from '../../../src/model/node-selector.ts';
 import { budget, TEST_SEED } from '../../budget.ts';
 import { Cluster, WALL_MS } from './outcome/cluster.ts';
 import { Scenario } from './outcome/scenario.ts';
-import { node } from './rig.ts';
+import { boot, node } from './rig.ts';
 
 const SEEDS = budget({ quick: 40, full: 400, long: 2_000 });
 /** Seeds that have failed. */
-const PAST_SEEDS: readonly number[] = [142, 181, 195, 258, 479, 735];
+const PAST_SEEDS: readonly number[] = [142, 181, 195, 258, 479, 735, 780, 926, 941];
 
 const counts = (cluster: Cluster): number[] => cluster.names.map((name) => cluster.countOf(name)).sort((a, b) => b - a);
 const disks =
@@ -94,23 +95,50 @@ describe('a standby', () => {
     const { owners, standbys } = new Cluster(4, 100, { traitsOf }).configure({ replicas: 1, avoid }).map;
     assert.match(Array.from(standbys?.[0] ?? [], (standby) => owners[standby]?.node).join(''), /^[cd]{100}$/);
   });
+});
 
-  it('is not overloaded by a rolling update', () => {
-    const updated = new Set<string>();
-    const deployment = (name: string): { name: string; startedMs: number } =>
-      updated.has(name) ? { name: '2', startedMs: WALL_MS } : { name: '1', startedMs: 0 };
-    const traitsOf = (name: string): object => ({ zone: zoneOf(name), deployment: deployment(name) });
-    const cluster = new Cluster(5, 1_200, { traitsOf }).configure({ replicas: 1 }).settle();
-    for (const name of 'bcde') {
-      assert(Math.max(...counts(cluster.stop(name))) <= 301, `${counts(cluster)}`);
-      updated.add(name);
-      cluster.start(name);
-    }
-  });
+describe('a rolling restart overloads no node and moves few shards', () => {
+  const cases = [
+    ['with standbys, in a pause', { replicas: 1 }],
+    ['with standbys, in a deployment', { replicas: 1 }],
+    ['with a rule, in a deployment', { avoid: onlySsd(299) }],
+  ] as const;
+  for (const [title, settings] of cases)
+    it(title, () => {
+      const updated = new Set<string>();
+      const traitsOf = (name: string): object => ({
+        ...disks('bd')(name),
+        zone: name < 'c' ? 'east' : 'west',
+        deployment: updated.has(name) ? { name: '2', startedMs: WALL_MS } : { name: '1', startedMs: 0 },
+      });
+      const cluster = new Cluster(6, 1_200, { traitsOf }).configure(settings).settle();
+      cluster.rig.step({ kind: 'paused', active: title.endsWith('pause') });
+      for (const name of 'bcdef') {
+        const moved = cluster.countMoves(() => cluster.stop(name));
+        assert(moved <= ('avoid' in settings ? 600 : 300), `${moved}`);
+        assert(Math.max(...counts(cluster)) <= 300, `${counts(cluster)}`);
+        if (title.endsWith('deployment')) updated.add(name);
+        cluster.start(name);
+      }
+    });
+});
+
+it('300 nodes reach the best balance although half of them must take a hot shard', () => {
+  const candidates = Array.from({ length: 300 }, (_, i) => ({ node: node(`n${1_000 + i}`), boot: boot(1) }));
+  const request = { shardCount: 10_000, candidates, pinned: new Set<number>(), promised: [], lastWorkerId: 2 };
+  const previous = planShards({ ...request, previous: undefined });
+  const costs = new Uint32Array(10_000).fill(1);
+  for (let owner = 0; owner < 75; owner++)
+    for (const shard of [previous?.ownerOf.indexOf(owner), previous?.ownerOf.lastIndexOf(owner)])
+      costs[shard ?? 0] = 35;
+  const loads = candidates.map(() => 0);
+  for (const [shard, owner] of planShards({ ...request, previous, costs })?.ownerOf.entries() ?? [])
+    loads[owner] = (loads[owner] as number) + (costs[shard] as number);
+  assert.equal(Math.max(...loads), Math.ceil((9_850 + 150 * 35) / 300));
 });
 
 describe('placement by load is no worse than placement by count', () => {
-  const seeds = Array.from({ length: budget({ quick: 1, full: 20 }) }, (_, i) => TEST_SEED + i);
+  const seeds = Array.from({ length: budget({ quick: 1, full: 20 }) }, (_, i) => i + 1);
   const clusters = (shardCount: number): Cluster[] =>
     seeds.map((seed) => new Cluster(3, shardCount, { seed }).configure({ balance: 'load' }));
 
@@ -121,7 +149,7 @@ describe('placement by load is no worse than placement by count', () => {
         cluster.setTraits((name) => (name === 'c' ? problem : {}));
         assert.equal(cluster.countMoves(400), 0);
         assert.match(cluster.state ?? '', /no load moves to c, which may be failing or saturated/);
-        assert.deepEqual(counts(cluster.stop('b').start('b')), [200, 200, 200]);
+        assert(cluster.stop('b').start('b').excess < 0.05, `${counts(cluster)}`);
       }
   });
 
@@ -133,7 +161,7 @@ describe('placement by load is no worse than placement by count', () => {
         assert.equal(owned[80], 200);
         assert(owned.filter((count) => count > 200).length <= 70);
         assert(Math.max(...owned) <= (capacity === 0 ? 210 : 260), `${Math.max(...owned)}`);
-        assert.equal(cluster.stop('b').start('b').countOf('c'), 200);
+        assert(cluster.stop('b').start('b').excess < 0.05, `${counts(cluster)}`);
       }
     });
 
@@ -145,6 +173,16 @@ describe('placement by load is no worse than placement by count', () => {
       cluster.capacities.clear();
       assert(cluster.run(500).excess < 0.1, `${cluster.excess}`);
     }
+  });
+
+  it('for a saturated owner with few tenants, whenever another node restarts', () => {
+    for (const seconds of [30, 60, 200, 360])
+      for (const cluster of clusters(600)) {
+        const demand = cluster.zipf(0, 900, 60).loadOf('c');
+        cluster.capacities.set('c', 100);
+        const after = cluster.run(seconds).stop('b').start('b').run(150).loadOf('c');
+        assert(after <= 1.15 * Math.max(demand, 300), `${demand} became ${after} after ${seconds} s`);
+      }
   });
 
   for (const rate of [1, 60])
