@@ -8,14 +8,19 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { FunkNode, formatEndpoint, type NodeOptions } from 'funknode';
-import { type ClusterReader, openClusterReader, shardFetch, shardOfString } from 'funknode/client';
+import { type ClusterReader, openClusterReader, shardFetch } from 'funknode/client';
 
 const HOST = '127.0.0.1';
 const KEYS = ['apple', 'banana', 'cherry', 'date', 'elder', 'fig'];
 /** The overall timeout. The example usually takes five seconds. */
 const signal = AbortSignal.timeout(120_000);
 
-const common: NodeOptions = { clusterName: `clients-${process.pid}`, interface: HOST, inMemory: true };
+const common: NodeOptions = {
+  clusterName: `clients-${process.pid}`,
+  shardHash: 'murmur3',
+  interface: HOST,
+  inMemory: true,
+};
 
 interface Service {
   readonly node: FunkNode;
@@ -41,7 +46,7 @@ function handleRequest(node: FunkNode, request: IncomingMessage, response: Serve
     response.writeHead(400).end('the URL is malformed');
     return;
   }
-  const shard = shardOfString(key, node.shards.count);
+  const shard = node.shardOf(key);
   if (node.owns(shard) !== undefined) {
     response.end(node.id);
     return;
@@ -85,11 +90,11 @@ async function waitForServices(reader: ClusterReader, count: number): Promise<vo
 }
 
 /** Requests each key from its owner, and returns the nodes that responded. */
-async function requestAllKeys(web: ReturnType<typeof shardFetch>): Promise<Set<string>> {
+async function requestAllKeys(reader: ClusterReader, web: ReturnType<typeof shardFetch>): Promise<Set<string>> {
   const owners = new Set<string>();
   for (const key of KEYS) {
     const response = await web.fetch(`/${encodeURIComponent(key)}`, {
-      shardOf: (shardCount) => shardOfString(key, shardCount),
+      shardOf: () => reader.shardOf(key),
       signal,
     });
     if (!response.ok) throw new Error(`the request for ${key} failed with status ${response.status}`);
@@ -114,12 +119,12 @@ const stopObserving = reader.observeEndpoints(
 
 const b = await startService({ nodeId: 'b', join: addressOf(a, 'ep.serf') });
 await waitForServices(reader, 2);
-const ownersBefore = await requestAllKeys(web);
+const ownersBefore = await requestAllKeys(reader, web);
 console.log(`client: ${ownersBefore.size} nodes responded`);
 
 // Stop the node that the client is watching. The client switches to the other one.
 await stopService(a);
-const ownersAfter = await requestAllKeys(web);
+const ownersAfter = await requestAllKeys(reader, web);
 console.log(`client: ${ownersAfter.size} node served all requests`);
 
 stopObserving();

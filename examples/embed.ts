@@ -9,7 +9,12 @@ import { filter, firstValueFrom, timeout } from 'rxjs';
 const SHARD = 4711;
 const STEP_TIMEOUT_MS = 20_000;
 
-const common: NodeOptions = { clusterName: `embed-${process.pid}`, interface: '127.0.0.1', inMemory: true };
+const common: NodeOptions = {
+  clusterName: `embed-${process.pid}`,
+  shardHash: 'murmur3',
+  interface: '127.0.0.1',
+  inMemory: true,
+};
 
 /** Formats the number of shards per owner, as in `a 5000, b 5000`. */
 function formatShares({ owners, ownerOf }: ShardMap): string {

@@ -6,12 +6,17 @@ import { createServer, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import express from 'express';
 import { FunkNode } from 'funknode';
-import { HttpRouting, ShardRouter, shardOfString } from 'funknode/routing';
+import { HttpRouting, ShardRouter } from 'funknode/routing';
 
 /** Longer than a load balancer takes to remove this server, and than an idle connection stays open (5 to 6 s). */
 const DRAIN_MS = 10_000;
 const port = Number(process.env['PORT'] ?? 8080);
-const node = new FunkNode({ clusterName: 'express', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
+const node = new FunkNode({
+  clusterName: 'express',
+  shardHash: 'murmur3',
+  zeroconf: true,
+  interface: process.env['NIC'] ?? '127.0.0.1',
+});
 await node.start();
 
 // Middleware and handlers run only on the owner.
@@ -21,12 +26,13 @@ app.post('/users/:id/visits', (request, response) => {
 });
 
 /** Requests without a user ID are served by the node that receives them. */
-function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>, shardCount: number): number | undefined {
+function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>): number | undefined {
   const id = /^\/users\/([^/?]+)/i.exec(url)?.[1];
-  return id === undefined ? undefined : shardOfString(decodeURIComponent(id), shardCount);
+  return id === undefined ? undefined : router.shardOf(decodeURIComponent(id));
 }
 
-const routing = new HttpRouting(new ShardRouter(node, { service: 'users' }));
+const router = new ShardRouter(node, { service: 'users' });
+const routing = new HttpRouting(router);
 const server = createServer(routing.handler(shardOf, (request, response) => app(request, response)));
 
 async function shutDown(drainMs: number): Promise<void> {

@@ -6,22 +6,28 @@ import { createServer, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import Fastify from 'fastify';
 import { FunkNode } from 'funknode';
-import { HttpRouting, ShardRouter, shardOfString } from 'funknode/routing';
+import { HttpRouting, ShardRouter } from 'funknode/routing';
 
 /** Longer than a load balancer takes to remove this server, and than an idle connection stays open (5 to 6 s). */
 const DRAIN_MS = 10_000;
 const port = Number(process.env['PORT'] ?? 8080);
-const node = new FunkNode({ clusterName: 'fastify', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
+const node = new FunkNode({
+  clusterName: 'fastify',
+  shardHash: 'murmur3',
+  zeroconf: true,
+  interface: process.env['NIC'] ?? '127.0.0.1',
+});
 await node.start();
 
 /** Requests without a user ID are served by the node that receives them. */
-function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>, shardCount: number): number | undefined {
+function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>): number | undefined {
   const id = /^\/users\/([^/?]+)/.exec(url)?.[1];
-  return id === undefined ? undefined : shardOfString(decodeURIComponent(id), shardCount);
+  return id === undefined ? undefined : router.shardOf(decodeURIComponent(id));
 }
 
 // The router wraps Fastify's request handler, so hooks and body parsers run only on the owner.
-const routing = new HttpRouting(new ShardRouter(node, { service: 'users' }));
+const router = new ShardRouter(node, { service: 'users' });
+const routing = new HttpRouting(router);
 const app = Fastify({
   serverFactory: (handler) => createServer(routing.handler(shardOf, (request, response) => handler(request, response))),
 });

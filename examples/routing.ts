@@ -9,13 +9,18 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { FunkNode, formatEndpoint, type NodeOptions, type ShardId } from 'funknode';
-import { HttpRouting, type Ownership, ShardRouter, shardOfString } from 'funknode/routing';
+import { HttpRouting, type Ownership, ShardRouter } from 'funknode/routing';
 
 const HOST = '127.0.0.1';
 const STEP_TIMEOUT_MS = 20_000;
 const NAMES = ['ada', 'grace', 'edsger', 'barbara'];
 
-const common: NodeOptions = { clusterName: `routing-${process.pid}`, interface: HOST, inMemory: true };
+const common: NodeOptions = {
+  clusterName: `routing-${process.pid}`,
+  shardHash: 'murmur3',
+  interface: HOST,
+  inMemory: true,
+};
 
 /**
  * Extracts and decodes the name from a `/<name>` URL, so that `ann@x.com` and `ann%40x.com` have the same owner. If
@@ -44,10 +49,11 @@ class CounterService {
 
   async start(): Promise<void> {
     await this.node.start();
-    this.#router = new ShardRouter(this.node, { service: 'counter' });
-    this.#routing = new HttpRouting(this.#router);
+    const router = new ShardRouter(this.node, { service: 'counter' });
+    this.#router = router;
+    this.#routing = new HttpRouting(router);
     const handler = this.#routing.handler(
-      ({ url = '/' }, shardCount) => shardOfString(nameOf(url), shardCount),
+      ({ url = '/' }) => router.shardOf(nameOf(url)),
       ({ url = '/' }, response, ownership) => {
         // Only a request without a shard has no ownership.
         if (ownership === undefined) response.writeHead(404).end();

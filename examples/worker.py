@@ -31,14 +31,38 @@ async def run_job(tenant, token):
     await asyncio.sleep(JOB_SECONDS)
 
 
-def shard_of(key, shard_count):
-    """Returns the shard for a text key: the CRC-64/ISO of its UTF-8 encoding, modulo the number of shards."""
+def shard_of(key, shard_count, shard_hash):
+    """Returns the shard for a text key. Nodes before version 0.6.0 send no hash, and use crc64."""
+    if shard_hash == "murmur3":
+        return murmur3(key.encode()) * shard_count >> 32
+    if shard_hash in ("crc64", ""):
+        return crc64(key.encode()) % shard_count
+    raise ValueError(f"this worker does not implement the cluster's shard hash, {shard_hash}")
+
+
+def murmur3(data):
+    """MurmurHash3 (x86, 32 bits, seed 0). With the mmh3 package, this is `mmh3.hash(data, signed=False)`."""
+    mask = 0xFFFF_FFFF
+    state = 0
+    for start in range(0, len(data), 4):
+        word = int.from_bytes(data[start : start + 4], "little") * 0xCC9E_2D51 & mask
+        state ^= (word << 15 | word >> 17) * 0x1B87_3593 & mask
+        if start + 4 <= len(data):
+            state = ((state << 13 | state >> 19) * 5 + 0xE654_6B64) & mask
+    state ^= len(data)
+    state = (state ^ state >> 16) * 0x85EB_CA6B & mask
+    state = (state ^ state >> 13) * 0xC2B2_AE35 & mask
+    return state ^ state >> 16
+
+
+def crc64(data):
+    """CRC-64/ISO, as in Go's hash/crc64."""
     crc = 0xFFFF_FFFF_FFFF_FFFF
-    for byte in key.encode():
+    for byte in data:
         crc ^= byte
         for _ in range(8):
             crc = (crc >> 1) ^ (0xD800_0000_0000_0000 if crc & 1 else 0)
-    return (crc ^ 0xFFFF_FFFF_FFFF_FFFF) % shard_count
+    return crc ^ 0xFFFF_FFFF_FFFF_FFFF
 
 
 def now_ms():
@@ -60,6 +84,7 @@ class Attachment:
         )
         self.stream = own(self.outgoing())
         self.shard_count = 0
+        self.shard_hash = ""
         # A shard is identified by (shard_count, number), because there are two sets during a resize.
         self.tokens = {}  # The fencing token of each shard on which jobs may start.
         self.releasing = {}  # The same for the shards that are being released.
@@ -101,6 +126,7 @@ class Attachment:
             self.on_lease(response.lease)
         elif kind == "layout":
             self.shard_count = response.layout.shard_count
+            self.shard_hash = response.layout.shard_hash
         elif kind == "acquire":
             self.tokens.update(shards_in(response.acquire))
         elif kind == "release":
@@ -132,7 +158,7 @@ class Attachment:
         if not self.tokens or not self.has_lease():
             return
         for tenant in TENANTS:
-            shard = (self.shard_count, shard_of(tenant, self.shard_count))
+            shard = (self.shard_count, shard_of(tenant, self.shard_count, self.shard_hash))
             if shard in self.tokens and tenant not in self.jobs:
                 task = asyncio.create_task(self.job(tenant, shard))
                 task.add_done_callback(lambda _, tenant=tenant: self.on_job_ended(tenant))

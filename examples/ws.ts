@@ -6,14 +6,19 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode } from 'funknode';
-import { HttpRouting, ShardRouter, shardOfString } from 'funknode/routing';
+import { HttpRouting, ShardRouter } from 'funknode/routing';
 import { type WebSocket, WebSocketServer } from 'ws';
 
 const SERVICE_RESTART = 1012;
 /** Longer than a load balancer takes to remove this server. */
 const DRAIN_MS = 10_000;
 const port = Number(process.env['PORT'] ?? 8080);
-const node = new FunkNode({ clusterName: 'ws', zeroconf: true, interface: process.env['NIC'] ?? '127.0.0.1' });
+const node = new FunkNode({
+  clusterName: 'ws',
+  shardHash: 'murmur3',
+  zeroconf: true,
+  interface: process.env['NIC'] ?? '127.0.0.1',
+});
 await node.start();
 
 const roomOf = ({ url = '' }: Pick<IncomingMessage, 'url'>): string => decodeURIComponent(url.split('?')[0] ?? '');
@@ -35,13 +40,14 @@ function join(room: string, socket: WebSocket, ownershipEnded: AbortSignal | und
   });
 }
 
-const routing = new HttpRouting(new ShardRouter(node, { service: 'rooms' }));
+const router = new ShardRouter(node, { service: 'rooms' });
+const routing = new HttpRouting(router);
 const server = createServer((_request, response) => response.writeHead(426).end());
 server.listen(port, node.config.interface.address);
 server.on(
   'upgrade',
   routing.upgrade(
-    (request, shardCount) => shardOfString(roomOf(request), shardCount),
+    (request) => router.shardOf(roomOf(request)),
     (request, socket, head, ownership) =>
       sockets.handleUpgrade(request, socket, head, (client) => join(roomOf(request), client, ownership?.signal)),
   ),

@@ -105,6 +105,8 @@ export {
   shardOfInteger,
   shardOfString,
 } from './model/shard-functions.ts';
+export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shard-hash.ts';
+export type { ShardHash } from './model/shard-map.ts';
 export type { Owner, ShardMap } from './model/shard-map.ts';
 export type { ShardRange } from './model/shard-settings.ts';
 export {

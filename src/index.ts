@@ -79,7 +79,9 @@ export {
   shardOfInteger,
   shardOfString,
 } from './model/shard-functions.ts';
-export type { ShardKey, ShardNumbering, ShardReadings } from './node/library/shard-api.ts';
+export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shard-hash.ts';
+export type { ShardHash } from './model/shard-map.ts';
+export type { ShardReadings } from './node/library/shard-api.ts';
 export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv.ts';
 export {
   type AcquiredShard,

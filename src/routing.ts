@@ -15,6 +15,7 @@ export {
   shardOfInteger,
   shardOfString,
 } from './model/shard-functions.ts';
+export { NoShardMapError, type ShardKey, type ShardNumbering } from './model/shard-hash.ts';
 export type { Ownership } from './model/shard-map.ts';
 export {
   GrpcRouting,

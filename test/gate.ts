@@ -83,6 +83,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/lost-writes',
   'e2e/shard-writers',
   'e2e/own-shards',
+  'e2e/shard-hash',
   'client/host-names',
   'e2e/secured',
   'e2e/backup',

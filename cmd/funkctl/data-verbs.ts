@@ -19,10 +19,11 @@ export function addDataVerbs(funkctl: Command): void {
   addShardVerbs(funkctl);
   verb(funkctl, 'owner', "find a key's shard and the node that owns it")
     .summary("find a key's shard and its owner")
-    .argument('<key>', 'the key, as the service passes it to shardOfString')
-    .action(async (key: string, _options, command) => {
+    .argument('<key>', 'the key, as the service passes it to shardOf')
+    .option('--integer', 'hash the key as an integer instead of as text')
+    .action(async (key: string, { integer }: { readonly integer?: boolean }, command) => {
       const { showOwner } = await import('./commands/shards.ts');
-      await showOwner(key, globals(command));
+      await showOwner(key, integer === true ? 'integer' : 'text', globals(command));
     });
   verb(funkctl, 'backup', 'save the replicated state (shard map, keys and values, settings) to a file')
     .summary('save the replicated state to a file')

@@ -72,6 +72,7 @@ export const COMMON_OPTIONS: Readonly<Record<string, readonly (readonly [OptionK
     ['clusterName', 'name of the cluster'],
     ['voters', 'number of Raft voters: 1, 3, 5 or 7'],
     ['shards', 'number of shards in a new cluster'],
+    ['shardHash', 'key hash of a new cluster: crc64 or murmur3'],
   ],
   'This node': [
     ['nodeId', 'unique name for this node'],

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Client, type ClientOptions, credentials, loadPackageDefinition, type ServiceError } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { type ClusterReader, shardCalls, shardFetch, shardOfString } from '../../src/client.ts';
+import { type ClusterReader, shardCalls, shardFetch } from '../../src/client.ts';
 
 /** A request and its result. Times are from `performance.now()`. */
 export interface Sample {
@@ -49,7 +49,7 @@ export class Load {
       source: reader,
       endpoint: 'counter-grpc',
       credentials: credentials.createInsecure(),
-      shardOf: { [METHOD]: (request, count) => shardOfString((request as { session: string }).session, count) },
+      shardOf: { [METHOD]: (request) => reader.shardOf((request as { session: string }).session) },
       idempotent: [METHOD],
     });
     this.#fetch = shardFetch({
@@ -89,7 +89,7 @@ export class Load {
     await sleep(Math.random() * everyMs);
     for (let step = 1; !signal.aborted; step++) {
       const at = performance.now();
-      const shard = shardOfString(session, this.#reader.shardMap?.shardCount ?? 1);
+      const shard = this.#reader.shardMap === undefined ? 0 : this.#reader.shardOf(session);
       const outcome = await (isGrpc ? this.#addOverGrpc(session, step) : this.#addOverHttp(session, step));
       const tookMs = performance.now() - at;
       if (typeof outcome === 'string') {
@@ -117,7 +117,7 @@ export class Load {
     try {
       const response = await this.#fetch.fetch(`/counters/${encodeURIComponent(session)}?step=${step}`, {
         method: 'POST',
-        shardOf: (count) => shardOfString(session, count),
+        shardOf: () => this.#reader.shardOf(session),
         isIdempotent: true,
         signal: AbortSignal.timeout(DEADLINE_MS),
       });

@@ -19,14 +19,7 @@ import {
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { FunkNode, formatEndpoint, type ShardId } from '../../src/index.ts';
-import {
-  GrpcRouting,
-  HttpRouting,
-  type Ownership,
-  servedOwnership,
-  ShardRouter,
-  shardOfString,
-} from '../../src/routing.ts';
+import { GrpcRouting, HttpRouting, type Ownership, servedOwnership, ShardRouter } from '../../src/routing.ts';
 import { Counters } from './counters.ts';
 
 interface AddRequest {
@@ -52,7 +45,14 @@ async function onRelease(shards: readonly ShardId[]): Promise<void> {
 }
 
 const node = new FunkNode(
-  { clusterName: values.cluster, nodeId: values.name, interface: values.interface, zeroconf: true, inMemory: true },
+  {
+    clusterName: values.cluster,
+    shardHash: 'murmur3',
+    nodeId: values.name,
+    interface: values.interface,
+    zeroconf: true,
+    inMemory: true,
+  },
   { onRelease },
 );
 await node.start();
@@ -99,10 +99,11 @@ function createRouter(service: string): ShardRouter {
 
 /** Starts and publishes the HTTP server, and returns a function that closes it. */
 async function serveHttp(): Promise<() => void> {
-  const routing = new HttpRouting(createRouter('counter-http'));
+  const router = createRouter('counter-http');
+  const routing = new HttpRouting(router);
   const server = createServer(
     routing.handler(
-      (request, shardCount) => shardOfString(sessionOf(request), shardCount),
+      (request) => router.shardOf(sessionOf(request)),
       (request, response, ownership) => {
         if (ownership === undefined) response.writeHead(404).end();
         else void addOverHttp(request, response, ownership);
@@ -129,11 +130,12 @@ function loadCounterService(): ServiceDefinition {
 
 /** Starts and publishes the gRPC server, and returns a function that closes it. */
 async function serveGrpc(): Promise<() => void> {
-  const routing = new GrpcRouting(createRouter('counter-grpc'));
+  const router = createRouter('counter-grpc');
+  const routing = new GrpcRouting(router);
   const server = new Server({ interceptors: [routing.interceptor] });
   const service = routing.service(loadCounterService(), {
     Add: {
-      shardOf: (request: unknown, shardCount: number) => shardOfString((request as AddRequest).session, shardCount),
+      shardOf: (request: unknown) => router.shardOf((request as AddRequest).session),
     },
   });
   server.addService(service, { Add: addOverGrpc });

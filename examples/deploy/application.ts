@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode } from 'funknode';
-import { HttpRouting, ShardRouter, shardOfString } from 'funknode/routing';
+import { HttpRouting, ShardRouter } from 'funknode/routing';
 
 const PORT = 8080;
 /** Longer than Kubernetes takes to remove a pod from its Service, and than an idle connection stays open (5 to 6 s). */
@@ -17,6 +17,7 @@ const stopRequested = once(process, 'SIGTERM');
 const node = new FunkNode(
   {
     clusterName: 'shop',
+    shardHash: 'murmur3',
     nodeId: process.env['POD_NAME'],
     deployment: process.env['REVISION'],
     join: 'shop-nodes:7946',
@@ -30,9 +31,9 @@ const node = new FunkNode(
 await node.start();
 const router: ShardRouter = new ShardRouter(node, { service: 'users' });
 
-function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>, shardCount: number): number | undefined {
+function shardOf({ url = '' }: Pick<IncomingMessage, 'url'>): number | undefined {
   const id = /^\/users\/([^/?]+)/.exec(url)?.[1];
-  return id === undefined ? undefined : shardOfString(decodeURIComponent(id), shardCount);
+  return id === undefined ? undefined : router.shardOf(decodeURIComponent(id));
 }
 
 const server = createServer(

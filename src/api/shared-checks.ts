@@ -14,6 +14,14 @@ import {
 } from '../base/arguments.ts';
 import { optionFields } from '../io/option-fields.ts';
 import { LOAD_MAX } from '../model/shard-load.ts';
+import {
+  type KeyLayout,
+  NoShardMapError,
+  type ShardKey,
+  type ShardNumbering,
+  shardOfKey,
+} from '../model/shard-hash.ts';
+import type { ShardId } from '../model/ids.ts';
 
 export const count: Check = wholeNumber();
 export const number: Check = kind('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
@@ -48,3 +56,17 @@ export const timingChange: Check = optionFields({
   electionMs: timingMs,
   isAdaptive: optional(booleanValue),
 });
+
+/** Implements the public `shardOf` methods. `explainNoMap` says why `layout` is undefined, and what to do about it. */
+export function checkedShardOf(
+  layout: KeyLayout | undefined,
+  key: ShardKey,
+  of: ShardNumbering | undefined,
+  explainNoMap: () => string,
+): ShardId {
+  numbering(of, 'of');
+  // Validate the key even if there is no map, so that an invalid key always fails in the same way.
+  const shard = shardOfKey(layout ?? { shardCount: 1 }, key, of?.shardCount);
+  if (layout === undefined) throw new NoShardMapError(`the key's shard is not known: ${explainNoMap()}`);
+  return shard;
+}

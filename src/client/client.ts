@@ -194,7 +194,8 @@ export class ManagementClient implements Disposable {
   /**
    * Changes the shard placement settings, and resolves with the complete new settings. The nodes start moving shards
    * immediately. If the cluster rejects the call, nothing was changed. After a timeout, the change may still take
-   * effect. `warnings` is present if a pin or an avoid rule cannot be met, or a new selector matches no node.
+   * effect. `warnings` is present if a pin or an avoid rule cannot be met, a new selector matches no node, or a
+   * resize has started to a count that the cluster's hash fills badly.
    */
   async configureShards(
     change: ShardSettingsChange,

@@ -1,7 +1,7 @@
 /** Exposes a cluster's state as values, streams and observers, either to an external client or within a node. */
 import { type ArgumentChecks, callback, checkCall, optional, signal, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
-import { checkShard, endpointName, signalOptions } from '../api/shared-checks.ts';
+import { checkedShardOf, checkShard, endpointName, signalOptions } from '../api/shared-checks.ts';
 import { FunkError } from '../base/errors.ts';
 import { Listeners } from '../base/listeners.ts';
 import {
@@ -30,7 +30,8 @@ import {
 import type { Timers } from '../model/ports/timers.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { EndpointChange } from '../model/endpoint-table.ts';
-import type { NodeId } from '../model/ids.ts';
+import type { NodeId, ShardId } from '../model/ids.ts';
+import type { ShardKey, ShardNumbering } from '../model/shard-hash.ts';
 import type { ShardMap } from '../model/shard-map.ts';
 import { callGuarded } from '../api/guarded-calls.ts';
 import { SystemRandom } from '../io/system-random.ts';
@@ -92,6 +93,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
       throwing: {
         subscribe: { listener: callback },
         ownerOf: 'inside',
+        shardOf: 'inside',
         endpoints: { name: endpointName },
         clusterStates: following,
         pictures: following,
@@ -173,6 +175,21 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   /** The active shard map, or undefined if there is none yet. */
   get shardMap(): ShardMap | undefined {
     return this.clusterState()?.shardMap;
+  }
+
+  /**
+   * Returns a key's shard, using the cluster's hash. It works like `FunkNode.shardOf`. `shardFetch` and `shardCalls`
+   * wait for a shard map before they call your shard function, so it can always use this method.
+   * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
+   * @throws {NoShardMapError} while `shardMap` is undefined.
+   */
+  shardOf(key: ShardKey, of?: ShardNumbering): ShardId {
+    return checkedShardOf(
+      this.shardMap,
+      key,
+      of,
+      () => 'this reader has no shard map yet, so wait for one with shardMaps()',
+    );
   }
 
   /**

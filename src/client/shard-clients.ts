@@ -11,7 +11,7 @@ import { ShardFetch, type ShardFetchOptions } from './routing/shard-fetch.ts';
  * ```ts
  * const calls = shardCalls({
  *   source: reader, endpoint: 'shop', credentials: credentials.createInsecure(),
- *   shardOf: { '/shop.Shop/Buy': (order, count) => shardOfString((order as Order).customer, count) },
+ *   shardOf: { '/shop.Shop/Buy': (order) => reader.shardOf((order as Order).customer) },
  * });
  * const shop = new ShopClient('unused', credentials.createInsecure(), calls.clientOptions());
  * ```

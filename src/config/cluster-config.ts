@@ -101,6 +101,7 @@ export function toClusterConfig(
     raft: { ...RAFT_PROFILES[config.raftProfile], clockDrift: config.clockDrift },
     isTimingAdaptive: config.isTimingAdaptive === true,
     etcd: config.etcd && { ...config.etcd, where: config.etcd.endpoints.join(', ') },
+    shardHash: config.shardHash,
     sharding: shardingConfig({
       shardCount: config.shards,
       wantsShards: config.wantsShards,

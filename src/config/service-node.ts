@@ -21,6 +21,7 @@ const UNSUPPORTED_SEED_OPTIONS: readonly OptionKey[] = [
   'minVoters',
   'replacementTimeout',
   'shards',
+  'shardHash',
   'noShards',
   'lease',
   'clockDrift',

@@ -2,7 +2,7 @@
 import { type ClusterState, publishedEndpoints } from '../model/cluster-source.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { NodeView } from '../model/node-view.ts';
-import { shardOfString } from '../model/shard-functions.ts';
+import { shardOfKey } from '../model/shard-hash.ts';
 import type { ShardMap } from '../model/shard-map.ts';
 import { yieldedText } from '../model/text/no-map-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
@@ -56,7 +56,7 @@ export class Placement {
   placeOf(entity: string): Place | undefined {
     const { map } = this;
     if (map === undefined) return undefined;
-    const shard = shardOfString(keyOf(entity), map.shardCount);
+    const shard = shardOfKey(map, keyOf(entity));
     const owner = map.owners[map.ownerOf[shard] as number]?.node;
     return owner === undefined ? undefined : { owner, epoch: map.epochs[shard] as number };
   }
@@ -69,7 +69,7 @@ export class Placement {
     const { map } = this;
     if (map === undefined) return MOVED;
     const { shardCount } = map;
-    const shard = shardOfString(keyOf(entity), shardCount);
+    const shard = shardOfKey(map, keyOf(entity));
     if (epoch !== map.epochs[shard]) return MOVED;
     const ownership = this.#owns(shard, shardCount);
     const known = this.#tenures.get(shard);

@@ -1423,6 +1423,10 @@ export const DEFINITIONS: object = {
         "packed": {
          "type": "bytes",
          "id": 9
+        },
+        "shardHash": {
+         "type": "string",
+         "id": 10
         }
        }
       },
@@ -1800,6 +1804,14 @@ export const DEFINITIONS: object = {
         "mapVersion": {
          "type": "uint64",
          "id": 5
+        },
+        "shardHash": {
+         "type": "string",
+         "id": 6
+        },
+        "keyType": {
+         "type": "string",
+         "id": 7
         }
        }
       },
@@ -3091,6 +3103,10 @@ export const DEFINITIONS: object = {
         "waitingFor": {
          "type": "string",
          "id": 4
+        },
+        "earlyLayout": {
+         "type": "OwnLayout",
+         "id": 5
         }
        }
       },
@@ -3103,6 +3119,10 @@ export const DEFINITIONS: object = {
         "nextShardCount": {
          "type": "uint32",
          "id": 2
+        },
+        "shardHash": {
+         "type": "string",
+         "id": 3
         }
        }
       },

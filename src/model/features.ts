@@ -14,6 +14,7 @@ import type { NodeId } from './ids.ts';
  * `timing` covers changes of the lease, the heartbeat interval and the election timeout (timing.ts).
  * `load` covers shard settings that select placement by load, and the load reports between nodes (shard-load.ts).
  * `applications` lets a leader grant a lease to its attached application, which every successor must wait for (O-36).
+ * `murmur3` makes that the cluster's shard hash. Only the entry that creates the cluster enables it.
  * `long-selectors` covers avoid rules whose selector is too long for a node ID (node-selector.ts).
  */
 export type FeatureName =
@@ -24,6 +25,7 @@ export type FeatureName =
   | 'timing'
   | 'load'
   | 'applications'
+  | 'murmur3'
   | 'long-selectors';
 
 export interface Feature {
@@ -41,7 +43,8 @@ export const FEATURES: readonly Feature[] = [
   { name: 'timing', number: 5, since: '0.3.0' },
   { name: 'load', number: 6, since: '0.5.0' },
   { name: 'applications', number: 7, since: '0.5.0' },
-  { name: 'long-selectors', number: 8, since: '0.6.0' },
+  { name: 'murmur3', number: 8, since: '0.6.0' },
+  { name: 'long-selectors', number: 9, since: '0.6.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

@@ -55,6 +55,8 @@ export interface NodeView {
    * the log.
    */
   readonly shardSettings?: ShardSettings;
+  /** Whether the cluster's shard hash was chosen explicitly, which turns off the warnings about shard counts. */
+  readonly isShardHashChosen?: boolean;
   /** Whether this node currently holds a lease to serve its shards. */
   readonly holdsLease: boolean;
   /**

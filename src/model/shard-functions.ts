@@ -4,6 +4,7 @@
  * MurmurHash3 (x86, 32 bits, seed 0) to the shard count, which also spreads regular sequences of integers evenly.
  *
  * A service must keep using the same function, because switching changes the owner of nearly every key.
+ * shard-hash.ts selects the functions that a cluster was created with.
  */
 import { FunkError } from '../base/errors.ts';
 import { crc64IsoOfBytes, crc64IsoOfText } from '../base/crc64.ts';

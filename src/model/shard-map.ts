@@ -3,6 +3,10 @@ import type { Boot, LogIndex, NodeId, ShardId } from './ids.ts';
 
 /** The maximum number of shards. Shard numbers must fit in 16 bits. */
 export const SHARD_COUNT_MAX = 65_535;
+export const DEFAULT_SHARD_COUNT = 10_000;
+
+/** The hash that maps a cluster's keys to shards: `crc64` for `shardOf…`, or `murmur3` for `fastShardOf…`. */
+export type ShardHash = 'crc64' | 'murmur3';
 
 /** Identifies a process by its node ID and boot ID. A restarted process counts as a different owner. */
 export interface OwnerPair {
@@ -30,6 +34,8 @@ export interface ShardMap {
    * array, they come after the `shardCount` shards in the old numbering.
    */
   readonly nextShardCount?: number;
+  /** The cluster's hash. It is absent if the hash is the default, `crc64`. */
+  readonly shardHash?: ShardHash;
   /** The distinct owners, sorted by node ID. */
   readonly owners: readonly Owner[];
   /** For each shard, an index into `owners`. The length is `shardCount` plus `nextShardCount`. */

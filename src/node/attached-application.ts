@@ -8,6 +8,7 @@ import type { OwnReleased__Output } from '../gen/funk/v1/OwnReleased.ts';
 import type { OwnRequest__Output } from '../gen/funk/v1/OwnRequest.ts';
 import { type Boot, isAttachedBoot, type ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
+import { DEFAULT_SHARD_HASH } from '../model/shard-hash.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ReleaseCall } from '../model/ports/shard-hooks.ts';
 import type { ShardLoad } from '../model/shard-load.ts';
@@ -25,6 +26,7 @@ import type { ApplicationListener, ApplicationStream } from '../servers/manageme
 import { GroupedShards, HeldShards, NOT_HELD, RELEASED, RELEASING, SERVING } from './held-shards.ts';
 import type { LocalNodeHandle } from './local-node-handle.ts';
 import type { NodeLoop } from './node-loop.ts';
+import type { OwnLayout } from '../gen/funk/v1/OwnLayout.ts';
 
 /** The application renews this often within what is left of its lease, so it hurries while a leader is elected. */
 const RENEWALS_PER_LEASE = 8;
@@ -254,7 +256,9 @@ class Attachment implements ApplicationListener {
     const waitingFor = isServing ? '' : (problem ?? waiting?.advice ?? '');
     const renewAfterMs = Math.max(RENEW_MS_MIN, Math.floor(leaseMs / RENEWALS_PER_LEASE));
     this.#extend();
-    this.#stream.send({ lease: { sentAtMs, durationMs: Math.floor(leaseMs), renewAfterMs, waitingFor } });
+    const map = this.#held.layout.shardCount === 0 ? loop.cluster.activeMap : undefined;
+    const lease = { sentAtMs, durationMs: Math.floor(leaseMs), renewAfterMs, waitingFor };
+    this.#stream.send({ lease: { ...lease, ...(map && { earlyLayout: layoutMessage(map) }) } });
     onRenewal();
   }
 
@@ -359,11 +363,12 @@ class Attachment implements ApplicationListener {
     for (const groups of lost.messages) this.#stream.send({ lose: { groups } });
   }
 
-  #sendLayout({ shardCount, nextShardCount }: ShardMap): void {
+  #sendLayout(map: ShardMap): void {
+    const { shardCount, nextShardCount } = map;
     const before = this.#held.layout;
     if (shardCount === before.shardCount && nextShardCount === before.nextShardCount) return;
     this.#held.renumber({ shardCount, ...(nextShardCount !== undefined && { nextShardCount }) });
-    this.#stream.send({ layout: this.#held.layout });
+    this.#stream.send({ layout: layoutMessage(map) });
     if (before.nextShardCount !== shardCount) return;
     // The slots have changed their meaning.
     this.#started.clear();
@@ -458,4 +463,8 @@ class Attachment implements ApplicationListener {
 
 function toShardLoad([shard, load]: readonly [string, number]): ShardLoad {
   return { shard: Number(shard), load };
+}
+
+function layoutMessage({ shardCount, nextShardCount = 0, shardHash = DEFAULT_SHARD_HASH }: ShardMap): OwnLayout {
+  return { shardCount, nextShardCount, shardHash };
 }

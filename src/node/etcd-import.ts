@@ -8,6 +8,7 @@ import { convertEtcdSnapshot, type EtcdSnapshot } from '../io/offline/etcd-snaps
 import { optionFields } from '../io/option-fields.ts';
 import { randomHex } from '../io/storage/node-storage.ts';
 import type { DataId, NodeId } from '../model/ids.ts';
+import type { ShardHash } from '../model/shard-map.ts';
 
 const LOOPBACK = '127.0.0.1';
 const NO_START = { startedAt: 0, startedWallMs: 0, hasReleaseHook: false, hasAcquireHook: false, startsLoading: false };
@@ -15,6 +16,8 @@ const NO_START = { startedAt: 0, startedWallMs: 0, hasReleaseHook: false, hasAcq
 export interface EtcdSnapshotOptions {
   /** The name of the cluster that will be created from the snapshot. Default: `clusterfunk`. */
   readonly clusterName?: string | undefined;
+  /** The hash that maps keys to shards in that cluster. Default: `crc64`. */
+  readonly shardHash?: ShardHash | undefined;
 }
 
 /**
@@ -22,10 +25,15 @@ export interface EtcdSnapshotOptions {
  * `BadBackupError` if the file is damaged or its data does not fit, and `StorageError` if it cannot be read.
  */
 export function readEtcdSnapshot(path: string, options: EtcdSnapshotOptions = {}): EtcdSnapshot {
-  checkCall({ path: text, options: optionFields({ clusterName: optional(text) }) }, path, options);
-  const config = resolveNodeConfig({ clusterName: options.clusterName, interface: LOOPBACK, inMemory: true });
+  checkCall(
+    { path: text, options: optionFields({ clusterName: optional(text), shardHash: optional(text) }) },
+    path,
+    options,
+  );
+  const { clusterName, shardHash } = options;
+  const config = resolveNodeConfig({ clusterName, shardHash, interface: LOOPBACK, inMemory: true });
   const identity = { nodeId: randomHex(randomBytes) as NodeId, dataId: randomHex(randomBytes) as DataId };
   const timing = ownTiming(toClusterConfig(config, identity, { host: LOOPBACK, port: 0 }, NO_START));
-  const settings = { clusterName: config.clusterName, shardCount: config.shards, timing };
+  const settings = { clusterName: config.clusterName, shardCount: config.shards, shardHash: config.shardHash, timing };
   return convertEtcdSnapshot(path, settings, identity.nodeId);
 }

@@ -41,6 +41,7 @@ const SUPPORTED = [
   'role',
   'serviceName',
   'shards',
+  'shardHash',
   'shardWeight',
   'tag',
   'voters',

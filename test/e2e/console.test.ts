@@ -56,8 +56,11 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await page.locator('.verdict.well:has-text("1 voter failure")').waitFor();
     await page.getByLabel('Find the owner of a key').focus();
     await page.keyboard.type('cart-17');
-    const found = page.getByText(/^Shard \d+, owned by n[123], epoch \d+, no standby$/);
+    const found = page.getByText(/^Shard \d+, owned by n[123], epoch \d+, no standby \(crc64, text key\)$/);
     assert.match((await found.textContent()) ?? '', new RegExp(`^Shard ${shardOfString('cart-17', 10_000)},`));
+    await page.getByLabel('Find the owner of a key').fill('12345');
+    await page.getByLabel('Integer').click();
+    await page.getByText(/^Shard 2345, .* \(crc64, integer key\)$/).waitFor();
   });
 
   it('renders user-supplied markup as text', async () => {

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { shardOfString } from '../../src/client.ts';
+import { fastShardOfString, shardOfString } from '../../src/client.ts';
 import { budget } from '../budget.ts';
 import { runProgram, skipWithout } from '../peers/peer.ts';
 import { tempDir } from '../support/temp-dir.ts';
@@ -17,15 +17,20 @@ const ROUNDS = budget({ full: 2, long: 20 });
 describe('the test vectors in other-languages.md', { skip: skipWithout('protoc') }, () => {
   it('match the hash functions of the package and of the Python worker', async () => {
     const guide = readFileSync(join(ROOT, 'docs/guides/other-languages.md'), 'utf8');
-    const rows = [...guide.matchAll(/^\| (?:\(empty\)|`(.+)`) \| `(\w{16})` \| (\d+) \| (\d+) \|$/gmu)];
+    const rows = [...guide.matchAll(/^\| (?:\(empty\)|`(.+)`) \| `(\w{8})` \| (\d+) \| `(\w{16})` \| (\d+) \|$/gmu)];
     assert.equal(rows.length, 5);
     const folder = tempDir('python');
     await runProgram('protoc', ['-I', join(ROOT, 'proto'), `--python_out=${folder}`, 'funk/v1/ownership.proto']);
-    const script = 'import sys; sys.path += sys.argv[1:3]; import worker; print(worker.shard_of(sys.argv[3], 2**64))';
-    for (const [, key = '', crc, ofSeven, ofMany] of rows) {
-      assert.deepEqual([shardOfString(key, 7), shardOfString(key, 10_000)], [Number(ofSeven), Number(ofMany)]);
+    const script =
+      'import sys; sys.path += sys.argv[1:3]; import worker; ' +
+      'print(worker.shard_of(sys.argv[3], 2**32, "murmur3"), worker.shard_of(sys.argv[3], 2**64, "crc64"))';
+    for (const [, key = '', murmur, murmurShard, crc, crcShard] of rows) {
+      assert.deepEqual(
+        [fastShardOfString(key, 10_000), shardOfString(key, 10_000)],
+        [Number(murmurShard), Number(crcShard)],
+      );
       const printed = await runProgram('/usr/bin/python3', ['-B', '-c', script, folder, join(ROOT, 'examples'), key]);
-      assert.equal(BigInt(printed), BigInt(`0x${crc}`));
+      assert.deepEqual(printed.split(' ').map(BigInt), [BigInt(`0x${murmur}`), BigInt(`0x${crc}`)]);
     }
   });
 });

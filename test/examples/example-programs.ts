@@ -151,7 +151,8 @@ async function prepare(machine: Machine, project: string, cell: Cell, program: P
 
   if (createsNode(text)) {
     // The example's node must own all shards, as it does when it runs alone.
-    await machine.startCluster({ nodes: 1, settings: { zeroconf: true, 'no-shards': true } });
+    const hash = text.includes("shardHash: 'murmur3'") && { 'shard-hash': 'murmur3' };
+    await machine.startCluster({ nodes: 1, settings: { zeroconf: true, 'no-shards': true, ...hash } });
     if (cell.security === 'secured') machine.env['EXAMPLE_TOKEN'] = await machine.createToken();
     return `node ${built}`;
   }

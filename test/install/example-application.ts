@@ -41,11 +41,17 @@ export function writeFiles(directory: string, files: Readonly<Record<string, str
 export function exampleSource(end = 'void example();'): string {
   const readme = /```ts\n(import .*)\n([^`]*(?:`[^`][^`]*)*)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'));
   const [, imports = '', body = ''] = readme ?? [];
-  const [options, stop] = ["{ clusterName: 'shop', zeroconf: true, interface: '127.0.0.1' }", 'await node.stop();'];
+  const [options, stop] = [
+    "{ clusterName: 'shop', shardHash: 'murmur3', zeroconf: true, interface: '127.0.0.1' }",
+    'await node.stop();',
+  ];
   assert.ok(body.includes(options) && body.includes(stop), `the README has another example:\n${body}`);
-  const steps = body.replace(options, '{ zeroconf: true, ...OPTIONS }').replace(stop, `await check(node);\n${stop}`);
+  assert.equal(imports, "import { FunkNode } from 'funknode';", 'checks.ts has the only import of the example');
+  const steps = body
+    .replace(options, "{ shardHash: 'murmur3', zeroconf: true, ...OPTIONS }")
+    .replace(stop, `await check(node);\n${stop}`);
   const checks = readFileSync(join(ROOT, 'test/install/programs/checks.ts'), 'utf8');
-  return `${imports.replace('FunkNode, ', '')}\n${checks}\nexport async function example(): Promise<void> {${steps}}\n${end}\n`;
+  return `${checks}\nexport async function example(): Promise<void> {${steps}}\n${end}\n`;
 }
 
 export function exampleScript(format: 'cjs' | 'esm', end?: string): string {

@@ -13,6 +13,8 @@ import * as offline from '../../src/offline.ts';
 import * as routing from '../../src/routing.ts';
 import { ManagementClient } from '../../src/client/client.ts';
 import { NodeHandle } from '../../src/api/node-handle.ts';
+import { createNodeReader } from '../../src/node/library/node-reader.ts';
+import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 
 /** One named value of each kind. */
 const VALUES: Readonly<Record<string, unknown>> = {
@@ -87,6 +89,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   'FunkNode.owns': [shard, numbering],
   'FunkNode.reportLoad': [shard, ['load', 1, 'undefined number fraction']],
   'FunkNode.ownerOf': [['', 'cart-17', 'text half bytes number bigint']],
+  'FunkNode.shardOf': [['', 'cart-17', 'text half bytes number bigint'], numbering],
   'FunkNode.openReader': [],
   'FunkNode.subscribe': [listener],
 
@@ -143,6 +146,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   'ClusterReader.clusterState': [],
   'ClusterReader.subscribe': [listener],
   'ClusterReader.ownerOf': [shard],
+  'ClusterReader.shardOf': [['', 'cart-17', 'text half bytes number bigint'], numbering],
   'ClusterReader.endpoints': [['name', 'shop', 'text']],
   'ClusterReader.pictures': [options],
   'ClusterReader.clusterStates': [options],
@@ -155,6 +159,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   'ClusterReader.waitForEndpoint': [['name', 'shop', 'text'], options],
   'ClusterReader.close': [],
 
+  'ShardRouter.shardOf': [['', 'cart-17', 'text half bytes number bigint'], numbering],
   'ShardRouter.now': [],
   'ShardRouter.waitUntil': [],
   'ShardRouter.whenIdle': [['shards', [1], 'array numbers bytes'], options],
@@ -323,8 +328,16 @@ describe('library arguments', { timeout: 240_000 }, () => {
     const findings: string[] = [];
     // No call gets past validation, so most methods need no instance.
     const idle = new library.FunkNode({ interface: '127.0.0.1' });
-    for (const [name, call] of functions)
-      findings.push(...(await checkRow(name, call, name.startsWith('FunkNode.') ? idle : undefined, ROWS[name] ?? [])));
+    await using reader = createNodeReader(new FakeNodeHandle(fakeView({ id: 'n1' })));
+    using router = new routing.ShardRouter({ handle: new FakeNodeHandle(fakeView({ id: 'n1' })) }, { service: 'shop' });
+    const instances: Readonly<Record<string, object>> = {
+      'ClusterReader.shardOf': reader,
+      'ShardRouter.shardOf': router,
+    };
+    for (const [name, call] of functions) {
+      const self = name.startsWith('FunkNode.') ? idle : instances[name];
+      findings.push(...(await checkRow(name, call, self, ROWS[name] ?? [])));
+    }
     for (const [name, call] of management)
       findings.push(...(await checkRow(`ManagementClient.${name}`, call, undefined, MANAGEMENT_ROWS[name] ?? [])));
     assert.deepEqual(findings, []);

@@ -1,11 +1,10 @@
 /** The commands that show, plan and configure the placement of shards. */
-import {
-  type LoadAnswer,
-  type ManagementClient,
-  shardOfString,
-  type ShardPlan,
-  type ShardSettingsAnswer,
-  type ShardSettingsChange,
+import type {
+  LoadAnswer,
+  ManagementClient,
+  ShardPlan,
+  ShardSettingsAnswer,
+  ShardSettingsChange,
 } from '../../../src/client.ts';
 import { formatLoad } from '../../../src/model/shard-load.ts';
 import { formatDuration, parseDuration, SECOND_MS } from '../../../src/model/text/durations.ts';
@@ -14,6 +13,7 @@ import { withNode, withNodeOrOnlyCluster } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printPairs, printTable } from '../output.ts';
+import { DEFAULT_SHARD_HASH, parseIntegerKey, shardOfKey } from '../../../src/model/shard-hash.ts';
 
 // `funkctl shards` shows each node's shards and load, and `funkctl shards show` shows the owner of one shard.
 
@@ -88,23 +88,26 @@ export async function showShard(shard: number, count: number | undefined, option
   ]);
 }
 
-/**
- * `funkctl owner`: shows which node owns a key's shard. Maps the key to a shard with `shardOfString`, which services
- * use by default.
- */
-export async function showOwner(key: string, options: GlobalOptions): Promise<void> {
+/** `funkctl owner`: shows which node owns a key's shard, according to the cluster's hash. */
+export async function showOwner(key: string, keyType: 'text' | 'integer', options: GlobalOptions): Promise<void> {
+  const integer = parseIntegerKey(key);
+  const hashed = keyType === 'integer' ? integer : key;
+  if (hashed === undefined) throw usage(`--integer: "${printable(key)}" is not a whole number from 0 to 2^64 - 1`);
   const { nodeId, map } = await withNode(options, (client) => client.shardMap());
   if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` to see why');
   const { shardCount, version: mapVersion } = map;
-  const shard = shardOfString(key, shardCount);
+  const shard = shardOfKey(map, hashed);
+  const shardHash = map.shardHash || DEFAULT_SHARD_HASH;
   const owner = map.owners[map.ownerOf[shard] ?? -1];
   const epoch = map.epochs[shard] ?? 0;
-  if (options.json) return printJson({ nodeId, key, shard, shardCount, owner, epoch, mapVersion });
+  if (options.json) return printJson({ nodeId, key, keyType, shardHash, shard, shardCount, owner, epoch, mapVersion });
+  const hint = keyType === 'text' && integer !== undefined ? ' (add --integer if your service passes a number)' : '';
   printPairs([
     ['Key', printable(key)],
     ['Owner', printable(owner?.nodeId ?? 'none')],
     ['Shard', `${shard} of ${shardCount}`],
     ['Epoch', String(epoch)],
+    ['Hash', `${shardHash}, ${keyType} key${hint}`],
   ]);
 }
 
@@ -197,11 +200,12 @@ const REASONS: Readonly<Record<string, (from: string) => string>> = {
 // `funkctl shards set`, `unset`, `resize` and `settings`: change and show the shard distribution settings.
 
 export async function showSettings(options: GlobalOptions): Promise<void> {
-  const { settings } = await withNode(options, (client) => client.shardMap({ ownersOnly: true }));
+  const { settings, map } = await withNode(options, (client) => client.shardMap({ ownersOnly: true }));
   if (settings === null)
     throw new ExitError(EXIT_REFUSED, 'this node has not joined a cluster yet, so there are no settings');
-  if (options.json) return printJson(settings);
-  printSettings(settings);
+  const shardHash = map === null ? undefined : map.shardHash || DEFAULT_SHARD_HASH;
+  if (options.json) return printJson({ ...settings, shardHash });
+  printSettings(settings, shardHash);
 }
 
 export async function configureShards(change: ShardSettingsChange, options: GlobalOptions): Promise<void> {
@@ -232,7 +236,7 @@ function nodesIn({ nodeWeights = [], pin = [], avoid = [], exclude = [] }: Shard
   return [...new Set([...[...weighted, ...pin, ...named].map(({ node }) => node), ...exclude])];
 }
 
-function printSettings(settings: ShardSettingsAnswer): void {
+function printSettings(settings: ShardSettingsAnswer, shardHash?: string): void {
   const rules = (list: ShardSettingsAnswer['pins']): string =>
     listed(list.map(({ from, to, nodeId }) => `${range(from, to)} on ${printable(nodeId)}`));
   printPairs([
@@ -246,6 +250,7 @@ function printSettings(settings: ShardSettingsAnswer): void {
     ['Avoided', rules(settings.avoided)],
     ['Excluded nodes', listed(settings.excluded.map(printable))],
     ['Shard count', settings.nextShardCount === 0 ? 'unchanged' : `resizing to ${settings.nextShardCount}`],
+    ...(shardHash === undefined ? [] : [['Shard hash', printable(shardHash)] satisfies [string, string]]),
     ['Version', String(settings.version)],
   ]);
 }

@@ -52,6 +52,7 @@ interface RestoreFlags {
   readonly dataDir: string;
   readonly nodeId?: string;
   readonly clusterName?: string;
+  readonly shardHash?: string;
   readonly raiseRevisions?: boolean;
   readonly peers?: string;
 }
@@ -102,19 +103,27 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     .option('--node-id <id>', 'ID of the new node; default: the node ID in the backup, or random for an etcd snapshot')
     .option('--peers <file>', 'JSON file with the IDs of all nodes that are restored from this backup')
     .option('--cluster-name <name>', `for an etcd snapshot: name of the new cluster; default: ${DEFAULT_CLUSTER_NAME}`)
+    .option(
+      '--shard-hash <hash>',
+      'for an etcd snapshot: key hash of the new cluster, crc64 or murmur3; default: crc64',
+    )
     .option('--raise-revisions', 'for an etcd snapshot: start above any revision that etcd reached, without history')
     .option(...TOKEN_FLOOR_FLAG)
     .action(async (file: string, flags: RestoreFlags) => {
-      const { dataDir, nodeId, peers, clusterName, raiseRevisions } = flags;
+      const { dataDir, nodeId, peers, clusterName, shardHash, raiseRevisions } = flags;
+      if (shardHash !== undefined && shardHash !== 'crc64' && shardHash !== 'murmur3')
+        throw new ConfigError([`--shard-hash: ${JSON.stringify(shardHash)} is not crc64 or murmur3`]);
       const own = nodeId === undefined ? undefined : parseNodeId(nodeId, '--node-id');
       const together = peers === undefined ? undefined : readPeers(peers);
       const options = { nodeId: own, peers: together, tokenFloor: parseTokenFloor(flags.tokenFloor) };
-      const snapshot = isEtcdSnapshot(file) ? readEtcdSnapshot(file, { clusterName }) : undefined;
+      const snapshot = isEtcdSnapshot(file) ? readEtcdSnapshot(file, { clusterName, shardHash }) : undefined;
       const source = snapshot ?? (await verifyBackup(file));
       if (clusterName !== undefined && clusterName !== source.clusterName)
         throw new ConfigError([
           `--cluster-name: ${file} is a backup of cluster "${source.clusterName}", whose name cannot be changed`,
         ]);
+      if (shardHash !== undefined && snapshot === undefined)
+        throw new ConfigError([`--shard-hash: ${file} is a backup, which keeps its cluster's hash: remove the option`]);
       const outcome = await restoreBackup(dataDir, source, { ...options, raiseRevisions });
       if (snapshot !== undefined && outcome.kind === 'begun')
         for (const line of storeLines(snapshot.etcd)) printLine(line);

@@ -15,11 +15,12 @@ const MAP = fields({ version: wholeNumber(), owners: list, ownerOf: list, epochs
 const DELTA = fields({ sinceVersion: wholeNumber(), removedOwners: list, addedOwners: list, changes: list });
 
 /**
- * Returns the delta between two maps, or undefined if they have different numbers of shards or standbys, in which case
- * the full map must be sent.
+ * Returns the delta between two maps, or undefined if their hashes or numbers of shards or standbys differ, in which
+ * case the full map must be sent.
  */
 export function shardMapDelta(map: ShardMap, before: ShardMap): ShardMapDelta | undefined {
   const isSameShape =
+    map.shardHash === before.shardHash &&
     map.nextShardCount === before.nextShardCount &&
     map.standbys?.length === before.standbys?.length &&
     sharedShards(before, map).length === (map.nextShardCount === undefined ? 1 : 2);

@@ -25,7 +25,7 @@ import { type Call, type CallFacts, ShardCall, type ShardCallHost } from './shar
 
 /**
  * Returns the shard for a request. It must use the same function as the service, such as
- * `shardOfString(key, shardCount)`.
+ * `reader.shardOf(key)`.
  */
 export type RequestShard = (request: unknown, shardCount: number) => number;
 

@@ -56,7 +56,7 @@ export interface ShardFetchOptions {
 
 export interface ShardRequest extends Omit<RequestInit, 'redirect'> {
   /**
-   * Returns the shard, using the same function as the service: `(count) => shardOfString(user, count)`. By default,
+   * Returns the shard, using the same function as the service: `() => reader.shardOf(user)`. By default,
    * requests are distributed across the nodes in round-robin order.
    */
   readonly shardOf?: ShardOf;

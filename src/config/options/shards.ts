@@ -4,12 +4,19 @@ import { type ShardingConfig, shardingConfig } from '../../core/sharding/config.
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shard-settings.ts';
 import { TIMING_PROFILES } from '../../model/timing.ts';
 import type { NodeConfig } from '../node-config.ts';
-import { decimal, duration, ratio } from '../option-values.ts';
+import { choice, decimal, duration, ratio } from '../option-values.ts';
 import { countOption, durationOption, type DurationOption, option, type OptionTable, switchOption } from '../option.ts';
+import { DEFAULT_SHARD_COUNT, type ShardHash } from '../../model/shard-map.ts';
 
 export interface ShardOptions {
   /** The number of shards in a new cluster, from 1 to 65535. Default: 10000. */
   readonly shards?: number | undefined;
+  /**
+   * The hash that maps keys to shards in a new cluster. Choose `murmur3` for a new service, because it spreads keys
+   * evenly over any number of shards. It cannot be changed later, and a node that joins uses its cluster's hash.
+   * Default: `crc64`.
+   */
+  readonly shardHash?: ShardHash | undefined;
   /** This node's share of the shards relative to other nodes, from 0.01 to 1000. Default: 1. */
   readonly shardWeight?: number | undefined;
   /**
@@ -52,6 +59,8 @@ export interface ShardOptions {
 
 export interface ShardValues {
   readonly shards: number;
+  /** If undefined, a new cluster uses `crc64`. */
+  readonly shardHash: ShardHash | undefined;
   /** A weight that was set with `funkctl shards set --weight` takes precedence. */
   readonly shardWeight: number;
   /** If undefined, the Raft profile's default applies. */
@@ -78,9 +87,16 @@ export const LEASE_MS: Readonly<Record<RaftProfile, number>> = {
 export const RELEASE_TIMEOUT_MS = 30_000;
 
 export const SHARD_OPTIONS: OptionTable<ShardValues> = {
-  shards: countOption([1, 65_535], 10_000, {
+  shards: countOption([1, 65_535], DEFAULT_SHARD_COUNT, {
     group: 'Shards',
     text: 'number of shards in a new cluster; change it later with `funkctl shards resize`',
+  }),
+  shardHash: option(choice(['crc64', 'murmur3']).optional(), {
+    group: 'Shards',
+    text: "hash that maps keys to shards in a new cluster. Choose murmur3 for a new service, because it spreads keys evenly over any number of shards. It cannot be changed later, and a node that joins uses its cluster's hash",
+    expected: 'crc64 or murmur3',
+    valueName: 'hash',
+    fallback: 'crc64',
   }),
   shardWeight: option(decimal(NODE_WEIGHT_MIN, NODE_WEIGHT_MAX).default(1), {
     group: 'Shards',

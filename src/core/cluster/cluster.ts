@@ -51,7 +51,7 @@ export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
 export type { ForcedState, RecoveredState } from './replica/recovered-state.ts';
 export { exportStore, importStore } from './replica/imported-state.ts';
-export type { CreationRecord } from './replica/replicated-state.ts';
+export type { NewCluster } from './replica/replicated-state.ts';
 export { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove } from './replica/token-floor.ts';
 export { ImageDecoder };
 export { findCreationRecord as creationIn } from './replica/replicated-state.ts';
@@ -268,7 +268,8 @@ export class Cluster {
 
   /** The map that `serving` is based on. The view may show an older one. */
   get activeMap(): ShardMap | undefined {
-    return this.#context.ownMember.shardingDriver.sharding.activeMap();
+    const { hash, shardingDriver } = this.#context.ownMember;
+    return hash.addTo(shardingDriver.sharding.activeMap());
   }
 
   /**
@@ -578,6 +579,7 @@ export class Cluster {
     pauses.evaluate(now, effects);
     this.#context.ownMember.timing.report(effects);
     this.#context.ownMember.timingChanges.evaluate(now, effects);
+    this.#context.ownMember.hash.evaluate(now, effects);
     shardingDriver.refresh(now, effects);
     if (replica.stopReason !== undefined)
       effects.push({ kind: 'stop', reason: replica.stopReason, exitCode: replica.stopCode });

@@ -3,6 +3,7 @@ import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
 import type { Boot, ClusterId, NodeId, DataId } from '../../model/ids.ts';
 import type { AutoCompaction } from '../../model/kv.ts';
 import type { NodeKind } from '../../model/node-state.ts';
+import type { ShardHash } from '../../model/shard-map.ts';
 import type { Timing } from '../../model/timing.ts';
 import type { Yielded } from '../../model/yielded-cluster.ts';
 import type { RaftConfig } from '../raft/config.ts';
@@ -84,6 +85,8 @@ export interface ClusterConfig {
   readonly raft: RaftConfig;
   /** Whether a cluster that this node creates adapts its timing automatically. Default: false. */
   readonly isTimingAdaptive?: boolean;
+  /** The hash of a cluster that this node creates, or undefined if the operator has not chosen one. */
+  readonly shardHash?: ShardHash | undefined;
   /** The snapshot policy. Default: a snapshot every 10,000 entries or 32 MiB, with 5,000 entries retained. */
   readonly snapshots?: SnapshotPolicy;
   /**

@@ -38,6 +38,7 @@ import { Autopilot } from './voters/autopilot.ts';
 import { ClusterSize } from './voters/cluster-size.ts';
 import { Pauses } from './voters/pauses.ts';
 import { RestartPermits } from './voters/restart-permits.ts';
+import { ClusterHash } from './shards/cluster-hash.ts';
 
 const DATA_LOST =
   'this node may have lost votes and entries that it acknowledged. ' +
@@ -48,6 +49,7 @@ export class OwnMember {
   readonly replica: Replica;
   readonly proposals: Proposals;
   readonly features: Features;
+  readonly hash: ClusterHash;
   readonly records: NumberRecords;
   readonly autopilot: Autopilot;
   readonly size: ClusterSize;
@@ -67,6 +69,7 @@ export class OwnMember {
     this.self = self;
     this.replica = new Replica(context);
     this.proposals = new Proposals(context);
+    this.hash = new ClusterHash(context);
     this.features = new Features(context);
     this.records = new NumberRecords(context);
     this.autopilot = new Autopilot(context);

@@ -35,9 +35,13 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     commitIndex: (replica.isInGroup(self) ? replica.raft?.commitIndex : undefined) ?? replica.state.appliedIndex,
     appliedIndex: replica.state.appliedIndex,
     // A cluster that has yielded to another does not own any shards, so clients must not be routed to its nodes.
-    shardMap: replica.yieldsTo === undefined && !context.startCheck.isReplaying ? sharding.activeMap() : undefined,
+    shardMap:
+      replica.yieldsTo === undefined && !context.startCheck.isReplaying
+        ? ownMember.hash.addTo(sharding.activeMap())
+        : undefined,
     pendingVersion: sharding.pendingVersion,
     shardSettings: sharding.settings,
+    isShardHashChosen: ownMember.hash.isChosen,
     holdsLease: input.holdsLease,
     restartPermit: replica.state.permit,
     pauses: context.ownMember.pauses

@@ -7,7 +7,7 @@ import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { bytes, checkCall, fields, text } from '../../base/arguments.ts';
 import { concatBytes, equalBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import { type CreationRecord, exportStore, importStore } from '../../core/cluster/cluster.ts';
+import { type NewCluster, exportStore, importStore } from '../../core/cluster/cluster.ts';
 import type { Backup } from '../../model/backup.ts';
 import { isBcryptHash } from '../../model/bcrypt-hash.ts';
 import type { ClusterId, NodeId } from '../../model/ids.ts';
@@ -55,7 +55,7 @@ export function isEtcdSnapshot(path: string): boolean {
 /** Throws `BadBackupError` or `DiskFailedError`. */
 export function convertEtcdSnapshot(
   path: string,
-  settings: Omit<CreationRecord, 'createdMs'>,
+  settings: Omit<NewCluster, 'createdMs'>,
   takenBy: NodeId,
 ): EtcdSnapshot {
   const creation = { ...settings, createdMs: Date.now() };

@@ -6,7 +6,7 @@ import type { ClusterReader } from '../../client/cluster-reader.ts';
 import { type NodeStreams, nodeStreams } from '../../servers/events/node-streams.ts';
 import { endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
 import type { Endpoint, ServiceEndpoint } from '../../model/endpoint.ts';
-import type { NodeId } from '../../model/ids.ts';
+import type { NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeRole, NodeState } from '../../model/node-state.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
@@ -36,6 +36,7 @@ import { entityServicesOf, provideIdentity } from '../../api/entity-services.ts'
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import { callListener } from '../../api/guarded-calls.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
 import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
@@ -44,14 +45,7 @@ import { checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import { OperatorWarnings, processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
-import {
-  ownerOfKey,
-  checkOwnership,
-  type ShardKey,
-  type ShardNumbering,
-  type ShardReadings,
-  shardReadings,
-} from './shard-api.ts';
+import { ownerOfKey, checkOwnership, shardInView, type ShardReadings, shardReadings } from './shard-api.ts';
 import type { RunnerConfig } from '../own-tags.ts';
 import { Ownerships } from '../ownerships.ts';
 import { ThreadNode } from '../thread/thread-node.ts';
@@ -329,7 +323,7 @@ export class FunkNode implements AsyncDisposable {
    * include in your writes to external storage. Otherwise, it returns undefined. The process may be paused right after
    * the call, and only the token protects against that. The result's `signal` is aborted when the ownership ends.
    *
-   * Use `shardOfString` to compute a key's shard. A shard number that is out of range for the map has no owner.
+   * Use {@link shardOf} to compute a key's shard. A shard number that is out of range for the map has no owner.
    * @throws {InvalidArgumentError} if `shard` is not a non-negative integer.
    */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined {
@@ -352,10 +346,19 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
+   * Returns a key's shard, using the cluster's hash and number of shards. The integer `17` and the string `'17'` are
+   * different keys.
+   * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
+   * @throws {NoShardMapError} if the node has no shard map, as before `ready` resolves and on a non-member.
+   */
+  shardOf(key: ShardKey, of?: ShardNumbering): ShardId {
+    return shardInView(this.#runner?.handle?.view(), key, of);
+  }
+
+  /**
    * Returns the node that owns a key's shard according to the active map, or undefined if there is no map yet. Keys are
-   * mapped with `shardOfString`, `shardOfBytes` or `shardOfInteger`, depending on their type. If your service uses a
-   * different function, call `shards.ownerOf` instead.
-   * @throws {ShardKeyError} for any other kind of key.
+   * mapped with {@link shardOf}. If your service uses its own function, call `shards.ownerOf` instead.
+   * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
    */
   ownerOf(key: ShardKey): NodeId | undefined {
     return ownerOfKey(this.#runner?.handle?.view().shardMap, key);

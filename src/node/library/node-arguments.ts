@@ -53,6 +53,7 @@ export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
     endpoints: { name: endpointName },
     owns: 'inside',
     ownerOf: 'inside',
+    shardOf: 'inside',
     reportLoad: 'inside',
     subscribe: { listener: callback },
   },

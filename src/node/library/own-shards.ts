@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
-import { address as addressCheck, checkShard, shardLoad } from '../../api/shared-checks.ts';
+import { address as addressCheck, checkedShardOf, checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { checkCall } from '../../base/arguments.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { CONNECT_OPTIONS } from '../../client/client-arguments.ts';
@@ -15,6 +15,7 @@ import type { ConnectOptions } from '../../client/client-options.ts';
 import { managementEndpoint } from '../../client/client.ts';
 import { type DuplexCall, openConnection, openDuplexCall, toClientError } from '../../client/management-calls.ts';
 import type { OwnAcquire__Output } from '../../gen/funk/v1/OwnAcquire.ts';
+import type { OwnLayout__Output } from '../../gen/funk/v1/OwnLayout.ts';
 import type { OwnLease__Output } from '../../gen/funk/v1/OwnLease.ts';
 import type { OwnRelease__Output } from '../../gen/funk/v1/OwnRelease.ts';
 import type { OwnRequest } from '../../gen/funk/v1/OwnRequest.ts';
@@ -24,6 +25,7 @@ import { ClockWatch, SystemClock } from '../../io/system-clock.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Boot, LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
+import type { KeyLayout, ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { ReleaseCall, ReleasedShard, ShardHooks } from '../../model/ports/shard-hooks.ts';
 import { type FormerOwner, type Ownership, type ShardState, slotOf } from '../../model/shard-map.ts';
@@ -33,7 +35,6 @@ import { Ownerships } from '../ownerships.ts';
 import { ShardHookCalls } from '../shard-hook-calls.ts';
 import { OWN_SHARDS_HOOKS } from './node-arguments.ts';
 import { processWarningLogger } from './operator-warnings.ts';
-import type { ShardNumbering } from './shard-api.ts';
 import { hookCalls } from './shard-hooks.ts';
 
 const RETRY_MS = 50;
@@ -59,6 +60,12 @@ export interface OwnedShards extends AsyncDisposable {
    * @throws {InvalidArgumentError} if `shard` is not a non-negative integer.
    */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined;
+  /**
+   * Returns a key's shard, using the cluster's hash. It works like `FunkNode.shardOf`, and makes no call.
+   * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
+   * @throws {NoShardMapError} while `count` is 0.
+   */
+  shardOf(key: ShardKey, of?: ShardNumbering): ShardId;
   /**
    * Adds to a shard's load, as `FunkNode.reportLoad` does.
    * @throws {InvalidArgumentError} if `shard` is not a non-negative integer, or `load` is not a number from 0 to 1e12.
@@ -114,6 +121,7 @@ class ShardOwner implements OwnedShards {
       this.#stream?.write({ load: { loads: Object.fromEntries(loads.map(({ shard, load }) => [shard, load])) } }),
   });
   #stream: Stream | undefined;
+  #keyLayout: KeyLayout | undefined;
   /** Resolves when the last release has been sent. They are sent one at a time, so that renewals can go in between. */
   #sent: Promise<unknown> = Promise.resolve();
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
@@ -173,6 +181,15 @@ class ShardOwner implements OwnedShards {
     if (epoch === undefined) return undefined;
     const ownerships = this.#ownerships;
     return slot === shard ? ownerships.of(slot, epoch) : ownerships.ofNext(shard as ShardId, epoch);
+  }
+
+  shardOf(key: ShardKey, of?: ShardNumbering): ShardId {
+    return checkedShardOf(
+      this.#keyLayout,
+      key,
+      of,
+      () => 'the node has sent no shard map yet, so wait until count is above 0',
+    );
   }
 
   reportLoad(shard: number, load: number = 1): void {
@@ -284,19 +301,21 @@ class ShardOwner implements OwnedShards {
     // The timer may be late, and a new lease must not hide that the previous one has expired.
     if (this.#leaseTimer !== undefined && !this.#hasLease()) this.#checkLease();
     if (lease) this.#onLease(lease);
-    else if (layout) this.#onLayout(layout.shardCount, layout.nextShardCount);
+    else if (layout) this.#onLayout(layout);
     else if (acquire) this.#onAcquire(acquire);
     else if (release) this.#onRelease(release);
     else if (lose) this.#lose(lose.groups.flatMap((group) => this.#find(group)));
   }
 
-  #onLease({ sentAtMs, durationMs, waitingFor }: OwnLease__Output): void {
+  #onLease({ sentAtMs, durationMs, waitingFor, earlyLayout }: OwnLease__Output): void {
+    if (earlyLayout) this.#onLayout(earlyLayout);
     this.#leaseUntil = Math.max(this.#leaseUntil, sentAtMs + durationMs);
     if (this.#leaseTimer === undefined) this.#checkLease();
     this.#report(waitingFor);
   }
 
-  #onLayout(shardCount: number, nextShardCount: number): void {
+  #onLayout({ shardCount, nextShardCount, shardHash }: OwnLayout__Output): void {
+    this.#keyLayout = { shardCount, shardHash };
     const held = this.#held;
     const hasShifted = held.layout.nextShardCount === shardCount;
     held.renumber({ shardCount, ...(nextShardCount > 0 && { nextShardCount }) });

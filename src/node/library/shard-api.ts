@@ -1,18 +1,12 @@
 /** Lets applications read the active shard map. */
-import { checkShard } from '../../api/shared-checks.ts';
+import { checkedShardOf, checkShard } from '../../api/shared-checks.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
-import { ShardKeyError, shardOfBytes, shardOfInteger, shardOfString } from '../../model/shard-functions.ts';
-import { type Ownership, type ShardMap, slotOf, standbysOf } from '../../model/shard-map.ts';
+import type { NodeView } from '../../model/node-view.ts';
+import { DEFAULT_SHARD_HASH, type ShardKey, type ShardNumbering, shardOfKey } from '../../model/shard-hash.ts';
+import { type Ownership, type ShardHash, type ShardMap, slotOf, standbysOf } from '../../model/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Ownerships } from '../ownerships.ts';
-
-export interface ShardNumbering {
-  /**
-   * Selects a shard numbering by its shard count. During a resize, there are two numberings, and the shards in both
-   * have owners. Default: the old numbering, until the resize is complete.
-   */
-  readonly shardCount?: number;
-}
+import { NO_MAP_YET, yieldedText } from '../../model/text/no-map-text.ts';
 
 export interface ShardReadings {
   /**
@@ -30,10 +24,9 @@ export interface ShardReadings {
   readonly count: number;
   /** The new number of shards during a resize, and undefined otherwise. */
   readonly nextCount: number | undefined;
+  /** The cluster's hash, or undefined if there is no map yet. */
+  readonly hash: ShardHash | undefined;
 }
-
-/** A key that a hash function maps to a shard. It can be a string, bytes or an integer. */
-export type ShardKey = string | Uint8Array | number | bigint;
 
 /** Creates the shard API for a node. `getHandle` returns undefined until the node has started. */
 export function shardReadings(
@@ -58,24 +51,29 @@ export function shardReadings(
     get count() {
       return getMap()?.shardCount ?? 0;
     },
+    get hash() {
+      const map = getMap();
+      return map && (map.shardHash ?? DEFAULT_SHARD_HASH);
+    },
     get nextCount() {
       return getMap()?.nextShardCount;
     },
   };
 }
 
-/** Returns a key's owner, using the default hash functions, which match clusterfunk's. */
+/** Returns a key's owner, using the cluster's hash. */
 export function ownerOfKey(map: ShardMap | undefined, key: ShardKey): NodeId | undefined {
   // Validate the key even if there is no map, so that an invalid key fails from the first call.
-  const shard = shardOfKey(key, map?.shardCount ?? 1);
+  const shard = shardOfKey(map ?? { shardCount: 1 }, key);
   return map?.owners[map.ownerOf[shard] ?? -1]?.node;
 }
 
-function shardOfKey(key: ShardKey, shardCount: number): ShardId {
-  if (typeof key === 'string') return shardOfString(key, shardCount);
-  if (typeof key === 'number' || typeof key === 'bigint') return shardOfInteger(key, shardCount);
-  if (key instanceof Uint8Array) return shardOfBytes(key, shardCount);
-  throw new ShardKeyError(`the key must be text, bytes or an integer, not ${key === null ? 'null' : typeof key}`);
+/** Returns a key's shard. `view` is undefined until the node has started. */
+export function shardInView(view: NodeView | undefined, key: ShardKey, of: ShardNumbering | undefined): ShardId {
+  return checkedShardOf(view?.shardMap, key, of, () => {
+    if (view?.kind === 'non-member') return 'a non-member does not track the shard map, so use openReader().shardOf()';
+    return (view && yieldedText(view)) ?? `${NO_MAP_YET}, so wait for ready()`;
+  });
 }
 
 /** Checks whether the node is currently serving a shard in the given numbering. */

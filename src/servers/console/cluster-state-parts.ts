@@ -31,6 +31,7 @@ export function nodePart(view: NodeView, { version, certificate }: NodeFacts, si
     learners: learners.filter((name) => !voters.includes(name)),
     silent,
     holdsLease: view.holdsLease,
+    ...(view.isShardHashChosen === true && { isShardHashChosen: true }),
     isMoving: view.pendingVersion !== undefined,
     waiting:
       waiting === undefined
@@ -96,6 +97,7 @@ export function mapPart(map: ShardMap): MapPart {
     version: map.version,
     shardCount: map.shardCount,
     nextShardCount: map.nextShardCount ?? 0,
+    ...(map.shardHash !== undefined && { shardHash: map.shardHash }),
     owners: map.owners.map(({ node, workerId }) => ({ node, worker: workerId })),
     ownerOf: encodeColumn(map.ownerOf),
     epochs: [...indexByEpoch.keys()],

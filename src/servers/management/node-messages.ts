@@ -12,6 +12,7 @@ import { isReplicating, memberFactsOf } from '../../model/health/member-facts.ts
 import type { NodeRole } from '../../model/node-state.ts';
 import type { MemberView, NodeView, Waiting } from '../../model/node-view.ts';
 import type { RestartPermit } from '../../model/restart-permit.ts';
+import { DEFAULT_SHARD_HASH } from '../../model/shard-hash.ts';
 import { NO_STANDBY, type ShardMap } from '../../model/shard-map.ts';
 import { TAG_DRAINED, TAG_EP_MANAGEMENT, TAG_EP_RAFT, TAG_ROLE } from '../../model/tags.ts';
 import type { TimingView } from '../../model/timing.ts';
@@ -139,6 +140,7 @@ export function shardMapMessage(map: ShardMap, { parts }: ShardMapParts): ShardM
     version: map.version,
     committedAt: map.committedAt,
     shardCount: map.shardCount,
+    shardHash: map.shardHash ?? DEFAULT_SHARD_HASH,
     owners: map.owners.map((owner, at) => ({
       nodeId: owner.node,
       boot: owner.boot,

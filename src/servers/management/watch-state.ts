@@ -105,7 +105,7 @@ export class WatchState {
 }
 
 function isSameMap(map: ShardMap, shown: ShardMap | undefined): boolean {
-  return map.version === shown?.version && map.committedAt === shown.committedAt;
+  return map.version === shown?.version && map.committedAt === shown.committedAt && map.shardHash === shown.shardHash;
 }
 
 /** Clears the fields that change constantly and do not justify a message on their own. */

@@ -74,9 +74,10 @@ const UNROUTED: Responder = {
  * Routes each incoming call on a grpc-js server to the node that owns the call's shard.
  *
  * ```ts
- * const routing = new GrpcRouting(new ShardRouter(node, { service: 'shop' }));
+ * const router = new ShardRouter(node, { service: 'shop' });
+ * const routing = new GrpcRouting(router);
  * const server = new Server({ interceptors: [routing.interceptor] });
- * const routes = { Buy: { shardOf: (order, count) => shardOfString(order.customer, count) } };
+ * const routes = { Buy: { shardOf: (order) => router.shardOf(order.customer) } };
  * server.addService(routing.service(ShopService, routes), handlers);
  * ```
  *

@@ -104,10 +104,11 @@ export type Brought =
  * Routes HTTP requests to the owners of their shards.
  *
  * ```ts
- * const routing = new HttpRouting(new ShardRouter(node, { service: 'shop' }));
+ * const router = new ShardRouter(node, { service: 'shop' });
+ * const routing = new HttpRouting(router);
  * // Paths have the form /users/<id>/...
  * const userOf = ({ url }) => decodeURIComponent(new URL(url, 'http://shop').pathname.split('/')[2] ?? '');
- * const shardOf = (request, count) => shardOfString(userOf(request), count);
+ * const shardOf = (request) => router.shardOf(userOf(request));
  * createServer(routing.handler(shardOf, (request, response, ownership) => response.end('served'))).listen(8080);
  * ```
  */

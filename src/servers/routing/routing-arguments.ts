@@ -52,7 +52,11 @@ export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
     bring: { ask: request, reach: callback },
     pause: { ask: request, away, ms: finiteMilliseconds },
   },
-  throwing: { onAway: { ask: fields({ method: text }), away }, onEndpointGone: { listener: callback } },
+  throwing: {
+    shardOf: 'inside',
+    onAway: { ask: fields({ method: text }), away },
+    onEndpointGone: { listener: callback },
+  },
 };
 
 export const HTTP_OPTIONS: ArgumentChecks = {

@@ -22,7 +22,10 @@ import { RouteTable } from './route-table.ts';
 import { ROUTER, ROUTER_ARGUMENTS } from './routing-arguments.ts';
 import { ServedRequests } from './served-requests.ts';
 import { applicationErrorReporter } from '../../api/application-errors.ts';
+import { checkedShardOf } from '../../api/shared-checks.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
+import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
+import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 
 /** A started node, such as a `FunkNode`. */
 export interface RoutedNode {
@@ -172,6 +175,16 @@ export class ShardRouter implements Disposable {
   /** The number of shards, or 0 if there is no shard map yet. */
   get shardCount(): number {
     return this.#table.map?.shardCount ?? 0;
+  }
+
+  /**
+   * Returns a key's shard, using the cluster's hash and the map that this router routes by. Call it in your shard
+   * functions. A request that arrives before there is a map waits for one.
+   * @throws {ShardKeyError} if the key is not a string, bytes or a non-negative integer.
+   * @throws {NoShardMapError} while `shardCount` is 0.
+   */
+  shardOf(key: ShardKey, of?: ShardNumbering): ShardId {
+    return checkedShardOf(this.#table.map, key, of, () => this.#table.noMapReason ?? NO_MAP_YET);
   }
 
   /** The number of requests that are currently waiting. */

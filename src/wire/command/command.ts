@@ -10,6 +10,7 @@ import type { Boot, LogIndex, MemberId, NodeId } from '../../model/ids.ts';
 import { isMemberId, isNodeId } from '../../model/ids.ts';
 import { PAUSE_HOLDER_BYTES_MAX, PAUSE_REASON_BYTES_MAX } from '../../model/pause.ts';
 import { PERMIT_HOLDER_BYTES_MAX } from '../../model/restart-permit.ts';
+import type { ShardHash } from '../../model/shard-map.ts';
 import type { Timing, TimingRecord } from '../../model/timing.ts';
 import { readId } from '../decoded.ts';
 import { writeKvBatch } from '../kv/batch.ts';
@@ -48,6 +49,12 @@ const RESUME = 66;
 const PAUSE_SINCE = '0.2.0';
 // Type 67 is defined in timing-record.ts.
 /**
+ * Creates a cluster whose shard hash is `murmur3`, and enables that feature. The version is followed by a whole
+ * `CREATE` or `CREATE_TIMED` command.
+ */
+const CREATE_MURMUR3 = 68;
+const CREATE_MURMUR3_SINCE = '0.6.0';
+/**
  * Commands with this type number or higher are safe to skip. They do not change the replicated state, so a member that
  * cannot read one ignores it. Members running version 0.1.0 halt at such a command instead, so it may be written only
  * after a feature has been enabled.
@@ -72,6 +79,7 @@ export type Command =
       readonly createdMs: number;
       readonly shardCount: number;
       readonly timing?: Timing;
+      readonly shardHash?: ShardHash | undefined;
     }
   | { readonly kind: 'shard'; readonly bytes: Uint8Array }
   | { readonly kind: 'kv'; readonly bytes: Uint8Array }
@@ -116,7 +124,9 @@ export function encodeCommand(command: Command): Uint8Array {
   switch (command.kind) {
     case 'create': {
       const { clusterName, createdMs, shardCount, timing } = command;
-      const out = new ByteWriter(64).u8(timing === undefined ? CREATE : CREATE_TIMED);
+      const out = new ByteWriter(64);
+      if (command.shardHash === 'murmur3') out.u8(CREATE_MURMUR3).text(CREATE_MURMUR3_SINCE);
+      out.u8(timing === undefined ? CREATE : CREATE_TIMED);
       out.text(clusterName).u64(createdMs).varint(shardCount);
       if (timing !== undefined) writeTiming(out, timing);
       return out.finish();
@@ -180,15 +190,11 @@ export function decodeCommand(bytes: Uint8Array): Command {
   const type = reader.u8();
   switch (type) {
     case CREATE:
-      return { kind: 'create', clusterName: reader.text(256), createdMs: reader.u64(), shardCount: reader.varint() };
     case CREATE_TIMED:
-      return {
-        kind: 'create',
-        clusterName: reader.text(256),
-        createdMs: reader.u64(),
-        shardCount: reader.varint(),
-        timing: readTiming(reader),
-      };
+      return readCreate(reader, type);
+    case CREATE_MURMUR3:
+      readVersion(reader);
+      return { ...readCreate(reader, reader.u8()), shardHash: 'murmur3' };
     case SHARD:
       return { kind: 'shard', bytes: reader.raw(reader.left) };
     case KV:
@@ -231,6 +237,12 @@ export function decodeCommand(bytes: Uint8Array): Command {
       throw new NewerVersionError(`command type ${type} is unknown`, since);
     }
   }
+}
+
+function readCreate(reader: ByteReader, type: number): Extract<Command, { kind: 'create' }> {
+  if (type !== CREATE && type !== CREATE_TIMED) throw new DecodeError(`command type ${type} does not create a cluster`);
+  const fields = { clusterName: reader.text(256), createdMs: reader.u64(), shardCount: reader.varint() };
+  return { kind: 'create', ...fields, ...(type === CREATE_TIMED && { timing: readTiming(reader) }) };
 }
 
 /** Writes a feature along with the first version that supports it, so that older versions can report that version. */

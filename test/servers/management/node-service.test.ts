@@ -203,23 +203,35 @@ describe('funk.v1.Node: LocateKey', () => {
     const map = node.handle.view().shardMap as ShardMap;
     const { shardCount, version: mapVersion } = map;
     const locate = (request: object) => callRaw(node, 'LocateKey', request);
-    const expected = (shard: number) => {
+    const expected = (shard: number, keyType = 'text') => {
       const owner = map.owners[map.ownerOf[shard] as number]?.node;
-      return { shard, shardCount, owner, epoch: map.epochs[shard], mapVersion };
+      return { shard, shardCount, owner, epoch: map.epochs[shard], mapVersion, shardHash: 'crc64', keyType };
     };
     for (const text of ['cart-17', 'blåbær', '']) {
       assert.deepEqual(await locate({ text }), expected(shardOfString(text, shardCount)));
-      assert.deepEqual(await locate({ data: Buffer.from(text) }), expected(shardOfString(text, shardCount)));
+      assert.deepEqual(await locate({ data: Buffer.from(text) }), expected(shardOfString(text, shardCount), 'data'));
     }
-    assert.deepEqual(await locate({ integer: '18446744073709551615' }), expected(15));
+    assert.deepEqual(await locate({ integer: '18446744073709551615' }), expected(15, 'integer'));
     for (const request of [{}, { integer: '-1' }, { integer: '18446744073709551616' }, { text: 'a', shardCount: 7 }])
       await assert.rejects(locate(request), { code: grpcStatus.INVALID_ARGUMENT });
 
     const ownerOf = Uint16Array.from([...map.ownerOf, 0, 0, 1]);
     const epochs = Float64Array.from([...map.epochs, 77, 78, 79]);
     node.handle.change({ shardMap: { ...map, nextShardCount: 3, ownerOf, epochs } });
-    const next = { shard: 2, shardCount: 3, owner: map.owners[1]?.node, epoch: 79, mapVersion };
+    const next = {
+      shard: 2,
+      shardCount: 3,
+      owner: map.owners[1]?.node,
+      epoch: 79,
+      mapVersion,
+      shardHash: 'crc64',
+      keyType: 'integer',
+    };
     assert.deepEqual(await locate({ integer: '5', shardCount: 3 }), next);
+    node.handle.change({ shardMap: { ...map, shardHash: 'murmur3' } });
+    // The published MurmurHash3 of "hello" is 0x248bfa47.
+    const hello = expected(Math.floor((0x248b_fa47 / 2 ** 32) * shardCount));
+    assert.deepEqual(await locate({ text: 'hello' }), { ...hello, shardHash: 'murmur3' });
     node.handle.change({ shardMap: undefined });
     await assert.rejects(locate({ text: 'a' }), /no shard map yet/);
   });

@@ -17,22 +17,20 @@ const SPELLINGS = ['ann@x.com', 'ann%40x.com', '%61nn@x%2Ecom', 'ann@x.com/', 'a
 function declarations<Fn>(path: string, name: string, pattern: RegExp): Fn[] {
   return [...readTracked(path).text.matchAll(pattern)].map(([source]) => {
     const { code } = transformSync(source, { loader: 'ts' });
-    return compileFunction(`${code}; return ${name};`, ['shardOfString'])(shardOfString) as Fn;
+    return compileFunction(`${code}; return ${name};`, ['router'])({
+      shardOf: (key: string) => shardOfString(key, SHARDS),
+    }) as Fn;
   });
 }
 
 describe('documented shard keys', () => {
   it('docs/guides/routing.md hashes the decoded user id', () => {
-    type ShardOf = (request: { url: string }, count: number) => number;
-    const functions = declarations<ShardOf>(
-      'docs/guides/routing.md',
-      'shardOf',
-      /^const shardOf = [\s\S]*?shardCount\);$/gm,
-    );
+    type ShardOf = (request: { url: string }) => number;
+    const functions = declarations<ShardOf>('docs/guides/routing.md', 'shardOf', /^const shardOf = [\s\S]*?\);$/gm);
     assert.ok(functions.length > 0);
     for (const shardOf of functions)
       for (const spelling of SPELLINGS)
-        assert.equal(shardOf({ url: `http://n1/users/${spelling}` }, SHARDS), shardOfString(KEY, SHARDS), spelling);
+        assert.equal(shardOf({ url: `http://n1/users/${spelling}` }), shardOfString(KEY, SHARDS), spelling);
   });
 
   for (const [path, name] of [

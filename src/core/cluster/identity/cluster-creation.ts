@@ -17,7 +17,7 @@ import {
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../../../model/log.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import { encodeConfiguration } from '../../../wire/raft/entry.ts';
-import type { CreationRecord } from '../replica/replicated-state.ts';
+import type { NewCluster } from '../replica/replicated-state.ts';
 
 /** The set of nodes without a cluster is considered stable once it has not changed for this long. */
 const STABLE_MS = 500;
@@ -118,7 +118,7 @@ export class ClusterCreation {
  * Returns the log of a new cluster, which contains a configuration with the creator as the only voter, and the creation
  * record.
  */
-export function logOfNewCluster(self: MemberId, creation: CreationRecord): RecoveredLog {
+export function logOfNewCluster(self: MemberId, creation: NewCluster): RecoveredLog {
   const configuration = { ...EMPTY_CONFIGURATION, voters: [self] };
   const term = 1 as Term;
   return {

@@ -24,7 +24,7 @@ import type { ClusterEffect } from '../messages.ts';
 import type { Peer } from '../peers/peers.ts';
 import type { ConsensusEffect } from '../replica/consensus.ts';
 import { EpochLift } from '../replica/epoch-lift.ts';
-import type { CreationRecord } from '../replica/replicated-state.ts';
+import type { NewCluster } from '../replica/replicated-state.ts';
 import { logOfNewCluster, mintBoot, mintClusterId } from './cluster-creation.ts';
 import { isOnlyVoter } from './cluster-identity.ts';
 import { conflictAdvice } from './conflict-advice.ts';
@@ -209,6 +209,7 @@ export class ClusterJoin {
     if (batchSeq !== CREATION_BATCH || pending?.log === undefined) return false;
     this.#pending = undefined;
     notify({ kind: 'clusterFounded', clusterId: pending.clusterId }, effects);
+    this.#context.ownMember.hash.onCreated(effects);
     this.#open(pending.clusterId, pending.log, now, effects);
     return true;
   }
@@ -274,14 +275,15 @@ export class ClusterJoin {
     this.#context.clusterIdentity.follow(clusterId);
     this.#context.ownMember.setClusterId(clusterId, now, effects);
     notify({ kind: isCreator ? 'clusterFounded' : 'clusterJoined', clusterId }, effects);
+    if (isCreator) this.#context.ownMember.hash.onCreated(effects);
   }
 
-  #creationRecord(now: MonotonicMs): CreationRecord {
+  #creationRecord(now: MonotonicMs): NewCluster {
     const { config } = this.#context;
-    const { clusterName, sharding } = config;
+    const { clusterName, sharding, shardHash } = config;
     const createdMs = Math.round(this.#context.wallMs(now));
     this.createdMs = createdMs;
-    return { clusterName, createdMs, shardCount: sharding.shardCount, timing: ownTiming(config) };
+    return { clusterName, createdMs, shardCount: sharding.shardCount, shardHash, timing: ownTiming(config) };
   }
 
   #create(now: MonotonicMs, effects: ClusterEffect[]): void {

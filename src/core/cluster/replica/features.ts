@@ -131,9 +131,11 @@ export class Features {
   problemOf(member: MemberId): string | undefined {
     if (!this.isLockedOut(member)) return undefined;
     const since = this.#firstVersionWith(this.needed);
+    const { shardHash } = this.#context.ownMember.replica.state;
+    const cause = shardHash === 'murmur3' ? ' (the cluster was created with --shard-hash murmur3)' : '';
     return (
       `node ${nodeIdOf(member)} runs a version of funknode that cannot read this cluster's log, ` +
-      `so it cannot participate: install version ${since} or newer on that node`
+      `so it cannot participate: install version ${since} or newer on that node${cause}`
     );
   }
 
@@ -219,7 +221,9 @@ export class Features {
   states(): FeatureState[] {
     const { state } = this.#context.ownMember.replica;
     if (state.creation === undefined) return [];
-    return FEATURES.map(({ name, number, since }) => ({
+    // No upgrade enables `murmur3` in an existing cluster, so no node is holding it back.
+    const possible = FEATURES.filter(({ name }) => name !== 'murmur3' || state.shardHash === name);
+    return possible.map(({ name, number, since }) => ({
       name,
       since,
       isOn: state.features.has(number),

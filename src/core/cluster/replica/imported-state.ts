@@ -11,7 +11,7 @@ import { buildStore, listContents, Retention, summarizeStore } from '../../kv/kv
 import { MapState } from '../../sharding/sharding.ts';
 import { fallbackLimits, HISTORY, HISTORY_BYTES, UNLIMITED_HISTORY } from '../kv/history.ts';
 import { recordMembers } from './number-records.ts';
-import { type CreationRecord, readImage, ReplicatedState } from './replicated-state.ts';
+import { type NewCluster, readImage, ReplicatedState } from './replicated-state.ts';
 
 const TERM = 1 as Term;
 /** The quota is not known yet, so the history is limited to what even a full store keeps. */
@@ -33,7 +33,7 @@ const EMPTY_STORE: StoreContents = {
 export function importStore(
   contents: StoreContents,
   clusterId: ClusterId,
-  creation: CreationRecord,
+  creation: NewCluster,
 ): { readonly copy: AgreedCopy; readonly store: StoreSummary } {
   const built = buildStore(contents, LIMITS);
   const features: FeatureName[] = built.keys.bytes > KV_BYTES_MAX ? ['store', 'large-store'] : ['store'];

@@ -18,8 +18,15 @@ import type { ReplicatedState } from './replicated-state.ts';
  * - `shrunk-from`: the number of voters before graceful stops reduced it.
  * - `all-read`: the highest feature supported by all members of the Raft group, according to their last known tags.
  * - `adaptive-timing`: 1 if the cluster was created without timing options. A timing entry takes precedence.
+ * - `chosen-hash`: 1 if a leader was started with `--shard-hash crc64`.
  */
-export type RecordName = 'min-voters' | 'declared-size' | 'shrunk-from' | 'all-read' | 'adaptive-timing';
+export type RecordName =
+  | 'min-voters'
+  | 'declared-size'
+  | 'shrunk-from'
+  | 'all-read'
+  | 'adaptive-timing'
+  | 'chosen-hash';
 
 /** Larger numbers are clamped to this value. */
 const VALUE_MAX = 15;
@@ -30,6 +37,7 @@ const MEMBERS: Readonly<Record<RecordName, readonly MemberId[]>> = {
   'shrunk-from': listMembers('shrunk-from'),
   'all-read': listMembers('all-read'),
   'adaptive-timing': listMembers('adaptive-timing').slice(0, 1),
+  'chosen-hash': listMembers('chosen-hash').slice(0, 1),
 };
 const ALL_MEMBERS: ReadonlySet<MemberId> = new Set(Object.values(MEMBERS).flat());
 

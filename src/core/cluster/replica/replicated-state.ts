@@ -18,6 +18,7 @@ import type { Configuration, Entry, RecoveredLog, SnapshotMeta } from '../../../
 import { EMPTY_CONFIGURATION } from '../../../model/log.ts';
 import type { Pause } from '../../../model/pause.ts';
 import { PERMIT_HOLDER_BYTES_MAX, type RestartPermit } from '../../../model/restart-permit.ts';
+import type { ShardHash } from '../../../model/shard-map.ts';
 import type { AppliedTiming, Timing } from '../../../model/timing.ts';
 import type { Command } from '../../../wire/command/command.ts';
 import { decodeCommand, readFeature, writeFeature } from '../../../wire/command/command.ts';
@@ -61,6 +62,11 @@ export interface CreationRecord {
   readonly shardCount: number;
   /** Undefined if an older version created the cluster, in which case each node uses its own options. */
   readonly timing?: Timing;
+}
+
+/** The settings of a new cluster. The state keeps the hash as a feature, which locks out older versions. */
+export interface NewCluster extends CreationRecord {
+  readonly shardHash?: ShardHash | undefined;
 }
 
 /** The result of applying an entry, which is passed to the affected components. */
@@ -129,6 +135,11 @@ export class ReplicatedState {
 
   get creation(): CreationRecord | undefined {
     return this.#creation;
+  }
+
+  /** The cluster's hash. It is valid once {@link creation} is defined. */
+  get shardHash(): ShardHash {
+    return this.#features.has(featureNumber('murmur3')) ? 'murmur3' : 'crc64';
   }
 
   get configuration(): Configuration {
@@ -352,6 +363,7 @@ export class ReplicatedState {
     switch (command.kind) {
       case 'create':
         // Ignore any later creation record, because nodes already rely on the first one.
+        if (this.#creation === undefined && command.shardHash === 'murmur3') this.#enable(featureNumber('murmur3'));
         this.#creation ??= toCreationRecord(command);
         return { kind: 'created' };
       case 'shard':
@@ -392,13 +404,17 @@ export class ReplicatedState {
         this.#timing = { ...command.record, index: entry.index };
         return { kind: 'timing' };
       case 'feature':
-        this.#features.add(command.number);
-        this.#highestFeature = Math.max(this.#highestFeature, command.number);
-        this.kv.isLarge = this.#features.has(featureNumber('large-store'));
+        this.#enable(command.number);
         return { kind: 'feature' };
       case 'harmless':
         return { kind: 'nothing' };
     }
+  }
+
+  #enable(feature: number): void {
+    this.#features.add(feature);
+    this.#highestFeature = Math.max(this.#highestFeature, feature);
+    this.kv.isLarge = this.#features.has(featureNumber('large-store'));
   }
 
   #dropOldestExclusion(): void {

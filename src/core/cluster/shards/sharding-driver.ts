@@ -46,6 +46,7 @@ import {
   type StateAck,
   type StateMessage,
 } from './shard-state-transfer.ts';
+import type { ClusterHash } from './cluster-hash.ts';
 
 /**
  * The maximum number of routes. Each owner has one route, which identifies the member that relays responses to it if it
@@ -71,6 +72,7 @@ type ShardingDriverContext = Pick<BaseContext, 'config' | 'hasChanged' | 'router
     readonly livenessWatch: Pick<LivenessWatch, 'onRenewal'>;
     readonly ownMember: {
       readonly features: Pick<Features, 'enable' | 'needed'>;
+      readonly hash: Pick<ClusterHash, 'addTo'>;
       readonly kv: Pick<KvService, 'isLogSettled'>;
       readonly quietHeartbeats: Pick<QuietHeartbeats, 'holdGrant'>;
       readonly replica: Pick<
@@ -519,7 +521,7 @@ export class ShardingDriver {
         notify({ kind: 'shardMapProposed', version: event.version }, effects);
         return;
       case 'mapChanged':
-        this.#unreportedMap = event.map;
+        this.#unreportedMap = this.#context.ownMember.hash.addTo(event.map);
         this.#reportMap(effects);
         return;
       case 'leaseGained':

@@ -8,6 +8,8 @@ export interface LocateKeyResponse {
   'owner'?: (string);
   'epoch'?: (number | string | Long);
   'mapVersion'?: (number | string | Long);
+  'shardHash'?: (string);
+  'keyType'?: (string);
 }
 
 export interface LocateKeyResponse__Output {
@@ -16,4 +18,6 @@ export interface LocateKeyResponse__Output {
   'owner': (string);
   'epoch': (number);
   'mapVersion': (number);
+  'shardHash': (string);
+  'keyType': (string);
 }

@@ -4,9 +4,11 @@
 export interface OwnLayout {
   'shardCount'?: (number);
   'nextShardCount'?: (number);
+  'shardHash'?: (string);
 }
 
 export interface OwnLayout__Output {
   'shardCount': (number);
   'nextShardCount': (number);
+  'shardHash': (string);
 }

@@ -1,11 +1,13 @@
 // Original file: proto/funk/v1/ownership.proto
 
+import type { OwnLayout as _funk_v1_OwnLayout, OwnLayout__Output as _funk_v1_OwnLayout__Output } from '../../funk/v1/OwnLayout.ts';
 
 export interface OwnLease {
   'sentAtMs'?: (number | string);
   'durationMs'?: (number);
   'renewAfterMs'?: (number);
   'waitingFor'?: (string);
+  'earlyLayout'?: (_funk_v1_OwnLayout | null);
 }
 
 export interface OwnLease__Output {
@@ -13,4 +15,5 @@ export interface OwnLease__Output {
   'durationMs': (number);
   'renewAfterMs': (number);
   'waitingFor': (string);
+  'earlyLayout': (_funk_v1_OwnLayout__Output | null);
 }

@@ -14,6 +14,7 @@ export interface ShardMap {
   'nextShardCount'?: (number);
   'standbys'?: (_funk_v1_ShardStandbys)[];
   'packed'?: (Buffer | Uint8Array | string);
+  'shardHash'?: (string);
 }
 
 export interface ShardMap__Output {
@@ -26,4 +27,5 @@ export interface ShardMap__Output {
   'nextShardCount': (number);
   'standbys': (_funk_v1_ShardStandbys__Output)[];
   'packed': (Buffer);
+  'shardHash': (string);
 }

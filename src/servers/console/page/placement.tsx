@@ -22,6 +22,7 @@ import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx'
 import { usePageState, useElapsedSince } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 import { useLoad } from './use-vitals.ts';
+import { shardCountWarning } from '../../../model/shard-count-warning.ts';
 
 const SHARDS_MAX = 65_535;
 /** The maximum number of nodes in the list of loads, which starts with the busiest. */
@@ -161,7 +162,7 @@ function Load(): JSX.Element {
   );
 }
 
-function Count({ picture: { map } }: { readonly picture: ClusterState }): JSX.Element | null {
+function Count({ picture: { map, node } }: { readonly picture: ClusterState }): JSX.Element | null {
   const [text, setText] = useState('');
   if (map === undefined) return null;
   const { shardCount, nextShardCount } = map;
@@ -179,6 +180,7 @@ function Count({ picture: { map } }: { readonly picture: ClusterState }): JSX.El
         </Form>
       </Part>
     );
+  const warning = isValid && node.isShardHashChosen !== true ? shardCountWarning(count, shardCount) : undefined;
   return (
     <Part title="Number of shards" text={`The cluster has ${countText(shardCount)} shards.`}>
       <Form>
@@ -192,6 +194,7 @@ function Count({ picture: { map } }: { readonly picture: ClusterState }): JSX.El
           />
         </label>
         <ActionButton action={resizeAction(count)} isDisabled={!isValid} />
+        {warning !== undefined && <ValidationMessage text={`Warning: ${warning}.`} />}
         {text !== '' && !isValid && (
           <ValidationMessage text={`Enter a different whole number from 1 to ${countText(SHARDS_MAX)}.`} />
         )}

@@ -1,7 +1,7 @@
 /** Shows shard ownership as a grid, along with a list of owners and a search box for finding a key's owner. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { shardOfString } from '../../../model/shard-functions.ts';
+import { type KeyLookup, lookUpKey } from '../view/key-lookup.ts';
 import { unservedColor } from '../view/owner-colors.ts';
 import { findUnservingOwners, isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { movedBetween } from '../view/timeline-events.ts';
@@ -25,6 +25,7 @@ export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JS
   const { colours } = usePageContext();
   const [grouping, setGrouping] = useState<Grouping>('owner');
   const [key, setKey] = useState('');
+  const [isInteger, setInteger] = useState(false);
   const [lit, setLit] = useState<string>();
   const { past, broken } = usePageState();
   const { map } = picture;
@@ -43,7 +44,7 @@ export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JS
   const groups = groupsOf(picture, map, grouping, measured);
   const grayed = findUnservingOwners(picture).map((isUnserving) => isUnserving || broken !== undefined);
   const colored = new Set(groups.filter((_, owner) => grayed[owner] !== true));
-  const shard = shardFor(key, map);
+  const { shard, note } = lookUpKey(map, key, isInteger);
   const counts = new Map<string, number>();
   for (const [owner, group] of groups.entries()) counts.set(group, (counts.get(group) ?? 0) + (map.counts[owner] ?? 0));
   const names = [...counts].sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1));
@@ -61,7 +62,15 @@ export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JS
           ))}
         </fieldset>
       </div>
-      <LookUp map={map} text={key} shard={shard} onInput={setKey} />
+      <LookUp
+        map={map}
+        text={key}
+        shard={shard}
+        note={note}
+        isInteger={isInteger}
+        onInteger={setInteger}
+        onInput={setKey}
+      />
       {grayed.includes(true) && <p class="unserved">{explainGray(picture, broken !== undefined)}</p>}
       <ShardCanvas map={map} groups={groups} grayed={grayed} lit={lit} marked={shard} moved={moved} colours={colours} />
       <ul class="owners" aria-label={`Shards by ${grouping}`}>
@@ -122,21 +131,15 @@ function loadText(load: number): string {
   return percent === 100 ? 'average' : `${percent}% of average`;
 }
 
-/** Returns the shard for the search text, which is either a shard number such as `#17` or a key. */
-function shardFor(text: string, { shardCount }: ShardMapState): number | undefined {
-  if (text === '') return undefined;
-  const number = /^#(\d+)$/.exec(text)?.[1];
-  return number === undefined ? shardOfString(text, shardCount) : Number(number);
-}
-
-interface LookUpProps {
+interface LookUpProps extends KeyLookup {
   readonly map: ShardMapState;
   readonly text: string;
-  readonly shard: number | undefined;
+  readonly isInteger: boolean;
+  readonly onInteger: (isInteger: boolean) => void;
   readonly onInput: (text: string) => void;
 }
 
-function LookUp({ map, text, shard, onInput }: LookUpProps): JSX.Element {
+function LookUp({ map, text, shard, note, isInteger, onInteger, onInput }: LookUpProps): JSX.Element {
   const found = shard === undefined ? undefined : shardAt(map, shard);
   return (
     <div class="lookup">
@@ -150,9 +153,12 @@ function LookUp({ map, text, shard, onInput }: LookUpProps): JSX.Element {
         spellcheck={false}
         onInput={({ currentTarget }) => onInput(currentTarget.value)}
       />
+      <label>
+        <input type="checkbox" checked={isInteger} onChange={() => onInteger(!isInteger)} /> Integer
+      </label>
       <output for="key">
         {shard === undefined ? (
-          <span class="quiet">Enter the key exactly as your service passes it to shardOfString.</span>
+          <span class="quiet">{note}</span>
         ) : found === undefined ? (
           `Shard numbers range from 0 to ${map.shardCount - 1}.`
         ) : (
@@ -163,6 +169,7 @@ function LookUp({ map, text, shard, onInput }: LookUpProps): JSX.Element {
             </a>
             , epoch <b>{found.epoch}</b>,{' '}
             {found.standbys.length === 0 ? 'no standby' : `standby ${found.standbys.join(', ')}`}
+            {note !== '' && <span class="quiet"> ({note})</span>}
           </>
         )}
       </output>

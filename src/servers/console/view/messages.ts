@@ -38,6 +38,7 @@ export interface NodePart {
   /** The members that do not respond to this node, although gossip still considers them alive. */
   readonly silent: readonly string[];
   readonly holdsLease: boolean;
+  readonly isShardHashChosen?: true;
   readonly isMoving: boolean;
   readonly waiting: {
     readonly reason: string;
@@ -78,6 +79,8 @@ export interface MapPart {
   readonly version: number;
   readonly shardCount: number;
   readonly nextShardCount: number;
+  /** Absent for the default hash. */
+  readonly shardHash?: string;
   readonly owners: readonly { readonly node: string; readonly worker: number }[];
   /** An index into `owners` for each shard, encoded as little-endian 16-bit integers in base64. */
   readonly ownerOf: string;

@@ -21,7 +21,8 @@ import type { PlanShardsResponse } from '../../../gen/funk/v1/PlanShardsResponse
 import type { ReportLoadRequest__Output } from '../../../gen/funk/v1/ReportLoadRequest.ts';
 import type { ReportLoadResponse } from '../../../gen/funk/v1/ReportLoadResponse.ts';
 import type { ShardId } from '../../../model/ids.ts';
-import { shardOfBytes, shardOfInteger, shardOfString } from '../../../model/shard-functions.ts';
+import { shardCountWarning } from '../../../model/shard-count-warning.ts';
+import { DEFAULT_SHARD_HASH, parseIntegerKey, type ShardKey, shardOfKey } from '../../../model/shard-hash.ts';
 import { LOAD_MAX, type ShardLoad } from '../../../model/shard-load.ts';
 import { SHARD_COUNT_MAX, slotOf } from '../../../model/shard-map.ts';
 import { explainNoMap } from '../../../model/text/no-map-text.ts';
@@ -74,19 +75,21 @@ export function locateKey(
   const shardCount = request.shardCount === 0 ? map.shardCount : request.shardCount;
   if (shardCount !== map.shardCount && shardCount !== map.nextShardCount)
     throw new InvalidRequestError(`shard_count is ${shardCount}, but the cluster has ${map.shardCount} shards`);
-  const shard = shardOfKey(request, shardCount);
+  const [keyType, key] = parseKey(request);
+  const shard = shardOfKey(map, key, shardCount);
+  const { shardHash = DEFAULT_SHARD_HASH } = map;
   const slot = slotOf(map, shard, shardCount) as number;
   const owner = map.owners[map.ownerOf[slot] as number]?.node ?? '';
-  return { shard, shardCount, owner, epoch: map.epochs[slot] as number, mapVersion: map.version };
+  return { shard, shardCount, owner, epoch: map.epochs[slot] as number, mapVersion: map.version, shardHash, keyType };
 }
 
-function shardOfKey({ text, data, integer }: LocateKeyRequest__Output, shardCount: number): number {
-  if (text !== undefined) return shardOfString(text, shardCount);
-  if (data !== undefined) return shardOfBytes(data, shardCount);
+function parseKey({ text, data, integer }: LocateKeyRequest__Output): [keyType: string, key: ShardKey] {
+  if (text !== undefined) return ['text', text];
+  if (data !== undefined) return ['data', data];
   if (integer === undefined) throw new InvalidRequestError('the request has no key: set text, data or integer');
-  if (!/^\d{1,20}$/.test(integer) || BigInt(integer) >= 2n ** 64n)
-    throw new InvalidRequestError('integer must be a decimal number from 0 to 2^64 - 1');
-  return shardOfInteger(BigInt(integer), shardCount);
+  const key = parseIntegerKey(integer);
+  if (key === undefined) throw new InvalidRequestError('integer must be a decimal number from 0 to 2^64 - 1');
+  return ['integer', key];
 }
 
 /** Implements funk.v1 GetShardDistribution, which returns the active map in clusterfunk's format. */
@@ -180,6 +183,11 @@ export function configureShards(
   return atLeader(context, call, protos.node.ConfigureShards, async (): Promise<ConfigureShardsResponse> => {
     const settings = await handle.ask('configureShards', { change }, call);
     const view = handle.view();
-    return { leaderId: view.id, settings: settingsMessage(settings), warnings: ruleWarnings(view, settings, change) };
+    const warnings = ruleWarnings(view, settings, change);
+    const mayWarn = change.resize?.kind === 'begin' && view.isShardHashChosen !== true;
+    const badCount = mayWarn ? shardCountWarning(change.resize.to, settings.shardCount) : undefined;
+    if (badCount !== undefined)
+      warnings.push(`${badCount}. To cancel this resize, run \`funkctl shards resize --abort\`.`);
+    return { leaderId: view.id, settings: settingsMessage(settings), warnings };
   });
 }
