@@ -12,6 +12,7 @@ import type { NodeEvent } from '../model/node-event.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { RoutingReport } from '../model/routing-report.ts';
+import type { KeyLayout } from '../model/shard-hash.ts';
 import type { ShardLoad } from '../model/shard-load.ts';
 import type { Ownership, ShardState } from '../model/shard-map.ts';
 import type { ShardPlanReport, ShardSettingsChange, ShardWhatIf } from '../model/shard-plan.ts';
@@ -60,6 +61,13 @@ export abstract class NodeHandle {
    * against both the monotonic clock and the wall clock (O-1, O-2).
    */
   abstract owns(shard: ShardId): Ownership | undefined;
+  /**
+   * The hash and the number of shards in the view's map. A real node provides them cheaply enough for every request.
+   * @internal
+   */
+  get keyLayout(): KeyLayout | undefined {
+    return this.view().shardMap;
+  }
   /**
    * Reports that the application has stopped serving the shards listed in the `shardsReleasing` event with this
    * version. If the node has no release hook, it releases the shards immediately and this call is not needed. `states`

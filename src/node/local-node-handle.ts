@@ -13,6 +13,7 @@ import type { NodeEvent } from '../model/node-event.ts';
 import type { NodeStats, PeerStats, StorageStats } from '../model/node-stats.ts';
 import type { NodeView } from '../model/node-view.ts';
 import type { RoutingReport } from '../model/routing-report.ts';
+import type { KeyLayout } from '../model/shard-hash.ts';
 import type { ShardLoad } from '../model/shard-load.ts';
 import type { Ownership, ShardState } from '../model/shard-map.ts';
 import { HANDLE_ARGUMENTS, type ReadingMethods } from '../api/handle-arguments.ts';
@@ -123,6 +124,10 @@ export class LocalNodeHandle extends NodeHandle {
   subscribe(listener: (event: NodeEvent) => void): () => void {
     const report = this.#reportFailure;
     return this.#loop.subscribe(report === undefined ? listener : contained(report, 'handling an event', listener));
+  }
+
+  override get keyLayout(): KeyLayout | undefined {
+    return this.#loop.cluster.shownMap;
   }
 
   owns(shard: ShardId): Ownership | undefined {

@@ -84,6 +84,11 @@ it('readers, attached applications, embedded nodes and routers use murmur3, and 
     for (const key of SAMPLE_KEYS) assert.equal(source.shardOf(key), expectedShard('murmur3', key, 256));
   assert.match((await first.ctl(['shards', 'settings'])).out, /Shard hash:? +murmur3/);
   assert.equal((await first.ctl(['shards', 'resize', '64'])).err, '');
+  await until('the resize is done', async () => (await first.ctl(['shards', 'resize', '--done'])).code === 0, WAIT_MS);
+  await until('the node has the new map', () => node.shards.count === 64, WAIT_MS);
+  const view = t.mock.method(node.handle, 'view');
+  assert.equal(node.shardOf('a'), expectedShard('murmur3', 'a', 64));
+  assert.equal(view.mock.callCount(), 0, "shardOf does not wait for the node's thread");
 });
 
 it('a routed request that arrives before the first map waits for the hash', async () => {

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
 import { planShards } from '../../src/core/sharding/planner.ts';
-import { unmetRules } from '../../src/model/health/unmet-rules.ts';
+import { placementOf, unmetRules } from '../../src/model/health/unmet-rules.ts';
 import type { Boot, NodeId } from '../../src/model/ids.ts';
 import { selectorId, selectorText } from '../../src/model/node-selector.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardRange, type ShardRule } from '../../src/model/shard-settings.ts';
+import { fakeShardMap, fakeView } from '../fake-node-handle.ts';
 
 const SHARDS = 12;
 const NODES = ['ssd', 'ssd', 'hdd', 'hdd'].map((disk, at) => ({
@@ -96,4 +97,15 @@ it('a rule that cannot be met on its own is reported alone, and rules that confl
   assert.deepEqual(reported('disk=ssd', 'n9', 'disk=hdd'), ['noOwner disk=ssd', 'noOwner disk=hdd']);
   assert.deepEqual(reported('disk=ssd', 'n2'), ['noStandby disk=ssd', 'noStandby n2']);
   assert.deepEqual(reported('standby:disk!=SSD'), ['noStandby standby:disk!=SSD']);
+});
+
+it('a node that is being included again accepts shards, although it is not in the map yet', () => {
+  const view = {
+    ...fakeView({ id: 'n1', members: [{ name: 'n1' }, { name: 'n2' }] }),
+    shardMap: fakeShardMap(['n1'], 4),
+  };
+  const settings = { ...DEFAULT_SHARD_SETTINGS, pins: [rule(0, 1, 'n2')] };
+  const count = (included: string[]): number =>
+    unmetRules(placementOf(view, settings, included) ?? assert.fail()).length;
+  assert.deepEqual([count([]), count(['n2'])], [1, 0]);
 });

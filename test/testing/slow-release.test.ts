@@ -75,7 +75,8 @@ describe('a slow release', () => {
   it('abandons a hold before it would cost the lease', async (t) => {
     const cluster = await start(t, { size: 1, nodeOptions: { shards: SHARDS, releaseTimeout: 600 } });
     const node = cluster.leader;
-    const ownership = node.owns(0) ?? assert.fail();
+    // The second node gets this shard.
+    const ownership = node.owns(1) ?? assert.fail();
     ownership.hold();
     await cluster.add();
     assert.deepEqual(

@@ -45,7 +45,7 @@ import { contactWith } from './health/peer-contact.ts';
 import { isUnwritten } from './identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterInput, StorageInput } from './messages.ts';
 import { TimerCoalescing } from './timing/timer-coalescing.ts';
-import { makeStats, makeView, shardMapStatus } from './view.ts';
+import { makeStats, makeView, shardMapStatus, shownMap } from './view.ts';
 
 export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
@@ -264,6 +264,11 @@ export class Cluster {
   /** How long the application may take to release shards. */
   get releaseTimeMs(): number {
     return this.#context.ownMember.shardingDriver.sharding.releaseTimeMs;
+  }
+
+  /** The map that the view shows, without the cost of building a view. */
+  get shownMap(): ShardMap | undefined {
+    return shownMap(this.#context);
   }
 
   /** The map that `serving` is based on. The view may show an older one. */

@@ -4,6 +4,7 @@ import type { LogIndex } from '../../model/ids.ts';
 import { dataIdOf, NO_INDEX, NO_TERM } from '../../model/ids.ts';
 import type { NodeStats } from '../../model/node-stats.ts';
 import type { NodeView, Waiting } from '../../model/node-view.ts';
+import type { ShardMap } from '../../model/shard-map.ts';
 import type { ClusterContext } from './context.ts';
 import type { NodeStateInput } from './health/node-state.ts';
 import { deriveWaiting } from './health/waiting.ts';
@@ -34,11 +35,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     shrunkFrom: ownMember.size.shrunkFrom,
     commitIndex: (replica.isInGroup(self) ? replica.raft?.commitIndex : undefined) ?? replica.state.appliedIndex,
     appliedIndex: replica.state.appliedIndex,
-    // A cluster that has yielded to another does not own any shards, so clients must not be routed to its nodes.
-    shardMap:
-      replica.yieldsTo === undefined && !context.startCheck.isReplaying
-        ? ownMember.hash.addTo(sharding.activeMap())
-        : undefined,
+    shardMap: shownMap(context),
     pendingVersion: sharding.pendingVersion,
     shardSettings: sharding.settings,
     isShardHashChosen: ownMember.hash.isChosen,
@@ -110,4 +107,10 @@ export function shardMapStatus(
   const pending = shardingDriver.sharding.pendingVersion;
   const success = replica.isLeader && pending === version;
   return { success, currentIndex: pending ?? shardingDriver.sharding.activeMap()?.version ?? 0 };
+}
+
+/** A cluster that has yielded to another does not own any shards, so clients must not be routed to its nodes. */
+export function shownMap({ ownMember, startCheck }: ClusterContext): ShardMap | undefined {
+  if (ownMember.replica.yieldsTo !== undefined || startCheck.isReplaying) return undefined;
+  return ownMember.hash.addTo(ownMember.shardingDriver.sharding.activeMap());
 }

@@ -15,11 +15,16 @@ export interface Placement {
   readonly nodes: readonly SelectableNode[];
 }
 
-/** Returns undefined if there is no shard map or no rule. */
-export function placementOf({ shardMap: map, members }: NodeView, settings?: ShardSettings): Placement | undefined {
+/** Returns undefined if there is no shard map or no rule. `included` nodes are about to accept shards again. */
+export function placementOf(
+  { shardMap: map, members }: NodeView,
+  settings?: ShardSettings,
+  included: readonly string[] = [],
+): Placement | undefined {
   if (map === undefined || settings === undefined) return undefined;
   if (settings.pins.length + settings.avoided.length === 0) return undefined;
   const accepting = new Set<string>(map.owners.map(({ node }) => node));
+  for (const { name, status } of members) if (status === 'alive' && included.includes(name)) accepting.add(name);
   for (const node of settings.excluded) accepting.delete(node);
   const nodes = members
     .filter(({ name, tags }) => accepting.has(name) && !tags.has(TAG_DRAINED))

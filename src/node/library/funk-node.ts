@@ -45,7 +45,7 @@ import { checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import { OperatorWarnings, processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
-import { ownerOfKey, checkOwnership, shardInView, type ShardReadings, shardReadings } from './shard-api.ts';
+import { ownerOfKey, checkOwnership, shardOnNode, type ShardReadings, shardReadings } from './shard-api.ts';
 import type { RunnerConfig } from '../own-tags.ts';
 import { Ownerships } from '../ownerships.ts';
 import { ThreadNode } from '../thread/thread-node.ts';
@@ -352,7 +352,7 @@ export class FunkNode implements AsyncDisposable {
    * @throws {NoShardMapError} if the node has no shard map, as before `ready` resolves and on a non-member.
    */
   shardOf(key: ShardKey, of?: ShardNumbering): ShardId {
-    return shardInView(this.#runner?.handle?.view(), key, of);
+    return shardOnNode(this.#runner?.handle, key, of);
   }
 
   /**

@@ -1,7 +1,6 @@
 /** Lets applications read the active shard map. */
 import { checkedShardOf, checkShard } from '../../api/shared-checks.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
-import type { NodeView } from '../../model/node-view.ts';
 import { DEFAULT_SHARD_HASH, type ShardKey, type ShardNumbering, shardOfKey } from '../../model/shard-hash.ts';
 import { type Ownership, type ShardHash, type ShardMap, slotOf, standbysOf } from '../../model/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -68,9 +67,10 @@ export function ownerOfKey(map: ShardMap | undefined, key: ShardKey): NodeId | u
   return map?.owners[map.ownerOf[shard] ?? -1]?.node;
 }
 
-/** Returns a key's shard. `view` is undefined until the node has started. */
-export function shardInView(view: NodeView | undefined, key: ShardKey, of: ShardNumbering | undefined): ShardId {
-  return checkedShardOf(view?.shardMap, key, of, () => {
+/** Returns a key's shard. `handle` is undefined until the node has started. */
+export function shardOnNode(handle: NodeHandle | undefined, key: ShardKey, of: ShardNumbering | undefined): ShardId {
+  return checkedShardOf(handle?.keyLayout, key, of, () => {
+    const view = handle?.view();
     if (view?.kind === 'non-member') return 'a non-member does not track the shard map, so use openReader().shardOf()';
     return (view && yieldedText(view)) ?? `${NO_MAP_YET}, so wait for ready()`;
   });

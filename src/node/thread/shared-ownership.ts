@@ -7,6 +7,7 @@
  * even and does not change during the read.
  */
 import type { LogIndex, ShardId } from '../../model/ids.ts';
+import type { KeyLayout } from '../../model/shard-hash.ts';
 import type { Ownership, ServingEdition } from '../../model/shard-map.ts';
 import { jumpBeyond, type ReadableClock } from '../../io/system-clock.ts';
 
@@ -18,7 +19,9 @@ const SEQUENCE = 0;
 const OWNS_CALLED = 1;
 const UNTIL = 2;
 const AHEAD = 4;
-const EPOCHS = 6;
+/** The number of shards, negated for `murmur3`, or 0 without a map. One word can be read without the lock. */
+const LAYOUT = 6;
+const EPOCHS = 7;
 /**
  * The maximum number of 1 ms waits for a writer that was suspended in the middle of a write. After that, `owns` returns
  * undefined, which is always safe.
@@ -31,6 +34,7 @@ export interface OwnershipSource {
   readonly watch: { readonly ahead: number };
   readonly cluster: {
     readonly servingEdition: ServingEdition | undefined;
+    readonly shownMap?: KeyLayout | undefined;
     readonly mayServeUntil: number;
     serving(shard: ShardId): LogIndex | undefined;
   };
@@ -61,8 +65,12 @@ export class OwnershipWriter {
   publish({ isStopped, cluster, watch }: OwnershipSource): void {
     const edition = isStopped ? undefined : cluster.servingEdition;
     const until = isStopped ? Number.NEGATIVE_INFINITY : cluster.mayServeUntil;
-    if (edition === this.#edition && until === this.#until && watch.ahead === this.#ahead) return;
+    const map = cluster.shownMap;
+    const layout = (map?.shardCount ?? 0) * (map?.shardHash === 'murmur3' ? -1 : 1);
+    const isSameMap = edition === this.#edition && layout === Atomics.load(this.#words, LAYOUT);
+    if (isSameMap && until === this.#until && watch.ahead === this.#ahead) return;
     Atomics.add(this.#words, SEQUENCE, 1);
+    Atomics.store(this.#words, LAYOUT, layout);
     if (edition !== this.#edition) this.#writeEpochs(edition, cluster);
     this.#number.write(this.#words, UNTIL, until);
     this.#number.write(this.#words, AHEAD, watch.ahead);
@@ -103,6 +111,11 @@ export class OwnershipReader {
   constructor(memory: SharedArrayBuffer, clock: ReadableClock) {
     this.#words = new Int32Array(memory);
     this.#clock = clock;
+  }
+
+  get keyLayout(): KeyLayout | undefined {
+    const layout = Atomics.load(this.#words, LAYOUT);
+    return layout === 0 ? undefined : { shardCount: Math.abs(layout), shardHash: layout < 0 ? 'murmur3' : 'crc64' };
   }
 
   /** Checks whether the node is currently serving `shard` (O-1, O-2). */

@@ -29,8 +29,12 @@ export function settingsMessage(settings: ShardSettings): SettingsMessage {
 }
 
 /** Describes the rules that cannot be met after a change, and the change's selectors that have no effect. */
-export function ruleWarnings(view: NodeView, settings: ShardSettings, { avoid = [] }: ShardSettingsChange): string[] {
-  const placement = placementOf(view, settings);
+export function ruleWarnings(
+  view: NodeView,
+  settings: ShardSettings,
+  { avoid = [], include }: ShardSettingsChange,
+): string[] {
+  const placement = placementOf(view, settings, include);
   if (placement === undefined) return [];
   const members = view.members.map(({ name, tags }) => ({ node: name as NodeId, tags }));
   const unused = [...new Set(avoid.map(({ node }) => node))].flatMap((id) => {

@@ -243,6 +243,8 @@ export class Replica {
 
   /** Starts to follow the leader that has removed this node from the group, so that the node keeps its lease. */
   #onRemoved(now: MonotonicMs): void {
+    // A node that an operator has removed from the cluster has no lease to keep.
+    if (this.#self !== undefined && this.state.isExcluded(this.#self)) return;
     const { leader, term } = this.#consensus as Consensus;
     this.#wasRemoved = true;
     if (leader === undefined || this.isLeader) return;
