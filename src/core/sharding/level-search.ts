@@ -19,6 +19,8 @@ const ROUNDING = 1e-9;
 const FORCING_WORK = 2_000_000;
 /** One step moves at most this part of a holding, so that a target gives up shards from all of its groups. */
 const STEP = 1 / 8;
+/** The search follows pointers, so its work takes this much longer than the array accesses that slices count. */
+const WORK_FACTOR = 3;
 const NONE = -1;
 
 /** Interchangeable shards. */
@@ -79,7 +81,7 @@ export class LevelSearch {
       const shard = group.shards[i] as number;
       if (start[shard] !== NO_STANDBY) this.#change(this.#holding(group, start[shard] as number), 1);
       if (before[shard] !== NO_STANDBY) this.#holding(group, before[shard] as number).countBefore += 1;
-      return 20;
+      return 80;
     });
   }
 
@@ -98,7 +100,7 @@ export class LevelSearch {
       const count = Math.max(1, Math.floor((left * this.#weight(best)) / this.#totalWeight));
       this.#change(this.#holding(group, best), count);
       left -= count;
-      yield 50 + 2 * allowed.length;
+      yield 200 + 5 * allowed.length;
     }
   }
 
@@ -299,7 +301,7 @@ export class LevelSearch {
     const work = this.#work;
     this.#work = 0;
     this.#workLeft -= work;
-    return work;
+    return WORK_FACTOR * work;
   }
 }
 

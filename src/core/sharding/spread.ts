@@ -45,6 +45,12 @@ export interface Spread {
 export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
   const { targets, before, standbys, rules } = request;
   const count = before.length;
+  const hasRules = rules.pins.length + rules.avoided.length + standbys.length > 0 || request.goal !== undefined;
+  if (!hasRules && request.stages.every(({ costs }) => costs === undefined)) {
+    const ownerOf = spreadPlain(request);
+    yield 4 * count;
+    return { ownerOf, successors: new Uint16Array(count).fill(NO_STANDBY) };
+  }
   const avoidRules = { avoided: rules.avoided, shardCount: count, slots: count, as: 'owner' } as const;
   const avoided = yield* AvoidTable.build(selectable(targets), avoidRules);
   const allowed = yield* avoided.listAllowed(targets.map(({ kind }) => kind === 'candidate'));
@@ -81,6 +87,19 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
     yield count * (1 + standbys.length);
   }
   return { ownerOf, successors };
+}
+
+/** The common case needs few passes over the shards. That matters in a failover, when the code is not compiled yet. */
+function spreadPlain({ targets, before, isUpdating }: SpreadRequest): Uint16Array {
+  const total = before.length;
+  const held = sumCosts(before, undefined, targets.length);
+  const floors = targets.map(({ kind }, i) => (kind === 'pinned' ? (held[i] as number) : 0));
+  const fair = computeShares({ weights: targets.map(({ weight }) => weight), floors, total });
+  const quotas = computeQuotas({ shares: isUpdating ? sharesInUpdate(targets, { fair, held }) : fair, total, held });
+  const ownerOf = before.slice();
+  if (quotas.some((quota, i) => quota !== held[i]))
+    exchangeShards(ownerOf, { shards: scatteredOrder(total), counts: held, quotas, standbys: [] });
+  return ownerOf;
 }
 
 /** Takes the newcomers' shares from all other targets in proportion. Returns undefined if there are no newcomers. */
@@ -131,7 +150,7 @@ function* applyRules(request: SpreadRequest, allowedFor: (shard: number) => Uint
     }
     kept[shard] = target;
     promoted[shard] = target === NO_STANDBY ? (successors[shard] as number) : target;
-    return 6;
+    return 12;
   });
   return { fixed, kept, promoted, successors, movable: order.subarray(0, movableCount) };
 }

@@ -66,7 +66,7 @@ export function* spreadByWeight(spread: WeightedSpread): Sliced<Uint16Array> {
       quotas[target] = count;
     }
     exchangeShards(ownerOf, { shards, counts, quotas, standbys });
-    yield 100 + 2 * shards.length * (2 + standbys.length) + 2 * loads.length;
+    yield 500 + 4 * shards.length * (2 + standbys.length) + 5 * loads.length;
   }
   return ownerOf;
 }
@@ -83,7 +83,7 @@ function* groupShards({ movable, costs, allowedFor }: WeightedSpread): Sliced<Gr
     const group = similar.byCost.get(cost);
     if (group === undefined) similar.byCost.set(cost, { cost, allowed, shards: [shard], holdings: new Map() });
     else group.shards.push(shard);
-    return (group === undefined ? 100 : 10) + (known === undefined ? allowed.length : 0);
+    return (group === undefined ? 200 : 20) + (known === undefined ? allowed.length : 0);
   });
   return [...byRules.values()]
     .sort((a, b) => a.choices - b.choices)

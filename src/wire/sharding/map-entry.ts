@@ -85,6 +85,8 @@ const CONFIGURE = 5;
 /** Settings that select placement by load. This type requires the feature `load`. */
 const CONFIGURE_BY_LOAD = 6;
 
+const FEW_OWNERS = 5;
+
 /**
  * Encodes a shard command. `base` is the map that will be active when the entry is applied. If it is given, a proposal
  * may be encoded as a delta from it.
@@ -120,6 +122,9 @@ function encodePropose(command: ShardPropose, base: BaseMap | undefined): Uint8A
     return writer.finish();
   };
   if (base === undefined || !canEncodeAsDelta(command, base)) return whole();
+  // A scattered move takes three bytes, so if one of a few owners is gone, a delta saves little and delays the
+  // failover.
+  if (owners.length < base.owners.length && base.owners.length <= FEW_OWNERS) return whole();
   const writer = new ByteWriter(1_024).u8(PROPOSE_CHANGE).varint(term).varint(atMs).varint(base.version);
   writeMapChange(writer, command, base);
   const change = writer.finish();
