@@ -55,6 +55,8 @@ export class LevelSearch {
   #hasUnitCosts = true;
   /** The changes in the current attempt, and the holdings that must keep the shards that were forced into them. */
   #attempt: { readonly forced: Set<Holding>; readonly changes: [Holding, number][] } | undefined;
+  /** The changes that `lookAhead` has made so far. */
+  #tentative: [Holding, number][] | undefined;
   #work = 0;
   #workLeft = 0;
 
@@ -112,6 +114,20 @@ export class LevelSearch {
       yield* this.#descend();
     this.#workLeft = Math.min(this.#workLeft, FORCING_WORK);
     while (yield* this.#forceMove()) yield* this.#descend();
+  }
+
+  /**
+   * Continues `improve` with forced moves that gain only a little, because they may open the way to a clear gain. They
+   * are reverted if they do not. This needs exact costs, since noise offers slight gains everywhere.
+   */
+  *lookAhead(): Sliced<void> {
+    const before = this.#rankLevels();
+    const changes: [Holding, number][] = [];
+    this.#tentative = changes;
+    while (yield* this.#forceMove()) yield* this.#descend();
+    this.#tentative = undefined;
+    if (this.#rankLevels().some((level, rank) => level < (1 - 2 * CLOSE) * (before[rank] as number))) return;
+    for (const [changed, count] of changes) this.#change(changed, -count);
   }
 
   *#descend(): Sliced<void> {
@@ -256,7 +272,7 @@ export class LevelSearch {
     this.#attempt = undefined;
     const reliefs = this.#rankLevels().map((level, rank) => 1 - level / (before[rank] as number));
     const first = reliefs.find((relief) => Math.abs(relief) > ROUNDING) ?? 0;
-    if (first > 0 && reliefs.some((relief) => relief > this.#precision)) return true;
+    if (first > 0 && (this.#tentative !== undefined || reliefs.some((relief) => relief > this.#precision))) return true;
     for (const [changed, count] of changes) this.#change(changed, -count);
     return false;
   }
@@ -287,6 +303,7 @@ export class LevelSearch {
     this.loads[target] = load;
     this.#levels[target] = load / this.#weight(target);
     this.#attempt?.changes.push([holding, count]);
+    this.#tentative?.push([holding, count]);
   }
 
   #level(target: number): number {

@@ -252,7 +252,8 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread
   const common = { targets, ...former, goal, isUpdating, promotes, isInherited: request.isInherited === true };
   // During a resize, costs and rules apply only to the old set of shards.
   if (section.base > 0) return yield* spreadShards({ ...common, rules: DEFAULT_SHARD_SETTINGS, stages: [{}] });
-  const byCount = settings.shardCosts.length > 0 ? { costs: costsOf({ shardCount: section.count, settings }) } : {};
+  const byCount =
+    settings.shardCosts.length > 0 ? { costs: costsOf({ shardCount: section.count, settings }), isExact: true } : {};
   const stages =
     request.costs === undefined
       ? [byCount]

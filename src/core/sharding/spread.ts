@@ -30,6 +30,7 @@ export interface SpreadRequest {
 interface Stage {
   /** By default, every shard costs 1. */
   readonly costs?: Uint32Array;
+  readonly isExact?: boolean;
   /** The nodes that take no part in balancing. */
   readonly unmeasured?: ReadonlySet<NodeId>;
   /** If true, only the nodes without shards get any. */
@@ -62,7 +63,9 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
   const balances = !keepsShards || (isRestricted && request.goal === undefined && kept.includes(NO_STANDBY));
   const mode = { balances, isUrgent: before.includes(NO_STANDBY), isInherited: request.isInherited };
   let ownerOf = keepsShards ? kept : promoted;
-  for (const { costs, unmeasured, isForNewcomers } of keepsShards ? request.stages.slice(-1) : request.stages) {
+  for (const { costs, isExact = false, unmeasured, isForNewcomers } of keepsShards
+    ? request.stages.slice(-1)
+    : request.stages) {
     const [floors, held] = [sumCosts(fixed, costs, targets.length), sumCosts(ownerOf, costs, targets.length)];
     const total = costs?.reduce((sum, cost) => sum + cost, 0) ?? count;
     const fair = computeShares({ weights: targets.map(({ weight }) => weight), floors, total });
@@ -75,7 +78,7 @@ export function* spreadShards(request: SpreadRequest): Sliced<Spread> {
         if (weight === 0 || unmeasured?.has(pair.node) === true) return 0;
         return shares === fair ? weight : (shares[i] as number);
       });
-      const columns = { before: promoted, start: ownerOf, standbys, costs, movable };
+      const columns = { before: promoted, start: ownerOf, standbys, costs, isExact, movable };
       ownerOf = yield* spreadByWeight({ ...columns, allowedFor, weights, floors, shares, ...mode });
       continue;
     }

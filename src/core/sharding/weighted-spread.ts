@@ -24,6 +24,8 @@ export interface WeightedSpread {
   readonly start: Uint16Array;
   readonly standbys: readonly Uint16Array[];
   readonly costs: Uint32Array | undefined;
+  /** Whether the costs were set by hand, and so have no noise. */
+  readonly isExact: boolean;
   /** The shards that may move, in the scattered order. */
   readonly movable: Uint16Array;
   /** Returns the same array for all shards that have the same allowed targets. */
@@ -52,6 +54,7 @@ export function* spreadByWeight(spread: WeightedSpread): Sliced<Uint16Array> {
   if (isComplete && loads.every((load, i) => Math.abs(load - (shares[i] as number)) < 1 - ROUNDING)) return start;
   for (const group of groups) yield* search.placeUnowned(group);
   if (balances) yield* search.improve(spread.isUrgent ? SEARCH_WORK.urgent : SEARCH_WORK.otherwise);
+  if (balances && spread.isExact && !spread.isUrgent) yield* search.lookAhead();
   const isClose = (load: number, i: number): boolean =>
     Math.abs(load - (search.loads[i] as number)) <=
     Math.max(TOLERANCE * (search.loads[i] as number), search.averageCost);
