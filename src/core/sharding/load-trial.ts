@@ -11,7 +11,7 @@ import { sumCosts } from './spread.ts';
 /** One trial may move this fraction of the shards, or `BUDGET_MIN` shards if that is more. */
 const BUDGET = 0.2;
 const BUDGET_MIN = 32;
-/** Later ranks do not count once a rank gets worse by this fraction. */
+/** Later ranks do not count once a rank gets worse by this fraction, beyond what the busier ranks have lost. */
 const SETBACK = 0.02;
 /** An unproven owner first gets this multiple of the load that can be checked. */
 const PROBE = 1.5;
@@ -105,10 +105,14 @@ function rankNodes(ownerOf: Uint16Array, costs: Uint32Array, weights: readonly n
  */
 function compareRanks(before: RankedNode[], after: RankedNode[], ranksOf: (node: RankedNode) => number): Relief[] {
   const reliefs: Relief[] = [];
+  let relieved = 0;
   // `lead` is the number of ranks by which the node before starts later than the node after.
   for (let [i, j, lead] = [0, 0, 0]; i < before.length && j < after.length; ) {
     const [was, is] = [before[i] as RankedNode, after[j] as RankedNode];
-    if (is.level > (1 + SETBACK) * was.level) break;
+    const ranks = Math.min(lead + ranksOf(was), ranksOf(is)) - Math.max(lead, 0);
+    const rise = ranks * (is.level - was.level);
+    if (rise > relieved + SETBACK * ranks * was.level) break;
+    relieved = Math.max(0, relieved - rise);
     reliefs.push({ before: was.level * was.weight, after: is.level * was.weight });
     const overhang = lead + ranksOf(was) - ranksOf(is);
     if (overhang < ROUNDING) [i, lead] = [i + 1, lead + ranksOf(was)];
