@@ -109,7 +109,8 @@ export class LoadBalancer {
     if (this.#goal === undefined) return;
     this.#spreadFor = conditions;
     this.#isSpreading = true;
-    this.#isCorrectionDue ||= this.meter.samples < ROUND_SAMPLES;
+    // A spread rests on assumptions about the less busy owners.
+    this.#isCorrectionDue = true;
   }
 
   /** Called when the plan for this request has turned out to be the active map. */
