@@ -66,7 +66,9 @@ export class LoadReceivers {
       const [load, rise] = [before.loads[owner] as number, has - (had[owner] as number)];
       if (rise < visibleRise(before, owner)) return false;
       // Even a saturated owner's share rises, because the total falls.
-      const isSaturated = (after.loads[owner] as number) <= (load / (1 - rise) + load + rise) / 2;
+      const shortfallIfSaturated = load + rise - load / (1 - rise);
+      const noise = (VISIBLE_RISE.errors / 2) * before.error * Math.sqrt(load);
+      const isSaturated = load + rise - (after.loads[owner] as number) >= Math.max(shortfallIfSaturated / 2, noise);
       const { node } = owners[owner] as Owner;
       const failures = isSaturated ? (this.#verdicts.get(node)?.failures ?? 0) + 1 : 0;
       const until = now + Math.min(VERDICT_MS_MAX, VERDICT_MS * 2 ** Math.max(0, failures - 1));
