@@ -96,4 +96,6 @@ export {
   type ShardHooks,
   type ShardLoss,
   type ShardRelease,
+  type ShardResumption,
+  type ShardSet,
 } from './model/ports/shard-hooks.ts';

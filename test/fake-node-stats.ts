@@ -92,6 +92,7 @@ export function zeroStats(): NodeStats {
       leaseLosses: 0,
       holdersGone: 0,
       acknowledgementsOverdue: 0,
+      shardsFailing: 0,
       shardsLoading: 0,
       statesSent: 0,
       statesArrived: 0,

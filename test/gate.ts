@@ -7,6 +7,7 @@
 export const GATE_SLOW_TESTS: readonly string[] = [
   'sim/fixed-seeds',
   'core/sharding/outcome',
+  'node/contract',
   'entities/failover',
   'io/transport/etcd-link',
   'core/serf/cluster',
@@ -83,6 +84,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/lost-writes',
   'e2e/shard-writers',
   'e2e/own-shards',
+  'e2e/resize',
   'e2e/shard-hash',
   'client/host-names',
   'e2e/secured',

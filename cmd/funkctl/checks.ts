@@ -198,13 +198,14 @@ function checkShards({ owners, nodes }: ClusterReading, members: readonly Member
   // The leader would have moved the shards of a node that had stopped renewing its lease.
   const hasLeader = leaderOf([...nodes.values()]) !== '';
   const presumed = new Set(members.filter((member) => hasLeader && isServing(member)).map(({ name }) => name));
-  const idle = owners.filter(({ nodeId, boot, shardCount }) => {
+  const loading = new Map(members.map(({ name, report }) => [name, report?.loading ?? 0]));
+  const idle = owners.flatMap(({ nodeId, boot, shardCount }) => {
     const status = nodes.get(nodeId)?.status;
-    return (
-      shardCount > 0 && (status === undefined ? !presumed.has(nodeId) : status.boot !== boot || !status.holdsLease)
-    );
+    const hasLease = status === undefined ? presumed.has(nodeId) : status.boot === boot && status.holdsLease;
+    const count = hasLease ? Math.min(shardCount, loading.get(nodeId) ?? 0) : shardCount;
+    return count > 0 ? [{ nodeId, count }] : [];
   });
-  const unserved = idle.reduce((sum, { shardCount }) => sum + shardCount, 0);
+  const unserved = idle.reduce((sum, { count }) => sum + count, 0);
   const total = owners.reduce((sum, { shardCount }) => sum + shardCount, 0);
   const text =
     unserved === 0

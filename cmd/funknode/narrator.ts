@@ -321,7 +321,7 @@ export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | '
     case 'leaseGained':
       return info('lease acquired: this node may serve shards');
     case 'leaseLost':
-      return { level: 'warn', text: leaseLostText(node?.view()) };
+      return event.isReplaced ? undefined : { level: 'warn', text: leaseLostText(node?.view()) };
     case 'livenessChanged':
       return info(
         event.alive

@@ -3027,6 +3027,14 @@ export const DEFINITIONS: object = {
         "sentAtMs": {
          "type": "double",
          "id": 1
+        },
+        "loadingShards": {
+         "type": "uint32",
+         "id": 2
+        },
+        "failingShards": {
+         "type": "uint32",
+         "id": 3
         }
        }
       },

@@ -16,6 +16,7 @@ import type { NodeId } from './ids.ts';
  * `applications` lets a leader grant a lease to its attached application, which every successor must wait for (O-36).
  * `murmur3` makes that the cluster's shard hash. Only the entry that creates the cluster enables it.
  * `long-selectors` covers avoid rules whose selector is too long for a node ID (node-selector.ts).
+ * `resize` covers the commit that gives every shard a new epoch at the end of a resize (O-40).
  */
 export type FeatureName =
   | 'store'
@@ -26,7 +27,8 @@ export type FeatureName =
   | 'load'
   | 'applications'
   | 'murmur3'
-  | 'long-selectors';
+  | 'long-selectors'
+  | 'resize';
 
 export interface Feature {
   readonly name: FeatureName;
@@ -45,6 +47,7 @@ export const FEATURES: readonly Feature[] = [
   { name: 'applications', number: 7, since: '0.5.0' },
   { name: 'murmur3', number: 8, since: '0.6.0' },
   { name: 'long-selectors', number: 9, since: '0.6.0' },
+  { name: 'resize', number: 10, since: '0.6.0' },
 ];
 
 /** The highest feature number that this version supports. Version 0.1.0 supports none. */

@@ -6,7 +6,7 @@ import type { ClusterId, LogIndex, NodeId, ShardId, Term } from './ids.ts';
 import type { Member } from './member.ts';
 import type { NodeRole, NodeState } from './node-state.ts';
 import type { RestartPermit } from './restart-permit.ts';
-import type { FormerOwner, OwnerPair, ReleaseEnd, ShardMap } from './shard-map.ts';
+import type { FormerOwner, OwnerPair, ReleaseEnd, ShardLayout, ShardMap } from './shard-map.ts';
 import type { TimingView } from './timing.ts';
 import type { DiskSpace } from './disk-space.ts';
 
@@ -56,7 +56,9 @@ export type NodeEvent =
   /** The application must stop serving these shards, and confirm that before the deadline (monotonic milliseconds). */
   | {
       readonly kind: 'shardsReleasing';
+      /** During a resize, shard `n` of the new set is listed as `layout.shardCount + n`, as in the map's columns. */
       readonly shards: readonly ShardId[];
+      readonly layout: ShardLayout;
       /** The epoch that this node held for each shard. */
       readonly epochs: readonly LogIndex[];
       /** The next owner of each shard, or undefined if it is unknown. */
@@ -69,7 +71,9 @@ export type NodeEvent =
   /** This node now owns these shards with the given `epoch`. It serves them once its application is ready. */
   | {
       readonly kind: 'shardsStarted';
+      /** During a resize, shard `n` of the new set is listed as `layout.shardCount + n`, as in the map's columns. */
       readonly shards: readonly ShardId[];
+      readonly layout: ShardLayout;
       readonly epoch: LogIndex;
       /** The previous owner of each shard, or undefined if there was none or this node does not know it. */
       readonly from: readonly (FormerOwner | undefined)[];
@@ -77,7 +81,11 @@ export type NodeEvent =
       readonly isResumed: boolean;
     }
   /** This node acquired or lost its lease. Without a lease, it does not serve any shards. */
-  | { readonly kind: 'leaseGained' | 'leaseLost' }
+  | {
+      readonly kind: 'leaseGained' | 'leaseLost';
+      /** Set if the node has given up the lease to take a new one, because an application has attached or left. */
+      readonly isReplaced?: true;
+    }
   /** A restart permit was acquired. If `permit` is undefined, the permit was released or has expired. */
   | { readonly kind: 'restartPermitChanged'; readonly permit: RestartPermit | undefined }
   /** The cluster's timing has changed. `isEarlier` is true if the change was made before this node started. */

@@ -141,6 +141,8 @@ export interface ShardingStats {
   shardsOwned: number;
   /** The number of this node's shards that its application is still loading. */
   shardsLoading: number;
+  /** The number of those for which `onAcquire` has rejected. */
+  shardsFailing: number;
   mapVersion: number;
   mapCommittedAt: number;
   proposals: number;

@@ -87,3 +87,10 @@ function isPrime(count: number): boolean {
   for (let divisor = 2; divisor * divisor <= count; divisor++) if (count % divisor === 0) return false;
   return count > 1;
 }
+
+/** Explains why a cluster with more than half of the possible shards can only shrink, if that. */
+export function resizeLimitText(shardCount: number): string {
+  const left = SHARD_COUNT_MAX - shardCount;
+  const limit = left === 0 ? 'cannot be resized' : `can be resized to at most ${left}`;
+  return `a cluster with ${shardCount} shards ${limit}, because the old and new shards together must not exceed ${SHARD_COUNT_MAX}`;
+}

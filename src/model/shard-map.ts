@@ -147,10 +147,23 @@ export interface SharedShards {
   readonly after: number;
 }
 
-type Numberings = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
+/** The sets of shards in a map. A *slot* is an index into the map's columns, in which the new set follows the old. */
+export type ShardLayout = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
+
+export function layoutOf({ shardCount, nextShardCount }: ShardLayout): ShardLayout {
+  return nextShardCount === undefined ? { shardCount } : { shardCount, nextShardCount };
+}
+
+/** Returns true if `after` lacks a set of shards that `before` has. */
+export function endsResize(before: ShardLayout, after: ShardLayout): boolean {
+  if (before.shardCount === 0) return false;
+  return (
+    before.shardCount !== after.shardCount || (before.nextShardCount ?? after.nextShardCount) !== after.nextShardCount
+  );
+}
 
 /** Returns the shard numberings that two maps have in common. Their numberings differ only during a resize. */
-export function sharedShards(before: Numberings, after: Numberings): SharedShards[] {
+export function sharedShards(before: ShardLayout, after: ShardLayout): SharedShards[] {
   const shared: SharedShards[] = [];
   for (const [count, at] of numberings(before)) {
     for (const [other, place] of numberings(after))
@@ -159,7 +172,7 @@ export function sharedShards(before: Numberings, after: Numberings): SharedShard
   return shared;
 }
 
-function numberings({ shardCount, nextShardCount }: Numberings): [count: number, place: number][] {
+function numberings({ shardCount, nextShardCount }: ShardLayout): [count: number, place: number][] {
   return nextShardCount === undefined
     ? [[shardCount, 0]]
     : [

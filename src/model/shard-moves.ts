@@ -3,10 +3,11 @@
  * so it is inferred from gossip, the shard settings and the leader's liveness checks. Gossip may report a stop or a
  * failure several seconds after the map changes, so a move is not reported until its cause is known.
  */
+import { type Boot, isSameProcess } from './ids.ts';
 import type { NodeEvent } from './node-event.ts';
 import type { NodeView } from './node-view.ts';
 import { type Owner, type ShardMap, sharedShards } from './shard-map.ts';
-import { applicationState, TAG_DRAINED } from './tags.ts';
+import { applicationState, TAG_ATTACHMENT, TAG_DRAINED } from './tags.ts';
 import { formatList } from './text/lists.ts';
 
 /** The maximum time to wait for the cause of a move. Gossip normally confirms a failure well within this time. */
@@ -34,10 +35,12 @@ const NODE_CAUSES = {
   drained: ['drain', 'was drained', 'were drained'],
   excluded: ['drain', 'was excluded in the shard settings', 'were excluded in the shard settings'],
   applicationFailed: ['drain', 'failed its application check', 'failed their application checks'],
+  detached: ['drain', 'was detached from its application', 'were detached from their applications'],
   leaseExpired: ['lease', 'did not renew its lease in time', 'did not renew their leases in time'],
   unknown: ['lease', 'lost its shards without reporting a cause', 'lost their shards without reporting a cause'],
   joined: ['joined', 'joined', 'joined'],
   restarted: ['joined', 'restarted', 'restarted'],
+  attached: ['joined', 'has a newly attached application', 'have newly attached applications'],
   undrained: ['joined', 'was undrained', 'were undrained'],
   included: ['joined', 'is no longer excluded', 'are no longer excluded'],
   applicationRecovered: ['joined', 'passes its application check again', 'pass their application checks again'],
@@ -57,7 +60,7 @@ const RETURN_CAUSES: Readonly<Partial<Record<NodeCause, NodeCause>>> = {
  * The causes that can remove only some of a node's shards. With any other cause, the node loses all of its shards at
  * the same time.
  */
-const VOLUNTARY: readonly NodeCause[] = ['drained', 'stopped', 'excluded', 'applicationFailed'];
+const VOLUNTARY: readonly NodeCause[] = ['drained', 'stopped', 'excluded', 'applicationFailed', 'detached'];
 
 export interface ShardMove {
   readonly version: number;
@@ -92,7 +95,7 @@ export class ShardMoves {
   /** Nodes that failed this node's liveness checks while it was the leader. */
   readonly #unresponsive: Set<string> = new Set();
   /** The reason why each of these nodes has no shards. `boot` is undefined if this node never saw the node own any. */
-  readonly #absent: Map<string, { readonly cause: NodeCause; readonly boot: number | undefined }> = new Map();
+  readonly #absent: Map<string, { readonly cause: NodeCause; readonly boot: Boot | undefined }> = new Map();
   #map: ShardMap | undefined;
   #isCaughtUp: boolean;
 
@@ -184,7 +187,7 @@ export class ShardMoves {
     for (const { node, boot } of after.owners) {
       const formerBoot = formerBoots.get(node);
       if (formerBoot === undefined) move.causes.set(node, this.#causeOfArrival(node, boot));
-      else if (formerBoot !== boot) move.causes.set(node, 'restarted');
+      else if (formerBoot !== boot) move.causes.set(node, causeOfNewBoot(formerBoot, boot));
     }
     const remaining = new Set(after.owners.map(({ node }) => node));
     const causeOfLoss = this.#causesOfLoss(view);
@@ -210,17 +213,18 @@ export class ShardMoves {
    * Returns the reason why a node has gained shards. The node's return also explains an earlier loss that gossip never
    * reported.
    */
-  #causeOfArrival(node: string, boot: number): NodeCause {
+  #causeOfArrival(node: string, boot: Boot): NodeCause {
     for (const { unexplained, causes } of this.#waiting) {
       const owner = unexplained.get(node);
       if (owner === undefined) continue;
       unexplained.delete(node);
-      causes.set(node, owner.boot === boot ? 'leaseExpired' : 'failed');
+      causes.set(node, owner.boot === boot ? 'leaseExpired' : isSameProcess(owner.boot, boot) ? 'detached' : 'failed');
     }
     const absent = this.#absent.get(node);
     this.#absent.delete(node);
     if (absent === undefined) return 'joined';
-    return (absent.boot ?? boot) === boot ? (RETURN_CAUSES[absent.cause] ?? 'returned') : 'restarted';
+    const formerBoot = absent.boot ?? boot;
+    return formerBoot === boot ? (RETURN_CAUSES[absent.cause] ?? 'returned') : causeOfNewBoot(formerBoot, boot);
   }
 
   #resolveCauses(): void {
@@ -241,7 +245,7 @@ export class ShardMoves {
       this.#noteAbsent(node, cause, this.#absent.get(node)?.boot);
   }
 
-  #noteAbsent(node: string, cause: NodeCause, boot: number | undefined): void {
+  #noteAbsent(node: string, cause: NodeCause, boot: Boot | undefined): void {
     this.#absent.set(node, { cause, boot });
     const [oldest = ''] = this.#absent.keys();
     if (this.#absent.size > ABSENT_MAX) this.#absent.delete(oldest);
@@ -259,10 +263,15 @@ export class ShardMoves {
       if (member?.tags.has(TAG_DRAINED) === true) return 'drained';
       if (isSelf && (view.state === 'Draining' || view.state === 'Stopping')) return 'stopped';
       if (excluded.has(node)) return 'excluded';
+      if (member?.tags.has(TAG_ATTACHMENT) === true) return 'detached';
       if (applicationState((name) => member?.tags.get(name)) === 'down') return 'applicationFailed';
       return isSelf && !view.holdsLease ? 'leaseExpired' : undefined;
     };
   }
+}
+
+function causeOfNewBoot(before: Boot, after: Boot): NodeCause {
+  return isSameProcess(before, after) ? 'attached' : 'restarted';
 }
 
 function describeMove({ at, version, moved, shardCount, causes, ...move }: WaitingMove): ShardMove {

@@ -86,3 +86,8 @@ export const DEFAULT_SHARD_SETTINGS: ShardSettings = {
   shardCount: 0,
   nextShardCount: 0,
 };
+
+/** Returns the parts of the rules that apply to a set of `shardCount` shards. */
+export function limitRules(rules: readonly ShardRule[], shardCount: number): ShardRule[] {
+  return rules.flatMap((rule) => (rule.from < shardCount ? [{ ...rule, to: Math.min(rule.to, shardCount - 1) }] : []));
+}

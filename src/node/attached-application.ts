@@ -4,45 +4,53 @@
  */
 import { RefusedError, StoppedError } from '../api/handle-errors.ts';
 import { AlreadyAttachedError, InvalidRequestError, NotOperationalError } from '../api/management/errors.ts';
+import { timersOf } from '../api/timers-of.ts';
 import type { OwnReleased__Output } from '../gen/funk/v1/OwnReleased.ts';
+import type { OwnRenew__Output } from '../gen/funk/v1/OwnRenew.ts';
 import type { OwnRequest__Output } from '../gen/funk/v1/OwnRequest.ts';
-import { type Boot, isAttachedBoot, type ShardId } from '../model/ids.ts';
+import { HandoverDeadline } from '../model/handover-deadline.ts';
+import { type Boot, isAttachedBoot, type LogIndex, type ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
 import { DEFAULT_SHARD_HASH } from '../model/shard-hash.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import type { ReleaseCall } from '../model/ports/shard-hooks.ts';
+import type { Timer } from '../model/ports/timers.ts';
 import type { ShardLoad } from '../model/shard-load.ts';
 import {
+  endsResize,
   type FormerOwner,
+  layoutOf,
   HANDED_OVER_BYTES_MAX,
   SHARD_STATE_BYTES_MAX,
   type ShardMap,
   type ShardState,
   slotCount,
-  slotOf,
 } from '../model/shard-map.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
 import type { ApplicationListener, ApplicationStream } from '../servers/management/handlers/own.ts';
 import { GroupedShards, HeldShards, NOT_HELD, RELEASED, RELEASING, SERVING } from './held-shards.ts';
 import type { LocalNodeHandle } from './local-node-handle.ts';
 import type { NodeLoop } from './node-loop.ts';
+import { PART_INTERVAL_MS } from './ownerships.ts';
 import type { OwnLayout } from '../gen/funk/v1/OwnLayout.ts';
 
 /** The application renews this often within what is left of its lease, so it hurries while a leader is elected. */
 const RENEWALS_PER_LEASE = 8;
 const RENEW_MS_MIN = 25;
-/** How long free shards wait for the others of their release. Each part costs the cluster another map (O-33). */
-const PART_INTERVAL_MS = 100;
 /** How long an application that is leaving waits for a proposal, which names the next owners of its shards. */
 const PROPOSAL_MS = 300;
-/** How long an application that is leaving stays attached, so that the state of its shards can be handed over. */
-const HAND_OVER_MS = 2_500;
+/** A renewal that is this late is reported to the leader, which adapts the cluster's timing. */
+const STALL_MS_MIN = 250;
+/** An application that attaches this soon after one has fallen silent is taken to be the same, after a pause. */
+const STALL_MS_MAX = 30_000;
 
 export interface ApplicationHostOptions {
   readonly loop: NodeLoop;
   readonly handle: LocalNodeHandle;
   readonly logger: Logger;
   readonly ownsShards: boolean;
+  /** Whether shards are reserved for the return of an application that leaves (`--restart-grace`). */
+  readonly keepsShards: boolean;
   readonly onRenewal: () => void;
 }
 
@@ -52,6 +60,8 @@ export class ApplicationHost {
   #current: Attachment | undefined;
   /** An application that is waiting for the lease of the previous one to expire. */
   #next: Attachment | undefined;
+  /** When the last application last renewed, if it was detached for silence. A crash closes the stream instead. */
+  #silentSince: number | undefined;
   #isClosed = false;
 
   constructor(options: ApplicationHostOptions) {
@@ -86,10 +96,9 @@ export class ApplicationHost {
   }
 
   /** Asks the application to release all shards, and resolves when it has stopped serving. */
-  async dismiss(keepsShards: boolean): Promise<void> {
+  async dismiss(): Promise<void> {
     this.#isClosed = true;
-    for (const attachment of [this.#next, this.#current])
-      attachment?.leave(keepsShards, new StoppedError('the node is stopping'));
+    for (const attachment of [this.#next, this.#current]) attachment?.leave(new StoppedError('the node is stopping'));
     await this.#current?.over;
   }
 
@@ -99,7 +108,9 @@ export class ApplicationHost {
   }
 
   #start(attachment: Attachment): void {
-    const { loop, logger } = this.#options;
+    const { loop, handle, logger } = this.#options;
+    const ms = handle.now() - (this.#silentSince ?? Number.NEGATIVE_INFINITY);
+    if (ms <= STALL_MS_MAX) loop.post({ kind: 'applicationStalled', ms });
     this.#current = attachment;
     logger.log('info', 'application', { text: `the application at ${attachment.peer} has attached` });
     void loop.take({ kind: 'attachment', state: 'attached' }).then(() => attachment.start(loop.cluster.boot));
@@ -111,6 +122,7 @@ export class ApplicationHost {
     this.#next = undefined;
     if (attachment === next) return;
     this.#current = undefined;
+    this.#silentSince = attachment.silentSince;
     if (next?.isOpen === true) this.#start(next);
     else this.#options.loop.post({ kind: 'attachment', state: isGraceful ? 'left' : 'failed' });
   }
@@ -120,15 +132,30 @@ export class ApplicationHost {
 interface PendingRelease {
   readonly call: ReleaseCall;
   readonly resolve: (states: readonly ShardState[]) => void;
-  readonly parts: NodeJS.Timeout;
+  parts: Timer;
   /** The number of shards that the leader was last told to wait for. */
   heldCount: number;
+}
+
+interface StartedShard {
+  readonly epoch: LogIndex;
+  readonly from: FormerOwner | undefined;
+  readonly state: Uint8Array | undefined;
+}
+
+interface Leaving {
+  readonly since: number;
+  readonly deadline: HandoverDeadline;
+  /** The status that ends the stream. */
+  readonly status: Error | undefined;
 }
 
 /** One application, from its first message until it has certainly stopped serving. */
 class Attachment implements ApplicationListener {
   /** Resolves when the application has stopped serving, with whether it did so without failing (O-38). */
   readonly over: Promise<boolean>;
+  /** The time of the last renewal, if the application was detached because no other one followed. */
+  silentSince: number | undefined;
   readonly #options: ApplicationHostOptions;
   readonly #stream: ApplicationStream;
   #resolveOver: (isGraceful: boolean) => void = () => undefined;
@@ -136,8 +163,7 @@ class Attachment implements ApplicationListener {
   /** The slots and deadlines of the releases that the application has been asked for, oldest first. */
   #deadlines: { readonly slots: readonly ShardId[]; readonly at: number }[] = [];
   /** The previous owners of shards that the node has started, and their state, until they have been sent. */
-  readonly #started: Map<ShardId, { readonly from: FormerOwner | undefined; readonly state: Uint8Array | undefined }> =
-    new Map();
+  readonly #started: Map<ShardId, StartedShard> = new Map();
   /** The size of the states that have arrived since none were left. */
   #stateBytes = 0;
   /** The first slot that may still have to be sent to the application. */
@@ -148,13 +174,11 @@ class Attachment implements ApplicationListener {
   /** The `servingEdition` that was last compared. */
   #edition: unknown;
   #release: PendingRelease | undefined;
-  /** Set once the application is leaving. The stream ends with `status` when it has released all shards. */
-  #leaving: { readonly releaseAt: number; readonly status: Error | undefined } | undefined;
-  /** The time until which an application that has left may stay attached. */
-  #handOverUntil: number | undefined;
+  #leaving: Leaving | undefined;
+  #renewal: (OwnRenew__Output & { readonly at: number; readonly nextAt: number }) | undefined;
   /** The time after which the application's lease has expired on every clock. */
   #expiresAt: number;
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
   #ended: { readonly isGraceful: boolean } | undefined;
 
   constructor(options: ApplicationHostOptions, stream: ApplicationStream) {
@@ -191,14 +215,14 @@ class Attachment implements ApplicationListener {
   }
 
   cancelTimers(): void {
-    clearTimeout(this.#timer);
-    clearInterval(this.#release?.parts);
+    this.#timer?.cancel();
+    this.#release?.parts.cancel();
   }
 
   onMessage({ renew, released, leave, load }: OwnRequest__Output): boolean {
     if (released) return this.#onReleased(released);
-    if (renew) this.#onRenew(renew.sentAtMs);
-    else if (leave) this.leave(false);
+    if (renew) this.#onRenew(renew);
+    else if (leave) this.leave();
     else if (load) this.#options.handle.reportLoad(Object.entries(load.loads).map(toShardLoad));
     else throw new InvalidRequestError('the message is empty, or requires a newer version of funknode');
     return false;
@@ -219,11 +243,19 @@ class Attachment implements ApplicationListener {
   onEvent(event: NodeEvent): void {
     if (event.kind === 'shardsStarted' && this.isOpen) {
       const { shards, epoch, from } = event;
-      for (const [i, slot] of shards.entries())
-        this.#started.set(slot, { from: from[i], state: this.#options.handle.takeState(slot, epoch) });
+      for (const [i, slot] of shards.entries()) {
+        const unsent = event.isResumed ? this.#startedUnder(slot, epoch) : undefined;
+        const state = this.#options.handle.takeState(slot, epoch);
+        this.#started.set(slot, unsent ?? { epoch, from: from[i], state });
+      }
     }
     // Wait for the other events of this turn.
     if (event.kind === 'shardsStarted' || event.kind === 'shardMapChanged') queueMicrotask(() => this.#sync());
+  }
+
+  #startedUnder(slot: ShardId, epoch: number | undefined): StartedShard | undefined {
+    const started = this.#started.get(slot);
+    return started?.epoch === epoch ? started : undefined;
   }
 
   release(call: ReleaseCall): Promise<readonly ShardState[]> {
@@ -231,13 +263,13 @@ class Attachment implements ApplicationListener {
     this.#settleRelease([]);
     queueMicrotask(() => this.#sync());
     return new Promise((resolve) => {
-      const parts = setInterval(() => this.#releasePart(), PART_INTERVAL_MS);
+      const parts = this.#schedulePart();
       this.#release = { call, resolve, parts, heldCount: call.shards.length };
     });
   }
 
   /** Grants a lease (O-35), after the changes that it must not cover (O-37). */
-  #onRenew(sentAtMs: number): void {
+  #onRenew(renew: OwnRenew__Output): void {
     const { loop, handle, onRenewal } = this.#options;
     this.#sync();
     const now = handle.now();
@@ -257,9 +289,20 @@ class Attachment implements ApplicationListener {
     const renewAfterMs = Math.max(RENEW_MS_MIN, Math.floor(leaseMs / RENEWALS_PER_LEASE));
     this.#extend();
     const map = this.#held.layout.shardCount === 0 ? loop.cluster.activeMap : undefined;
-    const lease = { sentAtMs, durationMs: Math.floor(leaseMs), renewAfterMs, waitingFor };
+    const lease = { sentAtMs: renew.sentAtMs, durationMs: Math.floor(leaseMs), renewAfterMs, waitingFor };
     this.#stream.send({ lease: { ...lease, ...(map && { earlyLayout: layoutMessage(map) }) } });
+    this.#reportRenewal(renew, now);
+    this.#renewal = { ...renew, at: now, nextAt: now + renewAfterMs };
     onRenewal();
+  }
+
+  /** Tells the node what it would see for itself in an embedded application. */
+  #reportRenewal({ loadingShards, failingShards: failing }: OwnRenew__Output, now: number): void {
+    const [{ loop }, last] = [this.#options, this.#renewal];
+    if (last === undefined) return;
+    if (now - last.nextAt >= STALL_MS_MIN) loop.post({ kind: 'applicationStalled', ms: now - last.nextAt });
+    if (loadingShards !== last.loadingShards || failing !== last.failingShards)
+      loop.post({ kind: 'applicationStatus', loading: Math.max(loadingShards, failing), failing });
   }
 
   #extend(): void {
@@ -310,19 +353,20 @@ class Attachment implements ApplicationListener {
     }
   }
 
-  /** Starts a graceful end. With `keepsShards`, the leader is not asked to move them. */
-  leave(keepsShards: boolean, status?: Error): void {
+  /** Starts a graceful end. */
+  leave(status?: Error): void {
+    const { loop, handle, keepsShards } = this.#options;
     if (this.#leaving !== undefined || !this.isOpen) return;
-    if (!this.#holdsShards) return this.end(status);
-    this.#leaving = { releaseAt: this.#options.handle.now() + (keepsShards ? 0 : PROPOSAL_MS), status };
-    if (keepsShards) this.#handOverUntil = 0;
-    else this.#options.loop.post({ kind: 'attachment', state: 'leaving' });
+    if (this.#boot === undefined) return this.end(status);
+    const [since, { handover, releaseTimeMs }] = [handle.now(), loop.cluster];
+    this.#leaving = { since, deadline: new HandoverDeadline(since, handover.ackTimeoutMs, releaseTimeMs), status };
+    if (!keepsShards) loop.post({ kind: 'attachment', state: 'leaving' });
     this.#sync();
   }
 
   /** Sends the changes to the node's shards, and completes what the application has finished. */
   #sync(): void {
-    const [{ handle }, { cluster }] = [this.#options, this.#options.loop];
+    const { cluster } = this.#options.loop;
     if (this.#boot === undefined || !this.isOpen) return;
     if (cluster.boot !== this.#boot)
       return this.end(new StoppedError('the node has given up its shards after it met another cluster'));
@@ -335,28 +379,30 @@ class Attachment implements ApplicationListener {
       this.#sendRelease(unserved, this.#release?.call);
       this.#nextSlot = 0;
     }
-    const leaving = this.#leaving;
-    if (leaving === undefined && !this.#isSending) this.#sendAcquisitions();
-    if (leaving !== undefined && handle.now() >= leaving.releaseAt) this.#sendRelease(this.#held.list(SERVING));
-    if (this.#held.count(RELEASING) > 0) return;
-    if (this.#release !== undefined) this.#settleRelease(this.#takeStates(this.#release.call));
-    if (leaving !== undefined && !this.#holdsShards) this.#endAfterHandOver(leaving.status);
+    if (this.#leaving === undefined && !this.#isSending) this.#sendAcquisitions();
+    if (this.#release !== undefined && this.#held.count(RELEASING) === 0)
+      this.#settleRelease(this.#statesOf(this.#release.call));
+    if (this.#leaving !== undefined) this.#continueLeaving(this.#leaving);
   }
 
-  #endAfterHandOver(status: Error | undefined): void {
-    const now = this.#options.handle.now();
-    if (this.#stateBytes > 0) this.#handOverUntil ??= now + HAND_OVER_MS;
-    if (this.#held.count(RELEASED) === 0 || now >= (this.#handOverUntil ?? now)) this.end(status);
+  /** The application stays attached until its shards have moved, because their state belongs to its boot ID. */
+  #continueLeaving({ since, deadline, status }: Leaving): void {
+    const { loop, handle, keepsShards } = this.#options;
+    const [now, { isMoving, hasHandedOver }] = [handle.now(), loop.cluster.handover];
+    if (isMoving || this.#held.count(RELEASING) > 0) deadline.onMoving(now);
+    const isProposalLate = now >= since + PROPOSAL_MS;
+    if (keepsShards || isProposalLate) this.#sendRelease(this.#held.list(SERVING));
+    if (this.#holdsShards) return;
+    const hasNothingToLose = isProposalLate && !isMoving && this.#held.states.size + this.#started.size === 0;
+    if (keepsShards || hasHandedOver || hasNothingToLose || now >= deadline.until) this.end(status);
   }
 
   #sendLosses(map: ShardMap): void {
     const held = this.#held;
-    const { shardCount, nextShardCount } = held.layout;
     const lost = new GroupedShards(held);
+    for (const [slot, { epoch }] of this.#started) if (map.epochs[slot] !== epoch) this.#started.delete(slot);
     for (const slot of held.list(SERVING, RELEASING, RELEASED)) {
-      const slotInMap =
-        slot < shardCount ? slotOf(map, slot, shardCount) : slotOf(map, slot - shardCount, nextShardCount);
-      if (slotInMap !== undefined && map.epochs[slotInMap] === held.epochOf(slot)) continue;
+      if (!endsResize(held.layout, map) && map.epochs[slot] === held.epochOf(slot)) continue;
       if (held.statusOf(slot) !== RELEASED) lost.add(slot);
       held.set(slot, NOT_HELD);
     }
@@ -367,12 +413,9 @@ class Attachment implements ApplicationListener {
     const { shardCount, nextShardCount } = map;
     const before = this.#held.layout;
     if (shardCount === before.shardCount && nextShardCount === before.nextShardCount) return;
-    this.#held.renumber({ shardCount, ...(nextShardCount !== undefined && { nextShardCount }) });
+    this.#held.renumber(layoutOf(map));
     this.#stream.send({ layout: layoutMessage(map) });
-    if (before.nextShardCount !== shardCount) return;
-    // The slots have changed their meaning.
-    this.#started.clear();
-    this.#deadlines = this.#deadlines.slice(-1).map(({ at }) => ({ slots: this.#held.list(RELEASING), at }));
+    if (endsResize(before, map)) this.#deadlines = [];
   }
 
   #sendRelease(slots: readonly ShardId[], call?: ReleaseCall): void {
@@ -399,44 +442,50 @@ class Attachment implements ApplicationListener {
       const slot = this.#nextSlot++ as ShardId;
       const [epoch, status] = [cluster.serving(slot), held.statusOf(slot)];
       if (epoch === undefined || status === SERVING || status === RELEASING) continue;
-      const started = this.#started.get(slot);
+      const started = this.#startedUnder(slot, epoch);
       held.set(slot, SERVING, epoch);
       acquired.add(slot, started?.from, held.states.get(slot) ?? started?.state, status === RELEASED);
       held.states.delete(slot);
       this.#started.delete(slot);
     }
-    if (this.#nextSlot >= slots) this.#started.clear();
     const [groups] = acquired.messages;
     if (groups === undefined) return;
     this.#isSending = true;
     this.#stream.send({ acquire: { groups } }, () => {
       this.#isSending = false;
-      setImmediate(() => this.#sync());
+      timersOf(this.#options.handle).soon(() => this.#sync());
     });
   }
 
-  /** Returns the states for a release. The node keeps them from then on. */
-  #takeStates({ shards }: ReleaseCall): ShardState[] {
+  /** Returns what the application has handed over, and what has arrived for shards that it was never sent. */
+  #statesOf({ shards }: ReleaseCall): ShardState[] {
     const held = this.#held;
-    if (held.states.size === 0) return [];
+    if (held.states.size + this.#started.size === 0) return [];
     return shards.flatMap(({ shard, epoch }) => {
-      const bytes = held.epochOf(shard) === epoch ? held.states.get(shard) : undefined;
-      return bytes !== undefined && held.states.delete(shard) ? [{ shard, bytes }] : [];
+      const isHeld = held.statusOf(shard) !== NOT_HELD && held.epochOf(shard) === epoch;
+      const bytes = isHeld ? held.states.get(shard) : this.#startedUnder(shard, epoch)?.state;
+      return bytes === undefined ? [] : [{ shard, bytes }];
     });
+  }
+
+  #schedulePart(): Timer {
+    return timersOf(this.#options.handle).after(PART_INTERVAL_MS, () => this.#releasePart());
   }
 
   /** Lets the finished shards of a slow release move, except those with state to hand over (O-33). */
   #releasePart(): void {
     this.#sync();
-    const [release, held] = [this.#release, this.#held];
-    const count = held.count(RELEASING) + held.states.size;
-    if (release === undefined || !this.isOpen || count >= release.heldCount) return;
-    release.heldCount = count;
-    release.call.releaseExcept?.([...held.list(RELEASING), ...held.states.keys()]);
+    const release = this.#release;
+    if (release === undefined || !this.isOpen) return;
+    release.parts = this.#schedulePart();
+    const held = [...this.#held.list(RELEASING), ...this.#statesOf(release.call).map(({ shard }) => shard)];
+    if (held.length >= release.heldCount) return;
+    release.heldCount = held.length;
+    release.call.releaseExcept?.(held);
   }
 
   #settleRelease(states: readonly ShardState[]): void {
-    clearInterval(this.#release?.parts);
+    this.#release?.parts.cancel();
     this.#release?.resolve(states);
     this.#release = undefined;
   }
@@ -446,12 +495,15 @@ class Attachment implements ApplicationListener {
     const check = (): void => {
       if (loop.isStopped) return this.#finish();
       if (handle.now() <= this.#expiresAt) return this.#watchLease();
+      if (this.isOpen) this.silentSince = this.#renewal?.at;
       const silence = formatExactDuration(Math.ceil(loop.cluster.leaseWaitMs));
       this.end(new RefusedError(`it has not renewed its lease for ${silence}`));
       this.#finish();
     };
     // If this process was paused, a renewal may be waiting in the socket.
-    this.#timer = setTimeout(() => setImmediate(check), Math.ceil(this.#expiresAt - handle.now()) + 1).unref();
+    const timers = timersOf(handle);
+    this.#timer = timers.after(Math.ceil(this.#expiresAt - handle.now()) + 1, () => timers.soon(check));
+    this.#timer.keepAlive(false);
   }
 
   #finish(): void {

@@ -4,16 +4,7 @@
  */
 import type { ShardGroup } from '../gen/funk/v1/ShardGroup.ts';
 import type { LogIndex, ShardId } from '../model/ids.ts';
-import {
-  type FormerOwner,
-  type OwnerPair,
-  type ShardMap,
-  sharedShards,
-  slotCount,
-  slotOf,
-} from '../model/shard-map.ts';
-
-export type Layout = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
+import { type FormerOwner, type OwnerPair, type ShardLayout, slotCount, slotOf } from '../model/shard-map.ts';
 
 export const NOT_HELD = 0;
 /** The client's `onAcquire` hook is running. */
@@ -32,14 +23,14 @@ const SHARD_BYTES = 16;
 
 export class HeldShards {
   /** State that is on its way to or from the application. */
-  states: Map<ShardId, Uint8Array> = new Map();
-  #layout: Layout = { shardCount: 0 };
+  readonly states: Map<ShardId, Uint8Array> = new Map();
+  #layout: ShardLayout = { shardCount: 0 };
   #status: Uint8Array = new Uint8Array(0);
   #epochs: Float64Array = new Float64Array(0);
   /** The number of slots with each status other than `NOT_HELD`. */
   readonly #counts: Int32Array = new Int32Array(RELEASED + 1);
 
-  get layout(): Layout {
+  get layout(): ShardLayout {
     return this.#layout;
   }
 
@@ -82,18 +73,13 @@ export class HeldShards {
     return this.statusOf(slot) !== NOT_HELD && this.epochOf(slot) === epoch ? (slot as ShardId) : undefined;
   }
 
-  /** Switches to another layout. The shards of a set that it lacks must no longer be held. */
-  renumber(layout: Layout): void {
-    const [status, epochs, states] = [this.#status, this.#epochs, this.states];
+  /** Switches to another layout. The slots that it lacks, or uses for other shards, must no longer be held. */
+  renumber(layout: ShardLayout): void {
+    const [status, epochs] = [this.#status, this.#epochs];
     this.#status = new Uint8Array(slotCount(layout));
     this.#epochs = new Float64Array(slotCount(layout));
-    this.states = new Map();
-    for (const { count, before, after } of sharedShards(this.#layout, layout)) {
-      this.#status.set(status.subarray(before, before + count), after);
-      this.#epochs.set(epochs.subarray(before, before + count), after);
-      for (const [slot, state] of states)
-        if (slot >= before && slot < before + count) this.states.set((slot - before + after) as ShardId, state);
-    }
+    this.#status.set(status.subarray(0, slotCount(layout)));
+    this.#epochs.set(epochs.subarray(0, slotCount(layout)));
     this.#layout = layout;
   }
 }

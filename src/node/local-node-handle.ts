@@ -157,6 +157,11 @@ export class LocalNodeHandle extends NodeHandle {
     this.#loop.post({ kind: 'releaseFailed', version });
   }
 
+  /** Reports the number of shards that the application has failed to load. */
+  acquireFailing(count: number): void {
+    this.#loop.post({ kind: 'applicationStatus', loading: 0, failing: count });
+  }
+
   /** Reports that the application is ready to serve these shards, which were announced in a `shardsStarted` event. */
   acquired(shards: readonly ShardId[], epoch: LogIndex): void {
     this.#loop.post({ kind: 'acquired', shards, epoch });

@@ -416,6 +416,7 @@ export class LocalNode implements NodeRunner {
             loop,
             handle,
             ownsShards: this.#config.wantsShards && this.#config.kind !== 'non-member',
+            keepsShards: this.#config.restartGraceMs > 0,
             logger: this.#logger('application'),
             onRenewal: () => this.heartbeat(),
           })
@@ -614,7 +615,7 @@ export class LocalNode implements NodeRunner {
     await this.#starting?.catch(() => undefined);
     if (this.#loop !== undefined && !this.#loop.isStopped && !this.#isHalted) {
       // The application finishes its work first, even if no other node can take the shards.
-      await this.#application?.dismiss(this.#config.restartGraceMs > 0);
+      await this.#application?.dismiss();
       await this.#handle?.leave().catch((error: unknown) => {
         if (error instanceof OutcomeUnknownError) this.#loop?.stop(error.message, EXIT_NOT_REPLACED);
         else this.#hooks.logger?.log('warn', 'leave', { text: String(error) });

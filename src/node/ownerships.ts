@@ -12,20 +12,28 @@ import type { NodeEvent } from '../model/node-event.ts';
 import {
   type AcquireCall,
   HookOverError,
-  type LostShard,
   OwnershipEndedError,
   type ReleaseCall,
   type ShardHooks,
   type ShardLoss,
+  splitBySet,
 } from '../model/ports/shard-hooks.ts';
-import type { Ownership, ShardMap } from '../model/shard-map.ts';
+import type { Timer } from '../model/ports/timers.ts';
+import { endsResize, layoutOf, type Ownership, type ShardLayout, slotCount } from '../model/shard-map.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
 
 /** Holds are abandoned when this fraction of the time for a release is left, so that the node keeps its lease. */
 const HOLD_MARGIN = 0.1;
 const HOLD_MARGIN_MS_MAX = 500;
 /** How long free shards wait for held ones. Each part of a release costs the cluster another shard map. */
-const PART_INTERVAL_MS = 100;
+export const PART_INTERVAL_MS = 100;
+/** The interval for checking whether lost shards are served again, where no event reports that. */
+export const RESUME_CHECK_MS = 100;
+
+interface OwnedSlot {
+  readonly shard: ShardId;
+  readonly epoch: LogIndex;
+}
 
 /** The node that serves the shards. */
 export interface OwnershipHost {
@@ -33,6 +41,8 @@ export interface OwnershipHost {
   /** Returns the epoch under which the node is serving the shard at this moment, if it is. */
   servedEpoch(slot: ShardId): LogIndex | undefined;
   isStopping(): boolean;
+  /** Returns the current layout, if the events that report it can be dropped. */
+  layout?(): ShardLayout | undefined;
   /** Called when the application starts to depend on notifications, by using a signal, a hold or `onLost`. */
   onWatched?(): void;
 }
@@ -40,8 +50,6 @@ export interface OwnershipHost {
 /** One ownership. Its signal is created on first use, because most callers only need the epoch. */
 class Tenure {
   readonly ownership: Ownership;
-  /** Another tenure of the same shard, which was handed out under the shard's number during a resize. */
-  twin: Tenure | undefined;
   #controller: AbortController | undefined;
   #ended: OwnershipEndedError | undefined;
   #holds = 0;
@@ -72,7 +80,7 @@ class Tenure {
   }
 
   get isHeld(): boolean {
-    return this.#ended === undefined && (this.#holds > 0 || this.twin?.isHeld === true);
+    return this.#ended === undefined && this.#holds > 0;
   }
 
   /** Resolves when the last hold or the ownership has ended. Only the latest caller is notified. */
@@ -82,14 +90,12 @@ class Tenure {
         this.#onFree = resolve;
       });
     }
-    await this.twin?.whenFree();
   }
 
   end(error: OwnershipEndedError): void {
     this.#ended ??= error;
     this.#controller?.abort(error);
     this.#onFree?.();
-    this.twin?.end(error);
   }
 }
 
@@ -100,26 +106,38 @@ interface Acquisition {
 }
 
 export class Ownerships {
-  readonly #hooks: Pick<ShardHooks, 'onLost' | 'onRelease'>;
+  readonly #hooks: ShardHooks;
   readonly #tenures: Map<ShardId, Tenure> = new Map();
   /** The tenures in the new numbering during a resize, keyed by their number in it. */
   readonly #nextTenures: Map<ShardId, Tenure> = new Map();
-  /** The epoch of each slot that has started and has not been released. It is kept only for `onLost`. */
-  #assigned: Map<ShardId, LogIndex> = new Map();
-  #acquisitions: Map<ShardId, Acquisition> = new Map();
-  #numbering: Pick<ShardMap, 'shardCount' | 'nextShardCount'> = { shardCount: 0 };
+  /** The epoch of each slot that has started and has not been released. It is kept only for `onLost` and `onResume`. */
+  readonly #assigned: Map<ShardId, LogIndex> = new Map();
+  /** The lost slots that `onResume` reports if they are served again under the same epoch. */
+  readonly #lost: Map<ShardId, LogIndex> = new Map();
+  readonly #acquisitions: Map<ShardId, Acquisition> = new Map();
+  #layout: ShardLayout = { shardCount: 0 };
+  #resumeCheck: Timer | undefined;
   readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
   #host: OwnershipHost | undefined;
   #hasLease = false;
   readonly #onWatched = (): void => this.#host?.onWatched?.();
 
-  constructor(hooks: Pick<ShardHooks, 'onLost' | 'onRelease'> = {}) {
+  constructor(hooks: ShardHooks = {}) {
     this.#hooks = hooks;
   }
 
   attach(host: OwnershipHost): void {
     this.#host = host;
-    if (this.#hooks.onLost !== undefined) this.#onWatched();
+    if (this.#reportsLosses) this.#onWatched();
+  }
+
+  get #reportsLosses(): boolean {
+    return (this.#hooks.onLost ?? this.#hooks.onResume) !== undefined;
+  }
+
+  /** Returns true if a resize is in progress, and the slot belongs to the new set. */
+  isInNextSet(slot: number): boolean {
+    return this.#layout.nextShardCount !== undefined && slot >= this.#layout.shardCount;
   }
 
   /** Returns the ownership of a shard that the node is serving under `epoch`. */
@@ -133,7 +151,8 @@ export class Ownerships {
   }
 
   onEvent(event: NodeEvent): void {
-    if (event.kind === 'leaseGained') this.#hasLease = true;
+    if (event.kind === 'shardsStarted') this.renumber(event.layout);
+    if (event.kind === 'leaseGained') this.onLeaseValid();
     else if (event.kind === 'leaseLost') this.onLeaseEnded();
     else if (event.kind === 'shardsStarted') this.#onStarted(event.shards, event.epoch);
     else if (event.kind === 'shardsReleasing') this.#onReleasing(event.shards, event.epochs);
@@ -145,10 +164,31 @@ export class Ownerships {
   /** Called when the lease is known to be valid, which the events do not report if it was renewed just in time. */
   onLeaseValid(): void {
     this.#hasLease = true;
+    this.#resume();
+  }
+
+  #resume(): void {
+    this.#resumeCheck?.cancel();
+    if (this.#lost.size === 0 || !this.#hasLease) return;
+    const served = listShards(this.#lost).filter(({ shard, epoch }) => this.#host?.servedEpoch(shard) === epoch);
+    for (const { shard, epoch } of served) {
+      this.#lost.delete(shard);
+      this.#assigned.set(shard, epoch);
+    }
+    for (const set of splitBySet(served, this.#layout))
+      callHook(this.#report, 'onResume', () => this.#hooks.onResume?.(set));
+    this.#resumeLater();
+  }
+
+  #resumeLater(): void {
+    this.#resumeCheck?.cancel();
+    if (this.#lost.size === 0) return;
+    this.#resumeCheck = timersOf(this.#host?.node).after(RESUME_CHECK_MS, () => this.#resume());
+    this.#resumeCheck.keepAlive(false);
   }
 
   #isIdle(): boolean {
-    return this.#tenures.size + this.#nextTenures.size + this.#assigned.size === 0;
+    return this.#tenures.size + this.#nextTenures.size + this.#assigned.size + this.#lost.size === 0;
   }
 
   onLeaseEnded(): void {
@@ -160,7 +200,7 @@ export class Ownerships {
    * Waits until the holds on a release's shards have ended, or the release is canceled or almost overdue. Meanwhile, it
    * releases the shards that are free, except those `withState` to hand over (O-33). Resolves with the remaining ones.
    */
-  async whenFree(call: ReleaseCall, withState: ReadonlySet<ShardId>): Promise<readonly LostShard[]> {
+  async whenFree(call: ReleaseCall, withState: ReadonlySet<ShardId>): Promise<readonly OwnedSlot[]> {
     const { deadlineMs, signal } = call;
     const node = this.#host?.node;
     let rest = call.shards;
@@ -168,7 +208,7 @@ export class Ownerships {
     const giveUpAt = deadlineMs - Math.min(HOLD_MARGIN * (deadlineMs - node.now()), HOLD_MARGIN_MS_MAX);
     const listHeld = (): Tenure[] => rest.flatMap(({ shard }) => this.#listHeld(shard));
     const mustWait = (): boolean => !signal.aborted && node.now() < giveUpAt && listHeld().length > 0;
-    const mustStay = ({ shard }: LostShard): boolean => withState.has(shard) || this.#listHeld(shard).length > 0;
+    const mustStay = ({ shard }: OwnedSlot): boolean => withState.has(shard) || this.#listHeld(shard).length > 0;
     for (let isFirst = true; mustWait(); isFirst = false) {
       await new Promise<void>((resolve) => {
         const finish = (): void => {
@@ -190,23 +230,37 @@ export class Ownerships {
   }
 
   #listHeld(slot: ShardId): Tenure[] {
-    const next = this.#nextTenures.get((slot - this.#numbering.shardCount) as ShardId);
+    const next = this.#nextTenures.get((slot - this.#layout.shardCount) as ShardId);
     return [this.#tenures.get(slot), next].filter((tenure): tenure is Tenure => tenure?.isHeld === true);
   }
 
   /** Ends the ownership of shards that the application has finished releasing. */
-  onReleased(shards: readonly LostShard[]): void {
+  onReleased(shards: readonly OwnedSlot[]): void {
     if (!this.#isIdle()) this.#end(shards, new OwnershipEndedError('released'));
   }
 
   /** Returns a signal for `onAcquire` that, unlike the call's own signal, remains in effect after the hook resolves. */
-  acquisitionSignal({ shards, signal }: AcquireCall): AbortSignal {
+  onAcquiring({ shards, epoch, signal }: AcquireCall): AbortSignal {
     const acquisition = { controller: new AbortController(), left: shards.length };
-    for (const { shard } of shards) this.#acquisitions.set(shard, acquisition);
+    for (const { shard } of shards) {
+      this.#acquisitions.set(shard, acquisition);
+      this.#lost.delete(shard);
+      if (this.#reportsLosses) this.#assigned.set(shard, epoch);
+    }
     const abort = (): void => acquisition.controller.abort(signal.reason);
     if (signal.aborted) abort();
     else signal.addEventListener('abort', abort, { once: true });
     return acquisition.controller.signal;
+  }
+
+  /** Stops the work that `onAcquire` has started after the lease was lost, so that `onResume` can start all of it. */
+  onAcquired({ shards, epoch }: AcquireCall): void {
+    if (this.#hooks.onResume === undefined) return;
+    const lost = shards.filter(({ shard }) => (this.#hasLease ? this.#lost : this.#assigned).get(shard) === epoch);
+    this.#reportLoss(
+      lost.map(({ shard }) => ({ shard, epoch })),
+      'leaseLost',
+    );
   }
 
   #findOrStart(tenures: Map<ShardId, Tenure>, shard: ShardId, epoch: LogIndex): Ownership {
@@ -219,7 +273,7 @@ export class Ownerships {
   }
 
   #onStarted(slots: readonly ShardId[], epoch: LogIndex): void {
-    if (this.#hooks.onLost !== undefined) for (const slot of slots) this.#assigned.set(slot, epoch);
+    if (this.#reportsLosses) for (const slot of slots) this.#assigned.set(slot, epoch);
   }
 
   #onReleasing(slots: readonly ShardId[], epochs: readonly LogIndex[]): void {
@@ -235,10 +289,11 @@ export class Ownerships {
     this.onReleased(shards.filter(({ shard }) => this.#listHeld(shard).length === 0));
   }
 
-  #end(shards: readonly LostShard[], error: OwnershipEndedError): void {
-    const { shardCount, nextShardCount } = this.#numbering;
+  #end(shards: readonly OwnedSlot[], error: OwnershipEndedError): void {
+    const { shardCount, nextShardCount } = this.#layout;
     for (const { shard: slot, epoch } of shards) {
       if (this.#assigned.get(slot) === epoch) this.#assigned.delete(slot);
+      if (this.#lost.get(slot) === epoch) this.#lost.delete(slot);
       endTenure(this.#tenures, { shard: slot, epoch }, error);
       if (nextShardCount !== undefined && slot >= shardCount)
         endTenure(this.#nextTenures, { shard: (slot - shardCount) as ShardId, epoch }, error);
@@ -259,6 +314,8 @@ export class Ownerships {
   #onStopped(): void {
     this.#endAll('stopped');
     this.#assigned.clear();
+    this.#lost.clear();
+    this.#resumeCheck?.cancel();
     const over = new HookOverError('stopped');
     for (const { controller } of new Set(this.#acquisitions.values())) controller.abort(over);
     this.#acquisitions.clear();
@@ -266,55 +323,47 @@ export class Ownerships {
 
   /** Catches up after events were dropped, by comparing what is tracked with what the node is serving. */
   #revalidate(): void {
-    const { shardCount, nextShardCount = 0 } = this.#numbering;
     const tracked = new Map(this.#assigned);
     for (const [slot, { ownership }] of this.#tenures) tracked.set(slot, ownership.epoch);
     const lost = listShards(tracked).filter(({ shard, epoch }) => this.#host?.servedEpoch(shard) !== epoch);
     this.#end(lost, new OwnershipEndedError('moved'));
-    for (let slot = 0 as ShardId; slot < shardCount + nextShardCount; slot++) {
+    this.#reportLoss(lost, 'moved');
+    this.renumber(this.#host?.layout?.() ?? this.#layout);
+    for (let slot = 0 as ShardId; slot < slotCount(this.#layout); slot++) {
       const epoch = this.#host?.servedEpoch(slot);
       if (epoch === undefined) continue;
       this.#hasLease = true;
       this.#onStarted([slot], epoch);
     }
-    this.#reportLoss(lost, 'moved');
   }
 
-  #reportLoss(shards: readonly LostShard[], reason: ShardLoss['reason']): void {
-    if (shards.length > 0) callHook(this.#report, 'onLost', () => this.#hooks.onLost?.({ shards, reason }));
+  #reportLoss(shards: readonly OwnedSlot[], reason: ShardLoss['reason']): void {
+    if (this.#hooks.onResume !== undefined) for (const { shard, epoch } of shards) this.#lost.set(shard, epoch);
+    for (const set of splitBySet(shards, this.#layout))
+      callHook(this.#report, 'onLost', () => this.#hooks.onLost?.({ ...set, reason }));
+    this.#resumeLater();
   }
 
-  /** Follows the end of a resize, after which the shards of the new numbering occupy the first slots. */
-  renumber({ shardCount, nextShardCount }: Pick<ShardMap, 'shardCount' | 'nextShardCount'>): void {
-    const before = this.#numbering;
-    this.#numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
-    if (before.nextShardCount !== shardCount) return;
-    this.#assigned = shiftSlots(this.#assigned, before.shardCount);
-    this.#acquisitions = shiftSlots(this.#acquisitions, before.shardCount);
-    for (const [shard, tenure] of this.#nextTenures) {
-      const known = this.#tenures.get(shard);
-      if (known === undefined) this.#tenures.set(shard, tenure);
-      else known.twin = tenure;
-    }
+  /** Follows a resize. When it ends, the shards have been released or lost, and their slots are used again (O-40). */
+  renumber(layout: ShardLayout): void {
+    const before = this.#layout;
+    this.#layout = layoutOf(layout);
+    if (!endsResize(before, layout)) return;
+    const firstReused = before.shardCount === layout.shardCount ? layout.shardCount : 0;
+    for (const slots of [this.#assigned, this.#lost])
+      for (const slot of slots.keys()) if (slot >= firstReused) slots.delete(slot);
+    for (const tenure of this.#nextTenures.values()) tenure.end(new OwnershipEndedError('moved'));
     this.#nextTenures.clear();
   }
 }
 
-function endTenure(tenures: Map<ShardId, Tenure>, { shard, epoch }: LostShard, error: OwnershipEndedError): void {
+function endTenure(tenures: Map<ShardId, Tenure>, { shard, epoch }: OwnedSlot, error: OwnershipEndedError): void {
   const tenure = tenures.get(shard);
   if (tenure === undefined || tenure.ownership.epoch > epoch) return;
   tenures.delete(shard);
   tenure.end(error);
 }
 
-function listShards(epochs: ReadonlyMap<ShardId, LogIndex>): LostShard[] {
+function listShards(epochs: ReadonlyMap<ShardId, LogIndex>): OwnedSlot[] {
   return Array.from(epochs, ([shard, epoch]) => ({ shard, epoch }));
-}
-
-/**
- * Moves the entries of the new numbering to the front. The old numbering has been released by now, so an entry below
- * `by` belongs to a shard that started with the new map and already has its final slot.
- */
-function shiftSlots<Value>(bySlot: ReadonlyMap<ShardId, Value>, by: number): Map<ShardId, Value> {
-  return new Map(Array.from(bySlot, ([slot, value]) => [(slot < by ? slot : slot - by) as ShardId, value]));
 }

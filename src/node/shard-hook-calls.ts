@@ -1,46 +1,75 @@
-/** Calls the application's hooks when shards are released and acquired, and reports the results to the node. */
+/**
+ * Calls the application's hooks when shards are released and acquired, and reports the results to the node. It orders
+ * the calls for each shard, and keeps a shard's state while the application does not have it (ownership.md section 9).
+ */
 import { backoffMs } from '../base/backoff.ts';
-import type { LogIndex, ShardId } from '../model/ids.ts';
+import { type LogIndex, NO_INDEX, type ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
-import { SHARD_COUNT_MAX, type ShardState } from '../model/shard-map.ts';
+import { SHARD_COUNT_MAX, type ShardLayout, type ShardMap, type ShardState } from '../model/shard-map.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import type { Logger } from '../model/ports/logger.ts';
-import { type AcquireCall, type AcquiredShard, HookOverError, type ReleaseCall } from '../model/ports/shard-hooks.ts';
+import { type AcquireCall, HookOverError, type ReleaseCall } from '../model/ports/shard-hooks.ts';
 import { errorText } from '../model/text/error-text.ts';
 
 /** The initial delay before a failed acquire hook is retried. It doubles up to the maximum. */
 const RETRY_MS = 1_000;
 const RETRY_MS_MAX = 30_000;
+/** How long a release waits for a running acquire hook. It never waits for more than a quarter of its own time. */
+const LOADING_WAIT_MS = 1_000;
+/** The deadline that `onRelease` is given for shards that are already lost. */
+const CLEAN_UP_MS = 5_000;
+
+export type ReleasingEvent = Extract<NodeEvent, { kind: 'shardsReleasing' }> & { readonly isCleanUp?: true };
+type StartedEvent = Extract<NodeEvent, { kind: 'shardsStarted' }>;
 
 export interface HookFunctions {
   readonly onRelease?: (call: ReleaseCall) => Promise<readonly ShardState[]>;
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
+  readonly servesBeforeAcquired?: boolean;
 }
 
 /** Receives the results of the hooks. */
 export interface HookResults {
   readonly timers?: Timers | undefined;
-  released(version: number, states: readonly ShardState[]): void;
-  releasedExcept?(version: LogIndex, held: readonly ShardId[]): void;
-  releaseFailed(version: LogIndex): void;
+  now(): number;
+  released(version: number, states: readonly ShardState[], release: ReleasingEvent): void;
+  releasedExcept?(version: LogIndex, held: readonly ShardId[], release: ReleasingEvent): void;
+  releaseFailed(version: LogIndex, release: ReleasingEvent): void;
   acquired(shards: readonly ShardId[], epoch: LogIndex): void;
+  /** Reports the number of shards that are not served because the acquire hook has rejected. */
+  acquireFailing?(count: number): void;
   takeState(shard: ShardId, epoch: LogIndex): Uint8Array | undefined;
 }
 
-interface Release {
-  readonly version: LogIndex;
+interface Slots {
   readonly shards: readonly ShardId[];
+  readonly layout: ShardLayout;
+}
+
+interface RunningHook extends Slots {
+  settled: Promise<void>;
+}
+
+interface Release extends RunningHook {
+  readonly version: LogIndex;
   readonly controller: AbortController;
-  readonly settled: Promise<void>;
+  /** Whether the state that the hook hands over may be out of date. */
+  isStale: boolean;
+}
+
+/** One call to the acquire hook. */
+interface Attempt extends RunningHook {
+  /** The shards that were released without waiting for it. The application may load them afterward. */
+  readonly overtaken: Set<ShardId>;
 }
 
 interface Acquisition {
-  readonly epoch: LogIndex;
-  readonly isResumed: boolean;
+  readonly event: StartedEvent;
   /** The shards being acquired, excluding any that the node has lost in the meantime. */
-  shards: readonly AcquiredShard[];
+  shards: readonly Omit<AcquireCall['shards'][number], 'state'>[];
   readonly controller: AbortController;
+  failures: number;
 }
 
 export class ShardHookCalls {
@@ -49,7 +78,12 @@ export class ShardHookCalls {
   readonly #logger: Logger;
   readonly #releases: Set<Release> = new Set();
   readonly #acquisitions: Set<Acquisition> = new Set();
+  readonly #attempts: Set<Attempt> = new Set();
   readonly #retries: Set<Timer> = new Set();
+  /** The state that the application has not loaded yet, or has handed over for a shard that has not moved yet. */
+  readonly #states: Map<ShardId, { readonly epoch: LogIndex; readonly bytes: Uint8Array }> = new Map();
+  #failingCount = 0;
+  #isClosed = false;
 
   constructor(hooks: HookFunctions, node: HookResults, logger: Logger) {
     this.#hooks = hooks;
@@ -58,99 +92,169 @@ export class ShardHookCalls {
   }
 
   onEvent(event: NodeEvent): void {
-    if (event.kind === 'shardsReleasing') this.#release(event);
-    else if (event.kind === 'shardsReleaseOver') this.#endRelease(event.version, new HookOverError(event.reason));
+    if (event.kind === 'shardsReleasing') {
+      this.#forget(event.shards);
+      this.#release(event);
+    } else if (event.kind === 'shardsReleaseOver') this.#endRelease(event.version, new HookOverError(event.reason));
     else if (event.kind === 'shardsStarted') this.#acquire(event);
+    else if (event.kind === 'shardMapChanged') this.#dropMovedStates(event.map);
     else if (event.kind === 'stopped') this.close();
   }
 
   /** Stops calling hooks, and aborts the signals of those that are running. */
   close(): void {
     const over = new HookOverError('stopped');
+    this.#isClosed = true;
     for (const { controller } of [...this.#releases, ...this.#acquisitions]) controller.abort(over);
     this.#acquisitions.clear();
+    this.#states.clear();
     for (const retry of this.#retries) retry.cancel();
     this.#retries.clear();
   }
 
   /** Aborts the signals of the running releases that include one of these shards, which have been lost. */
-  abortReleasesOf(shards: readonly ShardId[]): void {
-    if (this.#releases.size === 0) return;
-    const isLost = isAmong(shards);
-    for (const release of this.#releases)
-      if (release.shards.some(isLost)) release.controller.abort(new HookOverError('lost'));
+  abortReleasesOf(lost: Slots): void {
+    for (const release of overlapping(this.#releases, lost)) {
+      release.isStale = true;
+      release.controller.abort(new HookOverError('lost'));
+    }
   }
 
-  #release(event: Extract<NodeEvent, { kind: 'shardsReleasing' }>): void {
-    const { version, deadline } = event;
-    this.#forget(event.shards);
-    const { onRelease } = this.#hooks;
-    if (onRelease === undefined) return;
-    const controller = new AbortController();
-    const shards = event.shards.map((shard, i) => ({
-      shard,
-      epoch: event.epochs[i] as LogIndex,
-      to: event.to[i],
-    }));
-    const releaseExcept = (held: readonly ShardId[]): void => this.#node.releasedExcept?.(version, held);
-    const call: ReleaseCall = { version, shards, deadlineMs: deadline, signal: controller.signal, releaseExcept };
-    // The async wrapper turns a synchronous throw into a rejection.
-    const answer = (async () => await onRelease(call))();
-    const settled = answer.then(
-      (states) => this.#node.released(version, states),
+  /** Forgets the state of shards that the node has taken back. */
+  dropStates(shards: readonly ShardId[]): void {
+    if (this.#states.size > 0) for (const shard of shards) this.#states.delete(shard);
+  }
+
+  #dropMovedStates({ epochs }: ShardMap): void {
+    for (const [shard, { epoch }] of this.#states) if (epochs[shard] !== epoch) this.#states.delete(shard);
+  }
+
+  #stateOf(shard: ShardId, epoch: LogIndex | undefined): Uint8Array | undefined {
+    const state = this.#states.get(shard);
+    return state?.epoch === epoch ? state?.bytes : undefined;
+  }
+
+  #statesOf({ shards, epochs }: ReleasingEvent): ShardState[] {
+    if (this.#states.size === 0) return [];
+    return shards.flatMap((shard, i) => {
+      const bytes = this.#stateOf(shard, epochs[i]);
+      return bytes === undefined ? [] : [{ shard, bytes }];
+    });
+  }
+
+  #release(event: ReleasingEvent): void {
+    if (this.#hooks.onRelease === undefined) return;
+    const { version, shards, layout } = event;
+    const [controller, isStale] = [new AbortController(), event.isCleanUp === true];
+    const release: Release = { version, shards, layout, controller, isStale, settled: Promise.resolve() };
+    release.settled = this.#callRelease(event, release).then(
+      () => {
+        this.#releases.delete(release);
+        this.#node.released(version, this.#statesOf(event), event);
+      },
       (error: unknown) => {
+        this.#releases.delete(release);
         this.#logger.log('error', 'release', { text: errorText(error), version });
-        this.#node.releaseFailed(version);
+        this.#node.releaseFailed(version, event);
       },
     );
-    const release: Release = { version, shards: event.shards, controller, settled };
     this.#releases.add(release);
-    void settled.then(() => this.#releases.delete(release));
+  }
+
+  async #callRelease(event: ReleasingEvent, release: Release): Promise<void> {
+    const { version, deadline: deadlineMs, layout } = event;
+    // A hook that this release has superseded may still be finishing work on the shards, and collecting their state.
+    const earlier = overlapping(this.#releases, event).filter(({ isStale }) => !isStale);
+    const loading = overlapping(this.#attempts, event);
+    if (loading.length > 0) await this.#waitForLoading(loading, event);
+    if (this.#isClosed) return;
+    const shards = event.shards.map((shard, i) => ({ shard, epoch: event.epochs[i] as LogIndex, to: event.to[i] }));
+    const releaseExcept = (held: readonly ShardId[]): void => {
+      const unfinished = earlier.flatMap((other) => (this.#releases.has(other) ? other.shards : []));
+      const mustStay = isAmong([...held, ...unfinished, ...this.#statesOf(event).map(({ shard }) => shard)]);
+      this.#node.releasedExcept?.(version, event.shards.filter(mustStay), event);
+    };
+    const { signal } = release.controller;
+    const states =
+      (await this.#hooks.onRelease?.({ version, layout, shards, deadlineMs, signal, releaseExcept })) ?? [];
+    if (earlier.length > 0) await Promise.all(earlier.map(({ settled }) => settled));
+    if (release.isStale || states.length === 0) return;
+    const epochs = new Map(shards.map(({ shard, epoch }) => [shard, epoch]));
+    for (const { shard, bytes } of states) {
+      const epoch = epochs.get(shard) ?? NO_INDEX;
+      if (epoch >= (this.#states.get(shard)?.epoch ?? epoch)) this.#states.set(shard, { epoch, bytes });
+    }
+  }
+
+  async #waitForLoading(attempts: readonly Attempt[], { shards, deadline, layout }: ReleasingEvent): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const timer = timersOf(this.#node).after(Math.min(LOADING_WAIT_MS, (deadline - this.#node.now()) / 4), resolve);
+      void Promise.all(attempts.map(({ settled }) => settled)).then(() => resolve(timer.cancel()));
+    });
+    for (const attempt of attempts.filter((one) => this.#attempts.has(one) && !hasShifted(one.layout, layout)))
+      for (const shard of attempt.shards.filter(isAmong(shards))) attempt.overtaken.add(shard);
   }
 
   #endRelease(version: LogIndex, over: HookOverError): void {
     for (const release of this.#releases) if (release.version === version) release.controller.abort(over);
   }
 
-  #acquire(event: Extract<NodeEvent, { kind: 'shardsStarted' }>): void {
-    if (this.#hooks.onAcquire === undefined) return;
+  #acquire(event: StartedEvent): void {
     const { epoch, isResumed } = event;
-    const shards = event.shards.map((shard, i) => ({
-      shard,
-      from: event.from[i],
-      state: this.#node.takeState(shard, epoch),
-    }));
-    const acquisition: Acquisition = { epoch, isResumed, shards, controller: new AbortController() };
+    const hasHook = this.#hooks.onAcquire !== undefined;
+    // Without the hook, the application serves the shards at once, which outdates whatever it has handed over.
+    for (const release of overlapping(this.#releases, event))
+      release.isStale ||= !hasHook || hasShifted(release.layout, event.layout);
+    if (!hasHook || !isResumed) this.dropStates(event.shards);
+    if (!hasHook) return;
+    for (const shard of event.shards) {
+      const bytes = this.#node.takeState(shard, epoch);
+      if (bytes !== undefined && this.#stateOf(shard, epoch) === undefined) this.#states.set(shard, { epoch, bytes });
+    }
+    const shards = event.shards.map((shard, i) => ({ shard, from: event.from[i] }));
+    const acquisition: Acquisition = { event, shards, controller: new AbortController(), failures: 0 };
     this.#acquisitions.add(acquisition);
-    // Hook calls for a shard are ordered, so first wait for any release hooks that are still running for these shards.
-    const before = [...this.#releases].filter((release) => event.shards.some(isAmong(release.shards)));
-    if (before.length === 0) this.#callAcquire(acquisition, 0);
-    else void Promise.all(before.map(({ settled }) => settled)).then(() => this.#callAcquire(acquisition, 0));
+    this.#tryAcquire(acquisition);
   }
 
-  #callAcquire(acquisition: Acquisition, retries: number): void {
-    const { onAcquire } = this.#hooks;
-    if (onAcquire === undefined || !this.#acquisitions.has(acquisition)) return;
-    const { epoch, isResumed, controller } = acquisition;
-    const call = { epoch, isResumed, shards: [...acquisition.shards], signal: controller.signal };
-    (async () => await onAcquire(call))().then(
-      () => {
-        if (!this.#acquisitions.delete(acquisition)) return;
-        this.#node.acquired(
-          acquisition.shards.map(({ shard }) => shard),
-          epoch,
-        );
-      },
-      (error: unknown) => {
-        if (!this.#acquisitions.has(acquisition)) return;
-        this.#logger.log('error', 'acquire', { text: errorText(error), epoch, shards: acquisition.shards.length });
-        const retry = timersOf(this.#node).after(backoffMs(retries, RETRY_MS, RETRY_MS_MAX), () => {
-          this.#retries.delete(retry);
-          this.#callAcquire(acquisition, retries + 1);
-        });
-        this.#retries.add(retry);
-      },
+  /** Calls the acquire hook as soon as no other hook is running for one of the shards. */
+  #tryAcquire(acquisition: Acquisition): void {
+    if (!this.#acquisitions.has(acquisition)) return;
+    const { epoch, layout } = acquisition.event;
+    const shards = acquisition.shards.map(({ shard }) => shard);
+    const [running] = overlapping([...this.#releases, ...this.#attempts], { shards, layout });
+    if (running !== undefined) return void running.settled.then(() => this.#tryAcquire(acquisition));
+    const attempt: Attempt = { shards, layout, overtaken: new Set(), settled: Promise.resolve() };
+    if (this.#hooks.servesBeforeAcquired !== true) this.#attempts.add(attempt);
+    attempt.settled = this.#callAcquire(acquisition, attempt).then(() => {
+      this.#attempts.delete(attempt);
+      this.#reportFailing();
+      const late = [...attempt.overtaken];
+      if (late.length > 0) this.#release(cleanUpEvent({ shards: late, layout }, () => epoch, this.#node.now()));
+    });
+  }
+
+  async #callAcquire(acquisition: Acquisition, attempt: Attempt): Promise<void> {
+    const { epoch, isResumed, layout } = acquisition.event;
+    const shards = acquisition.shards.map(({ shard, from }) => ({ shard, from, state: this.#stateOf(shard, epoch) }));
+    try {
+      await this.#hooks.onAcquire?.({ epoch, isResumed, layout, shards, signal: acquisition.controller.signal });
+    } catch (error) {
+      if (!this.#acquisitions.has(acquisition)) return;
+      this.#logger.log('error', 'acquire', { text: errorText(error), epoch, shards: acquisition.shards.length });
+      const retry = timersOf(this.#node).after(backoffMs(acquisition.failures++, RETRY_MS, RETRY_MS_MAX), () => {
+        this.#retries.delete(retry);
+        this.#tryAcquire(acquisition);
+      });
+      this.#retries.add(retry);
+      return;
+    }
+    if (!this.#acquisitions.delete(acquisition)) return;
+    const acquired = acquisition.shards.map(({ shard }) => shard);
+    this.dropStates(
+      this.#attempts.has(attempt) ? attempt.shards.filter((one) => !attempt.overtaken.has(one)) : acquired,
     );
+    this.#node.acquired(acquired, epoch);
   }
 
   /** Cancels the acquisition of shards that must be released. */
@@ -158,18 +262,55 @@ export class ShardHookCalls {
     if (this.#acquisitions.size === 0) return;
     const isReleased = isAmong(shards);
     for (const acquisition of this.#acquisitions) {
+      // The state that arrived for a shard is out of date once the shard has been served.
+      if (this.#hooks.servesBeforeAcquired === true)
+        this.dropStates(acquisition.shards.map(({ shard }) => shard).filter(isReleased));
       acquisition.shards = acquisition.shards.filter(({ shard }) => !isReleased(shard));
       if (acquisition.shards.length > 0) continue;
       this.#acquisitions.delete(acquisition);
       acquisition.controller.abort(new HookOverError('lost'));
     }
+    this.#reportFailing();
   }
+
+  #reportFailing(): void {
+    const count = [...this.#acquisitions].reduce((sum, { failures, shards }) => sum + (failures && shards.length), 0);
+    if (count === this.#failingCount || this.#hooks.servesBeforeAcquired === true) return;
+    this.#failingCount = count;
+    this.#node.acquireFailing?.(count);
+  }
+}
+
+/** Returns a release that nobody waits for. It lets the application discard shards that it no longer has. */
+export function cleanUpEvent(slots: Slots, epochOf: (slot: ShardId) => LogIndex, now: number): ReleasingEvent {
+  const [epochs, to] = [slots.shards.map(epochOf), slots.shards.map(() => undefined)];
+  return {
+    kind: 'shardsReleasing',
+    ...slots,
+    epochs,
+    to,
+    version: NO_INDEX,
+    deadline: now + CLEAN_UP_MS,
+    isCleanUp: true,
+  };
+}
+
+/** Returns the hooks that may concern the same keys as these slots. */
+function overlapping<Hook extends Slots>(hooks: Iterable<Hook>, { shards, layout }: Slots): Hook[] {
+  const all = [...hooks];
+  if (all.length === 0) return all;
+  const isShared = isAmong(shards);
+  return all.filter((hook) => hasShifted(hook.layout, layout) || hook.shards.some(isShared));
+}
+
+/** Returns true if a resize has been completed in between, so that the slots have changed their meaning. */
+function hasShifted(before: ShardLayout, after: ShardLayout): boolean {
+  return before.shardCount !== after.shardCount;
 }
 
 /** Returns a test for membership in `shards`, which is much cheaper to build than a `Set`. */
 function isAmong(shards: readonly ShardId[]): (shard: ShardId) => boolean {
-  // A map has two sets of shards during a resize.
-  const marks = new Uint8Array(2 * SHARD_COUNT_MAX);
+  const marks = new Uint8Array(SHARD_COUNT_MAX);
   for (const shard of shards) marks[shard] = 1;
   return (shard) => marks[shard] === 1;
 }

@@ -182,8 +182,12 @@ function createCore(config: NodeConfig, hooks: NodeRunnerHooks, environment: Pro
   return new Cluster({ ...settings, creation }, data.recover(), data.clusterId, random);
 }
 
-function inRealTime({ onRelease, onAcquire }: HookFunctions, clock: ClusterClock): HookFunctions {
+function inRealTime(
+  { onRelease, onAcquire, servesBeforeAcquired = false }: HookFunctions,
+  clock: ClusterClock,
+): HookFunctions {
   return {
+    servesBeforeAcquired,
     ...(onRelease && { onRelease: (call) => clock.hold(onRelease(call), call.signal) }),
     ...(onAcquire && { onAcquire: (call) => clock.hold(onAcquire(call), call.signal) }),
   };

@@ -73,8 +73,8 @@ export class TestNode {
     const hooks: unknown = setup?.(this.node);
     refusePromise(hooks, 'options.setup');
     checkCall({ 'the result of options.setup': optional(HOOKS) }, hooks);
-    const { logger, onAcquire, onRelease, onLost, servesBeforeAcquired } = (hooks ?? {}) as FunkNodeHooks;
-    Object.assign(this.#hooks, { logger, onAcquire, onRelease, onLost, servesBeforeAcquired });
+    const { logger, onAcquire, onRelease, onLost, onResume, servesBeforeAcquired } = (hooks ?? {}) as FunkNodeHooks;
+    Object.assign(this.#hooks, { logger, onAcquire, onRelease, onLost, onResume, servesBeforeAcquired });
   }
 
   createStore(): NodeStore {

@@ -282,7 +282,7 @@ describe('an application beside the program', () => {
       assert.deepEqual([a.count, a.nextCount, owned(a).length], [SHARDS, 20_000, SHARDS / 2]);
       await site.funkctl(n1, 'shards', 'resize', '--done');
       await untilOwned([a, 10_000], [b, 10_000]);
-      assert.deepEqual([a.owns(kept)?.epoch, ownership?.signal.aborted], [ownership?.epoch, false]);
+      assert.ok(ownership?.signal.aborted && (a.owns(kept)?.epoch ?? 0) > ownership.epoch);
       await b.close();
       await untilOwned([a, 20_000]);
     },

@@ -388,6 +388,7 @@ const INTERNAL_METHODS: readonly string[] = [
   'released',
   'releasedExcept',
   'releaseFailed',
+  'acquireFailing',
 ];
 /** Requests with a valid overall shape but invalid contents. */
 const ODD_REQUESTS: readonly unknown[] = [

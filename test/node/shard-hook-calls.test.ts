@@ -25,6 +25,7 @@ function releasing(version: number, ...shards: number[]): NodeEvent {
   const epochs = shards.map(() => at(5));
   return {
     kind: 'shardsReleasing',
+    layout: { shardCount: 100 },
     shards: ids(...shards),
     epochs,
     to: shards.map(() => B),
@@ -36,6 +37,7 @@ function releasing(version: number, ...shards: number[]): NodeEvent {
 function started(epoch: number, shards: number[], isResumed = false): NodeEvent {
   return {
     kind: 'shardsStarted',
+    layout: { shardCount: 100 },
     shards: ids(...shards),
     epoch: at(epoch),
     from: shards.map(() => undefined),
@@ -52,6 +54,7 @@ function rig(hooks: ShardHooks) {
   const calls = new ShardHookCalls(
     hookCalls(hooks, new Ownerships()),
     {
+      now: () => 0,
       releaseFailed: () => undefined,
       released: (version, given) => {
         told.push(`released ${version}`);
@@ -85,7 +88,7 @@ describe('the release hook', () => {
     });
     calls.onEvent(releasing(7, 1, 2));
     await settled();
-    assert.deepEqual(seen[0]?.shards[1], { shard: 2, epoch: 5, to: B });
+    assert.deepEqual(seen[0]?.shards[1], { shard: 2, shardCount: 100, epoch: 5, to: B });
     assert.deepEqual(told, ['released 7']);
   });
 
@@ -189,7 +192,7 @@ describe('the acquire hook', () => {
     );
     open();
     await settled();
-    assert.deepEqual(told, ['released 11', 'acquired 2 in 9']);
+    assert.deepEqual(told, ['acquired 2 in 9', 'released 11']);
   });
 
   it('is retried after 1 s, 2 s and so on when it fails, for the shards that are still assigned', async (t) => {
@@ -212,7 +215,7 @@ describe('the acquire hook', () => {
     t.mock.timers.tick(2_000);
     await settled();
     assert.deepEqual(asked, ['1,2', '2', '2']);
-    assert.deepEqual(told, ['error in acquire', 'released 11', 'error in acquire', 'acquired 2 in 9']);
+    assert.deepEqual(told, ['error in acquire', 'error in acquire', 'released 11', 'acquired 2 in 9']);
   });
 
   it('is not retried after the node has stopped', async (t) => {

@@ -38,7 +38,8 @@ describe("an ownership's signal", () => {
       await cluster.partition(node);
       assert.deepEqual(servedAtAbort, [false, false, false, false]);
       assert.deepEqual(listEnds(owned), Array(4).fill('leaseLost'));
-      assert.deepEqual(losses.get(node.id), [{ shards: owned, reason: 'leaseLost' }]);
+      const shards = owned.map((one) => ({ ...one, shardCount: SHARDS }));
+      assert.deepEqual(losses.get(node.id), [{ shards, shardCount: SHARDS, isNext: false, reason: 'leaseLost' }]);
       await cluster.heal();
       assert.deepEqual(listEnds(listOwned(node)), Array(4).fill(undefined));
       assert.equal(losses.get(node.id)?.length, 1);
@@ -72,20 +73,17 @@ describe("an ownership's signal", () => {
     assert.deepEqual(listEnds(owned).sort(), [...Array(6).fill('released'), ...Array(6).fill('stopped')]);
   });
 
-  it('outlives the end of a resize if its shard does', async (t) => {
+  it('is aborted in both sets at the end of a resize', async (t) => {
     const cluster = await start(t, { size: 1 });
     const node = cluster.leader;
     await node.handle.configureShards({ resize: { kind: 'begin', to: 4 } });
     await until(() => listOwned(node, 4).length === 4);
     const [older, newer] = [listOwned(node), listOwned(node, 4)];
+    assert.equal(node.owns(SHARDS), undefined, 'the new set needs its shard count');
     await node.handle.configureShards({ resize: { kind: 'done' } });
     await until(() => node.shards.count === 4);
-    assert.deepEqual([listEnds(older), listEnds(newer)], [Array(SHARDS).fill('released'), Array(4).fill(undefined)]);
-    await cluster.add();
-    assert.deepEqual(
-      listEnds(newer),
-      newer.map(({ shard }) => (node.owns(shard) ? undefined : 'released')),
-    );
+    assert.deepEqual([listEnds(older), listEnds(newer)], [Array(SHARDS).fill('released'), Array(4).fill('released')]);
+    assert.deepEqual(listEnds(listOwned(node, 4)), Array(4).fill(undefined));
   });
 });
 

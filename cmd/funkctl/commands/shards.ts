@@ -226,6 +226,10 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
   if (options.json) return printJson({ leaderId, settings });
   printLine('The settings are now:');
   printSettings(settings);
+  if (change.resize?.kind === 'begin')
+    printLine(
+      'Applications now get the shards of both sets. To switch the keys over, run funkctl shards resize --done.',
+    );
 }
 
 /** Returns the nodes that the change adds a setting for. Nodes whose settings are being removed are ignored. */

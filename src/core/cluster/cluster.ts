@@ -266,6 +266,11 @@ export class Cluster {
     return this.#context.ownMember.shardingDriver.sharding.releaseTimeMs;
   }
 
+  /** The progress of moving this node's shards away. */
+  get handover(): { readonly isMoving: boolean; readonly hasHandedOver: boolean; readonly ackTimeoutMs: number } {
+    return this.#context.ownMember.shardingDriver.sharding;
+  }
+
   /** The map that the view shows, without the cost of building a view. */
   get shownMap(): ShardMap | undefined {
     return shownMap(this.#context);
@@ -434,6 +439,10 @@ export class Cluster {
       case 'releaseFailed':
       case 'acquired':
         shardingDriver.onApplication(input, now, effects);
+        return;
+      case 'applicationStatus':
+      case 'applicationStalled':
+        shardingDriver.step(input, now, effects);
         return;
       case 'attachment':
         shardingDriver.onAttachment(input.state, now, effects);

@@ -1,6 +1,7 @@
 /**
  * The inputs, effects, requests and outcomes that form the interface between the node's state machine and the runtime.
  */
+import type { ApplicationReport } from '../sharding/messages.ts';
 import type { EntryPoint } from '../../model/contained-failures.ts';
 import type { EtcdEffect, EtcdInput } from '../etcd-backend/messages.ts';
 import type { WatchId, WatchOutput } from '../kv/messages.ts';
@@ -86,6 +87,7 @@ export type ClusterInput =
   | { readonly kind: 'attachment'; readonly state: 'attached' | 'leaving' | 'left' | 'failed' }
   /** The application is ready to serve these shards from a `shardsStarted` event. */
   | { readonly kind: 'acquired'; readonly shards: readonly ShardId[]; readonly epoch: LogIndex }
+  | ApplicationReport
   /** The application has done this work since its previous report. */
   | { readonly kind: 'load'; readonly loads: readonly ShardLoad[] }
   /** An owner has acknowledged a shard map through clusterfunk's `ConfirmShardMap`. */

@@ -102,7 +102,7 @@ export class OwnMember {
    */
   renewOwnership(boot: Boot, now: MonotonicMs, effects: ClusterEffect[]): void {
     const before = this.#shardingDriver;
-    before.step({ kind: 'stopping' }, now, effects);
+    before.step({ kind: 'stopping', isReplaced: true }, now, effects);
     this.#shardingDriver = this.#createShardingDriver(boot, now);
     this.#shardingDriver.step(this.timing.shardingInput, now, effects);
     this.#shardingDriver.continueFrom(before, now, effects);

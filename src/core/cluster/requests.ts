@@ -260,7 +260,10 @@ export class Requests {
     const refuse = (reason: string): void => done(refusal('REFUSED', reason), now, effects);
     const command = ownMember.shardingDriver.sharding.configure(change);
     if (command === undefined || 'problem' in command) return refuse(command?.problem ?? NOT_READY);
+    // An abort must be possible during an upgrade too, although the shards then keep their epochs.
+    if (change.resize?.kind === 'abort') ownMember.features.enable('resize', now, effects);
     const obstacle =
+      (change.resize?.kind === 'done' ? ownMember.features.enable('resize', now, effects) : undefined) ??
       (hasLongSelector(change.avoid) ? ownMember.features.enable('long-selectors', now, effects) : undefined) ??
       (change.balance === 'load' ? ownMember.features.enable('load', now, effects) : undefined);
     if (obstacle !== undefined) return refuse(obstacle);

@@ -3,7 +3,7 @@
  * and the same rules apply to all shards in a segment.
  */
 import { compileSelector, type SelectableNode } from '../../model/node-selector.ts';
-import type { ShardRule } from '../../model/shard-settings.ts';
+import { limitRules, type ShardRule } from '../../model/shard-settings.ts';
 import { forEachIndex, type Sliced } from './slices.ts';
 
 /** The work of decoding a selector. */
@@ -11,7 +11,7 @@ const SELECTOR_WORK = 500;
 
 export interface AvoidRules {
   readonly avoided: readonly ShardRule[];
-  /** The rules apply to this many slots. During a resize, the new shards follow them. */
+  /** During a resize, the new set of shards follows this many slots, and the rules apply to both sets. */
   readonly shardCount: number;
   readonly slots: number;
   readonly as: 'owner' | 'standby';
@@ -34,8 +34,11 @@ export class AvoidTable {
     this.#counts = new Int16Array(starts.length * nodeCount);
   }
 
-  static *build(nodes: readonly SelectableNode[], { avoided, shardCount, slots, as }: AvoidRules): Sliced<AvoidTable> {
-    const bounds = ({ from, to }: ShardRule): number[] => [Math.min(from, shardCount), Math.min(to + 1, shardCount)];
+  static *build(nodes: readonly SelectableNode[], { shardCount, slots, as, ...rules }: AvoidRules): Sliced<AvoidTable> {
+    const inSet = (base: number, count: number): ShardRule[] =>
+      limitRules(rules.avoided, count).map(({ from, to, node }) => ({ from: base + from, to: base + to, node }));
+    const avoided = [...inSet(0, shardCount), ...inSet(shardCount, slots - shardCount)];
+    const bounds = ({ from, to }: ShardRule): number[] => [from, to + 1];
     const starts = [...new Set([0, slots, ...avoided.flatMap(bounds)])].sort((a, b) => a - b);
     const table = new AvoidTable(starts, nodes.length);
     if (avoided.length === 0) return table;

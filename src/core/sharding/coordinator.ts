@@ -13,15 +13,15 @@
  * first, and the rest is proposed again (O-31). A large plan is computed in slices, over several steps.
  */
 import { assert } from '../../base/assert.ts';
-import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
+import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
 import type { ShardingStats } from '../../model/node-stats.ts';
-import type { Owner } from '../../model/shard-map.ts';
+import { endsResize, type Owner } from '../../model/shard-map.ts';
 import type { ShardPlanReport, ShardWhatIf } from '../../model/shard-plan.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
 import { ackWaitMs, type ShardingConfig } from './config.ts';
 import { type Goal, isSameColumn, type Plan, type PlanRequest, planInSlices } from './planner.ts';
 import { type Arrivals, arrivalsAmong, rollingUpdate } from './deployments.ts';
-import type { OwnerStatus, Grants, Candidates } from './grants.ts';
+import type { OwnerStatus, Grants, Candidates, HolderReport } from './grants.ts';
 import { ApplicationHealth } from './failing-applications.ts';
 import { LoadBalancer } from './load-balancer.ts';
 import { findLosers, Losers, type ReleaseState } from './losers.ts';
@@ -67,9 +67,7 @@ interface Planning {
 /** The leader's own process, in its role as a shard owner. */
 export interface LocalOwner {
   readonly pair: OwnerPair;
-  releasedVersion(): LogIndex;
-  isReleasing(): boolean;
-  held(): readonly ShardId[] | undefined;
+  report(): HolderReport;
 }
 
 export class Coordinator {
@@ -383,18 +381,20 @@ export class Coordinator {
   }
 
   #releaseState(loser: OwnerPair, version: LogIndex, now: number): ReleaseState {
-    const isOwn = this.#isOwn(loser);
-    const released = isOwn ? this.#own.releasedVersion() : this.#grants.releasedBy(loser);
-    if (this.#rules.isAcknowledged(released, version) || (!isOwn && this.#grants.isGone(loser, now))) return 'released';
-    return this.#isReleasing(loser) ? 'slow' : 'waiting';
+    const { releasedVersion = 0 as LogIndex, isReleasing } = this.#reportOf(loser) ?? {};
+    if (this.#rules.isAcknowledged(releasedVersion, version)) return 'released';
+    if (!this.#isOwn(loser) && this.#grants.isGone(loser, now)) return 'released';
+    return isReleasing === true ? 'slow' : 'waiting';
   }
 
+  /** Returns true if the owner's application is slow. Another proposal would only restart a state transfer (O-41). */
   #isReleasing(owner: OwnerPair): boolean {
-    return this.#isOwn(owner) ? this.#own.isReleasing() : this.#grants.isReleasing(owner);
+    const report = this.#reportOf(owner);
+    return report?.isReleasing === true && report.isResending !== true;
   }
 
-  #heldBy(owner: OwnerPair): readonly ShardId[] | undefined {
-    return this.#isOwn(owner) ? this.#own.held() : this.#grants.heldBy(owner);
+  #reportOf(owner: OwnerPair): HolderReport | undefined {
+    return this.#isOwn(owner) ? this.#own.report() : this.#grants.reportOf(owner);
   }
 
   #isOwn({ node, boot }: OwnerPair): boolean {
@@ -404,7 +404,9 @@ export class Coordinator {
   #commit(version: LogIndex, now: number, effects: ShardingEffect[]): void {
     // Raise the minimum map version for leases as soon as the commit is appended, not when it is applied (O-11).
     this.#grants.onCommitAppended(version);
-    this.#append({ kind: 'shardCommit', term: this.#leadership.term, version }, now, effects);
+    const { active, pending } = this.#maps;
+    const renewal = active && pending && endsResize(active, pending) && { renewsEpochs: true };
+    this.#append({ kind: 'shardCommit', term: this.#leadership.term, version, ...renewal }, now, effects);
   }
 
   /** Starts to plan a map, unless that has to be deferred. */
@@ -531,7 +533,7 @@ export class Coordinator {
     if (this.#isPaused && mayKeep) return this.#maps.pending ?? active;
     const held = new Map<number, ReadonlySet<number>>();
     for (const owner of releasing ?? []) {
-      const shards = this.#heldBy(active?.owners[owner] as Owner);
+      const shards = this.#reportOf(active?.owners[owner] as Owner)?.held;
       if (shards !== undefined) held.set(owner, new Set(shards));
     }
     if (this.#unfinished !== undefined && this.#unfinished.conditions !== numberedConditionsOf(request))
@@ -571,6 +573,7 @@ export class Coordinator {
       isPaused: this.#isPaused,
       pinned,
       leaving,
+      stopping: new Set([...leaving].filter((i) => this.#reportOf(active?.owners[i] ?? this.#own.pair)?.isStopping)),
       candidates: eligible,
       traits: this.#traits,
       atMs,
@@ -649,10 +652,14 @@ export class Coordinator {
     this.#losers = new Losers(owners, pending.version, {
       stateOf: (loser, version, now) => this.#releaseState(loser, version, now),
       goneAfter: (loser, now) => this.#grants.goneAfter(loser, now),
-      edition: () => 2 * (this.#grants.releaseReports + this.#own.releasedVersion()) + Number(this.#own.isReleasing()),
+      edition: () => {
+        const { releasedVersion, isReleasing } = this.#own.report();
+        return 2 * (this.#grants.releaseReports + releasedVersion) + Number(isReleasing);
+      },
     });
     // If every loser is already known to be slow, the plan has taken that into account, and need not be repeated.
-    const isWhollySlow = (loser: Owner): boolean => this.#isReleasing(loser) && this.#heldBy(loser) === undefined;
+    const isWhollySlow = (loser: Owner): boolean =>
+      this.#isReleasing(loser) && this.#reportOf(loser)?.held === undefined;
     if (!this.#isInherited && owners.every(isWhollySlow)) this.#slowCount = owners.length;
   }
 

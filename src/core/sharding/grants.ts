@@ -45,6 +45,10 @@ export interface Candidates {
   readonly nextChangeAt: number;
 }
 
+export type HolderReport = Readonly<
+  Pick<Holder, 'releasedVersion' | 'isReleasing' | 'isResending' | 'isStopping' | 'held'>
+>;
+
 /** An owner is considered gone only strictly after its lease has expired, so deadlines are set this much later. */
 const STRICTLY_LATER_MS = 0.001;
 
@@ -220,7 +224,10 @@ export class Grants {
     }
     const before = this.#holders.get(renew.node);
     if (!this.#holders.hasEnded(renew)) this.#strain.onRenewal(renew, before, this.#voters, now);
-    const wantedShardsBefore = before?.wantsShards;
+    const hasNews =
+      before?.wantsShards !== renew.wantsShards ||
+      before.isStopping !== (renew.isStopping === true) ||
+      before.isResending !== (renew.isResending === true);
     const wasSilent = before === undefined || this.#isSilent(before, now);
     const heard = this.#holders.hear(renew, now);
     if (heard.kind === 'ignored') return;
@@ -229,7 +236,7 @@ export class Grants {
       this.#onClaim(holder, renew, now, effects);
       return;
     }
-    if (heard.isNew || wasSilent || wantedShardsBefore !== holder.wantsShards) this.#hasChanged = true;
+    if (heard.isNew || wasSilent || hasNews) this.#hasChanged = true;
     this.#answer(holder, renew, now, effects);
   }
 
@@ -254,18 +261,9 @@ export class Grants {
     return this.#voters.has(node);
   }
 
-  /** Returns the latest version that the process has reported to this leader as released, or 0 if there is none. */
-  releasedBy(pair: OwnerPair): LogIndex {
-    return this.#holders.find(pair)?.releasedVersion ?? (0 as LogIndex);
-  }
-
-  /** Returns true if the process has reported that its application is still releasing shards (O-30). */
-  isReleasing(pair: OwnerPair): boolean {
-    return this.#holders.find(pair)?.isReleasing === true;
-  }
-
-  heldBy(pair: OwnerPair): readonly ShardId[] | undefined {
-    return this.#holders.find(pair)?.held;
+  /** Returns what the process has last reported. */
+  reportOf(pair: OwnerPair): HolderReport | undefined {
+    return this.#holders.find(pair);
   }
 
   /** An outdated report is harmless, because it only shapes a proposal that the holder must still acknowledge. */

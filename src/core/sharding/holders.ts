@@ -26,6 +26,8 @@ export interface Holder {
   releasedVersion: LogIndex;
   /** Whether the latest renewal reported a slow release (O-30). */
   isReleasing: boolean;
+  isResending?: boolean;
+  isStopping?: boolean;
   /** The shards that the slow release is still waiting for, if the holder has reported them (O-33). */
   held?: readonly ShardId[] | undefined;
   exitedBoot: Boot | undefined;
@@ -104,6 +106,8 @@ export class Holders {
     this.noteRelease(holder, renew.releasedVersion, renew.isReleasing === true);
     holder.exitedBoot ??= renew.exitedBoot;
     holder.wantsShards = renew.wantsShards;
+    holder.isResending = renew.isResending === true;
+    holder.isStopping = renew.isStopping === true;
     return { kind: isAccepted ? 'holder' : 'claimant', holder, isNew };
   }
 

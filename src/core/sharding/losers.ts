@@ -3,7 +3,7 @@
  * coordinator asks after every renewal, so the usual answer takes constant time.
  */
 import type { LogIndex } from '../../model/ids.ts';
-import { type Owner, sharedShards, slotCount } from '../../model/shard-map.ts';
+import { endsResize, type Owner } from '../../model/shard-map.ts';
 import { indexOfOwner } from './map-state.ts';
 import type { Plan } from './planner.ts';
 import type { Numbering } from './resizing.ts';
@@ -74,18 +74,12 @@ export class Losers {
 /** Returns the indexes of the owners in `active` that lose a shard in `next`. */
 export function findLosers(active: (Numbering & Plan) | undefined, next: Numbering & Plan): number[] {
   if (active === undefined) return [];
-  const stays = active.owners.map((owner) => indexOfOwner(next.owners, owner));
+  // The end of a resize takes every shard from its owner (O-40).
+  const stays = active.owners.map((owner) => (endsResize(active, next) ? -1 : indexOfOwner(next.owners, owner)));
   const loses = new Uint8Array(active.owners.length);
-  const isKept = new Uint8Array(slotCount(active));
-  for (const { count, before, after } of sharedShards(active, next)) {
-    isKept.fill(1, before, before + count);
-    for (let i = 0; i < count; i++) {
-      const owner = active.ownerOf[before + i] as number;
-      if (stays[owner] !== next.ownerOf[after + i]) loses[owner] = 1;
-    }
+  for (let slot = 0; slot < active.ownerOf.length; slot++) {
+    const owner = active.ownerOf[slot] as number;
+    if (stays[owner] !== next.ownerOf[slot]) loses[owner] = 1;
   }
-  // Retiring a set of shards takes those shards from all their owners.
-  for (let slot = isKept.indexOf(0); slot >= 0; slot = isKept.indexOf(0, slot + 1))
-    loses[active.ownerOf[slot] as number] = 1;
   return [...loses.keys()].filter((owner) => loses[owner] === 1);
 }

@@ -104,7 +104,7 @@ export class MapState {
       case 'shardCommit': {
         const pending = this.#pending;
         if (pending === undefined || pending.version !== command.version) return 'ignored';
-        this.#activate(index, pending);
+        this.#activate(index, pending, command.renewsEpochs === true);
         return 'committed';
       }
     }
@@ -173,7 +173,7 @@ export class MapState {
     return 'configured';
   }
 
-  #activate(index: LogIndex, pending: PendingMap): void {
+  #activate(index: LogIndex, pending: PendingMap, renewsEpochs: boolean): void {
     const before = this.#active;
     const { version, term: _, ...columns } = pending;
     const { owners, ownerOf } = columns;
@@ -186,7 +186,7 @@ export class MapState {
         for (let i = 0; i < shared.count; i++) {
           const slot = shared.after + i;
           if (sameAs[ownerOf[slot] as number] !== before.ownerOf[shared.before + i]) continue;
-          epochs[slot] = before.epochs[shared.before + i] as number;
+          if (!renewsEpochs) epochs[slot] = before.epochs[shared.before + i] as number;
           this.#moved -= 1;
         }
       }

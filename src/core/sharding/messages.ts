@@ -1,7 +1,7 @@
 /** The inputs, effects and events of shard ownership. The rules (`O-n`) are defined in docs/internals/ownership.md. */
 import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../model/ids.ts';
 import type { LoadReport } from '../../model/shard-load.ts';
-import type { FormerOwner, OwnerPair, ReleaseEnd, ShardMap } from '../../model/shard-map.ts';
+import type { FormerOwner, OwnerPair, ReleaseEnd, ShardLayout, ShardMap, SharedShards } from '../../model/shard-map.ts';
 import type { LeaseMessage, LeaseRefusalReason } from '../../wire/sharding/lease.ts';
 import type { ShardCommand, WrittenShardCommand } from '../../wire/sharding/map-entry.ts';
 import type { ShardingTiming } from './config.ts';
@@ -122,14 +122,26 @@ export type ShardingInput =
   /** This node has lost the leadership without giving it up. */
   | { readonly kind: 'deposed' }
   /** Starts or cancels moving this node's shards to other nodes (O-23). */
-  | { readonly kind: 'drain' | 'undrain' }
+  | { readonly kind: 'drain' | 'undrain'; readonly isStopping?: boolean }
+  | ApplicationReport
   /**
    * The node is stopping gracefully. It stops serving all shards, and sends `release` after its last renewal request.
    */
-  | { readonly kind: 'stopping' };
+  | {
+      readonly kind: 'stopping';
+      /** Whether the process continues as another owner, so that its application must discard its shards. */
+      readonly isReplaced?: boolean;
+    };
+
+export type ApplicationReport =
+  /** The number of shards that an attached application is loading, and that any application has failed to load. */
+  | { readonly kind: 'applicationStatus'; readonly loading: number; readonly failing: number }
+  /** An attached application was this late with a renewal. */
+  | { readonly kind: 'applicationStalled'; readonly ms: number };
 
 export interface ShardsToRelease {
   readonly shards: readonly ShardId[];
+  readonly layout: ShardLayout;
   /** For each shard, the epoch under which this process served it. */
   readonly epochs: readonly LogIndex[];
   /** For each shard, its next owner, or undefined if this node does not know of one. */
@@ -159,8 +171,11 @@ export type ShardingEffect =
   | ({ readonly kind: 'resendState' } & ShardsToRelease)
   /** The `release` with this version is no longer in effect, or was completed too late. */
   | { readonly kind: 'releaseOver'; readonly version: LogIndex; readonly reason: ReleaseEnd }
+  /** A resize has ended, and the shards that remain may have other slots. */
+  | { readonly kind: 'renumbered'; readonly remaining: SharedShards | undefined }
   | {
       readonly kind: 'start';
+      readonly layout: ShardLayout;
       readonly shards: readonly ShardId[];
       readonly epoch: LogIndex;
       /**
@@ -176,7 +191,7 @@ export type ShardingEvent =
   | { readonly kind: 'mapProposed'; readonly version: LogIndex }
   | { readonly kind: 'mapChanged'; readonly map: ShardMap }
   | { readonly kind: 'proposalVoided'; readonly version: LogIndex }
-  | { readonly kind: 'leaseGained' | 'leaseLost' }
+  | { readonly kind: 'leaseGained' | 'leaseLost'; readonly isReplaced?: true }
   | { readonly kind: 'refused'; readonly reason: LeaseRefusalReason }
   | { readonly kind: 'holderGone'; readonly node: NodeId; readonly boot: Boot }
   /** A node has failed repeatedly and is temporarily not assigned shards (leader only). */

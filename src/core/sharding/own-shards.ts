@@ -16,9 +16,11 @@
  * interrupt the application (O-32). It can take those that the application has already finished with (O-33).
  */
 import { assert } from '../../base/assert.ts';
-import type { LogIndex, ShardId } from '../../model/ids.ts';
+import { type LogIndex, NO_INDEX, type ShardId } from '../../model/ids.ts';
 import {
+  endsResize,
   type FormerOwner,
+  layoutOf,
   type Owner,
   type ServingEdition,
   type ShardMap,
@@ -115,6 +117,11 @@ export class OwnShards {
     return this.#slow !== undefined && this.#releasing !== undefined && this.#releasing.slowAt !== NEVER;
   }
 
+  /** Whether the application has finished, and only its state has yet to be sent for the newest proposal (O-41). */
+  get isResending(): boolean {
+    return this.#releasing?.isResend === true;
+  }
+
   /** The shards that a slow release is still waiting for, if the others may move (O-33). */
   get held(): readonly ShardId[] | undefined {
     return this.isReleasingSlowly ? this.#releasing?.held : undefined;
@@ -177,16 +184,16 @@ export class OwnShards {
    */
   follow(maps: MapView, now: number, effects: ShardingEffect[]): boolean {
     const { active, pending } = maps;
+    if (active !== undefined && active !== this.#maps.active) this.#dropOutdated(active, now, effects);
     this.#maps = { active, pending };
     this.#renumber(active ?? pending ?? { shardCount: 0 });
     const slots = this.#status.length;
-    const slotInPending = slotsIn(pending, this.#numbering);
     this.#edition = { shardCount: slots };
     const started: Map<number, Starting> = new Map();
     const formerOwner = formerOwners(maps.before, slotsIn(maps.before, this.#numbering));
     const toRelease: ShardId[] = [];
     const mine = active === undefined ? -1 : this.#ownIndexIn(active.owners);
-    const mineNext = pending === undefined ? -1 : this.#ownIndexIn(pending.owners);
+    const mineNext = this.#keeperIndex();
     const wasReleasing = this.#releasing;
     // A proposal that must wait for held shards is complete, so the released shards that it leaves here can resume.
     const isComplete = this.held !== undefined && this.#takesDraining();
@@ -206,8 +213,7 @@ export class OwnShards {
       const before = status[shard] as number;
       // Most shards belong to other nodes both before and after the change.
       if (!byActive && before === NOT_MINE && !mayServeOthers) continue;
-      // A shard that does not exist in the pending map counts as lost.
-      const byPending = pending === undefined ? undefined : pending.ownerOf[slotInPending(shard)] === mineNext;
+      const byPending = pending === undefined ? undefined : pending.ownerOf[shard] === mineNext;
       if (this.#rules.mayServe(byActive, byPending)) {
         const epoch = (byActive ? (active?.epochs[shard] as number) : 0) as LogIndex;
         const isReleased =
@@ -239,7 +245,7 @@ export class OwnShards {
       const reason = isLost ? 'lost' : toRelease.length === 0 ? 'resumed' : 'superseded';
       effects.push({ kind: 'releaseOver', version: wasReleasing.version, reason });
     }
-    for (const group of started.values()) effects.push({ kind: 'start', ...group });
+    for (const group of started.values()) effects.push({ kind: 'start', layout: this.#numbering, ...group });
     if (continues) return this.#acknowledgeReleasedPart();
     if (toRelease.length > 0) {
       this.#requestRelease(toRelease, now, effects);
@@ -247,6 +253,50 @@ export class OwnShards {
     }
     this.#releasing = undefined;
     return this.#resendOrAcknowledge(now, effects) && drainedCount > 0;
+  }
+
+  /** Returns this process's index in the pending map, or -1 if it keeps no shard, as at the end of a resize (O-40). */
+  #keeperIndex(): number {
+    const { pending } = this.#maps;
+    return pending === undefined || endsResize(this.#numbering, pending) ? -1 : this.#ownIndexIn(pending.owners);
+  }
+
+  /**
+   * Frees the slots that a new active map uses for another shard, or assigns to this process under another epoch. The
+   * application still has such a shard only if this node has missed the release.
+   */
+  #dropOutdated(active: ShardMap, now: number, effects: ShardingEffect[]): void {
+    if (endsResize(this.#numbering, active)) {
+      const [remaining] = sharedShards(this.#numbering, active);
+      this.abandon(now, effects);
+      effects.push({ kind: 'renumbered', remaining });
+    } else if (this.#maps.pending?.version !== active.version) {
+      const mine = this.#ownIndexIn(active.owners);
+      this.#discard(
+        (slot) => active.ownerOf[slot] === mine && active.epochs[slot] !== this.#epochs[slot],
+        now,
+        effects,
+      );
+    }
+  }
+
+  /** Gives up all shards at once. The application is asked to release those that it still has, but is not awaited. */
+  abandon(now: number, effects: ShardingEffect[]): void {
+    if (this.#releasing?.isResend === false)
+      effects.push({ kind: 'releaseOver', version: this.#releasing.version, reason: 'lost' });
+    this.#discard(() => true, now, effects);
+    this.stop();
+  }
+
+  #discard(isOutdated: (slot: number) => boolean, now: number, effects: ShardingEffect[]): void {
+    const shards: ShardId[] = [];
+    for (let slot = 0; slot < this.#status.length; slot++) {
+      const status = this.#status[slot];
+      if (status !== NOT_MINE && status !== DRAINED && isOutdated(slot)) shards.push(slot as ShardId);
+    }
+    if (shards.length === 0) return;
+    const [to, deadline] = [shards.map(() => undefined), now + releaseTimeMs(this.#config)];
+    effects.push({ kind: 'release', ...this.#describe(shards), to, version: NO_INDEX, deadline });
   }
 
   /** Decides how long the shards of a slow release stay paused if no proposal takes them (O-32). */
@@ -334,8 +384,8 @@ export class OwnShards {
   #takesDraining(): boolean {
     const { pending } = this.#maps;
     if (pending === undefined) return false;
-    const [slotIn, mine] = [slotsIn(pending, this.#numbering), this.#ownIndexIn(pending.owners)];
-    return this.#status.some((status, shard) => status === DRAINING && pending.ownerOf[slotIn(shard)] !== mine);
+    const mine = this.#keeperIndex();
+    return this.#status.some((status, shard) => status === DRAINING && pending.ownerOf[shard] !== mine);
   }
 
   /** Called when the application has failed to release the shards, so that nobody waits for it any longer. */
@@ -348,6 +398,7 @@ export class OwnShards {
     this.#renumber({ shardCount: 0 });
     this.#releasing = undefined;
     this.#slow = undefined;
+    this.#hasState = false;
   }
 
   /** Throws if the served shards are inconsistent with the maps. */
@@ -382,12 +433,16 @@ export class OwnShards {
   #requestRelease(shards: readonly ShardId[], now: number, effects: ShardingEffect[]): void {
     const version = this.#version();
     if (this.#releasing?.version === version && !this.#releasing.isResend) return;
-    const { ackTimeoutMs, releaseTimeoutMs } = this.#config;
-    const deadline = now + releaseTimeMs(this.#config);
-    const slowAt = releaseTimeoutMs > RELEASE_SHARE * ackTimeoutMs ? now + SLOW_AFTER_SHARE * ackTimeoutMs : NEVER;
-    this.#releasing = { version, deadline, slowAt, isResend: false };
+    const { deadline } = this.#startRelease(false, now);
     if (this.#slow !== undefined) this.#slow.latest = deadline;
     effects.push({ kind: 'release', ...this.#describe(shards), version, deadline });
+  }
+
+  #startRelease(isResend: boolean, now: number): Release {
+    const { ackTimeoutMs, releaseTimeoutMs } = this.#config;
+    const slowAt = releaseTimeoutMs > RELEASE_SHARE * ackTimeoutMs ? now + SLOW_AFTER_SHARE * ackTimeoutMs : NEVER;
+    this.#releasing = { version: this.#version(), deadline: now + releaseTimeMs(this.#config), slowAt, isResend };
+    return this.#releasing;
   }
 
   /**
@@ -402,24 +457,21 @@ export class OwnShards {
       if (this.#status[shard] === DRAINED) drained.push(shard as ShardId);
     const moves = this.#describe(drained);
     if (moves.to.every((owner) => owner === undefined)) return this.#acknowledge(version);
-    // The transfer may be what made the release slow, so it gets as much time as the first one could have had.
-    const isSlow = this.#slow !== undefined;
-    const deadline = now + (isSlow ? releaseTimeMs(this.#config) : RELEASE_SHARE * this.#config.ackTimeoutMs);
-    this.#releasing = { version, deadline, slowAt: isSlow ? now : NEVER, isResend: true };
+    const { deadline } = this.#startRelease(true, now);
     effects.push({ kind: 'resendState', ...moves, version, deadline });
-    return isSlow;
+    return this.#slow !== undefined;
   }
 
-  /** Returns the epoch of each shard, and its owner in the newest map unless that is this process. */
-  #describe(shards: readonly ShardId[]): Pick<ShardsToRelease, 'shards' | 'epochs' | 'to'> {
+  /** Returns the epoch of each shard, and its owner in the newest map unless this process simply keeps it. */
+  #describe(shards: readonly ShardId[]): Pick<ShardsToRelease, 'shards' | 'layout' | 'epochs' | 'to'> {
     const next = this.#maps.pending ?? this.#maps.active;
     const slotInNext = slotsIn(next, this.#numbering);
-    const mine = next?.owners[this.#ownIndexIn(next.owners)];
+    const mine = next?.owners[next === this.#maps.pending ? this.#keeperIndex() : this.#ownIndexIn(next.owners)];
     const to = shards.map((shard) => {
       const owner = ownerIn(next, slotInNext(shard));
       return owner === mine ? undefined : owner;
     });
-    return { shards, epochs: shards.map((shard) => this.#epochs[shard] as LogIndex), to };
+    return { shards, layout: this.#numbering, epochs: shards.map((shard) => this.#epochs[shard] as LogIndex), to };
   }
 
   /** Records that the maps allow this process to serve `shard` under `epoch`. */
@@ -451,23 +503,18 @@ export class OwnShards {
     return true;
   }
 
-  /**
-   * Switches to a new shard numbering. Shards that also exist in the new numbering keep their status, and the others
-   * are dropped.
-   */
+  /** Adds the slots of a new set of shards, or drops all slots. */
   #renumber(numbering: Numbering): void {
     const { shardCount, nextShardCount } = numbering;
     if (shardCount === this.#numbering.shardCount && nextShardCount === this.#numbering.nextShardCount) return;
     const [status, epochs] = [this.#status, this.#epochs];
     this.#status = new Uint8Array(slotCount(numbering));
     this.#epochs = new Float64Array(slotCount(numbering));
-    for (const { count, before, after } of sharedShards(this.#numbering, numbering)) {
-      this.#status.set(status.subarray(before, before + count), after);
-      this.#epochs.set(epochs.subarray(before, before + count), after);
-      // Restart shards that are loading, because the application would report them as ready under their old numbers.
-      if (before !== after) resetLoading(this.#status.subarray(after, after + count));
+    if (shardCount === this.#numbering.shardCount) {
+      this.#status.set(status);
+      this.#epochs.set(epochs);
     }
-    this.#numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
+    this.#numbering = layoutOf(numbering);
     this.#servingCount = countOf(this.#status, SERVING);
     this.#loadingCount = countOf(this.#status, LOADING);
     this.#edition = { shardCount: slotCount(numbering) };
@@ -564,8 +611,4 @@ function countOf(status: Uint8Array, wanted: number): number {
   let count = 0;
   for (const one of status) if (one === wanted) count += 1;
   return count;
-}
-
-function resetLoading(status: Uint8Array): void {
-  for (let slot = 0; slot < status.length; slot++) if (status[slot] === LOADING) status[slot] = NOT_MINE;
 }

@@ -38,6 +38,8 @@ export interface PlanRequest {
   readonly pinned: ReadonlySet<number>;
   /** The indexes of the previous owners that must give up all their shards but are still serving them. */
   readonly leaving?: ReadonlySet<number>;
+  /** Those of them that are stopping. They cannot wait, so the move cap does not apply to them (PL-6). */
+  readonly stopping?: ReadonlySet<number>;
   /**
    * The indexes of the previous owners that are in the middle of a slow release. The plan is made as usual, and then
    * their moves are left out (O-31).
@@ -120,13 +122,20 @@ export function* planInSlices(request: PlanRequest): Sliced<Plan | undefined> {
   for (const section of sections)
     spreads.push(yield* spreadSection(section, { request, previous, settings, targets, isUpdating }));
   const wanted = concatColumns(spreads.map((spread) => spread.ownerOf));
-  const { isPaused = false, releasing = NO_OWNERS, held } = request;
+  const { isPaused = false, releasing = NO_OWNERS, stopping = NO_OWNERS, held } = request;
   const hasLeavers = settings.moveCap > 0 || releasing.size > 0;
   let ownerOf = wanted;
   if (request.isFinal !== true && (isPaused || hasLeavers || balancesLater(request))) {
     const before = formerTargets(previous.ownerOf, { sections, targets, previous });
     const successors = concatColumns(spreads.map((spread) => spread.successors));
-    const limits = { cap: settings.moveCap, isPaused, balancesLater: balancesLater(request), releasing, held };
+    const limits = {
+      cap: settings.moveCap,
+      isPaused,
+      balancesLater: balancesLater(request),
+      releasing,
+      stopping,
+      held,
+    };
     ownerOf = limitMoves(wanted, { before, successors, targets, ...limits });
     yield 6 * ownerOf.length;
   }
@@ -250,8 +259,9 @@ function* spreadSection(section: Section, context: SpreadContext): Sliced<Spread
   // A pause or a rolling update forbids the moves that would follow, and a live owner can hand its shards over.
   const promotes = !(isUpdating || request.isPaused === true) || hasDeadOwner(context);
   const common = { targets, ...former, goal, isUpdating, promotes, isInherited: request.isInherited === true };
-  // During a resize, costs and rules apply only to the old set of shards.
-  if (section.base > 0) return yield* spreadShards({ ...common, rules: DEFAULT_SHARD_SETTINGS, stages: [{}] });
+  // During a resize, costs and pins apply only to the old set of shards.
+  if (section.base > 0)
+    return yield* spreadShards({ ...common, rules: { pins: [], avoided: settings.avoided }, stages: [{}] });
   const byCount =
     settings.shardCosts.length > 0 ? { costs: costsOf({ shardCount: section.count, settings }), isExact: true } : {};
   const stages =
@@ -323,6 +333,7 @@ interface MoveLimit {
   readonly cap: number;
   readonly isPaused: boolean;
   readonly releasing: ReadonlySet<number>;
+  readonly stopping: ReadonlySet<number>;
   readonly held: PlanRequest['held'];
 }
 
@@ -332,7 +343,7 @@ interface MoveLimit {
  * move.
  */
 function limitMoves(wanted: Uint16Array, limit: MoveLimit): Uint16Array {
-  const { before, successors, targets, releasing, held } = limit;
+  const { before, successors, targets, releasing, stopping, held } = limit;
   const ownerOf = before.slice();
   const order = scatteredOrder(before.length);
   let movesLeft = limit.cap > 0 ? limit.cap : before.length;
@@ -344,7 +355,7 @@ function limitMoves(wanted: Uint16Array, limit: MoveLimit): Uint16Array {
       const owner = before[slot] === NO_STANDBY ? undefined : targets[before[slot] as number];
       if ((owner?.kind === 'candidate') !== isVoluntary) continue;
       const isHeld = owner !== undefined && releasing.has(owner.from) && held?.get(owner.from)?.has(slot) !== false;
-      if (owner !== undefined && (movesLeft-- <= 0 || isHeld)) continue;
+      if (owner !== undefined && ((movesLeft-- <= 0 && !stopping.has(owner.from)) || isHeld)) continue;
       ownerOf[slot] = (successors[slot] === NO_STANDBY ? wanted[slot] : successors[slot]) as number;
       hasMoved = true;
     }

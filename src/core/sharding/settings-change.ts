@@ -2,9 +2,11 @@
 import type { NodeId } from '../../model/ids.ts';
 import { isNodeId } from '../../model/ids.ts';
 import { isRuleTarget } from '../../model/node-selector.ts';
+import { resizeLimitText } from '../../model/shard-count-warning.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import type { ShardResize, ShardSettingsChange } from '../../model/shard-plan.ts';
 import {
+  limitRules,
   MOVE_CAP_MAX,
   NODE_WEIGHT_MAX,
   NODE_WEIGHT_MIN,
@@ -34,9 +36,10 @@ export function changedSettings(
   change: ShardSettingsChange,
   map: Numbering | undefined,
 ): ShardSettings | SettingsProblem {
-  const problem = validateChange(change, map);
+  const problem = validateChange(change) ?? validateRanges(change, map, settings);
   if (problem !== undefined) return { problem };
-  const resized = change.resize === undefined ? {} : resizedSettings(settings, change.resize, map);
+  const avoided = changedAvoided(settings.avoided, change);
+  const resized = change.resize === undefined ? {} : resizedSettings({ ...settings, avoided }, change.resize, map);
   if (typeof resized === 'string') return { problem: resized };
   const { balance, ...others } = settings;
   const changed: ShardSettings = {
@@ -50,7 +53,7 @@ export function changedSettings(
       (range) => range.cost !== 1,
     ),
     pins: overlaid(without(settings.pins, change.unpin ?? []), change.pin ?? [], isSameNode),
-    avoided: changedAvoided(settings.avoided, change),
+    avoided,
     excluded: changedNodes(settings.excluded, change),
     ...resized,
   };
@@ -67,7 +70,7 @@ export function changedSettings(
 }
 
 /** Returns an error message for the first value that is out of range. */
-function validateChange(change: ShardSettingsChange, map: Numbering | undefined): string | undefined {
+function validateChange(change: ShardSettingsChange): string | undefined {
   const { replicas = 0, moveCap = 0, workerQuarantineMs = 0 } = change;
   if (!isIntegerInRange(replicas, 0, REPLICAS_MAX))
     return `the number of standbys must be from 0 to ${REPLICAS_MAX}, not ${replicas}`;
@@ -87,13 +90,27 @@ function validateChange(change: ShardSettingsChange, map: Numbering | undefined)
   const rules = [...(change.pin ?? []), ...(change.avoid ?? []), ...(change.unavoid ?? [])];
   const nodes = [...(change.pin ?? []).map((rule) => rule.node), ...(change.exclude ?? []), ...(change.include ?? [])];
   const invalidId = nodes.find((node) => !isNodeId(node)) ?? rules.find(({ node }) => !isRuleTarget(node))?.node;
-  if (invalidId !== undefined) return `"${invalidId}" is not a node id`;
-  const ranges: ShardRange[] = [...rules, ...(change.shardCosts ?? []), ...(change.unpin ?? [])];
-  const most = map?.shardCount ?? SHARD_COUNT_MAX;
-  const wrong = ranges.find(({ from, to }) => !isIntegerInRange(from, 0, to) || !isIntegerInRange(to, 0, most - 1));
-  return wrong === undefined
-    ? undefined
-    : `shard range ${wrong.from} to ${wrong.to} is invalid: shards are numbered from 0 to ${most - 1}`;
+  return invalidId === undefined ? undefined : `"${invalidId}" is not a node id`;
+}
+
+/** During a resize, avoid rules apply to both sets of shards, and costs and pins only to the old one. */
+function validateRanges(
+  { avoid = [], unavoid = [], pin = [], unpin = [], shardCosts = [] }: ShardSettingsChange,
+  map: Numbering | undefined,
+  { nextShardCount }: ShardSettings,
+): string | undefined {
+  const validate = (ranges: readonly ShardRange[], count: number, note: string): string | undefined => {
+    const wrong = ranges.find(({ from, to }) => !isIntegerInRange(from, 0, to) || !isIntegerInRange(to, 0, count - 1));
+    return (
+      wrong && `shard range ${wrong.from} to ${wrong.to} is invalid: shards are numbered from 0 to ${count - 1}${note}`
+    );
+  };
+  const shardCount = map?.shardCount ?? SHARD_COUNT_MAX;
+  const note = nextShardCount === 0 ? '' : '; set costs and pins for the new shards after the resize';
+  return (
+    validate([...pin, ...shardCosts, ...unpin], shardCount, note) ??
+    validate([...avoid, ...unavoid], Math.max(shardCount, nextShardCount), '')
+  );
 }
 
 function resizedSettings(
@@ -111,22 +128,36 @@ function resizedSettings(
           `a change to ${nextShardCount ?? settings.nextShardCount} shards is ` +
           'in progress: finish it with --done or --abort'
         );
+      if (shardCount === SHARD_COUNT_MAX) return resizeLimitText(shardCount);
       if (!isIntegerInRange(resize.to, 1, SHARD_COUNT_MAX - shardCount))
         return (
           `old and new shards coexist during the change, and their total must not exceed ${SHARD_COUNT_MAX}: ` +
           `with ${shardCount} existing shards, the new count can be at most ${SHARD_COUNT_MAX - shardCount}`
         );
       if (resize.to === shardCount) return `there are already ${shardCount} shards`;
-      return { shardCount, nextShardCount: resize.to };
+      return {
+        shardCount,
+        nextShardCount: resize.to,
+        // A rule for all shards remains one.
+        avoided: settings.avoided.map((rule) =>
+          rule.from === 0 && rule.to >= shardCount - 1 ? { ...rule, to: Math.max(rule.to, resize.to - 1) } : rule,
+        ),
+      };
     case 'done':
       if (!isAgreed) return 'no resize is in progress';
       if (nextShardCount !== settings.nextShardCount)
         return 'the new shards have no owners yet: try again in a few seconds';
-      // Discard the shard-specific rules, because they refer to the shards that are being retired.
-      return { shardCount: nextShardCount, nextShardCount: 0, shardCosts: [], pins: [], avoided: [] };
+      // Discard the costs and pins, because they refer to the shards that are being retired.
+      return {
+        shardCount: nextShardCount,
+        nextShardCount: 0,
+        shardCosts: [],
+        pins: [],
+        avoided: limitRules(settings.avoided, nextShardCount),
+      };
     case 'abort':
       if (!isAgreed) return 'no resize is in progress';
-      return { shardCount, nextShardCount: 0 };
+      return { shardCount, nextShardCount: 0, avoided: limitRules(settings.avoided, shardCount) };
   }
 }
 

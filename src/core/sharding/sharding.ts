@@ -37,7 +37,7 @@ import {
   withClusterTiming,
 } from './config.ts';
 import { Coordinator } from './coordinator.ts';
-import { Grants } from './grants.ts';
+import { Grants, type HolderReport } from './grants.ts';
 import { HolderLease } from './lease.ts';
 import { type MapChange, MapState } from './map-state.ts';
 import type {
@@ -119,7 +119,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
    * a new leader's noop is in flight (O-8).
    */
   #renewOnApply = false;
-  #drain: { readonly sinceSeq: number; isReported: boolean } | undefined;
+  #drain: { isReported: boolean; isStopping: boolean } | undefined;
+  /** The last renewal that asked for shards. */
+  #wantedSeq = 0;
+  #application: { readonly loading: number; readonly failing: number } = { loading: 0, failing: 0 };
   #isStopped = false;
   #isWithheld = false;
   /** The time at which the newest map was applied. */
@@ -210,9 +213,24 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return this.#shards.isReleasing;
   }
 
-  /** Whether the shards of a slow release have neither moved nor resumed yet (O-30). */
-  get hasSlowRelease(): boolean {
-    return this.#shards.hasSlowRelease;
+  /** Whether a map is pending, or the shards of a slow release have neither moved nor resumed yet (O-30). */
+  get isMoving(): boolean {
+    return this.#maps.pending !== undefined || this.#shards.hasSlowRelease;
+  }
+
+  /** Whether the active or the pending map lists this process. */
+  get isOwner(): boolean {
+    const { node, boot } = this.#self;
+    return [this.#maps.active, this.#maps.pending].some((map) =>
+      map?.owners.some((owner) => owner.node === node && owner.boot === boot),
+    );
+  }
+
+  /** Whether the leader knows that this process accepts no shards, and has moved all that can be moved (O-23). */
+  get hasHandedOver(): boolean {
+    if (this.#wantsShards()) return false;
+    if (this.#leading?.grants.isReady === true) return this.hasNoCandidates || !this.isOwner;
+    return !this.isOwner && this.#lease.answeredSeq > this.#wantedSeq;
   }
 
   /** Whether no node is eligible for shards and no map is pending. It can be true only on the leader. */
@@ -429,6 +447,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#leading?.coordinator.onTraits(input.nodes);
       case 'released':
         if (this.#shards.onReleased(input, now, effects)) this.#lease.renewNow(now);
+        if (this.#shards.isResending) this.#leading?.grants.noteChange();
         return;
       case 'releasedExcept':
         if (this.#shards.onReleasedExcept(input.version, input.held, now)) this.#lease.renewNow(now);
@@ -458,7 +477,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       case 'deposed':
         return this.#strain.onDeposed(now);
       case 'drain':
-        this.#drain ??= { sinceSeq: this.#lease.lastSeq, isReported: false };
+        this.#drain ??= { isReported: false, isStopping: false };
+        this.#drain.isStopping ||= input.isStopping === true;
+        this.#leading?.grants.noteChange();
         this.#lease.renewNow(now);
         return this.#leading?.grants.setWantsShards(false);
       case 'undrain':
@@ -466,10 +487,21 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         this.#lease.renewNow(now);
         return this.#leading?.grants.setWantsShards(this.#wantsShards());
       case 'stopping':
-        return this.#onStopping(now, effects);
+        return this.#onStopping(input.isReplaced === true, now, effects);
+      case 'applicationStatus':
+        this.#application = input;
+        return;
+      case 'applicationStalled':
+        return this.#onStall(Math.ceil(input.ms), now, effects);
       default:
         unreachable(input);
     }
+  }
+
+  #onStall(ms: number, now: number, effects: ShardingEffect[]): void {
+    const { node, boot } = this.#self;
+    if (this.#leading !== undefined) this.#strain.onSilence(node, ms, now);
+    else effects.push({ kind: 'sendToLeader', message: { kind: 'stall', node, boot, ms } });
   }
 
   #onTiming(timing: ShardingTiming, now: number): void {
@@ -519,12 +551,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     grants.onSuspended(this.#isSuspended, electedAt, []);
     const active = this.#maps.active;
     if (active !== undefined) grants.onActive(active.version, active.owners);
-    const own = {
-      pair: this.#self,
-      releasedVersion: () => this.#shards.releasedVersion,
-      isReleasing: () => this.#shards.isReleasingSlowly,
-      held: () => this.#shards.held,
-    };
+    const own = { pair: this.#self, report: () => this.#report() };
     const { wallOffsetMs } = this.#self;
     const wallMs = wallOffsetMs === undefined ? undefined : (now: number) => now + wallOffsetMs + this.#jumpedMs;
     const parts = { maps: this.#maps, grants, own, isSettled: this.#isSettled, wallMs };
@@ -606,6 +633,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
         return this.#leading?.grants.onRelease(message, now);
       case 'holds':
         return this.#leading?.grants.onHolds(message, message.shards);
+      case 'stall':
+        if (this.#leading !== undefined) this.#strain.onSilence(message.node, message.ms, now);
+        return;
       case 'grant':
         if (message.node !== this.#self.node) return;
         this.#lease.onGrant(message, now, effects);
@@ -639,7 +669,13 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#self.exitedBoot = boot;
     this.#self.boot = nextBoot(boot, isAttached);
     this.#isWithheld = !isAttached;
+    this.#application = { loading: 0, failing: 0 };
     this.#lease.onNewBoot(now);
+    if (this.#hasLease && now >= this.#lease.until) {
+      this.#hasLease = false;
+      notify(effects, { kind: 'leaseLost', isReplaced: true });
+    }
+    this.#wantedSeq = this.#lease.lastSeq;
     this.#shards = new OwnShards(this.#self, this.#rules, this.#config);
     this.#shards.follow({ active: this.#maps.active, pending: this.#maps.pending }, now, effects);
     this.#leading?.grants.setWantsShards(this.#wantsShards());
@@ -647,14 +683,15 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   /** Stops serving immediately, so that the release can be sent to the leader in the same step (O-23, O-36). */
-  #onStopping(now: number, effects: ShardingEffect[]): void {
+  #onStopping(isReplaced: boolean, now: number, effects: ShardingEffect[]): void {
     if (this.#isStopped) return;
     const hasLeader = this.#lease.renewAt !== Number.POSITIVE_INFINITY;
     const isOutlived = (this.ownedCount > 0 || this.isReleasing) && this.#rules.mayOutlive(this.boot, 'stop');
     this.#isStopped = true;
     this.#lease.stop();
-    this.#shards.stop();
     this.#noteLease(now, effects);
+    if (isReplaced) this.#shards.abandon(now, effects);
+    else this.#shards.stop();
     const { node, boot } = this.#self;
     if (hasLeader && !isOutlived) effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
   }
@@ -668,24 +705,35 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#noteLease(now, effects);
     this.#reportDrained(effects);
     this.#stats.shardCount = this.#maps.active?.shardCount ?? 0;
-    this.#stats.shardsOwned = this.#shards.servingCount;
-    this.#stats.shardsLoading = this.#shards.loadingCount;
+    const notLoaded = Math.min(this.#application.loading, this.#shards.servingCount);
+    this.#stats.shardsOwned = this.#shards.servingCount - notLoaded;
+    this.#stats.shardsLoading = this.#shards.loadingCount + notLoaded;
+    this.#stats.shardsFailing = Math.min(this.#application.failing, this.#stats.shardsLoading);
     this.#stats.mapVersion = this.#maps.activeVersion;
     this.#stats.mapCommittedAt = this.#maps.active?.committedAt ?? 0;
   }
 
+  #report(): HolderReport {
+    const { releasedVersion, isReleasingSlowly: isReleasing, isResending, held } = this.#shards;
+    const isStopping = this.#isWithheld || this.#drain?.isStopping === true;
+    return { releasedVersion, isReleasing, isResending: isReleasing && isResending, isStopping, held };
+  }
+
   #renew(now: number, effects: ShardingEffect[]): void {
+    const { releasedVersion, isReleasing, isResending, isStopping, held: shards } = this.#report();
     const incidents = this.#strain.reported(now);
     const report = {
       appliedIndex: this.#appliedIndex,
-      releasedVersion: this.#shards.releasedVersion,
-      ...(this.#shards.isReleasingSlowly && { isReleasing: true }),
+      releasedVersion,
+      ...(isReleasing && { isReleasing }),
+      ...(isResending && { isResending }),
+      ...(isStopping && { isStopping }),
       wantsShards: this.#wantsShards(),
       ...(incidents > 0 && { incidents }),
     };
     this.#stats.renewalsSent += 1;
     effects.push({ kind: 'sendToLeader', message: this.#lease.renew(report, now) });
-    const shards = this.#shards.held;
+    if (report.wantsShards) this.#wantedSeq = this.#lease.lastSeq;
     if (shards === undefined) return;
     const { node, boot } = this.#self;
     effects.push({ kind: 'sendToLeader', message: { kind: 'holds', node, boot, shards } });
@@ -702,20 +750,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     notify(effects, { kind: hasLease ? 'leaseGained' : 'leaseLost' });
   }
 
-  /**
-   * Reports the drain as complete once this process is no longer in any map and the leader has seen the drain request
-   * (O-23).
-   */
   #reportDrained(effects: ShardingEffect[]): void {
     const drain = this.#drain;
-    if (drain === undefined || drain.isReported) return;
-    const { active, pending } = this.#maps;
-    const isOwner = [active, pending].some((map) =>
-      map?.owners.some((owner) => owner.node === this.#self.node && owner.boot === this.#self.boot),
-    );
-    const coordinator = this.#leading?.grants.isReady === true ? this.#leading.coordinator : undefined;
-    const isKnown = coordinator !== undefined || this.#lease.answeredSeq > drain.sinceSeq;
-    if (coordinator?.hasNoEligibleNodes !== true && (isOwner || !isKnown)) return;
+    if (drain === undefined || drain.isReported || !this.hasHandedOver) return;
     drain.isReported = true;
     notify(effects, { kind: 'drained' });
   }

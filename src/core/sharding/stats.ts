@@ -6,6 +6,7 @@ export function emptyStats(): ShardingStats {
     shardCount: 0,
     shardsOwned: 0,
     shardsLoading: 0,
+    shardsFailing: 0,
     mapVersion: 0,
     mapCommittedAt: 0,
     proposals: 0,

@@ -155,13 +155,9 @@ export class Strain {
     if (holder !== undefined) {
       if (renew.boot !== holder.boot || renew.seq <= holder.seq) return;
       const silenceMs = now - holder.heardAt;
-      if (silenceMs > this.#longestSilenceMs) {
-        this.#longestSilenceMs = silenceMs;
-        this.#longestSilent = renew.node;
-      }
       const isOwnStall = voters.has(renew.node) && this.#lateRoundAt < holder.heardAt && !this.#isRoundLate(now);
       if (isOwnStall && silenceMs > VOTER_STALL_FRACTION * this.#config.leaseMs) this.#voterStalledAt = now;
-      if (silenceMs > this.#config.leaseMs) this.#onIncident(renew.node, now);
+      this.onSilence(renew.node, silenceMs, now);
     } else if (renew.answeredTerm === election.term) {
       // This leader has responded to the process before, and has forgotten it because its lease expired.
       this.#onIncident(renew.node, now);
@@ -179,6 +175,15 @@ export class Strain {
       this.#lastAt = now;
       election.incidents = 0;
     }
+  }
+
+  /** Called on the leader when a holder, or its attached application, has renewed its lease after `ms`. */
+  onSilence(node: NodeId, ms: number, now: number): void {
+    if (ms > this.#longestSilenceMs) {
+      this.#longestSilenceMs = ms;
+      this.#longestSilent = node;
+    }
+    if (ms > this.#config.leaseMs) this.#onIncident(node, now);
   }
 
   /** Called whenever a holder is refused a lease because its acknowledgement was overdue (O-12). */

@@ -66,8 +66,6 @@ const NODE_LISTS = [
   'noEntities',
   // This node, if it owns shards and knows the leader, but has no lease.
   'noLease',
-  // This node, if shards are placed by load and its application has been loading some of them for a while.
-  'loading',
   // From the leader: the voters in a zone whose loss would break the quorum, although there are three or more zones.
   'sameZone',
 ] as const;
@@ -77,6 +75,8 @@ export interface HealthReport extends Readonly<Record<NodeList, readonly string[
   readonly unreachable: readonly NodePort[];
   /** The nodes that respond to mDNS queries, but that this node cannot join. */
   readonly discovered: readonly DiscoveredNode[];
+  /** The number of shards that this node's application has failed to load, or has been loading for a while. */
+  readonly loading: number;
   /** From the leader, whose quota is the one in force. */
   readonly store: StoreProblem | undefined;
   /** From the leader. */
@@ -97,6 +97,7 @@ export function formatHealthReport(report: HealthReport): string | undefined {
   const fields = [
     ...field('store', report.store === undefined ? [] : [report.store]),
     ...NODE_LISTS.flatMap((name) => field(name, report[name])),
+    ...field('loading', report.loading > 0 ? [String(report.loading)] : []),
     ...SERVICE_NAMES.flatMap((name) => field(name, portsOf(name))),
     ...RULE_PROBLEMS.flatMap((name) => field(name, rulesWith(name))),
     ...field(
@@ -130,6 +131,7 @@ export function parseHealthReport(text: string): HealthReport {
       }),
     ),
     ...(lists as Record<NodeList, NodeId[]>),
+    loading: Number(items('loading').find((item) => /^\d{1,5}$/.test(item)) ?? 0),
     store: STORE_PROBLEMS.find((problem) => problem === fields.get('store')),
   };
 }

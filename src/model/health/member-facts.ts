@@ -191,10 +191,12 @@ export function isReplicating(member: MemberFacts): boolean {
 
 /** Returns true if the member can serve the shards that it owns. */
 export function isServing(member: MemberFacts): boolean {
-  return isRunning(member) && member.report?.noLease.includes(member.name) !== true;
+  return (
+    isRunning(member) && member.isApplicationAbsent !== true && member.report?.noLease.includes(member.name) !== true
+  );
 }
 
 export function countUnserved(members: readonly MemberFacts[], owned: Iterable<readonly [string, number]>): number {
-  const serving = new Set(members.filter(isServing).map(({ name }) => name));
-  return [...owned].reduce((sum, [node, shards]) => (serving.has(node) ? sum : sum + shards), 0);
+  const loading = new Map(members.filter(isServing).map(({ name, report }) => [name, report?.loading ?? 0]));
+  return [...owned].reduce((sum, [node, shards]) => sum + Math.min(shards, loading.get(node) ?? shards), 0);
 }

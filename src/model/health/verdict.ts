@@ -156,10 +156,14 @@ function leaderFindings({ node, leader, waiting, state, stateForMs, isNonMember 
   return [{ severity: 'fault', text: NO_LEADER_TEXT, advice, forMs: stateForMs }];
 }
 
-function shardFindings({ unserved, shardCount, leader, isMoving }: ClusterFacts): Finding[] {
+function shardFindings({ unserved, shardCount, leader, isMoving, members }: ClusterFacts): Finding[] {
   if (shardCount === 0) return [];
   if (unserved > 0 && leader !== '') {
-    const advice = 'They are being reassigned, which takes a second or two.';
+    const advice = members.some(
+      ({ isApplicationAbsent, report }) => isApplicationAbsent === true || (report?.loading ?? 0) > 0,
+    )
+      ? 'Check the applications on their owners.'
+      : 'They are being reassigned, which takes a second or two.';
     return [{ severity: 'fault', text: unservedText(unserved, shardCount), advice }];
   }
   return isMoving ? [{ severity: 'notice', text: 'Shards are moving to other owners.', advice: '' }] : [];
@@ -266,6 +270,13 @@ export function applicationFindings(members: readonly MemberFacts[]): Finding[] 
       severity: 'warning',
       text: `The application check is failing on ${list(failing)}.`,
       advice: "See the node's log for the result of the check, or for the error of its entities.",
+    });
+  const loading = liveNames(members, ({ report }) => (report?.loading ?? 0) > 0);
+  if (loading.length > 0)
+    found.push({
+      severity: 'warning',
+      text: `The application has not loaded all its shards on ${list(loading)}.`,
+      advice: "Its onAcquire hook is slow or failing. See the application's log.",
     });
   return found;
 }

@@ -1,19 +1,36 @@
 /** The public hooks that notify an application when it gains or loses shards. `shard-hook-calls.ts` calls them. */
 import { FunkError } from '../../base/errors.ts';
 import type { LogIndex, ShardId } from '../ids.ts';
-import type { FormerOwner, OwnerPair, ReleaseEnd } from '../shard-map.ts';
+import type { FormerOwner, OwnerPair, ReleaseEnd, ShardLayout } from '../shard-map.ts';
+
+/** The set that all shards of a hook call belong to. During a resize, the hooks are called separately for each set. */
+export interface ShardSet {
+  /** The number of shards in the set. Pass it to `owns` and `shardOf`. */
+  readonly shardCount: number;
+  /**
+   * Whether this is the new set of a resize that is in progress. Keys still map to the old set, so an application that
+   * does not prepare for the change returns immediately. When the resize ends, all shards are released, and those that
+   * remain are acquired again with `isNext` false and a new fencing token.
+   */
+  readonly isNext: boolean;
+}
 
 /** A shard that must be released. */
 export interface ReleasedShard {
   readonly shard: ShardId;
+  /** The number of shards in the shard's set. During a resize, `shard` is unique only together with this. */
+  readonly shardCount: number;
   /** The fencing token that this node held for the shard. */
   readonly epoch: LogIndex;
-  /** The shard's next owner, identified by its node ID and boot ID, or undefined if the next owner is unknown. */
+  /**
+   * The shard's next owner, identified by its node ID and boot ID. It is undefined if the next owner is unknown, or if
+   * a resize retires the shard. Do not rely on `handOver` then.
+   */
   readonly to: OwnerPair | undefined;
 }
 
 /** A release of shards. It remains in progress until the hook settles or the release is canceled. */
-export interface ShardRelease {
+export interface ShardRelease extends ShardSet {
   /** The log index of the proposal that moves the shards. It identifies this release. */
   readonly version: LogIndex;
   readonly shards: readonly ReleasedShard[];
@@ -45,18 +62,20 @@ export interface ShardRelease {
 /** A shard that this node has acquired. */
 export interface AcquiredShard {
   readonly shard: ShardId;
+  /** The number of shards in the shard's set. During a resize, `shard` is unique only together with this. */
+  readonly shardCount: number;
   /** The shard's previous owner and fencing token, or undefined if there was none or this node does not know them. */
   readonly from: FormerOwner | undefined;
   /**
    * The state that the previous owner handed over when it released the shard. It is undefined if that owner died or did
-   * not hand over any state, or if the state was lost. It never comes from an earlier owner. For a resumed shard, it is
-   * the state that this node handed over.
+   * not hand over any state, or if the state was lost. It comes from an earlier owner only if nobody has served the
+   * shard since. For a resumed shard, it is the state that this node handed over.
    */
   readonly state: Uint8Array | undefined;
 }
 
 /** A set of shards that this node acquires at the same time. */
-export interface ShardAcquisition {
+export interface ShardAcquisition extends ShardSet {
   /** The fencing token for all of these shards. */
   readonly epoch: LogIndex;
   readonly shards: readonly AcquiredShard[];
@@ -72,6 +91,8 @@ export interface ShardAcquisition {
 /** A shard that this node no longer serves. */
 export interface LostShard {
   readonly shard: ShardId;
+  /** The number of shards in the shard's set. During a resize, `shard` is unique only together with this. */
+  readonly shardCount: number;
   /** The fencing token that this node held for the shard. */
   readonly epoch: LogIndex;
 }
@@ -87,9 +108,14 @@ export interface LostShard {
 export type OwnershipEnd = 'released' | 'leaseLost' | 'moved' | 'stopped';
 
 /** The shards that this node has stopped serving without a graceful release. */
-export interface ShardLoss {
+export interface ShardLoss extends ShardSet {
   readonly shards: readonly LostShard[];
   readonly reason: Exclude<OwnershipEnd, 'released'>;
+}
+
+/** The shards that this node serves again after a loss, with the same fencing tokens. */
+export interface ShardResumption extends ShardSet {
+  readonly shards: readonly LostShard[];
 }
 
 export interface ShardHooks {
@@ -104,17 +130,23 @@ export interface ShardHooks {
    * Called when this node has acquired shards, with any state that their previous owner handed over. `owns` reports the
    * shards as owned only once the hook has resolved and the lease is valid, so use this hook to load their data. If the
    * hook rejects, it is retried for the shards that this node still owns, first after 1 s and then with a back-off of
-   * up to 30 s. It is never called for a shard until any `onRelease` call for that shard has settled. Default: shards
-   * are served immediately.
+   * up to 30 s. It is never called for a shard until the earlier hook calls for that shard have settled. Default:
+   * shards are served immediately.
    */
   readonly onAcquire?: (acquisition: ShardAcquisition) => Promise<void>;
   /**
    * Called as soon as this node stops serving shards without a graceful release, even if it is cut off from the
    * cluster. Stop all work on the shards, because nothing waits for this hook. If the shards then move, `onRelease`
    * follows when the node learns of it. If the lease is renewed first, the node serves them again with the same epoch,
-   * and `onAcquire` is not called. Default: only the ownerships' signals report the loss.
+   * and calls `onResume` instead of `onAcquire`. Default: only the ownerships' signals report the loss.
    */
   readonly onLost?: (loss: ShardLoss) => void;
+  /**
+   * Called when this node serves lost shards again, because its lease has returned before they moved. No other node has
+   * served them in between, so their data is still valid. Restart the work that `onLost` has stopped. If the lease was
+   * lost while `onAcquire` was running, `onLost` is repeated when that hook has resolved, so no work starts twice.
+   */
+  readonly onResume?: (resumption: ShardResumption) => void;
   /** If true, `owns` reports new shards as owned immediately, while `onAcquire` is still running. Default: false. */
   readonly servesBeforeAcquired?: boolean;
 }
@@ -155,14 +187,35 @@ export class HandOverRefusedError extends FunkError {
   readonly code = 'FUNK_HAND_OVER_REFUSED';
 }
 
-/** The arguments of the hook calls, in a form that can be sent between threads. */
+/** The node's side of the hook calls, which can be sent between threads. Each `shard` is a slot of `layout`. */
 export interface ReleaseCall {
   readonly version: LogIndex;
-  readonly shards: readonly ReleasedShard[];
+  readonly layout: ShardLayout;
+  readonly shards: readonly Omit<ReleasedShard, 'shardCount'>[];
   readonly deadlineMs: number;
   readonly signal: AbortSignal;
   /** Reports that all shards except these may already move. */
   readonly releaseExcept?: (held: readonly ShardId[]) => void;
 }
 
-export type AcquireCall = ShardAcquisition;
+export interface AcquireCall extends Pick<ShardAcquisition, 'epoch' | 'isResumed' | 'signal'> {
+  readonly layout: ShardLayout;
+  readonly shards: readonly Omit<AcquiredShard, 'shardCount'>[];
+}
+
+/** Divides slots into the sets that the application sees, in which each shard has its own number. */
+export function splitBySet<Slot extends { readonly shard: ShardId }>(
+  slots: readonly Slot[],
+  { shardCount, nextShardCount }: ShardLayout,
+): (ShardSet & { readonly shards: (Slot & Pick<ShardSet, 'shardCount'>)[] })[] {
+  const current: (Slot & { shardCount: number })[] = [];
+  const next: typeof current = [];
+  for (const slot of slots) {
+    if (nextShardCount === undefined || slot.shard < shardCount) current.push({ shardCount, ...slot });
+    else next.push({ shardCount: nextShardCount, ...slot, shard: slot.shard - shardCount });
+  }
+  return [
+    { shardCount, isNext: false, shards: current },
+    { shardCount: nextShardCount ?? 0, isNext: true, shards: next },
+  ].filter(({ shards }) => shards.length > 0);
+}

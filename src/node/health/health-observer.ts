@@ -101,7 +101,7 @@ export class HealthObserver {
         ...(this.#hasFailedEntities(sample) ? [view.id] : []),
       ],
       noLease: this.#lacksLease(sample) ? [view.id] : [],
-      loading: this.#isStillLoading(sample) ? [view.id] : [],
+      loading: this.#countStillLoading(sample),
       sameZone: isLeader ? votersInCriticalZone(view) : [],
       unmetRules: isLeader ? this.#unmetRules(view) : [],
       store: isLeader ? storeProblem(stats.kv) : undefined,
@@ -139,9 +139,9 @@ export class HealthObserver {
     return isNeeded && this.#persists('own entities', now, ENTITIES_FAILED_MS);
   }
 
-  /** Shards that are not served cause no load, so the leader must not take this node for an idle one. */
-  #isStillLoading({ view, stats, now }: HealthSample): boolean {
-    return view.shardSettings?.balance === 'load' && stats.sharding.shardsLoading > 0 && this.#persists('loading', now);
+  #countStillLoading({ stats: { sharding }, now }: HealthSample): number {
+    const { shardsLoading, shardsFailing } = sharding;
+    return shardsLoading > 0 && this.#persists('loading', now) ? shardsLoading : shardsFailing;
   }
 
   #lacksLease({ view, now }: HealthSample): boolean {

@@ -36,6 +36,7 @@ const shardHooks: ArgumentChecks = {
   onRelease: optional(callback),
   onAcquire: optional(callback),
   onLost: optional(callback),
+  onResume: optional(callback),
   servesBeforeAcquired: optional(booleanValue),
 };
 

@@ -2,14 +2,13 @@
  * The client of the `Own` stream (ownership.md 9.1). It turns the stream's messages into the events of an embedded
  * node, so that the same code calls the hooks in both cases.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { abortable } from '../../api/abortable.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
 import { LoadCounter } from '../../api/load-counter.ts';
 import { address as addressCheck, checkedShardOf, checkShard, shardLoad } from '../../api/shared-checks.ts';
 import { checkCall } from '../../base/arguments.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import { CONNECT_OPTIONS } from '../../client/client-arguments.ts';
-import type { ClientConnection } from '../../client/client-connection.ts';
 import { CallRefusedError, TimedOutError, UnreachableError } from '../../client/client-errors.ts';
 import type { ConnectOptions } from '../../client/client-options.ts';
 import { managementEndpoint } from '../../client/client.ts';
@@ -22,17 +21,19 @@ import type { OwnRequest } from '../../gen/funk/v1/OwnRequest.ts';
 import type { OwnResponse__Output } from '../../gen/funk/v1/OwnResponse.ts';
 import type { ShardGroup__Output } from '../../gen/funk/v1/ShardGroup.ts';
 import { ClockWatch, SystemClock } from '../../io/system-clock.ts';
+import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Boot, LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { KeyLayout, ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import type { ReleaseCall, ReleasedShard, ShardHooks } from '../../model/ports/shard-hooks.ts';
+import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
+import type { Timer, Timers } from '../../model/ports/timers.ts';
 import { type FormerOwner, type Ownership, type ShardState, slotOf } from '../../model/shard-map.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { GroupedShards, HeldShards, LOADING, NOT_HELD, RELEASING, SERVING } from '../held-shards.ts';
 import { Ownerships } from '../ownerships.ts';
-import { ShardHookCalls } from '../shard-hook-calls.ts';
+import { cleanUpEvent, type HookResults, type ReleasingEvent, ShardHookCalls } from '../shard-hook-calls.ts';
 import { OWN_SHARDS_HOOKS } from './node-arguments.ts';
 import { processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
@@ -43,8 +44,6 @@ const RETRY_MS_MAX = 1_000;
 const RESPONSE_MS = 5_000;
 /** A connection problem is logged once it has lasted this long, so that a restart of the node is not. */
 const QUIET_MS = 3_000;
-/** The deadline that `onRelease` is given for shards that are already lost. */
-const CLEAN_UP_MS = 5_000;
 
 /** The hooks of {@link ownShards}, which work as they do for a `FunkNode`. */
 export interface OwnShardsHooks extends ShardHooks {
@@ -97,7 +96,9 @@ export async function ownShards(
   options: ConnectOptions = {},
 ): Promise<OwnedShards> {
   checkCall({ address: addressCheck, hooks: OWN_SHARDS_HOOKS, options: CONNECT_OPTIONS }, address, hooks, options);
-  const shards = new ShardOwner(managementEndpoint(address), hooks, options);
+  const endpoint = managementEndpoint(address);
+  const connect: ShardOwnerDependencies['connect'] = (signal) => openStream(endpoint, options, signal);
+  const shards = new ShardOwner({ connect, clock: new SystemClock(), timers: SYSTEM_TIMERS }, hooks, options);
   await shards.start();
   return shards;
 }
@@ -105,16 +106,48 @@ export async function ownShards(
 type Started = Extract<NodeEvent, { kind: 'shardsStarted' }> & { shards: ShardId[]; from: (FormerOwner | undefined)[] };
 type Stream = DuplexCall<OwnRequest, OwnResponse__Output>;
 
-class ShardOwner implements OwnedShards {
-  readonly #endpoint: Endpoint;
+export interface OwnConnection {
+  readonly address: string;
+  readonly stream: Stream;
+  close(): void;
+}
+
+interface ShardOwnerDependencies {
+  readonly connect: (signal: AbortSignal | undefined) => Promise<OwnConnection>;
+  readonly clock: SystemClock;
+  readonly timers: Timers;
+}
+
+async function openStream(
+  endpoint: Endpoint,
+  { signal: _first, ...options }: ConnectOptions,
+  signal: AbortSignal | undefined,
+): Promise<OwnConnection> {
+  const connection = await openConnection(endpoint, { ...options, ...(signal && { signal }) });
+  try {
+    signal?.throwIfAborted();
+    const stream: Stream = openDuplexCall(connection, connection.protos.ownership.Own);
+    return { address: connection.address, stream, close: () => connection.close() };
+  } catch (error) {
+    connection.close();
+    throw error;
+  }
+}
+
+export class ShardOwner implements OwnedShards {
+  readonly #connect: ShardOwnerDependencies['connect'];
+  readonly #timers: Timers;
   readonly #options: ConnectOptions;
   readonly #logger: Logger;
-  readonly #clock: SystemClock = new SystemClock();
-  readonly #watch: ClockWatch = new ClockWatch(this.#clock);
+  readonly #clock: SystemClock;
+  readonly #watch: ClockWatch;
   readonly #ownerships: Ownerships;
   readonly #calls: ShardHookCalls;
   readonly #startsLoading: boolean;
   readonly #held: HeldShards = new HeldShards();
+  /** The release that each slot belongs to. One version can come in several messages. */
+  readonly #releaseOf: Map<ShardId, ReleasingEvent> = new Map();
+  #failingCount = 0;
   readonly #closing: AbortController = new AbortController();
   readonly #load: LoadCounter = new LoadCounter({
     reportLoad: (loads) =>
@@ -127,13 +160,17 @@ class ShardOwner implements OwnedShards {
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
   /** The sum of the forward jumps of the wall clock. Leases count them, because the machine may have been suspended. */
   #jumpedMs = 0;
-  #leaseTimer: NodeJS.Timeout | undefined;
+  #leaseTimer: Timer | undefined;
   #problem = '';
   #running: Promise<void> = Promise.resolve();
   #closed: Promise<void> | undefined;
 
-  constructor(endpoint: Endpoint, hooks: OwnShardsHooks, options: ConnectOptions) {
-    this.#endpoint = endpoint;
+  constructor({ connect, clock, timers }: ShardOwnerDependencies, hooks: OwnShardsHooks, options: ConnectOptions) {
+    this.#connect = connect;
+    this.#clock = clock;
+    this.#watch = new ClockWatch(clock);
+    this.#timers = timers;
+    const node = { timers, now: () => this.now() };
     this.#options = options;
     const [logger, report] = [hooks.logger ?? processWarningLogger(), applicationErrorReporter('ownShards', undefined)];
     this.#logger = {
@@ -143,23 +180,35 @@ class ShardOwner implements OwnedShards {
     this.#startsLoading = hooks.onAcquire !== undefined && hooks.servesBeforeAcquired !== true;
     this.#ownerships = new Ownerships(hooks);
     this.#ownerships.attach({
-      node: this,
+      node,
       servedEpoch: (slot) => this.#servedEpoch(slot),
       isStopping: () => this.#closed !== undefined,
     });
-    const { onRelease, onAcquire } = hookCalls(hooks, this.#ownerships);
-    const results = {
-      // `#release` reports the results itself, because one version can come in several messages.
-      released: () => undefined,
-      releaseFailed: () => undefined,
-      acquired: (slots: readonly ShardId[], epoch: LogIndex) => {
-        for (const slot of slots)
-          if (this.#held.statusOf(slot) === LOADING && this.#held.epochOf(slot) === epoch) this.#startServing(slot);
+    const results: HookResults = {
+      ...node,
+      released: (_version, states, release) => this.#sendReleased(this.#unreleased(release), states),
+      releasedExcept: (_version, held, release) => {
+        const kept = new Set(held);
+        this.#sendReleased(
+          this.#unreleased(release).filter((slot) => !kept.has(slot)),
+          [],
+        );
       },
-      takeState: (slot: ShardId) => this.#held.states.get(slot),
+      releaseFailed: (_version, release) => {
+        // The application may still be working, so its shards must not move before its lease has expired.
+        if (this.#unreleased(release).length > 0) this.#stream?.cancel();
+      },
+      acquired: (slots, epoch) => {
+        for (const slot of slots)
+          if (this.#held.statusOf(slot) === LOADING && this.#held.epochOf(slot) === epoch)
+            this.#held.set(slot, SERVING);
+      },
+      acquireFailing: (count) => {
+        this.#failingCount = count;
+      },
+      takeState: (slot) => this.#held.states.get(slot),
     };
-    const calls = { onRelease: (call: ReleaseCall) => this.#release(call, onRelease), ...(onAcquire && { onAcquire }) };
-    this.#calls = new ShardHookCalls(calls, results, this.#logger);
+    this.#calls = new ShardHookCalls(hookCalls(hooks, this.#ownerships), results, this.#logger);
   }
 
   get count(): number {
@@ -241,18 +290,17 @@ class ShardOwner implements OwnedShards {
       if (hasAttached && (failingMs >= QUIET_MS || !(error instanceof UnreachableError)))
         this.#report(`this application is detached from its node, and owns no shards: ${errorMessage(error)}`);
       // An abort is handled at the start of the next attempt.
-      await sleep(backoffMs(failures++, RETRY_MS, RETRY_MS_MAX), undefined, signal && { signal }).catch(
-        () => undefined,
-      );
+      await abortable<void>(signal, (resolve) => {
+        const timer = this.#timers.after(backoffMs(failures++, RETRY_MS, RETRY_MS_MAX), resolve);
+        return () => timer.cancel();
+      }).catch(() => undefined);
     }
   }
 
   /** Runs one stream, and resolves with the reason that it has ended. */
   async #attach(signal: AbortSignal | undefined, onLease: () => void): Promise<Error> {
-    const { signal: _first, ...options } = this.#options;
-    const connection = await openConnection(this.#endpoint, { ...options, ...(signal && { signal }) });
+    const connection = await this.#connect(signal);
     try {
-      signal?.throwIfAborted();
       return await this.#serve(connection, onLease);
     } finally {
       this.#stream = undefined;
@@ -263,32 +311,41 @@ class ShardOwner implements OwnedShards {
     }
   }
 
-  #serve(connection: ClientConnection, onLease: () => void): Promise<Error> {
-    const { address, protos } = connection;
-    const stream: Stream = openDuplexCall(connection, protos.ownership.Own);
+  #serve({ address, stream }: OwnConnection, onLease: () => void): Promise<Error> {
     this.#stream = stream;
     this.#sent = Promise.resolve();
     return new Promise((resolve) => {
-      let timer: NodeJS.Timeout | undefined;
+      let timer: Timer | undefined;
       let isWaiting = false;
       const end = (reason: Error): void => {
-        clearTimeout(timer);
+        timer?.cancel();
         stream.removeAllListeners('data').cancel();
         resolve(reason);
       };
-      const renew = (): void => {
-        const sentAtMs = this.#leaseClock();
-        const waitMs = Math.max(0, this.#leaseUntil - sentAtMs) + RESPONSE_MS;
-        timer = setTimeout(() => end(new TimedOutError(`${address} did not respond in time`)), waitMs);
+      const awaitResponse = (): void => {
+        const waitMs = Math.max(0, this.#leaseUntil - this.#leaseClock()) + RESPONSE_MS;
+        timer?.cancel();
+        timer = this.#timers.after(waitMs, () => end(new TimedOutError(`${address} did not respond in time`)));
         isWaiting = true;
-        stream.write({ renew: { sentAtMs } });
+      };
+      const renew = (): void => {
+        awaitResponse();
+        const [loadingShards, failingShards] = [this.#held.count(LOADING), this.#failingCount];
+        stream.write({ renew: { sentAtMs: this.#leaseClock(), loadingShards, failingShards } });
       };
       stream.on('data', (response: OwnResponse__Output) => {
+        // Version 0.5.0 does not release the new set of shards at the end of a resize, so their tokens may be too low.
+        if (
+          response.layout &&
+          response.layout.shardCount !== this.count &&
+          this.#held.list(LOADING, SERVING, RELEASING).length > 0
+        )
+          return end(new UnreachableError('the number of shards has changed'));
         this.#onResponse(response);
-        if (!response.lease) return void (isWaiting && timer?.refresh());
+        if (!response.lease) return void (isWaiting && awaitResponse());
         isWaiting = false;
-        clearTimeout(timer);
-        timer = setTimeout(renew, response.lease.renewAfterMs);
+        timer?.cancel();
+        timer = this.#timers.after(response.lease.renewAfterMs, renew);
         onLease();
       });
       stream.on('error', (error) => end(toClientError(error, address)));
@@ -317,11 +374,8 @@ class ShardOwner implements OwnedShards {
   #onLayout({ shardCount, nextShardCount, shardHash }: OwnLayout__Output): void {
     this.#keyLayout = { shardCount, shardHash };
     const held = this.#held;
-    const hasShifted = held.layout.nextShardCount === shardCount;
     held.renumber({ shardCount, ...(nextShardCount > 0 && { nextShardCount }) });
     this.#ownerships.renumber(held.layout);
-    // A hook that is still running would report these shards under their old slots.
-    if (hasShifted) this.#start(held.list(LOADING).map((slot) => ({ slot, from: undefined, isResumed: false })));
   }
 
   #onAcquire({ groups }: OwnAcquire__Output): void {
@@ -336,26 +390,21 @@ class ShardOwner implements OwnedShards {
       });
     });
     this.#start(acquired);
-    if (!this.#startsLoading) held.states.clear();
+    held.states.clear();
   }
 
   /** Announces shards, in one event for each epoch. */
   #start(shards: readonly { slot: ShardId; from: FormerOwner | undefined; isResumed: boolean }[]): void {
-    const events = new Map<number, Started>();
+    const [events, { layout }] = [new Map<number, Started>(), this.#held];
     for (const { slot, from, isResumed } of shards) {
       const epoch = this.#held.epochOf(slot);
       const key = 2 * epoch + Number(isResumed);
-      const event = events.get(key) ?? { kind: 'shardsStarted', epoch, isResumed, shards: [], from: [] };
+      const event = events.get(key) ?? { kind: 'shardsStarted', layout, epoch, isResumed, shards: [], from: [] };
       events.set(key, event);
       event.shards.push(slot);
       event.from.push(from);
     }
     for (const event of events.values()) this.#emit(event);
-  }
-
-  #startServing(slot: ShardId): void {
-    this.#held.set(slot, SERVING);
-    this.#held.states.delete(slot);
   }
 
   #onRelease({ groups, timeoutMs, version }: OwnRelease__Output): void {
@@ -365,66 +414,63 @@ class ShardOwner implements OwnedShards {
       return (slots[i] ?? []).map(() => owner);
     });
     const shards = slots.flat();
-    for (const slot of shards) this.#held.set(slot, RELEASING);
     const [epochs, deadline] = [shards.map((slot) => this.#held.epochOf(slot)), this.now() + timeoutMs];
-    this.#emit({ kind: 'shardsReleasing', shards, epochs, to, version: version as LogIndex, deadline });
+    const { layout } = this.#held;
+    const release = {
+      kind: 'shardsReleasing',
+      shards,
+      layout,
+      epochs,
+      to,
+      version: version as LogIndex,
+      deadline,
+    } as const;
+    for (const slot of shards) {
+      this.#held.set(slot, RELEASING);
+      this.#releaseOf.set(slot, release);
+    }
+    this.#emit(release);
   }
 
   /** Gives up shards without a release. As in an embedded node, `onRelease` follows, so that it can clean up. */
   #lose(slots: readonly ShardId[]): void {
     const held = this.#held;
     const shards = slots.filter((slot) => held.statusOf(slot) !== RELEASING);
-    for (const slot of slots) held.set(slot, NOT_HELD);
+    const { layout } = held;
+    this.#forget(slots);
     this.#ownerships.onReleased(slots.map((shard) => ({ shard, epoch: held.epochOf(shard) })));
-    this.#calls.abortReleasesOf(slots);
+    this.#calls.abortReleasesOf({ shards: slots, layout });
     if (shards.length === 0 || this.#closed !== undefined) return;
-    const [epochs, deadline] = [shards.map((slot) => held.epochOf(slot)), this.now() + CLEAN_UP_MS];
-    const to = shards.map(() => undefined);
-    this.#emit({ kind: 'shardsReleasing', shards, epochs, to, version: 0 as LogIndex, deadline });
+    this.#emit(cleanUpEvent({ shards, layout }, (slot) => held.epochOf(slot), this.now()));
   }
 
-  /** Calls the release hook, and tells the node which shards the application has finished with. */
-  async #release(call: ReleaseCall, hook: (call: ReleaseCall) => Promise<readonly ShardState[]>): Promise<[]> {
-    const [held, stream] = [this.#held, this.#stream];
-    const { shardCount, nextShardCount = 0 } = held.layout;
-    /** Returns the current slot of a shard that is still being released. A resize may have ended since the call. */
-    const locate = ({ shard, epoch }: ReleasedShard): ShardId | undefined => {
-      const isNext = shard >= shardCount;
-      const slot = held.find(
-        { shardCount: isNext ? nextShardCount : shardCount, epoch },
-        isNext ? shard - shardCount : shard,
-      );
-      return slot !== undefined && held.statusOf(slot) === RELEASING ? slot : undefined;
-    };
-    let rest = call.shards;
-    const finish = (kept: ReadonlySet<ShardId>, states: readonly ShardState[] = []): void => {
-      const stateOf = new Map(states.map(({ shard, bytes }) => [shard, bytes]));
-      const released = new GroupedShards(held);
-      for (const one of rest) {
-        const slot = kept.has(one.shard) ? undefined : locate(one);
-        if (slot === undefined) continue;
-        released.add(slot, undefined, stateOf.get(one.shard));
-        held.set(slot, NOT_HELD);
-      }
-      rest = rest.filter(({ shard }) => kept.has(shard));
-      for (const groups of released.messages)
-        this.#sent = this.#sent.then(() => new Promise((resolve) => stream?.write({ released: { groups } }, resolve)));
-    };
-    try {
-      finish(new Set(), await hook({ ...call, releaseExcept: (slots) => finish(new Set(slots)) }));
-      return [];
-    } catch (error) {
-      // The application may still be working, so its shards must not move before its lease has expired.
-      if (rest.some((one) => locate(one) !== undefined)) stream?.cancel();
-      throw error;
+  #forget(slots: readonly ShardId[]): void {
+    for (const slot of slots) {
+      this.#held.set(slot, NOT_HELD);
+      this.#releaseOf.delete(slot);
     }
+    this.#calls.dropStates(slots);
+  }
+
+  /** Returns the shards of a release that the node is still waiting for. */
+  #unreleased(release: ReleasingEvent): ShardId[] {
+    return release.shards.filter((slot) => this.#releaseOf.get(slot) === release);
+  }
+
+  #sendReleased(slots: readonly ShardId[], states: readonly ShardState[]): void {
+    const [stream, released] = [this.#stream, new GroupedShards(this.#held)];
+    const stateOf = new Map(states.map(({ shard, bytes }) => [shard, bytes]));
+    for (const slot of slots) released.add(slot, undefined, stateOf.get(slot));
+    this.#forget(slots);
+    for (const groups of released.messages)
+      this.#sent = this.#sent.then(() => new Promise((resolve) => stream?.write({ released: { groups } }, resolve)));
   }
 
   /** Reports a lease that has started or expired, and schedules the next check. */
   #checkLease(): void {
-    clearTimeout(this.#leaseTimer);
+    this.#leaseTimer?.cancel();
     const leftMs = this.#leaseUntil - this.#leaseClock();
-    this.#leaseTimer = leftMs > 0 ? setTimeout(() => this.#checkLease(), Math.ceil(leftMs)) : undefined;
+    this.#leaseTimer = leftMs > 0 ? this.#timers.after(Math.ceil(leftMs), () => this.#checkLease()) : undefined;
     if (leftMs > 0) this.#ownerships.onLeaseValid();
     else this.#ownerships.onLeaseEnded();
   }

@@ -48,7 +48,7 @@ export function shardReadings(
     },
     owns: (shard, of) => checkOwnership(getHandle(), getOwnerships(), shard, of),
     get count() {
-      return getMap()?.shardCount ?? 0;
+      return getHandle()?.keyLayout?.shardCount ?? 0;
     },
     get hash() {
       const map = getMap();
@@ -85,7 +85,9 @@ export function checkOwnership(
 ): Ownership | undefined {
   checkShard(shard, of);
   if (handle === undefined) return undefined;
-  if (of?.shardCount === undefined) return handle.owns(shard as ShardId);
+  if (of?.shardCount === undefined) return ownerships?.isInNextSet(shard) ? undefined : handle.owns(shard as ShardId);
+  if (of.shardCount === handle.keyLayout?.shardCount)
+    return shard < of.shardCount ? handle.owns(shard as ShardId) : undefined;
   const before = handle.view().shardMap;
   const slot = before === undefined ? undefined : slotOf(before, shard, of.shardCount);
   if (slot === undefined) return undefined;

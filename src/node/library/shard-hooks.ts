@@ -11,8 +11,8 @@ import {
   type HookEnd,
   HookOverError,
   type ReleaseCall,
-  type ReleasedShard,
   type ShardHooks,
+  splitBySet,
 } from '../../model/ports/shard-hooks.ts';
 import type { Ownerships } from '../ownerships.ts';
 
@@ -41,7 +41,12 @@ export function hookCalls(
       return states;
     },
     ...(onAcquire !== undefined && {
-      onAcquire: async (call: AcquireCall) => await onAcquire({ ...call, signal: ownerships.acquisitionSignal(call) }),
+      onAcquire: async (call: AcquireCall) => {
+        const { epoch, isResumed, shards, layout } = call;
+        const signal = ownerships.onAcquiring(call);
+        for (const set of splitBySet(shards, layout)) await onAcquire({ ...set, epoch, isResumed, signal });
+        ownerships.onAcquired(call);
+      },
     }),
     ...(servesBeforeAcquired !== undefined && { servesBeforeAcquired }),
   };
@@ -49,40 +54,47 @@ export function hookCalls(
 
 async function callReleaseHook(
   onRelease: NonNullable<ShardHooks['onRelease']>,
-  { releaseExcept: _internal, ...call }: ReleaseCall,
+  { version, layout, shards, deadlineMs, signal }: ReleaseCall,
 ): Promise<readonly ShardState[]> {
-  const states = new HandOverBuffer(call.shards);
-  const handOver = (shard: ShardId, state: Uint8Array): void => states.put(shard, state);
-  const shards = call.shards.map(({ shard }) => shard);
-  await onRelease(shards, call.deadlineMs, { ...call, handOver });
+  const states = new HandOverBuffer();
+  const calls = splitBySet(shards, layout).map(async (set) => {
+    const numbers = set.shards.map(({ shard }) => shard);
+    const released = new Set(numbers);
+    const handOver = (shard: ShardId, state: Uint8Array): void => {
+      checkCall({ shard: wholeNumber(), state: bytesArgument }, shard, state);
+      if (!released.has(shard))
+        throw new HandOverRefusedError(`shard ${shard} is not one of the shards being released`);
+      states.put((set.isNext ? layout.shardCount + shard : shard) as ShardId, shard, state);
+    };
+    await onRelease(numbers, deadlineMs, { ...set, version, deadlineMs, signal, handOver });
+  });
+  // A hook that gives up because it was canceled has not failed, and the state that it has handed over is still needed.
+  for (const outcome of await Promise.allSettled(calls))
+    if (outcome.status === 'rejected' && !isCancellation(outcome.reason, signal)) throw outcome.reason;
   return states.states();
+}
+
+function isCancellation(error: unknown, { aborted, reason }: AbortSignal): boolean {
+  return aborted && (error === reason || (error as Error | undefined)?.cause === reason);
 }
 
 /** Collects the shard states that one release hands over, and enforces their size limits. */
 class HandOverBuffer {
-  readonly #shards: ReadonlySet<ShardId>;
   readonly #states: Map<ShardId, Uint8Array> = new Map();
   #size = 0;
 
-  constructor(shards: readonly ReleasedShard[]) {
-    this.#shards = new Set(shards.map(({ shard }) => shard));
-  }
-
-  put(shard: ShardId, bytes: Uint8Array): void {
-    checkCall({ shard: wholeNumber(), state: bytesArgument }, shard, bytes);
-    if (!this.#shards.has(shard))
-      throw new HandOverRefusedError(`shard ${shard} is not one of the shards being released`);
+  put(slot: ShardId, shard: ShardId, bytes: Uint8Array): void {
     if (bytes.length > SHARD_STATE_BYTES_MAX)
       throw new HandOverRefusedError(
         `the state of shard ${shard} is ${bytes.length} bytes, but the limit is ${SHARD_STATE_BYTES_MAX}`,
       );
-    const size = this.#size - (this.#states.get(shard)?.length ?? 0) + bytes.length;
+    const size = this.#size - (this.#states.get(slot)?.length ?? 0) + bytes.length;
     if (size > HANDED_OVER_BYTES_MAX)
       throw new HandOverRefusedError(
         `the state for the released shards totals ${size} bytes, but the limit is ${HANDED_OVER_BYTES_MAX}`,
       );
     // Copy the bytes, because the application may reuse one buffer for all shards.
-    this.#states.set(shard, new Uint8Array(bytes));
+    this.#states.set(slot, new Uint8Array(bytes));
     this.#size = size;
   }
 

@@ -17,9 +17,10 @@ export interface AcquireColumns extends Omit<AcquireCall, 'signal' | 'shards'> {
   readonly states: readonly AcquiredShard['state'][];
 }
 
-export function toReleaseColumns({ version, deadlineMs, shards }: ReleaseCall): ReleaseColumns {
+export function toReleaseColumns({ version, layout, deadlineMs, shards }: ReleaseCall): ReleaseColumns {
   return {
     version,
+    layout,
     deadlineMs,
     shards: shards.map(({ shard }) => shard),
     epochs: shards.map(({ epoch }) => epoch),
@@ -31,9 +32,10 @@ export function toReleaseCall({ shards, epochs, to, ...call }: ReleaseColumns, s
   return { ...call, signal, shards: shards.map((shard, i) => ({ shard, epoch: epochs[i] as LogIndex, to: to[i] })) };
 }
 
-export function toAcquireColumns({ epoch, isResumed, shards }: AcquireCall): AcquireColumns {
+export function toAcquireColumns({ epoch, layout, isResumed, shards }: AcquireCall): AcquireColumns {
   return {
     epoch,
+    layout,
     isResumed,
     shards: shards.map(({ shard }) => shard),
     from: shards.map(({ from }) => from),

@@ -101,6 +101,11 @@ export class OwnershipWriter {
 }
 
 export class OwnershipReader {
+  /**
+   * The number of shards that this thread has been notified of, or 0. After a resize, nothing is owned until it has
+   * caught up, because a caller may have mapped its key with the previous number.
+   */
+  knownShardCount = 0;
   readonly #words: Int32Array;
   readonly #clock: ReadableClock;
   readonly #number: NumberInWords = new NumberInWords();
@@ -131,8 +136,9 @@ export class OwnershipReader {
       const epoch = this.#number.read(this.#words, EPOCHS + 2 * shard);
       const until = this.#number.read(this.#words, UNTIL);
       const ahead = this.#number.read(this.#words, AHEAD);
+      const shardCount = Math.abs(Atomics.load(this.#words, LAYOUT));
       if (Atomics.load(this.#words, SEQUENCE) !== sequence) continue;
-      if (epoch === 0) return undefined;
+      if (epoch === 0 || (this.knownShardCount !== 0 && shardCount !== this.knownShardCount)) return undefined;
       // Read the clocks last, so that the time spent reading the memory is included.
       const isHeld = this.#clock.monotonic() + jumpBeyond(this.#clock, ahead) < until;
       return isHeld ? { shard, epoch: epoch as LogIndex } : undefined;

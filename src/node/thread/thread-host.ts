@@ -128,7 +128,7 @@ export class ThreadHost {
 
   /**
    * Requests a hook call from the application's thread. If the call is canceled while its message is still queued, the
-   * message is never sent.
+   * message is never sent, unless it is a release, which the next `onAcquire` relies on.
    */
   #callHook(
     createNotice: (id: number) => FromThread,
@@ -139,7 +139,7 @@ export class ThreadHost {
     return new Promise((resolve, reject) => {
       const notice = createNotice(id);
       const onOver = (): void => {
-        if (this.#queue.withdraw((other) => other === notice).length === 0)
+        if (notice.kind === 'release' || this.#queue.withdraw((other) => other === notice).length === 0)
           this.#queue.send({ kind: 'hookOver', id, reason: hookEndOf(signal) });
         else this.#settleHook(id)?.resolve({ states: [] });
       };
@@ -156,7 +156,8 @@ export class ThreadHost {
         },
       });
       this.#queue.send(notice);
-      signal.addEventListener('abort', onOver, { once: true });
+      if (signal.aborted) onOver();
+      else signal.addEventListener('abort', onOver, { once: true });
     });
   }
 

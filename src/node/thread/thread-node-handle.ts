@@ -23,7 +23,7 @@ import { checkedInput, type RequestAnswer, type RequestInput, type RequestName }
 import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import { Ownerships } from '../ownerships.ts';
+import { Ownerships, RESUME_CHECK_MS } from '../ownerships.ts';
 import { AnswerAssembler } from '../../wire/kv/answer-chunks.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
@@ -93,6 +93,11 @@ export class ThreadNodeHandle extends NodeHandle {
       node: this,
       servedEpoch: (slot) => this.#ownership.owns(slot)?.epoch,
       isStopping: () => this.#isStopping,
+      layout: () => {
+        const map = this.view().shardMap;
+        this.#ownership.knownShardCount = map?.shardCount ?? 0;
+        return map;
+      },
       onWatched: () => {
         if (this.#isWatched) return;
         this.#isWatched = true;
@@ -133,24 +138,21 @@ export class ThreadNodeHandle extends NodeHandle {
   owns(shard: ShardId): Ownership | undefined {
     const served = this.#isOver ? undefined : this.#ownership.owns(shard);
     if (served === undefined) return undefined;
-    if (this.#isWatched && this.#leaseTimer === undefined) this.#checkLease();
     return this.#ownerships.of(shard, served.epoch);
   }
 
   /** Detects the lease's expiry without the node's thread, which cannot report it while it is stalled. */
   #checkLease(): void {
-    this.#leaseTimer = undefined;
     if (this.#isOver) return;
     const leftMs = this.#ownership.leaseLeftMs();
-    if (leftMs <= 0) {
-      this.#ownerships.onLeaseEnded();
-      return;
-    }
-    this.#ownerships.onLeaseValid();
-    this.#checkLeaseIn(leftMs);
+    // If the node renews the lease before it has noticed the expiry itself, no event reports that.
+    this.#checkLeaseIn(leftMs > 0 ? leftMs : RESUME_CHECK_MS);
+    if (leftMs > 0) this.#ownerships.onLeaseValid();
+    else this.#ownerships.onLeaseEnded();
   }
 
   #checkLeaseIn(ms: number): void {
+    this.#leaseTimer?.cancel();
     this.#leaseTimer = SYSTEM_TIMERS.after(Math.max(1, Math.ceil(ms)), () => this.#checkLease());
     this.#leaseTimer.keepAlive(false);
   }
@@ -214,7 +216,8 @@ export class ThreadNodeHandle extends NodeHandle {
   deliver(seq: number, event: NodeEvent): void {
     this.#seen = Math.max(this.#seen, seq);
     if (event.kind === 'stateChanged') this.#isStopping = event.to === 'Stopping';
-    if (event.kind === 'leaseGained' && this.#isWatched && this.#leaseTimer === undefined) this.#checkLease();
+    if (event.kind === 'leaseGained' && this.#isWatched) this.#checkLease();
+    if (event.kind === 'shardMapChanged') this.#ownership.knownShardCount = event.map.shardCount;
     const isLast = event.kind === 'stopped';
     if (isLast) this.#lastEvent = event;
     for (const { listener, after } of this.#subscriptions) if (seq > after || isLast) callListener(listener, event);

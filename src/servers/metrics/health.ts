@@ -18,7 +18,7 @@ export function registerHealth(families: Families): void {
   );
   families.gauge(
     'funknode_health_shards_unserved',
-    'Shards whose owner is down or has no lease. Only on the leader.',
+    'Shards whose owner is down, has no lease or no application, or is not loading them in time. Only on the leader.',
     ({ view }) => (view.role === 'Leader' ? countUnserved(memberFactsOf(view), shardCountsOf(view)) : undefined),
   );
   families.gauge(

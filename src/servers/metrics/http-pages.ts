@@ -115,11 +115,12 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const entities = view.members.find(({ name }) => name === view.id)?.tags.get(TAG_ENTITIES);
   const hasFailedEntities = entities === 'down' || entities === 'refused';
   const isEntitiesAdvice = hasFailedEntities && (waiting === undefined || waiting.reason === 'shards');
-  const advice = isEntitiesAdvice ? entitiesAdvice(handle, entities) : waiting?.advice;
+  const loading = loadingAdvice(handle);
+  const advice = isEntitiesAdvice ? entitiesAdvice(handle, entities) : (waiting?.advice ?? loading);
   const answer = {
     // A node with a stalled disk is not ready, because every operation that writes to disk is blocked (raft.md 12.4).
     // If the entities' database is down for all nodes, they keep their shards, but cannot serve them.
-    ready: state === 'Operational' && view.ailment !== 'disk' && !hasFailedEntities,
+    ready: state === 'Operational' && view.ailment !== 'disk' && !hasFailedEntities && loading === undefined,
     node: view.id,
     state,
     role,
@@ -134,6 +135,13 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
     ailment: view.ailment ?? null,
   };
   return { status: answer.ready ? 200 : 503, contentType: JSON_TYPE, body: `${JSON.stringify(answer)}\n` };
+}
+
+/** A node that is loading additional shards stays ready, or every failover would take all nodes out of service. */
+function loadingAdvice(handle: NodeHandle): string | undefined {
+  const { shardsOwned, shardsLoading, shardsFailing } = handle.stats().sharding;
+  if (shardsFailing > 0) return `the application has failed to load ${shardsFailing} of its shards: see its log`;
+  return shardsLoading > 0 && shardsOwned === 0 ? 'the application is loading its shards' : undefined;
 }
 
 function entitiesAdvice(handle: NodeHandle, state: 'down' | 'refused'): string {

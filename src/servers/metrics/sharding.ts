@@ -17,6 +17,11 @@ export function registerSharding(families: Families): void {
     'Shards that are assigned to this node in the active map but that the application is still loading.',
     ({ stats }) => stats.sharding.shardsLoading,
   );
+  families.gauge(
+    'funknode_sharding_shards_failing',
+    'Loading shards that the application has failed to load at least once.',
+    ({ stats }) => stats.sharding.shardsFailing,
+  );
   families.gauge('funknode_sharding_owners', 'Nodes that own shards in the active map.', ({ view }) =>
     view.shardMap === undefined ? 0 : view.shardMap.owners.length,
   );

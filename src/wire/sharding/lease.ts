@@ -31,6 +31,10 @@ export interface LeaseRenew {
   readonly releasedVersion: LogIndex;
   /** Set while the holder's application is releasing shards slowly (O-30). Releases before 0.3.0 ignore it. */
   readonly isReleasing?: boolean;
+  /** Set if that release only has to send state again for a newer proposal (O-41). Releases before 0.6.0 ignore it. */
+  readonly isResending?: boolean;
+  /** Set if the holder or its application is stopping, so that the move cap does not apply (PL-6). Likewise ignored. */
+  readonly isStopping?: boolean;
   /**
    * An earlier process of this node that has exited, which the sender knows because it holds the same lock (O-13). It
    * is encoded in place of `answeredSeq`, which must be 0, because older releases reject additional bytes.
@@ -92,9 +96,17 @@ export interface LeaseHolds {
   readonly shards: readonly ShardId[];
 }
 
+/** Reports that the holder's attached application was this late with a renewal. Releases before 0.6.0 drop it. */
+export interface LeaseStall {
+  readonly kind: 'stall';
+  readonly node: NodeId;
+  readonly boot: Boot;
+  readonly ms: number;
+}
+
 export const HELD_SHARDS_MAX = 8_192;
 
-export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease | LeaseHolds;
+export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease | LeaseHolds | LeaseStall;
 
 /**
  * The maximum number of messages in a relay batch. A larger batch would delay the other messages on its stream
@@ -109,6 +121,7 @@ const REFUSAL = 3;
 const RELEASE = 4;
 const TIMED_GRANT = 5;
 const HOLDS = 6;
+const STALL = 7;
 const REASON_NUMBERS: Readonly<Record<LeaseRefusalReason, number>> = { behind: 1, leftOut: 2, idInUse: 3 };
 const REASONS: readonly (LeaseRefusalReason | undefined)[] = [undefined, 'behind', 'leftOut', 'idInUse'];
 /** Flag 1 must stay unset: leaders before 0.4.0 take it as proof that all earlier processes of the node have exited. */
@@ -118,6 +131,8 @@ const INCIDENTS_SHIFT = 2;
 export const INCIDENTS_MAX = 3;
 const IS_RELEASING = 16;
 const HAS_EXITED_BOOT = 32;
+const IS_RESENDING = 64;
+const IS_STOPPING = 128;
 
 export function encodeLeaseMessage(message: LeaseMessage): Uint8Array {
   const writer = new ByteWriter(64);
@@ -162,9 +177,11 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
       writer.u8(RENEW).text(message.node).varint(message.boot).varint(message.seq);
       writer.varint(message.appliedIndex).varint(message.releasedVersion);
       const releasing = message.isReleasing === true ? IS_RELEASING : 0;
+      const resending = message.isResending === true ? IS_RESENDING : 0;
+      const stopping = message.isStopping === true ? IS_STOPPING : 0;
       const exited = message.exitedBoot === undefined ? 0 : HAS_EXITED_BOOT;
       const incidents = (message.incidents ?? 0) << INCIDENTS_SHIFT;
-      writer.u8((message.wantsShards ? WANTS_SHARDS : 0) | incidents | releasing | exited);
+      writer.u8((message.wantsShards ? WANTS_SHARDS : 0) | incidents | releasing | resending | stopping | exited);
       writer.varint(message.answeredTerm).varint(message.exitedBoot ?? message.answeredSeq);
       return;
     }
@@ -183,6 +200,9 @@ function writeLeaseMessage(writer: ByteWriter, message: LeaseMessage): void {
     case 'holds':
       writer.u8(HOLDS).text(message.node).varint(message.boot).varint(message.shards.length);
       for (const shard of message.shards) writer.varint(shard);
+      return;
+    case 'stall':
+      writer.u8(STALL).text(message.node).varint(message.boot).varint(message.ms);
       return;
     case 'release':
       writer.u8(RELEASE).text(message.node).varint(message.boot);
@@ -217,6 +237,8 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
       if (length > HELD_SHARDS_MAX) throw new DecodeError(`a release holds more than ${HELD_SHARDS_MAX} shards`);
       return { kind: 'holds', node, boot, shards: Array.from({ length }, () => reader.varint() as ShardId) };
     }
+    case STALL:
+      return { kind: 'stall', node, boot, ms: reader.varint() };
     case RELEASE:
       return { kind: 'release', node, boot };
     default:
@@ -241,6 +263,8 @@ function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
     appliedIndex,
     releasedVersion,
     ...((flags & IS_RELEASING) !== 0 && { isReleasing: true }),
+    ...((flags & IS_RESENDING) !== 0 && { isResending: true }),
+    ...((flags & IS_STOPPING) !== 0 && { isStopping: true }),
     wantsShards: (flags & WANTS_SHARDS) !== 0,
     answeredTerm,
     ...((flags & HAS_EXITED_BOOT) === 0

@@ -49,6 +49,8 @@ export interface ShardCommit {
   readonly kind: 'shardCommit';
   readonly term: Term;
   readonly version: LogIndex;
+  /** Whether every shard gets a new epoch, even if it keeps its owner (O-40). */
+  readonly renewsEpochs?: boolean;
 }
 
 /** Replaces the settings. It has no effect unless `expects` is the version of the current settings. */
@@ -84,6 +86,8 @@ const PROPOSE_CHANGE = 4;
 const CONFIGURE = 5;
 /** Settings that select placement by load. This type requires the feature `load`. */
 const CONFIGURE_BY_LOAD = 6;
+/** A commit that renews all epochs. This type requires the feature `resize`. */
+const COMMIT_RENEWING = 7;
 
 const FEW_OWNERS = 5;
 
@@ -94,7 +98,11 @@ const FEW_OWNERS = 5;
 export function encodeShardCommand(command: WrittenShardCommand, base?: BaseMap): Uint8Array {
   switch (command.kind) {
     case 'shardCommit':
-      return new ByteWriter(16).u8(COMMIT).varint(command.term).varint(command.version).finish();
+      return new ByteWriter(16)
+        .u8(command.renewsEpochs === true ? COMMIT_RENEWING : COMMIT)
+        .varint(command.term)
+        .varint(command.version)
+        .finish();
     case 'shardConfigure': {
       const kind = command.settings.balance === 'load' ? CONFIGURE_BY_LOAD : CONFIGURE;
       const writer = new ByteWriter(256).u8(kind).varint(command.term).varint(command.expects);
@@ -170,10 +178,11 @@ function readBody(
       if (base?.version !== of) return { kind: 'shardStale', term };
       return { kind: 'shardPropose', term, atMs, ...readMapChange(reader, base) };
     }
-    case COMMIT: {
+    case COMMIT:
+    case COMMIT_RENEWING: {
       const version = reader.varint() as LogIndex;
       if (version === 0) throw new DecodeError('a shard commit has no version');
-      return { kind: 'shardCommit', term, version };
+      return { kind: 'shardCommit', term, version, ...(kind === COMMIT_RENEWING && { renewsEpochs: true }) };
     }
     case CONFIGURE:
     case CONFIGURE_BY_LOAD: {

@@ -73,15 +73,15 @@ describe('sharding: resizing', () => {
     );
   });
 
-  it('retires the old shards by proposal, release and commit when done, and serves the new ones throughout', () => {
+  it('O-40: releases all shards when done, and starts the new ones again with a higher epoch', () => {
     const rig = resizeStarted();
     configure(rig, { shardCount: 4, nextShardCount: 0 });
     rig.applyAppended();
     const version = rig.lastIndex;
-    assert.deepEqual(slots(rig), [6, 9], 'the older ones are served no more, at once');
+    assert.deepEqual(slots(rig), []);
     assert.deepEqual(
       rig.of('release').map((effect) => [effect.shards, effect.version]),
-      [[[0, 1, 2], version]],
+      [[[0, 1, 2, 6, 9], version]],
     );
     rig.hear('b', { releasedVersion: version });
     assert.equal(rig.unapplied, undefined, 'the leader itself has not let go');
@@ -90,24 +90,23 @@ describe('sharding: resizing', () => {
     assert.equal(rig.machine.activeMap()?.shardCount, 4);
     assert.equal(rig.machine.activeMap()?.nextShardCount, undefined);
     assert.deepEqual(servedSlots(rig), [
-      [0, 5],
-      [3, 5],
+      [0, rig.lastIndex],
+      [3, rig.lastIndex],
     ]);
-    assert.deepEqual(rig.of('start'), [], 'nothing begins anew');
   });
 
-  it('retires the new shards when canceled, and leaves the old ones unchanged', () => {
+  it('retires the new shards when canceled, and starts the old ones again', () => {
     const rig = resizeStarted();
     configure(rig, { nextShardCount: 0 });
     rig.applyAppended();
-    assert.deepEqual(slots(rig), [0, 1, 2]);
+    assert.deepEqual(slots(rig), []);
     const version = rig.lastIndex;
     rig.hear('b', { releasedVersion: version }).step({ kind: 'released', version });
     rig.applyAppended();
     assert.deepEqual(servedSlots(rig), [
-      [0, 2],
-      [1, 2],
-      [2, 2],
+      [0, rig.lastIndex],
+      [1, rig.lastIndex],
+      [2, rig.lastIndex],
     ]);
   });
 

@@ -187,14 +187,15 @@ describe('sharding: a resize', () => {
     assert.match(refused(begin(30), {}, resizing), /a change to 20 shards is in progress/);
     assert.equal(refused(begin(SHARD_COUNT_MAX - 10)), 'allowed');
     assert.match(refused(begin(SHARD_COUNT_MAX - 9)), /coexist/);
+    assert.match(refused(begin(7), undefined, { shardCount: SHARD_COUNT_MAX }), /65535 shards cannot be resized/);
     assert.deepEqual([refused(begin(1)), /coexist/.test(refused(begin(0)))], ['allowed', true]);
   });
 
-  it('can be completed once the new shards have owners, which drops the rules for the old ones', () => {
+  it('can be completed once the new shards have owners, which drops the costs and pins for the old ones', () => {
     const rules = { ...resizing, pins: [{ from: 0, to: 1, node: A }], shardCosts: [{ from: 0, to: 1, cost: 2 }] };
     const after = changed(done, { ...rules, avoided: [{ from: 0, to: 1, node: B }] }, resizing);
     assert.deepEqual([after.shardCount, after.nextShardCount], [20, 0]);
-    assert.deepEqual([after.pins, after.shardCosts, after.avoided], [[], [], []]);
+    assert.deepEqual([after.pins, after.shardCosts, after.avoided], [[], [], [{ from: 0, to: 1, node: B }]]);
     assert.match(refused(done), /no resize is in progress/);
     assert.match(refused(done, resizing), /have no owners yet/);
   });

@@ -114,9 +114,9 @@ describe('a holder whose release is slow', () => {
 
   it('O-30: ends it when a commit takes the shards, even if the application finishes later', () => {
     const rig = slowHolder();
-    assert.equal(rig.machine.hasSlowRelease, true);
-    assert.equal(rig.commit().pass(300).machine.hasSlowRelease, false);
-    assert.equal(rig.step({ kind: 'released', version: index(3) }).machine.hasSlowRelease, false);
+    assert.equal(rig.machine.isMoving, true);
+    assert.equal(rig.commit().pass(300).machine.isMoving, false);
+    assert.equal(rig.step({ kind: 'released', version: index(3) }).machine.isMoving, false);
   });
 });
 

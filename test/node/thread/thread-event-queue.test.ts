@@ -95,7 +95,7 @@ describe('the event queue of a node in its own thread', () => {
   it('weighs an event by the number of shards that it lists', () => {
     const { queue, posted, takeAll } = rig();
     const shards = Array.from({ length: 10_000 }, (_, shard) => shard as ShardId);
-    const started = { kind: 'shardsStarted', shards, from: [], isResumed: false } as const;
+    const started = { kind: 'shardsStarted', layout: { shardCount: 100 }, shards, from: [], isResumed: false } as const;
     for (let i = 0; i < 1_000; i++) queue.sendEvent({ ...started, epoch: i as LogIndex });
     assert.ok(posted.length <= 10, `${posted.length} are on the way`);
     const told = takeAll();
@@ -120,7 +120,7 @@ describe('the event queue of a node in its own thread', () => {
     const release = (id: number): FromThread => ({
       kind: 'release',
       id,
-      call: { version: 1 as LogIndex, shards: [], epochs: [], to: [], deadlineMs: 0 },
+      call: { layout: { shardCount: 100 }, version: 1 as LogIndex, shards: [], epochs: [], to: [], deadlineMs: 0 },
     });
     queue.send(release(1));
     assert.deepEqual(

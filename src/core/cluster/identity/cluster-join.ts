@@ -149,7 +149,7 @@ export class ClusterJoin {
     const { replica, shardingDriver, self } = this.#context.ownMember;
     const ours = present(replica.clusterId, 'an abandoned cluster must have an id');
     // Stop all writes to the old log, because its files are about to be moved.
-    shardingDriver.step({ kind: 'stopping' }, now, effects);
+    shardingDriver.step({ kind: 'stopping', isReplaced: true }, now, effects);
     replica.shutDownRaft('this node is abandoning its cluster', now, effects);
     notify({ kind: 'clusterDissolved', ours, into }, effects);
     this.#abandoned = isOnlyVoter(replica.configuration, self) ? { clusterId: ours, member: self } : undefined;

@@ -221,7 +221,7 @@ export class Peers {
         const application = applicationState((name) => tags?.get(name));
         const zone = tags?.get(TAG_ZONE) ?? '';
         const report = tags?.get(TAG_HEALTH);
-        const isLoading = report !== undefined && parseHealthReport(report).loading.includes(node);
+        const isLoading = report !== undefined && parseHealthReport(report).loading > 0;
         return [node, { weight, zone, application, isLoading, deployment: parseDeploymentTag(tags), tags }];
       }),
     );

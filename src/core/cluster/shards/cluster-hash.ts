@@ -1,8 +1,8 @@
 /** Publishes the cluster's shard hash with its map, and warns about options that do not suit the hash. */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { shardCountWarning } from '../../../model/shard-count-warning.ts';
+import { resizeLimitText, shardCountWarning } from '../../../model/shard-count-warning.ts';
 import { DEFAULT_SHARD_HASH } from '../../../model/shard-hash.ts';
-import type { ShardMap } from '../../../model/shard-map.ts';
+import { SHARD_COUNT_MAX, type ShardMap } from '../../../model/shard-map.ts';
 import type { BaseContext } from '../base-context.ts';
 import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
@@ -50,6 +50,7 @@ export class ClusterHash {
     const { shardHash, sharding } = this.#context.config;
     const warning = shardHash === undefined ? shardCountWarning(sharding.shardCount) : undefined;
     if (warning !== undefined) warn(warning, effects);
+    if (2 * sharding.shardCount > SHARD_COUNT_MAX) warn(resizeLimitText(sharding.shardCount), effects);
   }
 
   /** Called when this leader has accepted a resize. */

@@ -17,6 +17,7 @@ import {
   type OwnerPair,
   SHARD_STATE_BYTES_MAX,
   type ShardState,
+  type SharedShards,
 } from '../../../model/shard-map.ts';
 import type { PeerMessage, StatePiece } from '../../../wire/peer/peer-message.ts';
 import type { BaseContext } from '../base-context.ts';
@@ -126,6 +127,17 @@ export class ShardStateTransfer {
     for (const [shard, incoming] of this.#incoming) this.#drop(shard, incoming);
   }
 
+  /** Moves the states to the slots that their shards have after a resize, and drops those of the retired set. */
+  onRenumbered({ count, before, after }: SharedShards = { count: 0, before: 0, after: 0 }): void {
+    const remains = (slot: number): boolean => slot >= before && slot < before + count;
+    for (const [slot, incoming] of this.#incoming) if (!remains(slot)) this.#drop(slot, incoming);
+    for (const states of [this.#own, this.#incoming] as Map<number, unknown>[]) {
+      const remaining = [...states].filter(([slot]) => remains(slot));
+      states.clear();
+      for (const [slot, state] of remaining) states.set(slot - before + after, state);
+    }
+  }
+
   get #takesState(): boolean {
     return this.#context.config.hasAcquireHook || isAttachedBoot(this.#boot);
   }
@@ -227,14 +239,15 @@ export class ShardStateTransfer {
       readonly shards: readonly ShardId[];
       readonly epoch: LogIndex;
       readonly from: readonly (FormerOwner | undefined)[];
-      readonly isResumed: boolean;
     },
     version: LogIndex,
   ): void {
-    const { shards, epoch, from, isResumed } = started;
-    if ((isResumed ? this.#own : this.#incoming).size === 0) return;
+    const { shards, epoch, from } = started;
+    if (this.#own.size + this.#incoming.size === 0) return;
     for (const [i, shard] of shards.entries()) {
-      const bytes = isResumed ? this.#takeOwn(shard, epoch) : this.#takeIncoming(shard, version, from[i]);
+      const former = from[i];
+      const isOwn = former?.boot === this.#boot && former.node === this.#context.config.nodeId;
+      const bytes = isOwn ? this.#takeOwn(shard, former.epoch) : this.#takeIncoming(shard, version, former);
       if (bytes === undefined || !this.#takesState) continue;
       this.#ready.set(shard, { epoch, bytes });
     }

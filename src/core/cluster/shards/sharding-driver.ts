@@ -419,7 +419,7 @@ export class ShardingDriver {
     if (this.#isExcluded(lease.node)) return;
     const isDirect = message.relayFor === undefined;
     const isFollower = !isDirect || !ownMember.replica.isInGroup(from);
-    if (isDirect && isFollower && lease.kind !== 'holds') this.relay.onRequest(lease);
+    if (isDirect && isFollower && (lease.kind === 'renew' || lease.kind === 'release')) this.relay.onRequest(lease);
     if (this.#election === undefined) {
       // While a map is pending, a renewal may carry an acknowledgement that the leader is waiting for.
       const mayWait = this.sharding.pendingVersion === undefined;
@@ -487,7 +487,7 @@ export class ShardingDriver {
         ownMember.replica.propose([this.#encode(effect.command)], now, effects);
         return;
       case 'release':
-        this.stateTransfer.onRelease(effect);
+        if (effect.version !== NO_INDEX) this.stateTransfer.onRelease(effect);
         notify({ ...effect, kind: 'shardsReleasing' }, effects);
         if (!config.hasReleaseHook) this.step({ kind: 'released', version: effect.version }, now, effects);
         return;
@@ -497,6 +497,9 @@ export class ShardingDriver {
       case 'releaseOver':
         this.stateTransfer.onReleaseOver(effect.version);
         notify({ ...effect, kind: 'shardsReleaseOver' }, effects);
+        return;
+      case 'renumbered':
+        this.stateTransfer.onRenumbered(effect.remaining);
         return;
       case 'start':
         this.stateTransfer.onStart(effect, this.sharding.activeMap()?.version ?? NO_INDEX);
@@ -526,7 +529,7 @@ export class ShardingDriver {
         return;
       case 'leaseGained':
       case 'leaseLost':
-        notify({ kind: event.kind }, effects);
+        notify(event, effects);
         return;
       case 'refused':
         if (event.reason === 'idInUse') {
@@ -595,7 +598,9 @@ export class ShardingDriver {
   }
 
   #encode(command: WrittenShardCommand): Uint8Array {
-    return encodeCommand({ kind: 'shard', bytes: encodeShardCommand(command, this.sharding.activeMap()) });
+    const mayRenew = this.#context.ownMember.replica.state.features.has(featureNumber('resize'));
+    const readable = command.kind === 'shardCommit' && !mayRenew ? { ...command, renewsEpochs: false } : command;
+    return encodeCommand({ kind: 'shard', bytes: encodeShardCommand(readable, this.sharding.activeMap()) });
   }
 }
 

@@ -204,8 +204,8 @@ export class GracefulLeave {
     const replacementUntil = this.#startedAt + this.#replacementMs(isBeingReplaced);
     const input = {
       hasOthers: this.#hasOthers() && !this.#isDrainFutile,
-      mustDrain: (shardingDriver.sharding.ownedCount > 0 || shardingDriver.sharding.isReleasing) && !keepsShards,
-      hasSlowRelease: shardingDriver.sharding.hasSlowRelease,
+      mustDrain: (shardingDriver.sharding.isOwner || shardingDriver.sharding.isReleasing) && !keepsShards,
+      isMoving: shardingDriver.sharding.isMoving,
       mustReleaseFirst: keepsShards && !replica.isLeader && replica.raft?.leader !== undefined,
       isDrained: shardingDriver.isDrained,
       mustRetire,
@@ -269,7 +269,7 @@ export class GracefulLeave {
     const { replica, shardingDriver, autopilot, self } = ownMember;
     if (step === 'drain') {
       this.#isDraining = true;
-      shardingDriver.step({ kind: 'drain' }, now, effects);
+      shardingDriver.step({ kind: 'drain', isStopping: true }, now, effects);
     } else if (step === 'stopServing') shardingDriver.step({ kind: 'stopping' }, now, effects);
     else if (step === 'askToRetire') {
       const leader = replica.raft?.leader;

@@ -4,13 +4,8 @@
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { RequestId } from '../../../model/ids.ts';
+import { HandoverDeadline } from '../../../model/handover-deadline.ts';
 
-/**
- * Moving the shards takes one map change, or two if another change intervenes. Each may wait for one acknowledgement
- * timeout.
- */
-const DRAIN_MS = 500;
-const DRAIN_ACK_TIMEOUTS = 2;
 const RETIRE_MS = 4_000;
 /**
  * The deadlines for a fast stop, measured from the start of the stop plus one acknowledgement timeout (500 ms by
@@ -34,8 +29,8 @@ export interface LeaveInput {
    * still has a leader.
    */
   readonly mustReleaseFirst: boolean;
-  /** Whether the application is releasing shards slowly, in which case the drain's timeouts start afterward (O-30). */
-  readonly hasSlowRelease?: boolean;
+  /** Whether shards are moving, in which case the drain's timeouts start afterward. */
+  readonly isMoving?: boolean;
   /** Whether this node no longer appears in any shard map. */
   readonly isDrained: boolean;
   /** Whether this node is still the leader, or is waiting for the leader to decide about its vote. */
@@ -63,10 +58,7 @@ export class LeaveSteps {
   #until: MonotonicMs;
   /** An earlier deadline for the current step, derived from the latest input. */
   #earlyDeadline: MonotonicMs = Number.POSITIVE_INFINITY;
-  #ackedBy: MonotonicMs;
-  readonly #ackTimeoutMs: number;
-  /** The time after which a slow release no longer extends the drain. */
-  readonly #releasedBy: MonotonicMs;
+  readonly #handover: HandoverDeadline;
   #askAt: MonotonicMs = 0;
   #askedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /**
@@ -78,10 +70,8 @@ export class LeaveSteps {
 
   constructor(requestId: RequestId, now: MonotonicMs, ackTimeoutMs: MonotonicMs, releaseTimeoutMs = 0) {
     this.requestId = requestId;
-    this.#ackTimeoutMs = ackTimeoutMs;
-    this.#releasedBy = now + releaseTimeoutMs;
-    this.#ackedBy = now + ackTimeoutMs;
-    this.#until = now + DRAIN_MS + DRAIN_ACK_TIMEOUTS * ackTimeoutMs;
+    this.#handover = new HandoverDeadline(now, ackTimeoutMs, releaseTimeoutMs);
+    this.#until = this.#handover.until;
   }
 
   get phase(): LeavePhase {
@@ -101,11 +91,8 @@ export class LeaveSteps {
         this.#mustDrain = input.hasOthers && input.mustDrain;
         if (this.#mustDrain) steps.push('drain');
       }
-      if (input.hasSlowRelease === true) {
-        const from = Math.min(now, this.#releasedBy);
-        this.#ackedBy = from + this.#ackTimeoutMs;
-        this.#until = from + DRAIN_MS + DRAIN_ACK_TIMEOUTS * this.#ackTimeoutMs;
-      }
+      if (input.isMoving === true) this.#handover.onMoving(now);
+      this.#until = this.#handover.until;
       if (this.#mustDrain && input.hasOthers && !input.isDrained && this.#hasTime(input, HURRIED_DRAIN_MS, now))
         return steps;
       this.#phase = 'retiring';
@@ -141,7 +128,10 @@ export class LeaveSteps {
 
   #hasTime({ isHurried, leaderlessUntil }: LeaveInput, hurriedMs: number, now: MonotonicMs): boolean {
     const never = Number.POSITIVE_INFINITY;
-    this.#earlyDeadline = Math.min(isHurried === true ? this.#ackedBy + hurriedMs : never, leaderlessUntil ?? never);
+    this.#earlyDeadline = Math.min(
+      isHurried === true ? this.#handover.ackedBy + hurriedMs : never,
+      leaderlessUntil ?? never,
+    );
     return now < Math.min(this.#until, this.#earlyDeadline);
   }
 

@@ -8,7 +8,7 @@
  */
 import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
-import { isSameProcess, type LogIndex, type NodeId, nodeIdOf } from '../../../model/ids.ts';
+import { isAttachedBoot, isSameProcess, type LogIndex, type NodeId, nodeIdOf } from '../../../model/ids.ts';
 import {
   PERMIT_HOLDER_BYTES_MAX,
   PERMIT_LEASE_MS_MAX,
@@ -173,11 +173,14 @@ export class RestartPermits {
     return removed.includes(node) && removed.length >= 2 && voters.length < seen.voters.length;
   }
 
-  /** Returns true if the node is running again as a new process, and all voters and shards are healthy. */
+  /** Returns true if the node, or its attached application, is running again, and all voters and shards are healthy. */
   #hasRestarted({ node, boot }: RestartPermit, now: MonotonicMs): boolean {
     const currentBoot = this.#context.ownMember.shardingDriver.sharding.holderBoot(node);
-    if (boot === 0 || currentBoot === undefined || isSameProcess(currentBoot, boot)) return false;
-    return this.#unsettled(now) === undefined;
+    if (boot === 0 || currentBoot === undefined) return false;
+    const isNew = isAttachedBoot(boot)
+      ? isAttachedBoot(currentBoot) && currentBoot !== boot
+      : !isSameProcess(currentBoot, boot);
+    return isNew && this.#unsettled(now) === undefined;
   }
 
   #rejectionReason(holder: string, now: MonotonicMs): string | undefined {

@@ -3,8 +3,12 @@
 
 export interface OwnRenew {
   'sentAtMs'?: (number | string);
+  'loadingShards'?: (number);
+  'failingShards'?: (number);
 }
 
 export interface OwnRenew__Output {
   'sentAtMs': (number);
+  'loadingShards': (number);
+  'failingShards': (number);
 }

@@ -55,7 +55,7 @@ class TransferPeer {
 
   start(version: number, ids: readonly number[], from: OwnerPair = A, epoch = 5): this {
     const former = ids.map(() => ({ ...from, epoch: at(epoch) }));
-    this.core.onStart({ shards: shards(...ids), epoch: at(9), from: former, isResumed: false }, at(version));
+    this.core.onStart({ shards: shards(...ids), epoch: at(9), from: former }, at(version));
     return this;
   }
 
@@ -161,7 +161,7 @@ describe("the sender of a shard's state", () => {
     a.begin(7, { 1: 'one' });
     a.core.onReleaseOver(at(7));
     assert.equal(a.core.tick(400, NO_EFFECTS), undefined, 'a void release is not told');
-    a.core.onStart({ shards: shards(1, 2), epoch: at(5), from: [undefined, undefined], isResumed: true }, at(3));
+    a.core.onStart({ shards: shards(1, 2), epoch: at(5), from: [1, 2].map(() => ({ ...A, epoch: at(5) })) }, at(3));
     assert.deepEqual([a.fetched(1, 5), a.fetched(2, 5)], ['one', undefined]);
   });
 
@@ -169,7 +169,7 @@ describe("the sender of a shard's state", () => {
     const a = new TransferPeer(A).release(7, [1]);
     a.begin(7, { 1: 'one' });
     a.core.onMaps(at(7), 0, () => false);
-    a.core.onStart({ shards: shards(1), epoch: at(5), from: [undefined], isResumed: true }, at(3));
+    a.core.onStart({ shards: shards(1), epoch: at(5), from: [{ ...A, epoch: at(5) }] }, at(3));
     assert.equal(a.fetched(1, 5), undefined);
   });
 });

@@ -1,0 +1,41 @@
+/**
+ * Runs the contract test's application in a process of its own, with an embedded node or attached to one. It responds
+ * to the message `work` by incrementing its counters, and stops gracefully on SIGTERM.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ConnectOptions } from '../../../src/client.ts';
+import type { NodeOptions } from '../../../src/index.ts';
+import { Counters } from '../../node/contract/counters.ts';
+
+export type CounterSettings = { readonly node: NodeOptions } | ({ readonly address: string } & ConnectOptions);
+export type Increments = [shard: number, value: number, epoch: number][];
+
+const settings = JSON.parse(process.env['SETTINGS'] as string) as CounterSettings;
+const counters = new Counters({
+  work: (hook) => sleep(hook === 'release' ? 300 + 200 * Math.random() : 20),
+  onProblem: (problem) => {
+    console.error(problem);
+    process.exit(1);
+  },
+});
+const owner = await start();
+
+async function start(): Promise<AsyncDisposable & { owns(shard: number): unknown }> {
+  if ('address' in settings) {
+    const { address, ...options } = settings;
+    return await (await import('funknode/client')).ownShards(address, counters.hooks, options);
+  }
+  const node = new (await import('funknode')).FunkNode(settings.node, counters.hooks);
+  await node.start();
+  return node;
+}
+
+process.on('message', () => {
+  const served = [...counters.jobs.values()].filter(({ shard }) => owner.owns(shard));
+  process.send?.(served.map((job) => [job.shard, counters.increment(job), job.epoch]) satisfies Increments);
+});
+process.once('SIGTERM', async () => {
+  await owner[Symbol.asyncDispose]();
+  process.disconnect?.();
+});
+process.send?.([]);

@@ -1,0 +1,165 @@
+/**
+ * Tests that an application that follows the hooks works on exactly its shards, with the right data. The same program
+ * runs embedded and attached, in simulated time.
+ */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { NodeId } from '../../src/model/ids.ts';
+import { selectorId } from '../../src/model/node-selector.ts';
+import { ShardMoves } from '../../src/model/shard-moves.ts';
+import { budget, TEST_SEED } from '../budget.ts';
+import type { Host, HostOptions } from './contract/host.ts';
+import { Scenario } from './contract/scenario.ts';
+import { Site } from './contract/site.ts';
+import { World } from './contract/world.ts';
+
+const SEEDS = budget({ quick: 6, full: 60, long: 1_000 });
+/** Seeds that have failed. */
+const PAST_SEEDS: readonly number[] = [];
+
+it(`${SEEDS} random sequences of operations keep the contract`, async () => {
+  for (const seed of [...PAST_SEEDS, ...Array.from({ length: SEEDS }, (_, i) => TEST_SEED + i)])
+    await assert.doesNotReject(new Scenario(seed, seed % 2 === 1).run(), `seed ${seed}`);
+});
+
+type Five = readonly [Host, Host, Host, Host, Host];
+
+/** Runs a scenario on three voters and two non-voters. Every second one has the tag `disk=ssd`. */
+async function run(
+  { isAttached = true, node, hookMs = () => 0 }: Partial<HostOptions>,
+  scenario: (site: Site, hosts: Five) => Promise<void>,
+): Promise<void> {
+  const site = new Site(new World(1, 5));
+  const hosts = Array.from({ length: 5 }, (_, index) => {
+    return { index, isAttached, hookMs, node: { shards: 30, tag: { disk: index % 2 ? 'hdd' : 'ssd' }, ...node } };
+  });
+  await site.run(hosts, () => scenario(site, site.hosts as unknown as Five));
+}
+
+for (const isAttached of [false, true])
+  describe(isAttached ? 'an attached application' : 'an embedded application', () => {
+    for (const kind of ['done', 'abort'] as const)
+      it(`O-40: follows a resize with a drain and an avoid rule, which ends with --${kind}`, () =>
+        run({ isAttached }, async (site, hosts) => {
+          const { handle } = site.leader;
+          const rule = { from: 0, to: 29, node: selectorId('disk!=ssd') as NodeId };
+          await handle.configureShards({ avoid: [rule] });
+          await handle.configureShards({ resize: { kind: 'begin', to: 60 } });
+          await site.settle();
+          assert.deepEqual(
+            hosts.map(({ counters }) => counters.jobs.size),
+            [30, 0, 30, 0, 30],
+          );
+          await hosts[4].handle.drain();
+          await hosts[4].handle.undrain();
+          await site.settle();
+          await handle.configureShards({ avoid: [{ ...rule, from: 30, to: 59 }] });
+          const { avoided } = await handle.configureShards({ resize: { kind } });
+          await site.settle();
+          const share = kind === 'done' ? 20 : 10;
+          assert.deepEqual(
+            hosts.map(({ counters }) => counters.jobs.size),
+            [share, 0, share, 0, share],
+          );
+          assert.deepEqual(avoided, [{ ...rule, to: 3 * share - 1 }]);
+        }));
+
+    it('PL-6: hands over all state despite a move cap, and a neighbor that stops too', () =>
+      run({ isAttached, node: { shards: 500, releaseTimeout: 3_000 }, hookMs: () => 100 }, async (site, hosts) => {
+        await site.leader.handle.configureShards({ moveCap: 1 });
+        await Promise.all([hosts[3].stop(), site.world.clock.sleep(60).then(() => hosts[4].stop())]);
+        await site.settle();
+      }));
+
+    it('O-41: needs at most two proposals for each slow owner that hands over state', () => {
+      let calls = 0;
+      const hookMs = (hook: string): number => (hook === 'release' ? 300 + ((calls++ * 7) % 200) : 0);
+      return run({ isAttached, hookMs }, async (site, hosts) => {
+        for (const host of hosts.slice(3)) {
+          const before = site.proposals.size;
+          await host.stop();
+          await site.add(host.options);
+          await site.settle();
+          assert.ok(site.proposals.size - before <= 10, `${site.proposals.size - before} proposals`);
+        }
+      });
+    });
+
+    it('resumes its work under the same tokens after a short loss of the quorum', () =>
+      run({ isAttached }, async (site, hosts) => {
+        const before = new Map(hosts[4].counters.jobs);
+        site.hasFailure = true;
+        for (const { clock } of hosts.slice(1, 3)) clock.pause();
+        await site.world.clock.sleep(1_500);
+        assert.equal(hosts[4].counters.jobs.size, 0);
+        for (const { clock } of hosts.slice(1, 3)) clock.resume();
+        await site.settle();
+        for (const [name, { epoch }] of before) assert.equal(hosts[4].counters.jobs.get(name)?.epoch, epoch);
+      }));
+
+    it('is reported while it fails to load its shards, and passes their state on', () =>
+      run({ isAttached }, async (site, hosts) => {
+        const failing = await site.add({ ...hosts[4].options, index: 5 }, true);
+        await site.settle();
+        assert.equal(failing.handle.stats().sharding.shardsFailing, 5);
+        await site.checkReports();
+        await failing.stop();
+        await site.settle();
+      }));
+
+    it('lengthens the lease with its pauses, and keeps it long while they continue', () =>
+      run({ isAttached, node: { flapHold: 5_000 } }, async (site, hosts) => {
+        const { clock } = site.world;
+        let proposals = 0;
+        site.hasFailure = true;
+        for (let pause = 0; pause < budget({ quick: 6, full: 16 }); pause++) {
+          if (pause === 4) proposals = site.proposals.size;
+          hosts[4].applicationClock.pause();
+          await clock.sleep(1_200);
+          hosts[4].applicationClock.resume();
+          await clock.sleep(budget({ quick: 4_000, full: 13_800 }));
+        }
+        await site.settle();
+        assert.deepEqual([site.proposals.size, hosts[4].counters.jobs.size], [proposals, 6]);
+      }));
+  });
+
+describe('a node whose attached application', () => {
+  it('has died reports its shards as not served, if nobody can take them', () =>
+    run({}, async (site, hosts) => {
+      for (const host of hosts) host.killApplication();
+      await site.checkReports();
+    }));
+
+  it('restarts keeps its shards for --restart-grace, and then releases the restart permit', () =>
+    run({ node: { restartGrace: 30_000 } }, async (site, hosts) => {
+      const { handle } = site.leader;
+      for (const host of [hosts[4], site.leader]) {
+        const before = site.map.ownerOf;
+        await handle.takeRestartPermit({ holder: 'deploy', node: host.id, leaseMs: 300_000 });
+        // There is no next owner to hand the counters to.
+        site.hasFailure = true;
+        await host.stopApplication();
+        await site.world.clock.sleep(3_000);
+        assert.deepEqual([site.map.ownerOf, handle.view().restartPermit?.node], [before, host.id]);
+        await host.startApplication();
+        await site.settle();
+        assert.deepEqual([site.map.ownerOf, handle.view().restartPermit], [before, undefined]);
+      }
+    }));
+
+  it('restarts is not said to have failed, or to have lost its lease', () =>
+    run({}, async (site, { 4: host }) => {
+      const { handle } = site.leader;
+      const moves = new ShardMoves(() => handle.view(), handle.view());
+      handle.subscribe((event) => moves.onEvent(event, handle.now()));
+      await host.stopApplication();
+      await host.startApplication();
+      await site.settle();
+      assert.deepEqual(
+        moves.take(Number.POSITIVE_INFINITY).map(({ cause }) => cause),
+        ['detached', 'attached'],
+      );
+      assert.equal(host.handle.stats().sharding.leaseLosses, 0);
+    }));
+});
