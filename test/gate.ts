@@ -86,6 +86,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/own-shards',
   'e2e/resize',
   'e2e/shard-hash',
+  'integration/overdue-requests',
   'client/host-names',
   'e2e/secured',
   'e2e/backup',

@@ -137,6 +137,11 @@ export interface Ownership {
   hold(): () => void;
 }
 
+/** Returns how long a release that has `leftMs` waits for holds. The margin lets the node keep its lease. */
+export function holdTimeMs(leftMs: number): number {
+  return leftMs - Math.min(0.1 * leftMs, 500);
+}
+
 /**
  * A run of `count` shards that two maps have in common. It starts at slot `before` in one map and at slot `after` in
  * the other.

@@ -19,12 +19,9 @@ import {
   splitBySet,
 } from '../model/ports/shard-hooks.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import { endsResize, layoutOf, type Ownership, type ShardLayout, slotCount } from '../model/shard-map.ts';
+import { endsResize, holdTimeMs, layoutOf, type Ownership, type ShardLayout, slotCount } from '../model/shard-map.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
 
-/** Holds are abandoned when this fraction of the time for a release is left, so that the node keeps its lease. */
-const HOLD_MARGIN = 0.1;
-const HOLD_MARGIN_MS_MAX = 500;
 /** How long free shards wait for held ones. Each part of a release costs the cluster another shard map. */
 export const PART_INTERVAL_MS = 100;
 /** The interval for checking whether lost shards are served again, where no event reports that. */
@@ -205,7 +202,7 @@ export class Ownerships {
     const node = this.#host?.node;
     let rest = call.shards;
     if (node === undefined || this.#isIdle()) return rest;
-    const giveUpAt = deadlineMs - Math.min(HOLD_MARGIN * (deadlineMs - node.now()), HOLD_MARGIN_MS_MAX);
+    const giveUpAt = node.now() + holdTimeMs(deadlineMs - node.now());
     const listHeld = (): Tenure[] => rest.flatMap(({ shard }) => this.#listHeld(shard));
     const mustWait = (): boolean => !signal.aborted && node.now() < giveUpAt && listHeld().length > 0;
     const mustStay = ({ shard }: OwnedSlot): boolean => withState.has(shard) || this.#listHeld(shard).length > 0;

@@ -31,6 +31,9 @@ export const HEADER_EPOCH = 'funknode-epoch';
 export const HEADER_ENDPOINT = 'funknode-endpoint';
 export const HEADER_REASON = 'funknode-reason';
 
+/** These describe one request's way to its owner. Handlers do not see them, so they cannot copy them to other calls. */
+export const TRANSIT_HEADERS: readonly string[] = [HEADER_HOPS, HEADER_MAP, HEADER_REDIRECT];
+
 /**
  * The default maximum number of routers that a request may pass through. A sender with a stale shard map adds one hop,
  * and a moving shard adds another.

@@ -7,10 +7,11 @@ import type { Ownership } from '../../model/shard-map.ts';
 import { addForwardedFor, endToEndHeaders, flatHeaders, toHeaderPairs, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, RequestHead, ShardOf } from './http-routing.ts';
+import { overdueError } from './overdue-requests.ts';
 import type { RequestBody } from './owner-exchange.ts';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
-import { servedHeaders } from '../../api/routing/route-headers.ts';
+import { servedHeaders, TRANSIT_HEADERS } from '../../api/routing/route-headers.ts';
 import type { Here } from './shard-router.ts';
 
 interface FetchCall {
@@ -37,13 +38,14 @@ const BODYLESS: readonly number[] = [204, 205, 304];
  * delivered.
  */
 const CLIENT_CLOSED_REQUEST = 499;
+const OVERDUE = Symbol('overdue');
 
 /**
  * Serves a request. Rejects only with an error from `handle`, which the server or framework turns into its own error
  * page.
  */
 export async function serveFetch(
-  { router, bring }: HttpHost,
+  { router, bring, behindProxy }: HttpHost,
   call: FetchCall,
   shardOf: ShardOf<Request>,
   handle: (request: Request, ownership: Ownership | undefined) => Response | Promise<Response>,
@@ -52,19 +54,25 @@ export async function serveFetch(
   let head: RequestHead;
   let here: Here | undefined;
   try {
-    head = toRequestHead(call, shardOf);
+    head = toRequestHead(call, shardOf, behindProxy(request));
     const routed = await bring(head);
     if (routed.kind === 'answered') return toFetchResponse(routed.answer.message, request.method);
     if (routed.kind === 'here') here = routed;
   } catch (error) {
     if (error instanceof RouteAbandonedError) return new Response(null, { status: CLIENT_CLOSED_REQUEST });
     const refusal = error instanceof RouteError ? error : router.failures.inForwarding(error, request.method);
-    const { status, headers, body } = httpRefusal(refusal);
-    return new Response(body, { status, headers });
+    return toRefusal(refusal);
   }
   try {
-    const response = await RequestTrace.continued(head.header, () => handle(request, here?.ownership));
-    return withHeaders(response, servedHeaders(router.self, here?.ownership));
+    const served = here === undefined ? request : withoutTransitHeaders(request);
+    const overdue = new Promise<typeof OVERDUE>((resolve) => here?.onOverdue(() => resolve(OVERDUE)));
+    const handled = RequestTrace.continued(head.header, () => handle(served, here?.ownership));
+    const response = await Promise.race([handled, overdue]);
+    if (response !== OVERDUE) return toServedResponse(response, router.self, here);
+    Promise.resolve(handled)
+      .then((late) => late.body?.cancel())
+      .catch((error: unknown) => router.failures.inHandler(error, request.method));
+    return toRefusal(router.failures.inForwarding(overdueError(), request.method));
   } catch (error) {
     router.failures.inHandler(error, request.method);
     throw error;
@@ -75,12 +83,28 @@ export async function serveFetch(
   }
 }
 
-function toRequestHead(call: FetchCall, shardOf: ShardOf<Request>): RequestHead {
+function toRefusal(error: RouteError): Response {
+  const { status, headers, body } = httpRefusal(error);
+  return new Response(body, { status, headers });
+}
+
+/** Keeps the request object if possible, because servers attach their own data to it. */
+function withoutTransitHeaders(request: Request): Request {
+  try {
+    for (const name of TRANSIT_HEADERS) if (request.headers.has(name)) request.headers.delete(name);
+    return request;
+  } catch {
+    // The headers are immutable.
+    return new Request(request, { headers: [...request.headers].filter(([name]) => !TRANSIT_HEADERS.includes(name)) });
+  }
+}
+
+function toRequestHead(call: FetchCall, shardOf: ShardOf<Request>, behindProxy: boolean): RequestHead {
   const { request } = call;
   const { pathname, search, host } = new URL(request.url);
   const headers = endToEndHeaders(request.headers);
   headers['host'] ??= host;
-  addForwardedFor(headers, callerAddress(call));
+  addForwardedFor(headers, callerAddress(call), behindProxy);
   const source = request.body;
   if (source !== null && headers['content-length'] === undefined) headers['transfer-encoding'] = 'chunked';
   // Servers drop the body of a GET request. Remove the header too, or the owner would wait for a body that never
@@ -154,12 +178,37 @@ function webStream(message: IncomingMessage): ReadableStream<Uint8Array> {
 }
 
 /**
- * Returns a copy of the response with additional headers, because a `Response`'s headers may be immutable. A network
+ * Returns a copy of the response with the owner's headers, because a `Response`'s headers may be immutable. A network
  * error or a protocol switch cannot be copied, and is returned unchanged.
  */
-function withHeaders(response: Response, headers: Readonly<Record<string, string>>): Response {
+function toServedResponse(response: Response, self: string, here: Here | undefined): Response {
   if (response.status < 200 || response.status > 599) return response;
   const all = new Headers(response.headers);
-  for (const [name, value] of Object.entries(headers)) all.set(name, value);
-  return new Response(response.body, { status: response.status, statusText: response.statusText, headers: all });
+  for (const [name, value] of Object.entries(servedHeaders(self, here?.ownership))) all.set(name, value);
+  const body = here === undefined || response.body === null ? response.body : closedWhenOverdue(response.body, here);
+  return new Response(body, { status: response.status, statusText: response.statusText, headers: all });
+}
+
+/**
+ * Returns a body that fails if it outlasts the release of its shard. It is watched from its first read, because a server
+ * may drop a body without canceling it.
+ */
+function closedWhenOverdue(body: ReadableStream<Uint8Array>, here: Here): ReadableStream<Uint8Array> {
+  const reader = body.getReader();
+  let isWatched = false;
+  const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    if (!isWatched) {
+      isWatched = true;
+      reader.closed.then(here.end, here.end);
+      here.onOverdue(() => {
+        const error = overdueError();
+        controller.error(error);
+        reader.cancel(error).catch(here.end);
+      });
+    }
+    const { done, value } = await reader.read();
+    if (done) controller.close();
+    else controller.enqueue(value);
+  };
+  return new ReadableStream({ pull, cancel: (reason) => reader.cancel(reason) }, { highWaterMark: 0 });
 }

@@ -6,7 +6,7 @@ import type { Ownership } from '../../model/shard-map.ts';
 import { endToEndHeaders, flatHeaders, formatHead, toHeaderPairs, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';
-import { incomingHead } from './incoming-head.ts';
+import { incomingHead, removeTransitHeaders } from './incoming-head.ts';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 import { servedHeaders } from '../../api/routing/route-headers.ts';
@@ -24,7 +24,7 @@ const closeListeners: WeakMap<Socket, Set<() => void>> = new WeakMap();
 
 /** Serves or forwards a request. Never rejects. */
 export async function serveRequest(
-  { router, bring }: HttpHost,
+  { router, bring, behindProxy }: HttpHost,
   exchange: Exchange,
   shardOf: ShardOf<IncomingMessage>,
   handle: (request: IncomingMessage, response: ServerResponse, ownership: Ownership | undefined) => unknown,
@@ -56,7 +56,7 @@ export async function serveRequest(
     // up.
     const wasFlowing = request.readableFlowing === true;
     if (wasFlowing) request.pause();
-    const head = incomingHead(request, shardOf, { signal, withBody: true });
+    const head = incomingHead(request, shardOf, { signal, withBody: true, behindProxy: behindProxy(request) });
     const routed = await bring({
       ...head,
       onInformation: (information) => forwardInterimResponse(exchange, information),
@@ -64,6 +64,9 @@ export async function serveRequest(
     if (routed.kind === 'answered') return relay(routed.answer.message, exchange, fail);
     const ownership = routed.kind === 'here' ? routed.ownership : undefined;
     if (routed.kind === 'here') {
+      removeTransitHeaders(request);
+      // A complete response only waits for a slow client, and no longer needs the shard.
+      routed.onOverdue(() => (response.writableEnded ? routed.end() : request.socket.destroy()));
       whenEnded(routed.end);
       onResponseStart(response, routed.endHold);
     }

@@ -44,9 +44,11 @@ export function endToEndHeaders(raw: Iterable<readonly [string, string]>): Heade
 
 /**
  * Appends the caller's address to `X-Forwarded-For`. If the address is not known, `unknown` is appended instead, so
- * that the caller never controls the last entry.
+ * that the caller never controls the last entry. A trusted proxy's header is left as it is, so that the owner finds the
+ * client at the same position as this node would.
  */
-export function addForwardedFor(headers: HeaderValues, address: string | undefined): void {
+export function addForwardedFor(headers: HeaderValues, address: string | undefined, behindProxy: boolean): void {
+  if (behindProxy && headers['x-forwarded-for'] !== undefined) return;
   headers['x-forwarded-for'] = [headers['x-forwarded-for'] ?? [], address ?? 'unknown'].flat().join(', ');
 }
 

@@ -55,6 +55,11 @@ export interface HttpRoutingOptions {
    * rejected with 503. Default: 10,000.
    */
   readonly forwardedMax?: number;
+  /**
+   * Whether all clients connect through a proxy that sets `X-Forwarded-For`. The router then forwards that header
+   * unchanged. Default: true if the router serves an Express application whose `trust proxy` is a number above 0.
+   */
+  readonly behindProxy?: boolean;
   /** Returns the metrics label for a request. The labels must come from a small fixed set. Default: the HTTP method. */
   readonly methodOf?: (request: { readonly method: string; readonly url: string }) => string;
 }
@@ -86,6 +91,7 @@ export interface RequestHead {
 export interface HttpHost {
   readonly router: ShardRouter;
   bring(head: RequestHead): Promise<Brought>;
+  behindProxy(request: object): boolean;
 }
 
 /**
@@ -127,7 +133,10 @@ export class HttpRouting implements Disposable {
   constructor(router: ShardRouter, options: HttpRoutingOptions = {}) {
     checkCall(HTTP_OPTIONS, options);
     this.#router = router;
-    this.#host = { router, bring: (head) => this.bring(head) };
+    // Express sets `request.app` before it calls middleware.
+    const behindProxy = (request: { readonly app?: unknown }): boolean =>
+      options.behindProxy ?? countsProxies(request.app);
+    this.#host = { router, bring: (head) => this.bring(head), behindProxy };
     this.#agents = new OwnerAgents(router, options.forwardedMax ?? FORWARDED_MAX);
     this.#options = options;
   }
@@ -148,7 +157,9 @@ export class HttpRouting implements Disposable {
   ): RequestListener {
     // An Express or Connect application would mistake the ownership for its `next` callback and call it.
     const serve: typeof handle = 'use' in handle ? (request, response) => handle(request, response, undefined) : handle;
-    return (request, response) => void serveRequest(this.#host, { request, response }, shardOf, serve);
+    const behindProxy = (): boolean => this.#options.behindProxy ?? countsProxies(handle);
+    const host = 'use' in handle ? { ...this.#host, behindProxy } : this.#host;
+    return (request, response) => void serveRequest(host, { request, response }, shardOf, serve);
   }
 
   /**
@@ -302,6 +313,12 @@ export class HttpRouting implements Disposable {
       onInformation: head.onInformation,
     };
   }
+}
+
+/** Returns whether `app` is an Express application that finds the client by counting entries of `X-Forwarded-For`. */
+function countsProxies(app: unknown): boolean {
+  const trusted = (app as { readonly settings?: Record<string, unknown> } | undefined)?.settings?.['trust proxy'];
+  return typeof trusted === 'number' && trusted > 0;
 }
 
 function endWith({ kind, message }: OwnerAnswer, trace: RequestTrace): void {

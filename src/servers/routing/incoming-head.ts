@@ -8,12 +8,17 @@ import { addForwardedFor, endToEndHeaders, toHeaderPairs } from './http-headers.
 import type { RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
+import { TRANSIT_HEADERS } from '../../api/routing/route-headers.ts';
 
 /** Builds the request head. `withBody` is false if the request stream does not contain the body. */
 export function incomingHead(
   request: IncomingMessage,
   shardOf: ShardOf<IncomingMessage>,
-  { signal, withBody }: { readonly signal: AbortSignal; readonly withBody: boolean },
+  {
+    signal,
+    withBody,
+    behindProxy,
+  }: { readonly signal: AbortSignal; readonly withBody: boolean; readonly behindProxy: boolean },
 ): RequestHead {
   const { method = 'GET', url = '/', rawHeaders, headers } = request;
   // Forward the original URL. Express and Connect strip the mount path from `url`, and the owner's application will
@@ -22,7 +27,7 @@ export function incomingHead(
   const coding = headers['transfer-encoding'];
   const hasBody = withBody && (coding !== undefined || Number(headers['content-length'] ?? 0) > 0);
   const kept = endToEndHeaders(toHeaderPairs(rawHeaders));
-  addForwardedFor(kept, request.socket.remoteAddress);
+  addForwardedFor(kept, request.socket.remoteAddress, behindProxy);
   // Node.js removes only the chunked encoding. Any other transfer codings still apply to the body.
   if (hasBody && kept['content-length'] === undefined)
     kept['transfer-encoding'] = coding !== undefined && /,\s*chunked$/i.test(coding) ? coding : 'chunked';
@@ -36,6 +41,16 @@ export function incomingHead(
     signal,
     upgrade: undefined,
   };
+}
+
+export function removeTransitHeaders(request: IncomingMessage): void {
+  if (!TRANSIT_HEADERS.some((name) => name in request.headers)) return;
+  // Node.js builds both objects on first use, and expects `rawHeaders` to have its original length then.
+  for (const headers of [request.headers, request.headersDistinct ?? {}])
+    for (const name of TRANSIT_HEADERS) delete headers[name];
+  const raw = request.rawHeaders;
+  for (let at = raw.length - 2; at >= 0; at -= 2)
+    if (TRANSIT_HEADERS.includes((raw[at] as string).toLowerCase())) raw.splice(at, 2);
 }
 
 function takeBody(request: IncomingMessage): RequestBody {

@@ -9,12 +9,15 @@ import type { NodeEvent } from '../../model/node-event.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { yieldedText } from '../../model/text/no-map-text.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import type { Release } from './overdue-requests.ts';
 
 export interface RouteTableEvents {
   /** Called when a waiting request may have become routable. */
   changed(): void;
   /** Called when the service is no longer published at this `host:port`. */
   gone(address: string): void;
+  /** Called when the node starts to release shards. */
+  releasing?(release: Release): void;
   /** Called when the node starts stopping. It will not own shards again, and may not receive a newer shard map. */
   leaving(): void;
   /** Called when the node has stopped. */
@@ -61,6 +64,9 @@ export class RouteTable implements Disposable {
       case 'endpointChanged':
         if (event.name === this.#tag)
           this.#setEndpoint(event.node, event.change === 'removed' ? undefined : event.endpoint);
+        return;
+      case 'shardsReleasing':
+        this.#events.releasing?.(event);
         return;
       case 'shardsStarted':
       case 'leaseGained':

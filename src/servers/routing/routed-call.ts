@@ -21,6 +21,7 @@ import { remainingMsUntil } from '../../io/deadlines.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MethodRoute } from './grpc-routing.ts';
 import { grpcEnd, grpcRequest } from '../../api/routing/grpc-trace.ts';
+import { overdueError } from './overdue-requests.ts';
 import { OwnerCall, type OwnerCallEnd } from './owner-call.ts';
 import type { CallSlot, OwnerSessions } from './owner-sessions.ts';
 import { type Away, requireSynchronous } from '../../api/routing/route-decision.ts';
@@ -36,6 +37,7 @@ import {
   readRouteRequest,
   type RouteReason,
   type RouteRequest,
+  TRANSIT_HEADERS,
 } from '../../api/routing/route-headers.ts';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { type Here, forRetry, retryBackoffMs, type RouteAsk, type ShardRouter } from './shard-router.ts';
@@ -293,13 +295,21 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#phase = { kind: 'here', served };
     this.#isServed = true;
     if (this.#route.requestStream || this.#route.responseStream) served.endHold();
+    served.onOverdue(() => this.#closeOverdue());
     const metadata = this.#metadata.clone();
-    for (const name of [HEADER_HOPS, HEADER_MAP, HEADER_REDIRECT]) metadata.remove(name);
+    for (const name of TRANSIT_HEADERS) metadata.remove(name);
     // Overwrite the caller's values, so that the handler can trust these headers.
     metadata.set(HEADER_SHARD, String(served.ownership.shard));
     metadata.set(HEADER_EPOCH, String(served.ownership.epoch));
     SERVED_OWNERSHIPS.set(metadata, served.ownership);
     this.#notifyHandler(() => this.#listener?.onReceiveMetadata(metadata));
+  }
+
+  #closeOverdue(): void {
+    this.#refuse(overdueError());
+    // Notify the handler now, because the transport does so only once the caller has read all earlier messages.
+    if (!this.#gone.signal.aborted) this.#onCancel();
+    this.#isServed = false;
   }
 
   #deliver(message: RawMessage): void {

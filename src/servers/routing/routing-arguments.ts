@@ -6,6 +6,7 @@ import {
   either,
   fields,
   finiteMilliseconds,
+  booleanValue,
   isObject,
   kind,
   optional,
@@ -60,7 +61,10 @@ export const ROUTER_ARGUMENTS: MethodChecks<ShardRouter> = {
 };
 
 export const HTTP_OPTIONS: ArgumentChecks = {
-  options: optionFields({ forwardedMax: optional(count) }, ['answerTimeoutMs', 'methodOf']),
+  options: optionFields({ forwardedMax: optional(count), behindProxy: optional(booleanValue) }, [
+    'answerTimeoutMs',
+    'methodOf',
+  ]),
 };
 
 export const HTTP_ARGUMENTS: MethodChecks<HttpRouting> = {

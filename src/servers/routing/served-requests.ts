@@ -21,6 +21,10 @@ export class ServedRequests {
     };
   }
 
+  isAwaited(shard: ShardId): boolean {
+    return [...this.#waiters].some(({ shards }) => shards.has(shard));
+  }
+
   countOf(shard: ShardId): number {
     return this.#counts.get(shard) ?? 0;
   }

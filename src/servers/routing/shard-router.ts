@@ -13,6 +13,7 @@ import { LoadCounter } from '../../api/load-counter.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { RequestQueue } from '../../api/routing/request-queue.ts';
 import { HOPS_MAX, type RouteReason } from '../../api/routing/route-headers.ts';
+import { OverdueRequests } from './overdue-requests.ts';
 import type { OwnerTls } from './owner-connections.ts';
 import type { RequestTrace, TracedOwner, WaitCause } from '../../api/routing/request-trace.ts';
 import { RouteCounts } from './route-counts.ts';
@@ -23,7 +24,7 @@ import { ROUTER, ROUTER_ARGUMENTS } from './routing-arguments.ts';
 import { ServedRequests } from './served-requests.ts';
 import { applicationErrorReporter } from '../../api/application-errors.ts';
 import { checkedShardOf } from '../../api/shared-checks.ts';
-import type { ReportFailure } from '../../model/contained-failures.ts';
+import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
 import { NO_MAP_YET } from '../../model/text/no-map-text.ts';
 
@@ -66,6 +67,11 @@ export interface Here {
   readonly end: () => void;
   /** Call this if the request turns into a stream. A handover then waits for it only through `whenIdle`. */
   readonly endHold: () => void;
+  /**
+   * Sets the function that closes the request if it outlasts the release of its shard. The next call to `end` removes
+   * that function.
+   */
+  readonly onOverdue: (close: () => void) => void;
 }
 
 /** A request to route. */
@@ -113,6 +119,7 @@ export class ShardRouter implements Disposable {
   readonly #queue: RequestQueue;
   readonly #load: LoadCounter;
   readonly #served: ServedRequests = new ServedRequests();
+  readonly #overdue: OverdueRequests;
   readonly #goneListeners: Set<(address: string) => void> = new Set();
   readonly #waitMsMax: number;
   /**
@@ -141,11 +148,13 @@ export class ShardRouter implements Disposable {
       countMax: options.waitingMax ?? WAITING_MAX,
       bytesMax: options.waitingBytesMax ?? WAITING_BYTES_MAX,
     });
+    this.#overdue = new OverdueRequests(handle, (shard) => this.#served.isAwaited(shard));
     this.#table = new RouteTable(handle, `ep.${this.service}`, {
       changed: () => this.#queue.retryAll(),
       gone: (address) => {
         for (const listener of this.#goneListeners) listener(address);
       },
+      releasing: (release) => this.#overdue.onReleasing(release),
       leaving: () => {
         this.#isLeaving = true;
         this.#queue.retryAll();
@@ -204,8 +213,8 @@ export class ShardRouter implements Disposable {
 
   /**
    * Resolves once this node has finished serving all requests for these shards. Await it in `onRelease` hooks. Requests
-   * that arrive in the meantime are queued and sent to the new owner. If `signal` is aborted, it rejects with the abort
-   * reason.
+   * that arrive in the meantime are queued and sent to the new owner, and those that would outlast the release are
+   * closed. If `signal` is aborted, it rejects with the abort reason.
    */
   whenIdle(
     shards: Iterable<ShardId>,
@@ -226,18 +235,11 @@ export class ShardRouter implements Disposable {
       if (this.#isOver) throw stopping();
       const decision = decideRoute(this.#facts, ask);
       switch (decision.kind) {
-        case 'here': {
-          const endRequest = this.#served.begin(decision.ownership.shard);
-          const endHold = decision.ownership.hold();
-          const end = (): void => {
-            endHold();
-            endRequest();
-          };
+        case 'here':
           this.counts.onRouted(this.#facts.self, ask.method);
           this.#load.add(decision.ownership.shard, 1);
           ask.trace?.recordServedLocally({ ...decision.ownership, owner: this.self });
-          return { kind: 'here', ownership: decision.ownership, end, endHold };
-        }
+          return this.#serve(decision.ownership);
         case 'away':
           return decision;
         case 'refuse': {
@@ -306,6 +308,32 @@ export class ShardRouter implements Disposable {
 
   [Symbol.dispose](): void {
     this.close();
+  }
+
+  #serve(ownership: Ownership): Here {
+    const endRequest = this.#served.begin(ownership.shard);
+    const releaseHold = ownership.hold();
+    let isHeld = true;
+    let unwatch: (() => void) | undefined;
+    const endHold = (): void => {
+      isHeld = false;
+      releaseHold();
+    };
+    const end = (): void => {
+      unwatch?.();
+      endHold();
+      endRequest();
+    };
+    const onOverdue = (listener: () => void): void => {
+      const close = contained(
+        (error, operation) => this.failures.report(error, operation),
+        'closing a request',
+        listener,
+      );
+      unwatch?.();
+      unwatch = this.#overdue.watch({ ownership, isStream: () => !isHeld, close });
+    };
+    return { kind: 'here', ownership, end, endHold, onOverdue };
   }
 
   #onAway<Link>(ask: RouteAsk, away: Away, link: Link): Away & { readonly link: Link } {

@@ -10,7 +10,7 @@ import type { Ownership } from '../../model/shard-map.ts';
 import { endToEndHeaders, flatHeaders, formatFields, formatHead, toHeaderPairs } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';
-import { incomingHead } from './incoming-head.ts';
+import { incomingHead, removeTransitHeaders } from './incoming-head.ts';
 import { GRACE_MS } from './owner-connections.ts';
 import type { OwnerAnswer } from './owner-exchange.ts';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
@@ -52,7 +52,11 @@ export async function serveUpgrade(
   try {
     // Older Node.js releases end the request after its headers and leave any body in the socket, where the tunnel picks
     // it up.
-    const requestHead = incomingHead(request, shardOf, { signal: gone.signal, withBody: !request.complete });
+    const requestHead = incomingHead(request, shardOf, {
+      signal: gone.signal,
+      withBody: !request.complete,
+      behindProxy: host.behindProxy(request),
+    });
     const routed = await host.bring({ ...requestHead, upgrade: request.headers.upgrade });
     if (routed.kind === 'answered') {
       const { answer, away } = routed;
@@ -61,7 +65,9 @@ export async function serveUpgrade(
       return;
     }
     if (routed.kind === 'here') {
+      removeTransitHeaders(request);
       routed.endHold();
+      routed.onOverdue(() => socket.destroy());
       socket.once('close', routed.end);
       if (socket.destroyed) routed.end();
     }

@@ -234,7 +234,7 @@ describe('HTTP routing', () => {
     });
     assert.deepEqual(
       [seen['x-a'], seen['x-secret'], seen['proxy-authorization'], seen['te'], seen[headers.HEADER_HOPS]],
-      ['1', undefined, undefined, undefined, '1'],
+      ['1', undefined, undefined, undefined, undefined],
     );
     assert.equal(seen.host, `127.0.0.1:${n1.endpoint.port}`);
     assert.equal(seen['x-forwarded-for'], '127.0.0.1');

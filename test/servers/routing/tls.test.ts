@@ -59,7 +59,7 @@ async function openShops(tls: OwnerTls, waitMsMax = 500): Promise<(path: string,
     const routing = new HttpRouting(router);
     const handler = routing.handler(
       ({ url }) => Number(url?.slice(1)),
-      (request, response) => void response.end(`${id} ${request.headers[headers.HEADER_HOPS] ?? 0}`),
+      (request, response) => void response.end(`${id} ${Number(headers.HEADER_SHARD in request.headers)}`),
     );
     const server: Server = createServer(SERVED, handler);
     server.listen(0, '127.0.0.1');

@@ -1,0 +1,129 @@
+/** Tests that no kind of open request makes a real node miss the deadline of a release. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { type AddressInfo, connect } from 'node:net';
+import { describe, it } from 'node:test';
+import { status } from '@grpc/grpc-js';
+import { FunkNode, formatEndpoint } from '../../src/index.ts';
+import { HttpRouting } from '../../src/routing.ts';
+import { WORDS, WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
+import { until } from '../support/until.ts';
+
+const STREAMS = ['events', 'fetch body', 'gRPC stream', 'upgrade'];
+const HANDLERS = ['fetch handler', 'gRPC call', 'long poll'];
+
+describe('requests that outlast a release', { concurrency: true, timeout: 120_000 }, () => {
+  for (const waits of [true, false])
+    it(`are closed, and the node keeps its other shard (${waits ? 'with' : 'without'} whenIdle)`, async (t) => {
+      const options = {
+        clusterName: `overdue-${process.pid}-${waits}`,
+        interface: '127.0.0.1',
+        inMemory: true,
+        shards: 2,
+        releaseTimeout: '5s',
+        lease: '2s',
+        shardHash: 'murmur3' as const,
+      };
+      const losses: string[] = [];
+      const a = new FunkNode(
+        { ...options, nodeId: 'a', bootstrap: true },
+        {
+          onLost: ({ reason }) => void losses.push(reason),
+          onRelease: async (shards, _deadline, { handOver }) => {
+            if (waits) await words.router.whenIdle(shards);
+            for (const shard of shards) handOver(shard, Buffer.from('saved'));
+          },
+        },
+      );
+      await a.start();
+      const words: WordServer = new WordServer('a', a, { waitMsMax: 60_000 });
+      const routing = new HttpRouting(words.router);
+      const closed: string[][] = [[], []];
+      const canceled: number[] = [];
+      let started = 0;
+      const shardOf = ({ url = '' }: { readonly url?: string | undefined }): number => Number(url.at(-1));
+      const server = createServer(
+        routing.handler(shardOf, ({ url }, response) => {
+          started += 1;
+          if (url?.startsWith('/events')) response.write('data: 1\n\n');
+        }),
+      );
+      server.on(
+        'upgrade',
+        routing.upgrade(shardOf, (_request, socket) => {
+          started += 1;
+          socket.on('end', () => socket.destroy()).resume();
+        }),
+      );
+      const finish: (() => void)[] = [];
+      const fetchHandler = routing.fetch(shardOf, (request) => {
+        started += 1;
+        if (request.url.includes('poll')) return new Promise((resolve) => finish.push(() => resolve(new Response())));
+        return new Response(new ReadableStream({ cancel: () => void canceled.push(shardOf(request)) }));
+      });
+      words.handlers.say = (_call, respond) => {
+        started += 1;
+        finish.push(() => respond(new Error('late')));
+      };
+      words.handlers.recite = (call) => {
+        started += 1;
+        call.on('cancelled', () => canceled.push(call.request.shard));
+      };
+      await Promise.all([words.listen(), once(server.listen(0, '127.0.0.1'), 'listening')]);
+      const client = new WordClient(words);
+      for (const [shard, names] of closed.entries()) {
+        const open = (name: string, path: string, headers = ''): void => {
+          const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').resume();
+          socket
+            .on('close', () => names.push(name))
+            .write(`GET /${path}/${shard} HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
+          finish.push(() => socket.destroy());
+        };
+        open('events', 'events');
+        open('long poll', 'poll');
+        open('upgrade', 'room', 'Connection: Upgrade\r\nUpgrade: websocket\r\n');
+        void fetchHandler(new Request(`http://a/poll/${shard}`)).then(
+          (response) => response.status === 502 && names.push('fetch handler'),
+        );
+        fetchHandler(new Request(`http://a/${shard}`))
+          .then((response) => response.text())
+          .catch(() => names.push('fetch body'));
+        void client
+          .say(shard, '', { timeoutMs: 120_000 })
+          .then(({ error }) => error?.code === status.UNAVAILABLE && names.push('gRPC call'));
+        const { path, requestSerialize, responseDeserialize } = WORDS.Recite;
+        client.client
+          .makeServerStreamRequest(path, requestSerialize, responseDeserialize, { shard, text: '' })
+          .on('error', (error) => /^14 .*outlasted/u.test(error.message) && names.push('gRPC stream'));
+      }
+      await until(() => started === 14);
+
+      const signals = [0, 1].map((shard) => a.owns(shard)?.signal);
+      const acquired: { shard: number; state: string; hasEnded: boolean | undefined }[] = [];
+      const b = new FunkNode(
+        { ...options, nodeId: 'b', join: formatEndpoint(a.view().endpoints.get('ep.serf') ?? assert.fail()) },
+        {
+          onAcquire: async ({ shards }) => {
+            for (const { shard, state = [] } of shards)
+              acquired.push({ shard, state: String(Buffer.from(state)), hasEnded: signals[shard]?.aborted });
+          },
+        },
+      );
+      t.after(async () => {
+        for (const each of finish) each();
+        client.close();
+        words.close();
+        server.close();
+        await a.stop();
+        await b.stop();
+      });
+      await b.start();
+      await until(() => acquired.length + losses.length > 0);
+      const shard = acquired[0]?.shard ?? assert.fail(`lost all shards: ${losses}`);
+      assert.deepEqual({ losses, acquired }, { losses: [], acquired: [{ shard, state: 'saved', hasEnded: true }] });
+      const expected = [...STREAMS, ...(waits ? HANDLERS : [])].sort().join();
+      await until(expected, () => closed[shard]?.sort().join() === expected || String(closed[shard]), 20_000);
+      assert.deepEqual([closed[1 - shard], canceled], [[], [shard, shard]]);
+    });
+});
