@@ -12,6 +12,8 @@ import json
 import signal
 import sys
 import time
+from collections.abc import Awaitable, Callable, Hashable
+from functools import partial
 
 import grpc
 
@@ -77,7 +79,8 @@ def log(text):
 class Attachment:
     """One stream to the node. Its shards, lease and jobs all end with it."""
 
-    def __init__(self, channel):
+    def __init__(self, channel, tenants):
+        self.tenants = tenants
         self.requests = asyncio.Queue()
         own = channel.stream_stream(
             "/funk.v1.Ownership/Own", pb.OwnRequest.SerializeToString, pb.OwnResponse.FromString
@@ -88,7 +91,7 @@ class Attachment:
         # A shard is identified by (shard_count, number), because there are two sets during a resize.
         self.tokens = {}  # The fencing token of each shard on which jobs may start.
         self.releasing = {}  # The same for the shards that are being released.
-        self.jobs = {}  # The shard and task of each tenant that has a running job.
+        self.jobs = {}  # The shard and task of each running job, by its name.
         self.canceled = set()
         self.lease_until = 0
         self.expiry = None
@@ -110,6 +113,7 @@ class Attachment:
         try:
             while response := await asyncio.wait_for(self.stream.read(), SILENCE_SECONDS):
                 self.handle(response)
+                # This also resumes the work when a lease follows one that has expired.
                 self.start_jobs()
         finally:
             self.stream.cancel()
@@ -157,29 +161,25 @@ class Attachment:
     def start_jobs(self):
         if not self.tokens or not self.has_lease():
             return
-        for tenant in TENANTS:
+        for tenant in self.tenants:
             shard = (self.shard_count, shard_of(tenant, self.shard_count, self.shard_hash))
             if shard in self.tokens and tenant not in self.jobs:
-                task = asyncio.create_task(self.job(tenant, shard))
-                task.add_done_callback(lambda _, tenant=tenant: self.on_job_ended(tenant))
-                self.jobs[tenant] = (shard, task)
+                self.start_job(tenant, shard, partial(run_logged_job, tenant, shard[1]))
 
-    async def job(self, tenant, shard):
-        # Check right before the work starts, because the process may have been paused since the task was created.
-        if shard not in self.tokens or not self.has_lease():
-            return
-        token = self.tokens[shard]
-        name = f"{tenant} shard={shard[1]} token={token}"
-        log(f"started {name}")
-        try:
-            await run_job(tenant, token)
-            log(f"finished {name}")
-        except asyncio.CancelledError:
-            log(f"canceled {name}")
-            raise
+    def start_job(self, name: Hashable, shard: tuple[int, int], work: Callable[[int], Awaitable]) -> asyncio.Task:
+        """Runs `work` with the fencing token. The task's result is None if the shard may not be served here."""
 
-    def on_job_ended(self, tenant):
-        _, task = self.jobs.pop(tenant)
+        async def job() -> object:
+            # Check right before the work starts, because the process may have been paused since the task was created.
+            return await work(self.tokens[shard]) if shard in self.tokens and self.has_lease() else None
+
+        task = asyncio.create_task(job())
+        task.add_done_callback(lambda _: self.on_job_ended(name))
+        self.jobs[name] = (shard, task)
+        return task
+
+    def on_job_ended(self, name):
+        _, task = self.jobs.pop(name)
         self.canceled.discard(task)
         self.acknowledge_releases()
 
@@ -202,6 +202,17 @@ class Attachment:
             self.send(released=pb.OwnReleased(groups=groups.values()))
 
 
+async def run_logged_job(tenant: str, shard: int, token: int) -> None:
+    name = f"{tenant} shard={shard} token={token}"
+    log(f"started {name}")
+    try:
+        await run_job(tenant, token)
+        log(f"finished {name}")
+    except asyncio.CancelledError:
+        log(f"canceled {name}")
+        raise
+
+
 def shards_in(message):
     return {(group.shard_count, number): group.epoch for group in message.groups for number in group.shards}
 
@@ -216,30 +227,46 @@ def open_channel(address, credential_file):
     return grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(*(pem.encode() for pem in pems)))
 
 
-async def main(address="127.0.0.1:7948", credential_file=None):
-    stopping = asyncio.Event()
-    attachment = None
+class Worker:
+    """Stays attached to a node until it is stopped."""
 
-    def stop():
-        stopping.set()
-        if attachment:
-            attachment.send(leave=pb.OwnLeave())
+    def __init__(self, address: str, credential_file: str | None, tenants: list[str]) -> None:
+        self.address = address
+        self.credential_file = credential_file
+        self.tenants = tenants
+        self.channel: grpc.aio.Channel | None = None
+        self.attachment: Attachment | None = None
+        self.is_stopping = False
 
-    for name in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(name, stop)
-    retry_seconds = 0.1
-    while not stopping.is_set():
-        # A new channel connects at once, and presents the credential as it is now.
-        async with open_channel(address, credential_file) as channel:
-            attachment = Attachment(channel)
+    def stop(self) -> None:
+        self.is_stopping = True
+        if self.attachment:
+            self.attachment.send(leave=pb.OwnLeave())
+
+    async def run(self) -> None:
+        retry_seconds = 0.1
+        while not self.is_stopping:
+            # A new channel connects at once, and presents the credential as it is now.
+            self.channel = open_channel(self.address, self.credential_file)
+            self.attachment = Attachment(self.channel, self.tenants)
             try:
-                await attachment.run()
+                await self.attachment.run()
             except grpc.aio.AioRpcError as error:
                 log(f"detached: {error.code().name}: {error.details()}")
             except asyncio.TimeoutError:
                 log("detached: the node does not respond")
-        retry_seconds = 0.1 if attachment.lease_until else min(2 * retry_seconds, RETRY_SECONDS_MAX)
-        await asyncio.sleep(retry_seconds)
+            retry_seconds = 0.1 if self.attachment.lease_until else min(2 * retry_seconds, RETRY_SECONDS_MAX)
+            await asyncio.sleep(retry_seconds)
+            # After a stop, the channel stays open for requests that still have to be forwarded.
+            if not self.is_stopping:
+                await self.channel.close(grace=1)
+
+
+async def main(address="127.0.0.1:7948", credential_file=None):
+    worker = Worker(address, credential_file, TENANTS)
+    for name in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(name, worker.stop)
+    await worker.run()
 
 
 if __name__ == "__main__":

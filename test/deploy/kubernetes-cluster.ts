@@ -227,3 +227,16 @@ async function buildImages(): Promise<void> {
       podman push --tls-verify=false --compression-level 1 $name ${REGISTRY}/library/$name
     done`);
 }
+
+/** Builds the image `shop-python` from the tarball, with the `protoc` command at the top of service.py. */
+export async function buildPythonImage(): Promise<void> {
+  const file = `FROM python-base
+    WORKDIR /srv
+    COPY . .
+    RUN grep '^ *protoc ' examples/service.py | sh -e
+    WORKDIR /srv/examples`;
+  await sh(`tar -C /roots/python --exclude ./var --exclude ./dev -c . |
+      podman import --quiet --change 'ENV PATH=/usr/bin' - python-base
+    podman build --network host -t shop-python -f ${write('Containerfile.python', file)} ${PACKAGE}
+    podman push --tls-verify=false --compression-level 1 shop-python ${REGISTRY}/library/shop-python`);
+}

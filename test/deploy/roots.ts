@@ -17,6 +17,7 @@ const BUILD_TIMEOUT_S = 3_600;
 const SERVER_PACKAGES = 'systemd systemd-sysv dbus sudo cron iproute2 procps curl ca-certificates';
 const TOOL_PACKAGES = `systemd-container podman podman-compose netavark aardvark-dns runc containerd catatonit busybox
   containernetworking-plugins iptables nftables conntrack etcd-server docker-registry prometheus`;
+const PYTHON_PACKAGES = 'python3-aiohttp python3-grpcio python3-protobuf protobuf-compiler';
 const KUBERNETES_PACKAGES = 'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 coredns';
 const INSTALL_HINTS: Readonly<Record<string, string>> = {
   debootstrap: 'install the Debian package debootstrap',
@@ -32,6 +33,8 @@ export interface Roots {
   readonly kubernetes: string;
   /** The files of a substitute for the Containerfile's base image: busybox, glibc and Node.js. */
   readonly image: string;
+  /** The files of the base image for the Python service. */
+  readonly python: string;
   /** An npm cache with everything that `npm ci` and an installation of the package need. */
   readonly npm: string;
 }
@@ -67,7 +70,8 @@ export function buildRoots(): Roots {
     ${addNode}
     ln -s ../bin "$OUT"/usr/bin`,
   );
-  return { server, tools, kubernetes, image, npm: buildNpmCache(node) };
+  const python = build('python', aptInstall(debian, PYTHON_PACKAGES));
+  return { server, tools, kubernetes, image, python, npm: buildNpmCache(node) };
 }
 
 function buildNpmCache(node: string): string {

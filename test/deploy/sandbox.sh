@@ -73,6 +73,7 @@ enter() {
   bind ro "$INPUT" /input
   bind ro "$SERVER" /roots/server
   bind ro "$IMAGE" /roots/image
+  bind ro "$PYTHON" /roots/python
   bind ro "$KUBERNETES" /opt/kubernetes
   bind rw "$LOGS" /logs
   # An overlay cannot be the upper layer of another, so container engines need plain directories.

@@ -4,7 +4,7 @@
  *
  * - `/checkout`: this checkout, read-only.
  * - `/input`: the tarball from `npm pack`, and its contents in `package/`, read-only.
- * - `/roots/server`, `/roots/image` and `/opt/kubernetes`: the other roots, read-only.
+ * - `/roots/server`, `/roots/image`, `/roots/python` and `/opt/kubernetes`: the other roots, read-only.
  * - `/var/cache/npm`: a copy of the npm cache. In all roots, npm works offline and expects its cache at this path.
  * - `/scratch`: the working directory, which can hold the upper layers of overlays.
  * - `/logs`: the only directory that outlives the sandbox.
@@ -40,6 +40,7 @@ export async function runInSandbox(command: readonly string[], options: SandboxO
     TOOLS: roots.tools,
     SERVER: roots.server,
     IMAGE: roots.image,
+    PYTHON: roots.python,
     KUBERNETES: roots.kubernetes,
     NPM: roots.npm,
     CHECKOUT: ROOT,

@@ -437,6 +437,7 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
     block: 'podman build',
     because: 'it needs a container engine and an image registry',
   },
+  { page: 'docs/guides/other-languages.md', block: 'kubectl apply', because: 'test/deploy/ runs it on Kubernetes' },
   { page: 'docs/guides/kubernetes.md', block: 'kubectl apply', because: 'test/deploy/ runs it on Kubernetes' },
   {
     page: SERVERS,
@@ -448,5 +449,6 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
 /** The path prefixes of files in examples/ that no program in the matrix uses. */
 export const EXCLUDED_FILES: Readonly<Record<string, string>> = {
   'examples/worker.py': 'test/e2e/python-workers.test.ts runs it',
+  'examples/service.py': 'test/e2e/python-service.test.ts runs it',
   'examples/deploy/': 'test/deploy/ runs them on systemd, podman and Kubernetes',
 };

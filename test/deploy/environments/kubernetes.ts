@@ -1,12 +1,12 @@
 /**
- * Follows docs/guides/kubernetes.md: the StatefulSet without and with TLS, and the Deployment of an application. Each
+ * Follows docs/guides/kubernetes.md: the StatefulSet without and with TLS, and the Deployments of applications. Each
  * has a namespace in the same cluster. Every scenario leaves its pods as it found them, so that any can run alone.
  */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { TestContext } from 'node:test';
 import { parseAllDocuments } from 'yaml';
-import { startKubernetes, succeeds, useNamespace } from '../kubernetes-cluster.ts';
+import { buildPythonImage, startKubernetes, succeeds, useNamespace } from '../kubernetes-cluster.ts';
 import type { HttpReport } from '../programs/http-load.ts';
 import type { StoreReport } from '../programs/store-load.ts';
 import { attempt, guideBlock, guideCode, PACKAGE, scenario, sh } from '../scenario.ts';
@@ -312,3 +312,19 @@ application('a new cluster replaces one that has lost its majority', async () =>
   await hasReplicas(3);
   await succeeds('curl -fsS "$(kubectl get service shop -o jsonpath={.spec.clusterIP})/users/7"');
 });
+
+const sidecar = namespace('sidecar', async () => {
+  await buildPythonImage();
+  await sh(guideBlock('other-languages.md', 'kubernetes-sidecar.yaml'));
+});
+
+sidecar('three rollouts of the Python service fail no request', (t) =>
+  failsNoRequest(t, 12, async () => {
+    for (let count = 0; count < 3; count++) {
+      await sh('kubectl rollout restart deployment shop && kubectl rollout status deployment shop');
+      await assertNoRestarts('shop');
+    }
+    await succeeds('test "$(kubectl get pods --selector app=shop --no-headers | wc -l)" = 3');
+    await sh('kubectl exec deployment/shop -c funknode -- funkctl status | grep Operational');
+  }),
+);

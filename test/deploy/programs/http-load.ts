@@ -40,7 +40,8 @@ async function send(agent: Agent, user: number): Promise<void> {
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   const body = await text(response);
   if (response.statusCode !== 200) throw new Error(`${options.method}: ${response.statusCode} ${body}`);
-  nodes.add(response.headers['funknode-owner']);
+  const owner = response.headers['funknode-owner'];
+  if (owner !== undefined) nodes.add(owner);
 }
 
 async function keepCalling({ name, keepAlive, pauseMs }: (typeof CALLERS)[number]): Promise<void> {
