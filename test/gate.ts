@@ -57,6 +57,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'testing/long-advance',
   'testing/ownership-signals',
   'testing/slow-release',
+  'testing/overdue-requests',
   'wire/memberlist-stream',
   'servers/routing/tls',
 ];
@@ -86,7 +87,6 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/own-shards',
   'e2e/resize',
   'e2e/shard-hash',
-  'integration/overdue-requests',
   'client/host-names',
   'e2e/secured',
   'e2e/backup',

@@ -190,8 +190,8 @@ function toServedResponse(response: Response, self: string, here: Here | undefin
 }
 
 /**
- * Returns a body that fails if it outlasts the release of its shard. It is watched from its first read, because a server
- * may drop a body without canceling it.
+ * Returns a body that fails if it outlasts the release of its shard. It is watched from its first read, because a
+ * server may drop a body without canceling it.
  */
 function closedWhenOverdue(body: ReadableStream<Uint8Array>, here: Here): ReadableStream<Uint8Array> {
   const reader = body.getReader();

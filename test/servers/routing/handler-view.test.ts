@@ -15,10 +15,11 @@ const TRANSIT = { 'Funknode-Hops': '2', 'funknode-map': '1', 'funknode-redirect'
 describe('the headers that a handler sees', () => {
   it('can be copied to any number of nested calls', async (t) => {
     const pair: HttpPair = await httpPair(t, (routing) =>
-      routing.handler(OWNED, async ({ url = '', headers }, response) => {
+      routing.handler(OWNED, ({ url = '', headers }, response) => {
         if (url.length > 10) return void response.end('innermost');
-        const nested = await fetch(`${pair.forwarder.url}${url}x`, { headers: headers as Record<string, string> });
-        response.end(await nested.text());
+        void fetch(`${pair.forwarder.url}${url}x`, { headers: headers as Record<string, string> }).then(
+          async (nested) => response.end(await nested.text()),
+        );
       }),
     );
     for (const headers of [{}, TRANSIT])

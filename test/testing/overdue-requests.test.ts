@@ -1,12 +1,12 @@
-/** Tests that no kind of open request makes a real node miss the deadline of a release. */
+/** Tests that no kind of open request makes a node miss the deadline of a release. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { describe, it } from 'node:test';
 import { status } from '@grpc/grpc-js';
-import { FunkNode, formatEndpoint } from '../../src/index.ts';
 import { HttpRouting } from '../../src/routing.ts';
+import { startCluster } from '../../src/testing.ts';
 import { WORDS, WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
 import { until } from '../support/until.ts';
 
@@ -16,27 +16,26 @@ const HANDLERS = ['fetch handler', 'gRPC call', 'long poll'];
 describe('requests that outlast a release', { concurrency: true, timeout: 120_000 }, () => {
   for (const waits of [true, false])
     it(`are closed, and the node keeps its other shard (${waits ? 'with' : 'without'} whenIdle)`, async (t) => {
-      const options = {
-        clusterName: `overdue-${process.pid}-${waits}`,
-        interface: '127.0.0.1',
-        inMemory: true,
-        shards: 2,
-        releaseTimeout: '5s',
-        lease: '2s',
-        shardHash: 'murmur3' as const,
-      };
       const losses: string[] = [];
-      const a = new FunkNode(
-        { ...options, nodeId: 'a', bootstrap: true },
-        {
+      const signals: (AbortSignal | undefined)[] = [];
+      const acquired: { shard: number; state: string; hasEnded: boolean | undefined }[] = [];
+      const cluster = await startCluster({
+        size: 1,
+        nodeOptions: { shards: 2, shardHash: 'murmur3', releaseTimeout: '5s' },
+        setup: ({ id }) => ({
           onLost: ({ reason }) => void losses.push(reason),
           onRelease: async (shards, _deadline, { handOver }) => {
             if (waits) await words.router.whenIdle(shards);
             for (const shard of shards) handOver(shard, Buffer.from('saved'));
           },
-        },
-      );
-      await a.start();
+          onAcquire: async ({ shards }) => {
+            if (id === 'node-0') return;
+            for (const { shard, state = [] } of shards)
+              acquired.push({ shard, state: String(Buffer.from(state)), hasEnded: signals[shard]?.aborted });
+          },
+        }),
+      });
+      const a = cluster.nodes[0] ?? assert.fail();
       const words: WordServer = new WordServer('a', a, { waitMsMax: 60_000 });
       const routing = new HttpRouting(words.router);
       const closed: string[][] = [[], []];
@@ -99,29 +98,21 @@ describe('requests that outlast a release', { concurrency: true, timeout: 120_00
       }
       await until(() => started === 14);
 
-      const signals = [0, 1].map((shard) => a.owns(shard)?.signal);
-      const acquired: { shard: number; state: string; hasEnded: boolean | undefined }[] = [];
-      const b = new FunkNode(
-        { ...options, nodeId: 'b', join: formatEndpoint(a.view().endpoints.get('ep.serf') ?? assert.fail()) },
-        {
-          onAcquire: async ({ shards }) => {
-            for (const { shard, state = [] } of shards)
-              acquired.push({ shard, state: String(Buffer.from(state)), hasEnded: signals[shard]?.aborted });
-          },
-        },
-      );
+      signals.push(a.owns(0)?.signal, a.owns(1)?.signal);
       t.after(async () => {
         for (const each of finish) each();
         client.close();
         words.close();
         server.close();
-        await a.stop();
-        await b.stop();
+        await cluster.stop();
       });
-      await b.start();
-      await until(() => acquired.length + losses.length > 0);
+      const adding = cluster.add();
+      // If an assertion fails first, stopping the cluster rejects this promise.
+      adding.catch(() => undefined);
+      await until('a shard to move', () => acquired.length + losses.length > 0, 60_000);
       const shard = acquired[0]?.shard ?? assert.fail(`lost all shards: ${losses}`);
       assert.deepEqual({ losses, acquired }, { losses: [], acquired: [{ shard, state: 'saved', hasEnded: true }] });
+      await adding;
       const expected = [...STREAMS, ...(waits ? HANDLERS : [])].sort().join();
       await until(expected, () => closed[shard]?.sort().join() === expected || String(closed[shard]), 20_000);
       assert.deepEqual([closed[1 - shard], canceled], [[], [shard, shard]]);
