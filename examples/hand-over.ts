@@ -5,6 +5,7 @@
  *
  * The handover is only an optimization, because a node that crashes cannot hand over its state. State that must not be
  * lost also has to be written to a store, together with the fencing token. Here, `store` plays that role.
+ * Its rows are per shard. docs/guides/resizing.md shows state that follows its keys when the number of shards changes.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode, type FunkNodeHooks, formatEndpoint, type NodeOptions } from 'funknode';

@@ -282,7 +282,7 @@ class Attachment implements ApplicationListener {
     const isStarted = this.#boot !== undefined && !loop.isStopped;
     const { leaseMs = 0, problem } = isStarted ? loop.cluster.applicationLease(now + loop.watch.peek()) : {};
     const isServing = leaseMs > 0 && this.#holdsShards;
-    const waiting = isServing ? undefined : handle.view().waiting;
+    const waiting = isServing || !isStarted ? undefined : handle.view().waiting;
     // A cluster that yields to another stops serving at once, and not when its leases expire.
     if (waiting?.reason === 'conflict' && this.#holdsShards) throw new StoppedError(waiting.advice);
     const waitingFor = isServing ? '' : (problem ?? waiting?.advice ?? '');

@@ -100,6 +100,7 @@ class Tenure {
 interface Acquisition {
   readonly controller: AbortController;
   left: number;
+  isResolved: boolean;
 }
 
 export class Ownerships {
@@ -167,7 +168,10 @@ export class Ownerships {
   #resume(): void {
     this.#resumeCheck?.cancel();
     if (this.#lost.size === 0 || !this.#hasLease) return;
-    const served = listShards(this.#lost).filter(({ shard, epoch }) => this.#host?.servedEpoch(shard) === epoch);
+    const served = listShards(this.#lost).filter(
+      ({ shard, epoch }) =>
+        this.#acquisitions.get(shard)?.isResolved !== false && this.#host?.servedEpoch(shard) === epoch,
+    );
     for (const { shard, epoch } of served) {
       this.#lost.delete(shard);
       this.#assigned.set(shard, epoch);
@@ -236,9 +240,9 @@ export class Ownerships {
     if (!this.#isIdle()) this.#end(shards, new OwnershipEndedError('released'));
   }
 
-  /** Returns a signal for `onAcquire` that, unlike the call's own signal, remains in effect after the hook resolves. */
-  onAcquiring({ shards, epoch, signal }: AcquireCall): AbortSignal {
-    const acquisition = { controller: new AbortController(), left: shards.length };
+  /** Calls `onAcquire` with a signal that, unlike the call's own, remains in effect after the hook resolves. */
+  async acquire({ shards, epoch, signal }: AcquireCall, hook: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    const acquisition = { controller: new AbortController(), left: shards.length, isResolved: false };
     for (const { shard } of shards) {
       this.#acquisitions.set(shard, acquisition);
       this.#lost.delete(shard);
@@ -247,12 +251,10 @@ export class Ownerships {
     const abort = (): void => acquisition.controller.abort(signal.reason);
     if (signal.aborted) abort();
     else signal.addEventListener('abort', abort, { once: true });
-    return acquisition.controller.signal;
-  }
-
-  /** Stops the work that `onAcquire` has started after the lease was lost, so that `onResume` can start all of it. */
-  onAcquired({ shards, epoch }: AcquireCall): void {
+    await hook(acquisition.controller.signal);
+    acquisition.isResolved = true;
     if (this.#hooks.onResume === undefined) return;
+    // Stop the work that the hook has started after the lease was lost, so that `onResume` can start all of it.
     const lost = shards.filter(({ shard }) => (this.#hasLease ? this.#lost : this.#assigned).get(shard) === epoch);
     this.#reportLoss(
       lost.map(({ shard }) => ({ shard, epoch })),

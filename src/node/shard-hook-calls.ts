@@ -5,7 +5,7 @@
 import { backoffMs } from '../base/backoff.ts';
 import { type LogIndex, NO_INDEX, type ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
-import { SHARD_COUNT_MAX, type ShardLayout, type ShardMap, type ShardState } from '../model/shard-map.ts';
+import { holdTimeMs, SHARD_COUNT_MAX, type ShardLayout, type ShardMap, type ShardState } from '../model/shard-map.ts';
 import { timersOf } from '../api/timers-of.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import type { Logger } from '../model/ports/logger.ts';
@@ -17,6 +17,8 @@ const RETRY_MS = 1_000;
 const RETRY_MS_MAX = 30_000;
 /** How long a release waits for a running acquire hook. It never waits for more than a quarter of its own time. */
 const LOADING_WAIT_MS = 1_000;
+/** An acquisition that has waited this long for an earlier hook call is logged. */
+const BLOCKED_MS = 30_000;
 /** The deadline that `onRelease` is given for shards that are already lost. */
 const CLEAN_UP_MS = 5_000;
 
@@ -54,8 +56,11 @@ interface RunningHook extends Slots {
 interface Release extends RunningHook {
   readonly version: LogIndex;
   readonly controller: AbortController;
-  /** Whether the state that the hook hands over may be out of date. */
+  readonly deadline: number;
+  /** Whether the shards have other owners, so that the hook's result no longer matters. */
   isStale: boolean;
+  /** The shards that have been served again since the call, which outdates the state that it hands over. */
+  readonly served: Set<ShardId>;
 }
 
 /** One call to the acquire hook. */
@@ -72,6 +77,13 @@ interface Acquisition {
   failures: number;
 }
 
+interface KeptState {
+  readonly epoch: LogIndex;
+  readonly bytes: Uint8Array;
+  /** Whether it is waiting for the acquire hook. The application has not served the shard, so it has nothing newer. */
+  readonly isUnloaded: boolean;
+}
+
 export class ShardHookCalls {
   readonly #hooks: HookFunctions;
   readonly #node: HookResults;
@@ -81,7 +93,7 @@ export class ShardHookCalls {
   readonly #attempts: Set<Attempt> = new Set();
   readonly #retries: Set<Timer> = new Set();
   /** The state that the application has not loaded yet, or has handed over for a shard that has not moved yet. */
-  readonly #states: Map<ShardId, { readonly epoch: LogIndex; readonly bytes: Uint8Array }> = new Map();
+  readonly #states: Map<ShardId, KeptState> = new Map();
   #failingCount = 0;
   #isClosed = false;
 
@@ -144,9 +156,9 @@ export class ShardHookCalls {
 
   #release(event: ReleasingEvent): void {
     if (this.#hooks.onRelease === undefined) return;
-    const { version, shards, layout } = event;
     const [controller, isStale] = [new AbortController(), event.isCleanUp === true];
-    const release: Release = { version, shards, layout, controller, isStale, settled: Promise.resolve() };
+    const release: Release = { ...event, controller, isStale, served: new Set(), settled: Promise.resolve() };
+    const { version } = event;
     release.settled = this.#callRelease(event, release).then(
       () => {
         this.#releases.delete(release);
@@ -166,7 +178,10 @@ export class ShardHookCalls {
     // A hook that this release has superseded may still be finishing work on the shards, and collecting their state.
     const earlier = overlapping(this.#releases, event).filter(({ isStale }) => !isStale);
     const loading = overlapping(this.#attempts, event);
-    if (loading.length > 0) await this.#waitForLoading(loading, event);
+    if (loading.length > 0 && this.#waitsForAcquire)
+      await this.#waitFor(loading, Math.min(LOADING_WAIT_MS, (deadlineMs - this.#node.now()) / 4));
+    for (const attempt of loading.filter((one) => this.#attempts.has(one) && !hasShifted(one.layout, layout)))
+      for (const shard of attempt.shards.filter(isAmong(event.shards))) attempt.overtaken.add(shard);
     if (this.#isClosed) return;
     const shards = event.shards.map((shard, i) => ({ shard, epoch: event.epochs[i] as LogIndex, to: event.to[i] }));
     const releaseExcept = (held: readonly ShardId[]): void => {
@@ -177,61 +192,106 @@ export class ShardHookCalls {
     const { signal } = release.controller;
     const states =
       (await this.#hooks.onRelease?.({ version, layout, shards, deadlineMs, signal, releaseExcept })) ?? [];
-    if (earlier.length > 0) await Promise.all(earlier.map(({ settled }) => settled));
+    for (const other of earlier) await this.#waitFor([other], holdTimeMs(other.deadline - this.#node.now()));
     if (release.isStale || states.length === 0) return;
     const epochs = new Map(shards.map(({ shard, epoch }) => [shard, epoch]));
     for (const { shard, bytes } of states) {
       const epoch = epochs.get(shard) ?? NO_INDEX;
-      if (epoch >= (this.#states.get(shard)?.epoch ?? epoch)) this.#states.set(shard, { epoch, bytes });
+      const kept = this.#states.get(shard);
+      const isOutdated = kept !== undefined && (kept.epoch > epoch || (kept.epoch === epoch && kept.isUnloaded));
+      if (!isOutdated && !release.served.has(shard)) this.#states.set(shard, { epoch, bytes, isUnloaded: false });
     }
   }
 
-  async #waitForLoading(attempts: readonly Attempt[], { shards, deadline, layout }: ReleasingEvent): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const timer = timersOf(this.#node).after(Math.min(LOADING_WAIT_MS, (deadline - this.#node.now()) / 4), resolve);
-      void Promise.all(attempts.map(({ settled }) => settled)).then(() => resolve(timer.cancel()));
+  /** Whether shards are served only after the acquire hook has resolved. */
+  get #waitsForAcquire(): boolean {
+    return this.#hooks.onAcquire !== undefined && this.#hooks.servesBeforeAcquired !== true;
+  }
+
+  /** Resolves with true when the hooks have settled, or with false after `ms`. */
+  #waitFor(hooks: readonly RunningHook[], ms: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = timersOf(this.#node).after(Math.max(0, ms), () => resolve(false));
+      timer.keepAlive(false);
+      void Promise.all(hooks.map(({ settled }) => settled)).then(() => {
+        timer.cancel();
+        resolve(true);
+      });
     });
-    for (const attempt of attempts.filter((one) => this.#attempts.has(one) && !hasShifted(one.layout, layout)))
-      for (const shard of attempt.shards.filter(isAmong(shards))) attempt.overtaken.add(shard);
   }
 
   #endRelease(version: LogIndex, over: HookOverError): void {
-    for (const release of this.#releases) if (release.version === version) release.controller.abort(over);
+    for (const release of this.#releases) {
+      if (release.version !== version) continue;
+      release.isStale ||= over.reason === 'lost';
+      release.controller.abort(over);
+    }
   }
 
   #acquire(event: StartedEvent): void {
-    const { epoch, isResumed } = event;
-    const hasHook = this.#hooks.onAcquire !== undefined;
-    // Without the hook, the application serves the shards at once, which outdates whatever it has handed over.
-    for (const release of overlapping(this.#releases, event))
-      release.isStale ||= !hasHook || hasShifted(release.layout, event.layout);
-    if (!hasHook || !isResumed) this.dropStates(event.shards);
-    if (!hasHook) return;
-    for (const shard of event.shards) {
-      const bytes = this.#node.takeState(shard, epoch);
-      if (bytes !== undefined && this.#stateOf(shard, epoch) === undefined) this.#states.set(shard, { epoch, bytes });
+    const { epoch, isResumed, layout } = event;
+    for (const release of overlapping(this.#releases, event)) {
+      release.isStale ||= hasShifted(release.layout, layout);
+      if (!this.#waitsForAcquire) for (const shard of event.shards) release.served.add(shard);
     }
+    if (!this.#waitsForAcquire || !isResumed) this.dropStates(event.shards);
+    if (this.#hooks.onAcquire === undefined) return;
+    for (const shard of event.shards) {
+      const arrived = this.#node.takeState(shard, epoch);
+      const bytes = this.#stateOf(shard, epoch) ?? arrived;
+      if (bytes !== undefined) this.#states.set(shard, { epoch, bytes, isUnloaded: true });
+      // These shards do not wait for an earlier call, so its clean-up must spare them.
+      if (!this.#waitsForAcquire) for (const { overtaken } of this.#attempts) overtaken.delete(shard);
+    }
+    // During a resize, neither set waits for the other.
     const shards = event.shards.map((shard, i) => ({ shard, from: event.from[i] }));
+    for (const isNext of [false, true])
+      this.#startAcquisition(
+        event,
+        shards.filter(({ shard }) => shard >= layout.shardCount === isNext),
+      );
+  }
+
+  #startAcquisition(event: StartedEvent, shards: Acquisition['shards']): void {
+    if (shards.length === 0) return;
     const acquisition: Acquisition = { event, shards, controller: new AbortController(), failures: 0 };
     this.#acquisitions.add(acquisition);
     this.#tryAcquire(acquisition);
   }
 
-  /** Calls the acquire hook as soon as no other hook is running for one of the shards. */
+  /** Calls the acquire hook for each shard as soon as no other hook is running for it. */
   #tryAcquire(acquisition: Acquisition): void {
     if (!this.#acquisitions.has(acquisition)) return;
     const { epoch, layout } = acquisition.event;
     const shards = acquisition.shards.map(({ shard }) => shard);
-    const [running] = overlapping([...this.#releases, ...this.#attempts], { shards, layout });
-    if (running !== undefined) return void running.settled.then(() => this.#tryAcquire(acquisition));
+    const hooks = [...this.#releases, ...(this.#waitsForAcquire ? this.#attempts : [])];
+    const [running] = overlapping(hooks, { shards, layout });
+    if (running !== undefined) return void this.#acquireAfter(running, acquisition);
     const attempt: Attempt = { shards, layout, overtaken: new Set(), settled: Promise.resolve() };
-    if (this.#hooks.servesBeforeAcquired !== true) this.#attempts.add(attempt);
+    this.#attempts.add(attempt);
     attempt.settled = this.#callAcquire(acquisition, attempt).then(() => {
       this.#attempts.delete(attempt);
       this.#reportFailing();
       const late = [...attempt.overtaken];
       if (late.length > 0) this.#release(cleanUpEvent({ shards: late, layout }, () => epoch, this.#node.now()));
     });
+  }
+
+  async #acquireAfter(running: RunningHook, acquisition: Acquisition): Promise<void> {
+    const { event, shards } = acquisition;
+    const mustWait = hasShifted(running.layout, event.layout) ? () => true : isAmong(running.shards);
+    acquisition.shards = shards.filter(({ shard }) => mustWait(shard));
+    this.#startAcquisition(
+      event,
+      shards.filter(({ shard }) => !mustWait(shard)),
+    );
+    if (!(await this.#waitFor([running], BLOCKED_MS)) && this.#acquisitions.has(acquisition)) {
+      const hook = 'version' in running ? 'onRelease' : 'onAcquire';
+      const text = `shards are not served, because an earlier call to ${hook} for them has still not settled`;
+      this.#logger.log('error', 'acquire', { text, epoch: event.epoch, shards: acquisition.shards.length });
+    }
+    await running.settled;
+    this.#tryAcquire(acquisition);
   }
 
   async #callAcquire(acquisition: Acquisition, attempt: Attempt): Promise<void> {
@@ -251,9 +311,7 @@ export class ShardHookCalls {
     }
     if (!this.#acquisitions.delete(acquisition)) return;
     const acquired = acquisition.shards.map(({ shard }) => shard);
-    this.dropStates(
-      this.#attempts.has(attempt) ? attempt.shards.filter((one) => !attempt.overtaken.has(one)) : acquired,
-    );
+    this.dropStates(this.#waitsForAcquire ? attempt.shards.filter((one) => !attempt.overtaken.has(one)) : acquired);
     this.#node.acquired(acquired, epoch);
   }
 
@@ -263,8 +321,7 @@ export class ShardHookCalls {
     const isReleased = isAmong(shards);
     for (const acquisition of this.#acquisitions) {
       // The state that arrived for a shard is out of date once the shard has been served.
-      if (this.#hooks.servesBeforeAcquired === true)
-        this.dropStates(acquisition.shards.map(({ shard }) => shard).filter(isReleased));
+      if (!this.#waitsForAcquire) this.dropStates(acquisition.shards.map(({ shard }) => shard).filter(isReleased));
       acquisition.shards = acquisition.shards.filter(({ shard }) => !isReleased(shard));
       if (acquisition.shards.length > 0) continue;
       this.#acquisitions.delete(acquisition);
@@ -275,7 +332,7 @@ export class ShardHookCalls {
 
   #reportFailing(): void {
     const count = [...this.#acquisitions].reduce((sum, { failures, shards }) => sum + (failures && shards.length), 0);
-    if (count === this.#failingCount || this.#hooks.servesBeforeAcquired === true) return;
+    if (count === this.#failingCount || !this.#waitsForAcquire) return;
     this.#failingCount = count;
     this.#node.acquireFailing?.(count);
   }

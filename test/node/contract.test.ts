@@ -10,7 +10,7 @@ import { ShardMoves } from '../../src/model/shard-moves.ts';
 import { budget, TEST_SEED } from '../budget.ts';
 import type { Host, HostOptions } from './contract/host.ts';
 import { Scenario } from './contract/scenario.ts';
-import { Site } from './contract/site.ts';
+import { readyPage, Site } from './contract/site.ts';
 import { World } from './contract/world.ts';
 
 const SEEDS = budget({ quick: 6, full: 60, long: 1_000 });
@@ -63,6 +63,19 @@ for (const isAttached of [false, true])
           );
           assert.deepEqual(avoided, [{ ...rule, to: 3 * share - 1 }]);
         }));
+
+    it('is not ready while it loads its first shards, but stays ready at the end of a resize', () =>
+      run({ isAttached, hookMs: (hook) => (hook === 'acquire' ? 4_000 : 0) }, async (site, hosts) => {
+        const { handle } = site.leader;
+        await handle.configureShards({ resize: { kind: 'begin', to: 60 } });
+        const host = await site.add({ ...hosts[4].options, index: 5 });
+        await site.world.until(() => (host.handle.stats().sharding.shardsLoading > 0 ? undefined : 'no shards'));
+        assert.match((await readyPage(host)).body, /"ready":false.*loading its shards/u);
+        await site.settle();
+        await handle.configureShards({ resize: { kind: 'done' } });
+        await site.world.clock.sleep(2_000);
+        assert.deepEqual([host.counters.jobs.size, (await readyPage(host)).status], [0, 200]);
+      }));
 
     it('PL-6: hands over all state despite a move cap, and a neighbor that stops too', () =>
       run({ isAttached, node: { shards: 500, releaseTimeout: 3_000 }, hookMs: () => 100 }, async (site, hosts) => {

@@ -210,12 +210,13 @@ describe('the acquire hook', () => {
     await settled();
     assert.deepEqual(asked, ['1,2']);
     calls.onEvent(releasing(11, 1));
+    await settled();
     t.mock.timers.tick(1);
     await settled();
     t.mock.timers.tick(2_000);
     await settled();
     assert.deepEqual(asked, ['1,2', '2', '2']);
-    assert.deepEqual(told, ['error in acquire', 'error in acquire', 'released 11', 'acquired 2 in 9']);
+    assert.deepEqual(told, ['error in acquire', 'released 11', 'error in acquire', 'acquired 2 in 9']);
   });
 
   it('is not retried after the node has stopped', async (t) => {
@@ -233,5 +234,79 @@ describe('the acquire hook', () => {
     t.mock.timers.tick(60_000);
     await settled();
     assert.equal(asked, 1);
+  });
+});
+
+describe('overlapping calls', () => {
+  const never = (): Promise<void> => gate().opened;
+  const texts = (states: readonly ShardState[]): string[] => states.map(({ bytes }) => Buffer.from(bytes).toString());
+
+  it('a hook that hangs delays only its own shards, and no release once they are lost', async () => {
+    const { calls, told } = rig({
+      onAcquire: async () => undefined,
+      onRelease: async (_shards, _deadline, { version }) => (version === 7 ? await never() : undefined),
+    });
+    calls.onEvent(releasing(7, 1));
+    calls.onEvent({ kind: 'shardsReleaseOver', version: at(7), reason: 'lost' });
+    calls.onEvent(releasing(8, 1, 2));
+    calls.onEvent(started(9, [1, 2]));
+    await settled();
+    assert.deepEqual(told, ['released 8', 'acquired 2 in 9']);
+  });
+
+  it('the old set does not wait for the new one', async () => {
+    const { calls, told } = rig({ onAcquire: async ({ isNext }) => (isNext ? await never() : undefined) });
+    calls.onEvent({ ...started(9, [1, 101]), layout: { shardCount: 100, nextShardCount: 7 } } as NodeEvent);
+    await settled();
+    assert.deepEqual(told, ['acquired 1 in 9']);
+  });
+
+  it('an application cannot replace state that it has never loaded', async () => {
+    const { calls, states } = rig({
+      onAcquire: async () => assert.fail('the database is down'),
+      onRelease: async ([shard], _deadline, { handOver }) => handOver(shard as ShardId, Buffer.from('empty')),
+    });
+    calls.onEvent(started(5, [1]));
+    await settled();
+    calls.onEvent(releasing(7, 1));
+    await settled();
+    calls.close();
+    assert.deepEqual(texts(states), ['1 in 5']);
+  });
+
+  it('with servesBeforeAcquired, state from before a shard was served again is dropped', async () => {
+    const { open, opened } = gate();
+    const { calls, states } = rig({
+      servesBeforeAcquired: true,
+      onAcquire: async () => undefined,
+      onRelease: async (shards, _deadline, { version, handOver }) => {
+        if (version === 7) for (const shard of shards) handOver(shard, Buffer.from(`old ${shard}`));
+        await opened;
+      },
+    });
+    calls.onEvent(releasing(7, 1, 2));
+    calls.onEvent(started(5, [1], true));
+    calls.onEvent(releasing(8, 1, 2));
+    open();
+    await settled();
+    assert.deepEqual(new Set(texts(states)), new Set(['old 2']));
+  });
+
+  it('with servesBeforeAcquired, a shard that is loaded after its release is released again', async () => {
+    const [{ open, opened }, loaded] = [gate(), new Set<number>()];
+    const { calls } = rig({
+      servesBeforeAcquired: true,
+      onAcquire: async ({ shards }) => {
+        await opened;
+        for (const { shard } of shards) loaded.add(shard);
+      },
+      onRelease: async ([shard = -1]) => void loaded.delete(shard),
+    });
+    calls.onEvent(started(5, [1, 2]));
+    calls.onEvent(releasing(7, 1));
+    await settled();
+    open();
+    await settled();
+    assert.deepEqual([...loaded], [2]);
   });
 });

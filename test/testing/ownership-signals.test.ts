@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { type FunkNode, type Ownership, OwnershipEndedError, type ShardLoss } from '../../src/index.ts';
 import { startCluster, type TestCluster, type TestClusterOptions } from '../../src/testing.ts';
+import { ShardRouter } from '../../src/routing.ts';
 import { until } from '../support/until.ts';
 
 const SHARDS = 12;
@@ -99,5 +100,20 @@ describe("onAcquire's signal", () => {
     assert.equal(signals[0]?.aborted, false);
     await node.handle.drain();
     assert.deepEqual([signals[0]?.reason.reason, signals[1]?.aborted], ['lost', false]);
+  });
+});
+
+describe('a resize', () => {
+  it("does not make whenIdle wait for the old set's requests when the new set moves", async (t) => {
+    const node = (await start(t, { size: 1 })).leader;
+    using router = new ShardRouter(node, { service: 'shop' });
+    const ask = { shardOf: () => 1, hops: 0, method: 'GET', bytes: 0, until: router.waitUntil(), signal: t.signal };
+    assert.equal((await router.place({ ...ask, map: undefined, wantsRedirect: false })).kind, 'here');
+    await node.handle.configureShards({ resize: { kind: 'begin', to: 4 } });
+    await until(() => listOwned(node, 4).length === 4);
+    await router.whenIdle(
+      listOwned(node, 4).map(({ shard }) => shard),
+      { signal: AbortSignal.timeout(10_000) },
+    );
   });
 });

@@ -123,7 +123,9 @@ export interface ShardHooks {
    * Called when shards must be released. By then, `owns` already returns undefined for them. Resolve the promise once
    * the work in progress has finished. If the hook rejects, or resolves after `deadlineMs` (on the same clock as
    * `now()`), this node logs an error and loses its lease, and the shards move once the lease has expired. It is safe
-   * to resolve after the signal has been aborted. Default: shards are released immediately.
+   * to resolve after the signal has been aborted. The list can include shards that the application has not loaded, or
+   * has discarded in a superseded call, so hand over only the state that it has. Default: shards are released
+   * immediately.
    */
   readonly onRelease?: (shards: readonly ShardId[], deadlineMs: number, release: ShardRelease) => Promise<void>;
   /**

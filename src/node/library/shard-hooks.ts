@@ -43,9 +43,8 @@ export function hookCalls(
     ...(onAcquire !== undefined && {
       onAcquire: async (call: AcquireCall) => {
         const { epoch, isResumed, shards, layout } = call;
-        const signal = ownerships.onAcquiring(call);
-        for (const set of splitBySet(shards, layout)) await onAcquire({ ...set, epoch, isResumed, signal });
-        ownerships.onAcquired(call);
+        const [set] = splitBySet(shards, layout);
+        if (set) await ownerships.acquire(call, (signal) => onAcquire({ ...set, epoch, isResumed, signal }));
       },
     }),
     ...(servesBeforeAcquired !== undefined && { servesBeforeAcquired }),

@@ -1,5 +1,6 @@
 /** Pure functions that produce the HTTP endpoint's response for each path. */
 import type { NodeHandle } from '../../api/node-handle.ts';
+import type { NodeView } from '../../model/node-view.ts';
 import { SystemClock } from '../../io/system-clock.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
@@ -115,7 +116,7 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const entities = view.members.find(({ name }) => name === view.id)?.tags.get(TAG_ENTITIES);
   const hasFailedEntities = entities === 'down' || entities === 'refused';
   const isEntitiesAdvice = hasFailedEntities && (waiting === undefined || waiting.reason === 'shards');
-  const loading = loadingAdvice(handle);
+  const loading = loadingAdvice(handle, view);
   const advice = isEntitiesAdvice ? entitiesAdvice(handle, entities) : (waiting?.advice ?? loading);
   const answer = {
     // A node with a stalled disk is not ready, because every operation that writes to disk is blocked (raft.md 12.4).
@@ -137,11 +138,17 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   return { status: answer.ready ? 200 : 503, contentType: JSON_TYPE, body: `${JSON.stringify(answer)}\n` };
 }
 
-/** A node that is loading additional shards stays ready, or every failover would take all nodes out of service. */
-function loadingAdvice(handle: NodeHandle): string | undefined {
+/**
+ * Explains why the application serves none of its shards. A failover or the end of a resize makes all nodes load shards
+ * at once, which must not take them all out of service.
+ */
+function loadingAdvice(handle: NodeHandle, { shardMap, shardSettings }: NodeView): string | undefined {
   const { shardsOwned, shardsLoading, shardsFailing } = handle.stats().sharding;
-  if (shardsFailing > 0) return `the application has failed to load ${shardsFailing} of its shards: see its log`;
-  return shardsLoading > 0 && shardsOwned === 0 ? 'the application is loading its shards' : undefined;
+  if (shardsOwned > 0 || shardsLoading === 0) return undefined;
+  if (shardsFailing > 0) return 'the application has failed to load its shards: see its log';
+  const wasResized = (shardSettings?.shardCount ?? 0) > 0;
+  const areAllLoading = wasResized && shardMap?.epochs.every((epoch) => epoch === shardMap.committedAt);
+  return areAllLoading ? undefined : 'the application is loading its shards';
 }
 
 function entitiesAdvice(handle: NodeHandle, state: 'down' | 'refused'): string {

@@ -223,7 +223,10 @@ export class ShardRouter implements Disposable {
       readonly signal?: AbortSignal;
     } = {},
   ): Promise<void> {
-    return this.#served.whenIdle(shards, options.signal);
+    // During a resize, the hook may pass numbers of the new set, which has no requests. Its namesakes are still served.
+    const isResizing = this.#table.map?.nextShardCount !== undefined;
+    const released = isResizing ? [...shards].filter((shard) => this.#handle.owns(shard) === undefined) : shards;
+    return this.#served.whenIdle(released, options.signal);
   }
 
   /**

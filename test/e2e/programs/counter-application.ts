@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConnectOptions } from '../../../src/client.ts';
-import type { NodeOptions } from '../../../src/index.ts';
+import type { NodeOptions, ShardHooks } from '../../../src/index.ts';
 import { Counters } from '../../node/contract/counters.ts';
 
 export type CounterSettings = { readonly node: NodeOptions } | ({ readonly address: string } & ConnectOptions);
@@ -18,14 +18,22 @@ const counters = new Counters({
     process.exit(1);
   },
 });
+const hooks: ShardHooks = {
+  ...counters.hooks,
+  onLost: (loss) => {
+    // Counters are lost with a lease that does not return, which an overloaded machine can cause.
+    console.error(`${loss.shards.length} shards were lost: ${loss.reason}`);
+    counters.hooks.onLost?.(loss);
+  },
+};
 const owner = await start();
 
 async function start(): Promise<AsyncDisposable & { owns(shard: number): unknown }> {
   if ('address' in settings) {
     const { address, ...options } = settings;
-    return await (await import('funknode/client')).ownShards(address, counters.hooks, options);
+    return await (await import('funknode/client')).ownShards(address, hooks, options);
   }
-  const node = new (await import('funknode')).FunkNode(settings.node, counters.hooks);
+  const node = new (await import('funknode')).FunkNode(settings.node, hooks);
   await node.start();
   return node;
 }

@@ -121,7 +121,7 @@ export class Site {
     assert.equal(checks.find(({ name }) => name === 'shards')?.value, unserved, 'the unserved shards in check');
     for (const [i, host] of hosts.entries()) {
       if (this.shardsOf(host).length === 0) continue;
-      const { status, body } = await renderPage('/readyz', '', host as unknown as PageSources);
+      const { status, body } = await readyPage(host);
       assert.equal(status, idle[i] === 0 ? 200 : 503, `/readyz with ${idle[i]} unserved shards: ${body}`);
       if (host.isFailing) assert.equal(await gauge(host, 'sharding_shards_loading'), idle[i], 'shards_loading');
     }
@@ -177,6 +177,10 @@ export class Site {
       }
     }
   }
+}
+
+export function readyPage({ handle }: Host): ReturnType<typeof renderPage> {
+  return renderPage('/readyz', '', { handle } as unknown as PageSources);
 }
 
 async function gauge({ handle, clock }: Host, name: string): Promise<number> {

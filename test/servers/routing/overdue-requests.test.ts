@@ -25,6 +25,7 @@ describe('OverdueRequests', () => {
     for (const shards of [[0, 1, 2, 3], [1]] as ShardId[][])
       overdue.onReleasing({
         kind: 'shardsReleasing',
+        layout: { shardCount: 100 },
         shards,
         epochs: shards.map(() => 5 as LogIndex),
         to: [],
