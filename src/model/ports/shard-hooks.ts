@@ -147,6 +147,7 @@ export interface ShardHooks {
    * Called when this node serves lost shards again, because its lease has returned before they moved. No other node has
    * served them in between, so their data is still valid. Restart the work that `onLost` has stopped. If the lease was
    * lost while `onAcquire` was running, `onLost` is repeated when that hook has resolved, so no work starts twice.
+   * Default: none.
    */
   readonly onResume?: (resumption: ShardResumption) => void;
   /** If true, `owns` reports new shards as owned immediately, while `onAcquire` is still running. Default: false. */

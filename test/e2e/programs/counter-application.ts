@@ -42,8 +42,5 @@ process.on('message', () => {
   const served = [...counters.jobs.values()].filter(({ shard }) => owner.owns(shard));
   process.send?.(served.map((job) => [job.shard, counters.increment(job), job.epoch]) satisfies Increments);
 });
-process.once('SIGTERM', async () => {
-  await owner[Symbol.asyncDispose]();
-  process.disconnect?.();
-});
+process.once('SIGTERM', () => void owner[Symbol.asyncDispose]().then(() => process.disconnect?.()));
 process.send?.([]);

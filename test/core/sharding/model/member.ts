@@ -210,6 +210,7 @@ export class Member {
           for (const shard of effect.shards) this.working.delete(shard);
           break;
         case 'releaseOver':
+        case 'renumbered':
         case 'notify':
           break;
       }
