@@ -69,6 +69,7 @@ export const GATE_SIMULATIONS: readonly string[] = [
   'sim/progress',
   'sim/deployment-stories',
   'sim/zones',
+  'sim/hindered-stops',
   'io/storage/disk-log-crash',
   'io/storage/beginning-crash',
 ];

@@ -13,7 +13,7 @@ const FIXED_SEEDS: Readonly<Record<string, number>> = {
   'slow disks': 28,
 };
 /** Seeds that have failed, which the soak repeats. */
-const PAST_SEEDS: readonly number[] = [5_053, 5_059, 6_117, 6_353, 7_172];
+const PAST_SEEDS: readonly number[] = [5_053, 5_059, 6_117, 6_353, 7_172, 20_893];
 const NEW_SEEDS = budget({ quick: 0, full: 60, long: 1_000 });
 
 function check(seed: number): void {

@@ -178,15 +178,8 @@ export class ProgressCheck {
     const hasSpare = (now: readonly MemberId[]): boolean => this.#spares(now).length > 0;
     const voter = this.#chance.pick(this.#healthy.filter(votes));
     if (voter === undefined || !hasSpare(voters) || !isMajority(this.#healthy, voters)) return;
-    // A faulty node that leads well enough to serve may be cut off from the spares (testing.md 10).
-    const leader = this.#leader()?.number ?? voter.number;
-    const isCut = ({ number }: Machine): boolean =>
-      simulation.network.isCut(leader, number, 'peer') || simulation.network.isCut(number, leader, 'peer');
-    if (this.#spares(voters).every(isCut)) return;
     simulation.trace.count('stopWithSpare');
     this.#healthy = this.#healthy.filter((machine) => machine !== voter);
-    // A voter that is cut off from such a leader cannot know that it will be replaced.
-    const hasLeader = !isCut(voter);
     const outcomes: (ClusterOutcome | undefined)[] = [];
     simulation.leave(voter, (outcome) => outcomes.push(outcome));
     const lacking = (): string | undefined => {
@@ -196,7 +189,7 @@ export class ProgressCheck {
       return outcomes.length === 0 ? `${voter.nodeId} is still running` : undefined;
     };
     this.#await('a healthy spare takes over', lacking, this.#limitMs);
-    if (hasLeader && outcomes[0]?.kind !== 'done')
+    if (outcomes[0]?.kind !== 'done')
       throw new Violation(`a healthy spare takes over: ${voter.nodeId} stopped with ${JSON.stringify(outcomes[0])}`);
     this.#mustServe('progress after a stop');
   }

@@ -66,7 +66,9 @@ export class Transfer {
     const state = this.#state;
     const refuse = (code: RaftRefusal, reason: string): void => state.refuse(requestId, code, reason);
     if (wanted === state.self) return refuse('INVALID_CHANGE', 'the target is already the leader');
-    if (!this.#leadership.isReady) return refuse('NOT_READY', 'the leader was only just elected: try again');
+    // A new leader does not know yet which voters are reachable.
+    if (!this.#leadership.isReady && (wanted === undefined || !this.#leadership.hears(wanted)))
+      return refuse('NOT_READY', 'the leader was only just elected: try again');
     const target = wanted ?? this.#bestTarget(avoid) ?? this.#bestTarget([]);
     if (target === undefined) return refuse('INVALID_CHANGE', 'no other voter is reachable');
     if (!state.configuration.voters.includes(target)) return refuse('INVALID_CHANGE', `${target} is not a voter`);
@@ -80,7 +82,8 @@ export class Transfer {
     if (this.#attempt !== undefined) this.#cancel('TRANSFER_IN_PROGRESS', `replaced by a transfer to ${target}`);
     this.#lastSeq += 1;
     // The target must first store the whole log, which may take it a sync that is in progress and another one.
-    const storeMs = Math.min(SLOW_TARGET_MS_MAX, 2 * progress.acknowledgeMs);
+    // Until it has been measured, its disk is assumed to be like the leader's.
+    const storeMs = Math.min(SLOW_TARGET_MS_MAX, 2 * (progress.acknowledgeMs || state.syncs.sustainedMs));
     const { electionMs } = state.config;
     const giveUpAt = state.clock.healthyMs + TRANSFER_TIMEOUTS * electionMs + (storeMs > electionMs ? storeMs : 0);
     this.#attempt = { target, seq: this.#lastSeq, giveUpAt, requestIds: [requestId], sentAt: undefined };

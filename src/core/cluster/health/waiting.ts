@@ -1,6 +1,6 @@
 /** Determines what is blocking a node, which nodes it is waiting for, and what an operator can do about it. */
 import type { MonotonicMs } from '../../../base/machine.ts';
-import type { ClusterId, NodeId } from '../../../model/ids.ts';
+import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { Waiting } from '../../../model/node-view.ts';
 import { removedText } from '../../../model/removal.ts';
@@ -50,9 +50,9 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
     return waitingOnConflict(input);
   const alive = new Set(input.aliveOthers().map((other) => other.member));
   const { voters } = input.configuration;
-  const missing = voters.filter(
-    (voter) => voter !== input.self && !(alive.has(voter) && input.answers(nodeIdOf(voter))),
-  );
+  const isDown = (member: MemberId): boolean =>
+    member !== input.self && !(alive.has(member) && input.answers(nodeIdOf(member)));
+  const missing = voters.filter(isDown);
   if (voters.length === 0) return waitingWithoutVoters(input);
   const nodes = missing.map(nodeIdOf);
   // Do not advise starting nodes that are already running as members of another cluster.
@@ -60,17 +60,17 @@ export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
     input.aliveOthers().some((other) => other.node === node && isOther(other.clusterId, input.clusterId));
   if (nodes.length > 0 && nodes.every(isElsewhere)) return waitingOnConflict(input);
   const needed = Math.floor(voters.length / 2) + 1 - (voters.length - nodes.length);
-  if (needed <= 0) return waitingForElection(input, nodes.length);
+  if (needed <= 0) return waitingForElection(input, isDown);
   return { reason: 'quorum', nodes, since: input.leaderLostAt, advice: quorumAdvice(input, nodes, needed) };
 }
 
 /**
- * Handles the case where gossip reports enough live voters but there is no leader, which suggests that their Raft
- * messages are blocked, unless the election is waiting for a disk.
+ * Handles the case where gossip reports enough live voters but there is no leader. The election may be waiting for a
+ * disk, the voters may have changed while this node was down, or their Raft messages may be blocked.
  */
-function waitingForElection(input: NodeStateInput, missing: number): Waiting {
+function waitingForElection(input: NodeStateInput, isDown: (member: MemberId) => boolean): Waiting {
   const { configuration, leaderLostAt: since, syncMs = 0, dataDir } = input;
-  const { voters } = configuration;
+  const { voters, votersOutgoing, learners } = configuration;
   const nodes = voters.map(nodeIdOf);
   if (syncMs >= SLOW_SYNC_MS && input.now - since < ELECTION_SYNCS_MAX * syncMs)
     return {
@@ -79,16 +79,26 @@ function waitingForElection(input: NodeStateInput, missing: number): Waiting {
       since,
       advice: `no leader has been elected yet; ${slowDiskAdvice(syncMs, dataDir)}`,
     };
+  const missing = voters.filter(isDown).length;
+  const alive = missing === 0 ? 'all voters' : `${voters.length - missing} of ${voters.length} voters`;
+  const down = [...new Set([...voters, ...votersOutgoing, ...learners].filter(isDown).map(nodeIdOf))];
+  if (down.length > 0) {
+    const advice =
+      `${alive} are alive, but no leader has been elected; start ${formatNodesToStart(down, down.length)} data, ` +
+      'because the nodes that stopped last may have become the only voters; if that does not help, ' +
+      'open the Raft port (TCP, 7947 by default) between the voters';
+    return { reason: 'leader', nodes, since, advice };
+  }
   if (nodes.length === 1) {
     const advice =
       `${nodes[0]}, the only voter, is alive but is not the leader; if this lasts over 10 ` +
       's, check its log, and open its Raft port (TCP, 7947 by default)';
     return { reason: 'leader', nodes, since, advice };
   }
-  const alive = missing === 0 ? 'all voters' : `${voters.length - missing} of ${voters.length} voters`;
   const advice =
     `${alive} are alive, but no leader has been elected; if this lasts over 10 ` +
-    's, open the Raft port (TCP, 7947 by default) between them, and check their logs for a slow disk';
+    's, open the Raft port (TCP, 7947 by default) between them, check their logs for a slow disk, ' +
+    'and start any node that stopped after them';
   return { reason: 'leader', nodes, since, advice };
 }
 

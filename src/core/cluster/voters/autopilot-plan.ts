@@ -440,6 +440,8 @@ function dropLearners(input: AutopilotInput): MembershipChange | undefined {
  */
 function prepareSpares(input: AutopilotInput): MembershipChange | undefined {
   const { voters, learners } = input.configuration;
+  // A stopping leader's successor would have to store the change before it could take over.
+  if (input.retiring.has(input.self)) return undefined;
   // One place stays free for a voter's replacement, or for a node that an operator adds.
   const places = LEARNERS_MAX - 1;
   const reachable = learners.filter((learner) => !input.isUnreachable(learner));

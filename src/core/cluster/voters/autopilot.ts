@@ -11,7 +11,7 @@ import type { Configuration } from '../../../model/log.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { MembershipChange, RaftEvent, RaftOutcome } from '../../raft/messages.ts';
 import type { BaseContext } from '../base-context.ts';
-import { type Done, notify, refusal } from '../effects.ts';
+import { type Done, notify, refusal, warn } from '../effects.ts';
 import type { ClusterCreation } from '../identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRefusal } from '../messages.ts';
 import type { Peers } from '../peers/peers.ts';
@@ -24,6 +24,7 @@ import type { GracefulLeave } from './graceful-leave.ts';
 import { LearnerWatch } from './learner-watch.ts';
 import type { Pauses } from './pauses.ts';
 import { SmallNodes, type SmallNodesContext } from './small-nodes.ts';
+import { SpareSearch } from './spare-search.ts';
 import { planStops, type StoppingVoter } from './stop-plan.ts';
 import { type RespondToStop, StopRequests } from './stop-requests.ts';
 
@@ -84,6 +85,7 @@ export class Autopilot {
   readonly #aliveSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #learners: LearnerWatch = new LearnerWatch();
   readonly #stops: StopRequests = new StopRequests();
+  readonly #spareSearch: SpareSearch = new SpareSearch();
   readonly #smallNodes: SmallNodes;
   #pendingRequests: PendingRequest[] = [];
   #changing: RequestId | undefined;
@@ -208,9 +210,9 @@ export class Autopilot {
   /**
    * Transfers leadership to another voter because this node is stopping. It is called repeatedly until the node is no
    * longer the leader. It first waits to learn which other nodes are also stopping, so that leadership does not pass
-   * from one stopping node to the next.
+   * from one stopping node to the next. `formerLeader` has failed to replace this node, so other voters come first.
    */
-  handOverToStop(now: MonotonicMs, effects: ClusterEffect[]): void {
+  handOverToStop(now: MonotonicMs, effects: ClusterEffect[], formerLeader?: MemberId): void {
     this.#stoppingSince ??= now;
     this.#nextAt = now;
     if (now < this.#stoppingSince + COLLECT_STOPS_MS) return;
@@ -228,7 +230,7 @@ export class Autopilot {
     );
     const avoid = peers.unfit();
     const fit = eligibleVoters.filter((voter) => !avoid.includes(voter));
-    const target = peers.mostPreferred(fit) ?? eligibleVoters[0];
+    const target = peers.mostPreferred(fit.filter((voter) => voter !== formerLeader)) ?? fit[0] ?? eligibleVoters[0];
     if (target !== undefined) {
       replica.step({ kind: 'transferLeader', requestId, target }, now, effects);
       return;
@@ -315,8 +317,18 @@ export class Autopilot {
     if (!replica.hasVoters) return;
     this.#smallNodes.report(effects);
     const change = this.#decideStops(now, effects) ?? this.#nextChange(now);
-    if (change !== undefined) this.#change(change, now, effects);
-    else if (this.#stoppingVoters(now).length === 0) this.#updateRecords(now, effects);
+    if (change !== undefined) return this.#change(change, now, effects);
+    const waiting = this.#stoppingVoters(now).map(({ member }) => member);
+    if (waiting.length === 0) this.#updateRecords(now, effects);
+    if (replica.configuration.learners.length === 0) return;
+    const target = this.#spareSearch.nextLeader(this.#input(now), waiting, replica.raft?.sustainedSyncMs ?? 0);
+    if (target === undefined) return;
+    warn(
+      `a voter must be replaced, but no spare node responds, so this node is transferring leadership to ${nodeIdOf(target)}: ` +
+        'run funkctl check to find the blocked links',
+      effects,
+    );
+    replica.step({ kind: 'transferLeader', requestId: this.#context.nextRequestId(), target }, now, effects);
   }
 
   #updateRecords(now: MonotonicMs, effects: ClusterEffect[]): void {

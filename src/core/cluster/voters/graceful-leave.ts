@@ -41,6 +41,10 @@ const NEEDED_AFTER_MS = 3_000;
 const SLOW_DISK_SYNCS = 3;
 const SLOW_DISK_MS_MAX = 6_000;
 const REPLACEMENT_COMMIT_MS = 3_000;
+/** With syncs this slow, a leader has no time to drain first, and then wait for an election and its replacement. */
+const VERY_SLOW_SYNC_MS = 1_000;
+/** A longer gap between reports of a leader may hide an election. The voters are asked every 250 ms. */
+const LEADER_REPORT_GAP_MS = 1_000;
 
 interface GracefulLeaveContext extends Pick<BaseContext, 'config' | 'router' | 'timing'> {
   readonly gossip: Pick<Gossip, 'leave' | 'publishDrained'>;
@@ -86,6 +90,8 @@ export class GracefulLeave {
   #wasOnlyVoter = false;
   /** The leader that was most recently notified of the stop. */
   #notifiedLeader: MemberId | undefined;
+  /** The period in which other voters have reported a leader that does not respond to this node. */
+  #cutOff: { readonly since: MonotonicMs; readonly until: MonotonicMs } | undefined;
   #leaderlessSince: MonotonicMs | undefined;
   #leaderSince: MonotonicMs | undefined;
   /** Whether a stopping leader, possibly this node, has determined that no node can take shards. */
@@ -164,6 +170,21 @@ export class GracefulLeave {
     this.#keepsVote ||= !this.#canBeReplaced() || this.#hasQuorumWithout(this.#context.ownMember.self);
   }
 
+  /**
+   * Called when a voter has reported that it has a leader. A leader that stays in office without contact with this node
+   * has a quorum without it, so this node can stop, and is replaced after it has left.
+   */
+  onLeaderReported(from: MemberId, now: MonotonicMs): void {
+    const { ownMember, timing } = this.#context;
+    if (!this.#hasWaitedForSpare) return;
+    const before = this.#cutOff;
+    const isInContact = ownMember.replica.isLeader || from === ownMember.replica.raft?.leader;
+    const since = isInContact || before === undefined || now - before.until > LEADER_REPORT_GAP_MS ? now : before.since;
+    this.#cutOff = { since, until: now };
+    if (now - since >= 2 * LEADER_REPORT_GAP_MS + LEADERLESS_ELECTIONS * timing.electionMs)
+      this.#keepsVote ||= this.#hasQuorumWithout(ownMember.self);
+  }
+
   /** Called when the leader is stopping and no node can take this node's shards. */
   onEndDrain(): void {
     if (this.#steps !== undefined) this.#isDrainFutile = true;
@@ -202,6 +223,7 @@ export class GracefulLeave {
     this.#hasWaitedForSpare ||= awaitsSpare && this.phase === 'retiring' && now - this.#startedAt >= NEEDED_AFTER_MS;
     const isBeingReplaced = mustRetire && this.#isBeingReplaced();
     const replacementUntil = this.#startedAt + this.#replacementMs(isBeingReplaced);
+    const isDiskVerySlow = (replica.raft?.sustainedSyncMs ?? 0) >= VERY_SLOW_SYNC_MS;
     const input = {
       hasOthers: this.#hasOthers() && !this.#isDrainFutile,
       mustDrain: (shardingDriver.sharding.isOwner || shardingDriver.sharding.isReleasing) && !keepsShards,
@@ -209,6 +231,7 @@ export class GracefulLeave {
       mustReleaseFirst: keepsShards && !replica.isLeader && replica.raft?.leader !== undefined,
       isDrained: shardingDriver.isDrained,
       mustRetire,
+      mustRetireEarly: awaitsSpare && replica.isLeader && isDiskVerySlow && !this.#hasQuorumWithout(self),
       isHurried: this.#hasLocalVotersOnly(),
       // Transfers to spare nodes load the voters, so a slow election is no reason to give up.
       leaderlessUntil: this.#leaderlessUntil(now, awaitsSpare || isBeingReplaced),
@@ -273,7 +296,10 @@ export class GracefulLeave {
     } else if (step === 'stopServing') shardingDriver.step({ kind: 'stopping' }, now, effects);
     else if (step === 'askToRetire') {
       const leader = replica.raft?.leader;
-      if (replica.isLeader) autopilot.handOverToStop(now, effects);
+      // Only nodes that have a leader respond to `describe`.
+      for (const voter of this.#hasWaitedForSpare ? replica.configuration.voters : [])
+        if (voter !== self) router.send(voter, { kind: 'request', id: requestId, ask: 'describe' }, effects);
+      if (replica.isLeader) autopilot.handOverToStop(now, effects, this.#notifiedLeader);
       else if (leader !== undefined) {
         this.#notifiedLeader = leader;
         // Leaders older than 0.3.0 remove every member that sends `retire`, and ignore `stopping`.

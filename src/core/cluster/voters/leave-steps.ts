@@ -35,6 +35,8 @@ export interface LeaveInput {
   readonly isDrained: boolean;
   /** Whether this node is still the leader, or is waiting for the leader to decide about its vote. */
   readonly mustRetire: boolean;
+  /** Whether retiring takes so long that it must start while the shards are still moving. */
+  readonly mustRetireEarly?: boolean;
   /**
    * Whether the stop should wait only briefly for the leader, because stand-ins would restore the quorum if the stop
    * broke it.
@@ -67,6 +69,7 @@ export class LeaveSteps {
    */
   #mustDrain: boolean | undefined;
   #hasStoppedServing = false;
+  #retiresEarly = false;
 
   constructor(requestId: RequestId, now: MonotonicMs, ackTimeoutMs: MonotonicMs, releaseTimeoutMs = 0) {
     this.requestId = requestId;
@@ -80,7 +83,8 @@ export class LeaveSteps {
 
   nextDeadline(): MonotonicMs {
     const until = Math.min(this.#until, this.#earlyDeadline);
-    return this.#phase === 'retiring' ? Math.min(this.#askAt, until) : until;
+    const isAsking = this.#phase === 'retiring' || (this.#phase === 'draining' && this.#retiresEarly);
+    return isAsking ? Math.min(this.#askAt, until) : until;
   }
 
   /** Returns the steps to perform now, in order. */
@@ -93,6 +97,8 @@ export class LeaveSteps {
       }
       if (input.isMoving === true) this.#handover.onMoving(now);
       this.#until = this.#handover.until;
+      this.#retiresEarly = input.mustRetireEarly === true;
+      if (this.#retiresEarly) this.#askIfDue(input, now, steps);
       if (this.#mustDrain && input.hasOthers && !input.isDrained && this.#hasTime(input, HURRIED_DRAIN_MS, now))
         return steps;
       this.#phase = 'retiring';
@@ -107,13 +113,7 @@ export class LeaveSteps {
         steps.push('stopServing');
       }
       if (input.mustRetire && this.#hasTime(input, HURRIED_RETIRE_MS, now)) {
-        const { earlyRetryAt = this.#askAt } = input;
-        if (earlyRetryAt > this.#askedAt) this.#askAt = Math.min(this.#askAt, earlyRetryAt);
-        if (now >= this.#askAt) {
-          this.#askedAt = now;
-          this.#askAt = now + RETIRE_RETRY_MS;
-          steps.push('askToRetire');
-        }
+        this.#askIfDue(input, now, steps);
         return steps;
       }
       this.#phase = 'leaving';
@@ -124,6 +124,14 @@ export class LeaveSteps {
     }
     if (this.#phase === 'leaving' && now >= this.#until) steps.push('done');
     return steps;
+  }
+
+  #askIfDue({ earlyRetryAt = this.#askAt }: LeaveInput, now: MonotonicMs, steps: LeaveStep[]): void {
+    if (earlyRetryAt > this.#askedAt) this.#askAt = Math.min(this.#askAt, earlyRetryAt);
+    if (now < this.#askAt) return;
+    this.#askedAt = now;
+    this.#askAt = now + RETIRE_RETRY_MS;
+    steps.push('askToRetire');
   }
 
   #hasTime({ isHurried, leaderlessUntil }: LeaveInput, hurriedMs: number, now: MonotonicMs): boolean {
