@@ -28,9 +28,10 @@ export function addDataVerbs(funkctl: Command): void {
   verb(funkctl, 'backup', 'save the replicated state (shard map, keys and values, settings) to a file')
     .summary('save the replicated state to a file')
     .argument('<file>', 'file to create; it must not exist')
-    .action(async (file: string, _options, command) => {
+    .option('--require-leader', 'fail and keep no file if the node has no leader, because its state may be outdated')
+    .action(async (file: string, flags: { readonly requireLeader?: boolean }, command) => {
       const { takeBackup } = await import('./commands/backup.ts');
-      await takeBackup(file, globals(command, BACKUP_TIMEOUT_MS));
+      await takeBackup(file, flags.requireLeader === true, globals(command, BACKUP_TIMEOUT_MS));
     });
 }
 

@@ -22,6 +22,7 @@ const node = new FunkNode(
     deployment: process.env['REVISION'],
     join: 'shop-nodes:7946',
     bootstrapExpect: 3,
+    raiseTokens: true,
     voters: 3,
     minVoters: 3,
     dataDir: '/data',

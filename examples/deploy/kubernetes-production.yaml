@@ -50,7 +50,7 @@ spec:
               args:
                 - |
                   file=/backups/$(date +%F-%H%M%S).backup
-                  funkctl --endpoint membership:7948 --json backup "$file" | grep -q '"leaderId": "..*"'
+                  funkctl --endpoint membership:7948 backup --require-leader "$file"
                   find /backups -maxdepth 1 -name '*.backup' -mtime +7 -delete
               volumeMounts:
                 - { name: backups, mountPath: /backups }

@@ -122,5 +122,11 @@ function toCreationConfig(config: NodeConfig): ClusterConfig['creation'] {
   if (initialClusterState === 'existing') return { isZeroconf: false, isBootstrap: false, expect: 0 };
   // If the initial members are listed, a node that is not among them never creates a cluster.
   const isZeroconf = zeroconf && initialCluster.size === 0;
-  return { isZeroconf, isBootstrap: bootstrap, expect: bootstrapExpect, founders: foundersOf(config) };
+  return {
+    isZeroconf,
+    isBootstrap: bootstrap,
+    expect: bootstrapExpect,
+    founders: foundersOf(config),
+    raisesTokens: config.raiseTokens,
+  };
 }

@@ -15,6 +15,7 @@ const UNSUPPORTED_SEED_OPTIONS: readonly OptionKey[] = [
   'serviceName',
   'bootstrap',
   'bootstrapExpect',
+  'raiseTokens',
   'secure',
   'autoJoin',
   'voters',

@@ -239,6 +239,8 @@ export const SESSIONS: readonly Session[] = [
         page: SERVERS,
         block: 'funknode recover admin',
         before: 'background stop n1 KILL; rm -r .config/funkctl',
+        // This node has no settings file. test/deploy/ runs these lines.
+        replace: { 'sudo sed': '# sudo sed' },
         after: `grep -q ^fnk1- etc/funknode.token && test "$(stat -c %a etc/funknode.token)" = 600`,
         only: { security: 'secured', because: 'it creates credentials' },
       },
@@ -431,6 +433,7 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
   { page: TOUR, block: '$ npm start', because: 'it needs a checkout; test/smoke.test.ts starts such nodes' },
   { page: 'docs/internals/serf-wire.md', block: 'serf message ', because: 'it is a diagram, not a command' },
   { page: 'docs/internals/testing.md', block: '', because: 'it is for developers, and needs a checkout' },
+  { page: 'docs/guides/backup-restore.md', block: 'unshare', because: 'test/e2e/rehearsal.test.ts runs it' },
   { page: 'docs/guides/workers.md', block: 'pm2 start', because: 'test/install/pm2.test.ts runs these commands' },
   {
     page: 'docs/guides/kubernetes.md',

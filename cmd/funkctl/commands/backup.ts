@@ -1,6 +1,8 @@
 /** `funkctl backup`: saves one node's copy of the replicated state to a checksummed file. */
+import { rm } from 'node:fs/promises';
 import { type BackupFile, storeBackup } from '../../../src/offline.ts';
 import { withNode } from '../connection.ts';
+import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
 
@@ -8,9 +10,16 @@ const NO_LEADER =
   'this node had no leader, so the backup may be missing the latest changes, and a restore would lose them. ' +
   'Take another one when the cluster has a leader, and keep older backups until then.';
 
-export async function takeBackup(file: string, options: GlobalOptions): Promise<void> {
+export async function takeBackup(file: string, requiresLeader: boolean, options: GlobalOptions): Promise<void> {
   const signal = AbortSignal.timeout(options.timeoutMs);
   const backup = await withNode(options, (client) => storeBackup(file, client.backup({ signal })));
+  if (backup.ledBy === '' && requiresLeader) {
+    await rm(file);
+    throw new ExitError(
+      EXIT_REFUSED,
+      `node ${printable(backup.takenBy)} has no leader, so no backup was saved: try another node, or omit --require-leader to save a state that may be outdated`,
+    );
+  }
   if (backup.ledBy === '') printNotice(`Warning: ${NO_LEADER}`);
   if (options.json) return printJson(summarizeBackup(backup, file));
   const { index, term } = backup.meta.lastLog;

@@ -21,6 +21,7 @@ export interface FoundingValues {
   readonly replacementTimeout: number | undefined;
   readonly bootstrap: boolean;
   readonly bootstrapExpect: number | undefined;
+  readonly raiseTokens: boolean;
 }
 
 /** The library options that correspond to {@link FoundingValues}. */
@@ -72,6 +73,11 @@ export interface FoundingOptions {
    * every voter, to the total number of voters. Default: none.
    */
   readonly bootstrapExpect?: number | undefined;
+  /**
+   * Whether a new cluster derives its first fencing tokens from the current time instead of starting at 1, so that they
+   * exceed those of a cluster that it replaces. Set it on every voter. Default: false.
+   */
+  readonly raiseTokens?: boolean | undefined;
 }
 
 const NODE_ID = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
@@ -142,6 +148,11 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
     expected: 'a whole number from 1 to 1000',
     valueName: 'count',
     fallback: 'not set',
+  }),
+  raiseTokens: switchOption(false, {
+    group: 'Discovery',
+    text: "derive a new cluster's first fencing tokens from the current time instead of starting at 1, so that they keep rising if the cluster loses all data and is created again. Set it on every voter",
+    isAdvanced: true,
   }),
 };
 
@@ -243,6 +254,10 @@ export function foundingProblems(
   const [founders, state] = [placeOf('initialCluster'), placeOf('initialClusterState')];
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
     problems.push(`${placeOf('useStandaloneEtcd')}: requires the etcd URLs: set ${placeOf('etcdEndpoints')}`);
+  if (values.raiseTokens && values.zeroconf)
+    problems.push(
+      `${placeOf('raiseTokens')} and ${placeOf('zeroconf')} cannot be used together, because clusters that form separately could not merge their tokens: use ${placeOf('join')}`,
+    );
   if ((values.minVoters ?? 0) > values.voters)
     problems.push(
       `${placeOf('minVoters')}: ${values.minVoters} is more than ${placeOf('voters')}, which is ${values.voters}`,

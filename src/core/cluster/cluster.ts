@@ -530,9 +530,10 @@ export class Cluster {
         );
         return;
       case 'snapshotInstalled':
-        replica.onSnapshotInstalled(input.meta, now, effects);
+        if (!clusterJoin.finishCreation(now, effects)) replica.onSnapshotInstalled(input.meta, now, effects);
         return;
       case 'installRefused':
+        if (clusterJoin.isCreating) return this.#onStorage({ ...input, kind: 'persistFailed' }, now, effects);
         replica.onInstallRefused(now, effects);
         warn(
           `failed to write the leader's snapshot to ${folder} (${input.reason}): this node lags behind until ` +

@@ -180,7 +180,12 @@ export class Kv {
 
   /** Whether the store is still in its initial state, with no requests applied. */
   get isUntouched(): boolean {
-    return this.#timeMs === 0 && this.#keys.revision === FIRST_REVISION;
+    return this.isUntouchedAt(FIRST_REVISION);
+  }
+
+  /** The same for a store that started at `revision`. */
+  isUntouchedAt(revision: number): boolean {
+    return this.#timeMs === 0 && this.#keys.revision === revision;
   }
 
   /** Returns how long the least recently used session has been idle at `nowMs`, or 0 if there are no sessions. */

@@ -53,10 +53,10 @@ async function startPlain(servers: Servers): Promise<void> {
 async function startSecured(servers: Servers): Promise<void> {
   const [first, ...others] = servers;
   const plain = settings('bootstrap-expect: 5').replace(/^bootstrap-expect.*\n/mu, '');
-  await first.write(SETTINGS, plain.replace(/^join.*/mu, 'secure: true'));
+  await first.write(SETTINGS, plain);
   await first.run(guideBlock(SERVERS, 'token create'));
   await joinWithToken(servers);
-  await first.write(SETTINGS, plain);
+  assert.doesNotMatch(await first.run(`cat ${SETTINGS}`), /secure/u);
   await onEach(others, `sudo rm ${TOKEN}`);
 }
 
@@ -191,7 +191,7 @@ for (const kind of ['plain', 'secured'] as const)
       const [first, ...others] = servers;
       await stopWithBackup(servers);
       const rejoin = guideCode(BACKUPS, 'recover rejoin /var');
-      await first.run(`${rejoin}\n${guideBlock(BACKUPS, 'funknode restore')}`);
+      await first.run(`${rejoin}\n${guideBlock(BACKUPS, 'restore cluster.backup')}`);
       await onEach(others, `${rejoin}\nsudo systemctl start funknode`);
       await assertRestored(servers);
     });
@@ -202,9 +202,9 @@ for (const kind of ['plain', 'secured'] as const)
         const [first] = servers;
         await stopWithBackup(servers);
         await onEach(servers, 'sudo rm -r /var/lib/funknode');
-        await first.run(`sudo sed -i 's/^join.*/secure: true/' ${SETTINGS}`);
-        await first.run(guideBlock(BACKUPS, 'funknode restore'));
-        await first.run(guideBlock(SERVERS, 'token create'));
+        await first.run(`sudo sed -i '1i secure: true' ${SETTINGS}`);
+        await first.run(guideBlock(BACKUPS, 'restore cluster.backup'));
+        await first.run(guideBlock(SERVERS, 'token create').replace(/^sudo sed.*\n/gmu, ''));
         await joinWithToken(servers);
         await assertRestored(servers);
       });

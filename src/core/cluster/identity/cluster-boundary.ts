@@ -211,7 +211,7 @@ export class ClusterBoundary implements ClusterRelations {
     const { config, ownMember, startCheck } = this.#context;
     const { replica, size, shardingDriver } = ownMember;
     if (!startCheck.isOver) return 'ranked';
-    const hasKeys = this.#recovered?.hasKeys === true || !replica.state.kv.isUntouched;
+    const hasKeys = this.#recovered?.hasKeys === true || !replica.state.isStoreUnused;
     const hasData = hasKeys || shardingDriver.sharding.settings.version > 0;
     const { votersMin } = size;
     // A first start can split. With mDNS, all nodes on the network that share a name are meant to be one cluster.

@@ -47,6 +47,8 @@ export interface CreationMode {
   readonly expect: number;
   /** The nodes in `--initial-cluster`. A majority of them must be present to create the cluster. */
   readonly founders?: readonly NodeId[];
+  /** Set by `--raise-tokens`. */
+  readonly raisesTokens?: boolean;
 }
 
 export interface CreationInput {

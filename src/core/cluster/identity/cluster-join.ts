@@ -24,7 +24,9 @@ import type { ClusterEffect } from '../messages.ts';
 import type { Peer } from '../peers/peers.ts';
 import type { ConsensusEffect } from '../replica/consensus.ts';
 import { EpochLift } from '../replica/epoch-lift.ts';
+import { raisedLog } from '../replica/recovered-state.ts';
 import type { NewCluster } from '../replica/replicated-state.ts';
+import { FLOOR_TIME_MAX_MS, floorsAt } from '../replica/token-floor.ts';
 import { logOfNewCluster, mintBoot, mintClusterId } from './cluster-creation.ts';
 import { isOnlyVoter } from './cluster-identity.ts';
 import { conflictAdvice } from './conflict-advice.ts';
@@ -194,7 +196,11 @@ export class ClusterJoin {
       notify({ kind: 'clusterJoined', clusterId }, effects);
       return;
     }
-    const { hardState, entries } = pending.log;
+    const { hardState, entries, snapshot } = pending.log;
+    if (snapshot !== undefined) {
+      effects.push({ kind: 'installSnapshot', meta: snapshot.meta, bytes: snapshot.bytes.slice() });
+      return;
+    }
     effects.push({
       kind: 'persist',
       batch: { batchSeq: CREATION_BATCH, underTerm: hardState.term, hardState, entries },
@@ -205,8 +211,13 @@ export class ClusterJoin {
    * Returns true if the batch held the first entries of a new cluster, in which case Raft did not request the write.
    */
   onPersisted(batchSeq: number, now: MonotonicMs, effects: ClusterEffect[]): boolean {
+    return batchSeq === CREATION_BATCH && this.finishCreation(now, effects);
+  }
+
+  /** Opens the new cluster's log, which has become durable. Returns false if this node is not creating a cluster. */
+  finishCreation(now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const pending = this.#pending;
-    if (batchSeq !== CREATION_BATCH || pending?.log === undefined) return false;
+    if (pending?.log === undefined) return false;
     this.#pending = undefined;
     notify({ kind: 'clusterFounded', clusterId: pending.clusterId }, effects);
     this.#context.ownMember.hash.onCreated(effects);
@@ -287,9 +298,17 @@ export class ClusterJoin {
   }
 
   #create(now: MonotonicMs, effects: ClusterEffect[]): void {
-    const log = logOfNewCluster(this.#context.ownMember.self, this.#creationRecord(now));
+    const { raisesTokens = false } = this.#context.config.creation;
+    const creation = this.#creationRecord(now);
+    if (raisesTokens && (floorsAt(creation.createdMs).term === 0 || creation.createdMs > FLOOR_TIME_MAX_MS)) {
+      const reason =
+        "--raise-tokens needs the current time, but this machine's clock is wrong: set it, and start again";
+      effects.push({ kind: 'stop', reason, exitCode: 78 });
+      return;
+    }
+    const log = logOfNewCluster(this.#context.ownMember.self, creation);
     const clusterId = mintClusterId(this.#context.random);
-    this.#pending = { clusterId, log };
+    this.#pending = { clusterId, log: raisesTokens ? raisedLog(log, clusterId) : log };
     effects.push({ kind: 'identify', clusterId });
   }
 

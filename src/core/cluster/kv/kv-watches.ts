@@ -107,7 +107,7 @@ export class KvWatches {
    */
   #beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { kv, replica } = this.#context.ownMember;
-    if (replica.state.kv.keepsHistory || replica.state.kv.isUntouched) return;
+    if (replica.state.kv.keepsHistory || replica.state.isStoreUnused) return;
     this.#historyAt = now + HISTORY_RETRY_MS;
     kv.beginHistory(now, effects);
   }

@@ -98,7 +98,7 @@ export class StoreSpace {
     const { replica } = this.#context.ownMember;
     const { kv } = replica.state;
     const mayPropose = replica.isLeader && replica.raft?.isReady === true && replica.yieldsTo === undefined;
-    if (now >= this.#reviewAt && !kv.isUntouched) this.#review(mayPropose, now, effects);
+    if (now >= this.#reviewAt && !replica.state.isStoreUnused) this.#review(mayPropose, now, effects);
     if (!kv.keepsHistory) return;
     const store = kv.position;
     this.#schedule.observe(store, now);

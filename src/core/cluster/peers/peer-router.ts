@@ -39,7 +39,7 @@ const ANSWERING_MAX = 64;
 interface PeerRouterContext extends Pick<BaseContext, 'hasChanged' | 'hasOnlyStoreTraffic' | 'timing'> {
   readonly clusterIdentity: Pick<ClusterIdentity, 'abandonedCluster'>;
   readonly clusterJoin: Pick<ClusterJoin, 'bind' | 'onAnswer'>;
-  readonly gracefulLeave: Pick<GracefulLeave, 'onEndDrain' | 'onRetired' | 'onVoteKept'>;
+  readonly gracefulLeave: Pick<GracefulLeave, 'onEndDrain' | 'onLeaderReported' | 'onRetired' | 'onVoteKept'>;
   readonly livenessWatch: Pick<LivenessWatch, 'onHeardFrom'>;
   readonly ownMember: {
     readonly autopilot: Pick<Autopilot, 'onStopRequest'>;
@@ -169,6 +169,8 @@ export class PeerRouter {
   }
 
   #onResponse(from: MemberId, answer: PeerResponse, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (answer.kind === 'description' && answer.clusterId === this.#context.ownMember.replica.clusterId)
+      this.#context.gracefulLeave.onLeaderReported(from, now);
     if (answer.kind === 'done') this.#context.gracefulLeave.onRetired(from, now, effects);
     else if (answer.kind === 'voteKept') this.#context.gracefulLeave.onVoteKept(from);
     else if (answer.kind === 'shardHold') this.#context.shardHolds.onAnswer(from, answer, now);
@@ -192,7 +194,7 @@ export class PeerRouter {
       if (replica.knownLeader(self, now).leader === undefined) return;
       const voters = replica.configuration.voters.length;
       respond(
-        { kind: 'description', clusterId: replica.clusterId, voters, isEmpty: replica.state.kv.isUntouched },
+        { kind: 'description', clusterId: replica.clusterId, voters, isEmpty: replica.state.isStoreUnused },
         effects,
       );
     } else if (request.ask === 'claim') {

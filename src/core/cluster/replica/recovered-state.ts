@@ -86,6 +86,16 @@ export function forcedState(
   return { ...found, base, image: state.image(map.image()), revision: state.kv.revision, floorNeededMs };
 }
 
+/** Turns a new cluster's first entries into a snapshot whose counters start at the floors for its creation time. */
+export function raisedLog(log: RecoveredLog, clusterId: ClusterId): RecoveredLog {
+  const { state, map } = replay(log);
+  const { index, term, revision } = floorsAt(state.creation?.createdMs ?? 0);
+  state.kv.jump(revision - state.kv.revision, index);
+  const meta = { clusterId, lastLog: { index, term }, configuration: state.configuration, configurationIndex: index };
+  const snapshot = { meta, bytes: state.image(map.image()) };
+  return { ...log, hardState: { term, vote: null }, snapshot, entries: [], commitHint: index };
+}
+
 /**
  * Returns the state in a stopped node's log, including entries that are not known to be committed. Returns undefined if
  * the node never belonged to a cluster.

@@ -27,6 +27,7 @@ import { decodeKvBatch } from '../../../wire/kv/batch.ts';
 import { decodeConfiguration } from '../../../wire/raft/entry.ts';
 import { isNumberRecord } from './number-records.ts';
 import { pausesAfter, readPauses, writePauses } from './pause-records.ts';
+import { floorsAt } from './token-floor.ts';
 
 /**
  * The image format without sections. It is used whenever the state does not need any sections, so that older versions
@@ -135,6 +136,11 @@ export class ReplicatedState {
 
   get creation(): CreationRecord | undefined {
     return this.#creation;
+  }
+
+  /** Whether the store is as it was when the cluster was created, with or without `--raise-tokens`. */
+  get isStoreUnused(): boolean {
+    return this.kv.isUntouched || this.kv.isUntouchedAt(floorsAt(this.#creation?.createdMs ?? 0).revision);
   }
 
   /** The cluster's hash. It is valid once {@link creation} is defined. */
