@@ -69,6 +69,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
     {
       getAdvertisedHost: () => config().endpoints.serf.advertise.host,
       onSecured: identity && onSecured,
+      ignoresProbes: () => gossipKeys().length > 0 || config().label !== '',
       admit: host.connections.gate('gossip'),
     },
   );

@@ -110,6 +110,11 @@ async function httpKind(at: Endpoint): Promise<PortKind | undefined> {
   return answer.includes('"ready":') && answer.includes('"state":') ? 'http' : 'HTTP';
 }
 
+/** Returns true if a connection's first bytes are one of the plaintext requests of {@link portKindAt}. */
+export function isPortProbe(bytes: Buffer): boolean {
+  return bytes.equals(PING) || /^(?:PRI \*|GET \/readyz) HTTP\//.test(bytes.toString('latin1', 0, 20));
+}
+
 /** Like {@link portKindAt}, but recognizes only unencrypted gossip. */
 export async function gossipKind(at: Endpoint): Promise<PortKind | undefined> {
   return (await probePort(at, PING))[0] === ACK ? 'gossip' : undefined;

@@ -6,7 +6,7 @@ import { type Endpoint, isLoopback } from '../../model/endpoint.ts';
 import type { StreamId } from '../../model/ids.ts';
 import { peekFirstBytes, isHandshake } from '../tls/secure-accept.ts';
 import { TcpListener } from './tcp-listener.ts';
-import { gossipKind, PORT_NAMES, portKindAt } from './port-kind.ts';
+import { gossipKind, isPortProbe, PORT_NAMES, portKindAt } from './port-kind.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** memberlist's TCP timeout (LAN profile). An exchange that makes no progress for this long is aborted. */
@@ -41,6 +41,11 @@ export interface StreamOptions {
    * this port.
    */
   readonly onSecured?: ((socket: Socket) => void) | undefined;
+  /**
+   * Returns true if gossip needs a key or a label. Port probes have neither, and a correctly configured peer sends them
+   * when this node was still starting, so they are closed without being reported as dropped gossip.
+   */
+  readonly ignoresProbes?: (() => boolean) | undefined;
 }
 
 export class TcpStreams implements AsyncDisposable {
@@ -55,10 +60,12 @@ export class TcpStreams implements AsyncDisposable {
   #activeProbes = 0;
   readonly #advertisedHost: () => string;
   readonly #onSecured: StreamOptions['onSecured'];
+  readonly #ignoresProbes: StreamOptions['ignoresProbes'];
 
   private constructor(events: StreamEvents, options: StreamOptions) {
     this.#advertisedHost = options.getAdvertisedHost ?? (() => this.#listener.local.host);
     this.#onSecured = options.onSecured;
+    this.#ignoresProbes = options.ignoresProbes;
     this.#events = events;
     this.#listener = new TcpListener({ admit: options.admit, accept: (socket) => this.#onConnection(socket) });
   }
@@ -187,7 +194,10 @@ export class TcpStreams implements AsyncDisposable {
       socket.destroy();
     });
     socket.on('data', (bytes) => {
-      isHttp ||= to !== undefined && socket.bytesRead === bytes.length && bytes.toString('latin1', 0, 5) === 'HTTP/';
+      const isFirst = socket.bytesRead === bytes.length;
+      if (to === undefined && isFirst && isPortProbe(bytes) && this.#ignoresProbes?.() === true)
+        this.#onClosed(stream, socket, undefined);
+      isHttp ||= to !== undefined && isFirst && bytes.toString('latin1', 0, 5) === 'HTTP/';
       if (!isHttp && this.#sockets.get(stream) === socket) this.#events.bytes(stream, plainBytes(bytes));
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
