@@ -36,11 +36,15 @@ export function checkClock(options: ClockCheckOptions): () => void {
   };
   const again = (afterMs: number): NodeJS.Timeout =>
     setTimeout(() => {
-      timer = again(CHECK_INTERVAL_MS);
-      void runCheck();
+      void runCheck().finally(() => {
+        if (timer !== undefined) timer = again(CHECK_INTERVAL_MS);
+      });
     }, afterMs).unref();
-  let timer = again(options.firstMs ?? FIRST_CHECK_DELAY_MS);
-  return () => clearTimeout(timer);
+  let timer: NodeJS.Timeout | undefined = again(options.firstMs ?? FIRST_CHECK_DELAY_MS);
+  return () => {
+    clearTimeout(timer);
+    timer = undefined;
+  };
 }
 
 /** Returns a warning if most of the other nodes agree on a different time, and undefined otherwise. */

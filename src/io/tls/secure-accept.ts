@@ -205,9 +205,12 @@ function kindOf({ identity }: CertificateOwner): string {
 
 /** Closes the socket at `endsAt`, which is in Unix milliseconds. */
 function closeAt(socket: Socket, endsAt: number): void {
-  const leftMs = endsAt - Date.now();
-  const wait = (): void => (leftMs > TIMER_MS_MAX ? closeAt(socket, endsAt) : void socket.destroy());
-  const timer = setTimeout(wait, Math.min(leftMs, TIMER_MS_MAX)).unref();
+  let timer: NodeJS.Timeout;
+  const wait = (): void => {
+    const leftMs = endsAt - Date.now();
+    timer = setTimeout(leftMs > TIMER_MS_MAX ? wait : () => socket.destroy(), Math.min(leftMs, TIMER_MS_MAX)).unref();
+  };
+  wait();
   socket.once('close', () => clearTimeout(timer));
 }
 
