@@ -3,9 +3,9 @@
  * a leader, and must not accept a removed node until then.
  */
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { writeDurably } from '../../io/storage/durable-files.ts';
+import { makeDirectoryDurablySync, writeDurably } from '../../io/storage/durable-files.ts';
 import { hasCode } from '../../io/platform/system-error.ts';
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
 import type { AuthView, ShutOutNode } from '../../model/auth.ts';
@@ -93,6 +93,8 @@ export class RevocationList {
     if (path === undefined) return;
     // The writes run in order, and skip a list that has been replaced in the meantime.
     this.#writing = this.#writing
+      // Nothing else creates the data directory of a non-voter that has a certificate from the operator's CA.
+      .then(() => makeDirectoryDurablySync(dirname(path)))
       .then(() => (this.#saved === next ? writeDurably(path, `${text}\n`) : undefined))
       .catch((error: unknown) => this.#warn('write', error));
   }
