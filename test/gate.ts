@@ -23,6 +23,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'core/cluster/kv/lease-clock',
   'core/cluster/kv/kv-service',
   'node/security/secured-node',
+  'node/security/revocation-year',
   'servers/console/token-login',
   'core/raft/simulation',
   'core/serf/coordinates',

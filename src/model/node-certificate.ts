@@ -15,16 +15,28 @@ export interface AnnouncedCertificate {
   readonly id: string | undefined;
   /** An auth revision at which the certificate was not revoked, or 0. Only voters announce one. */
   readonly validAt: number;
+  /** The expiry time in Unix milliseconds. It is 0 if the node has the built-in CA's key, and before version 0.6.0. */
+  readonly expiresAt: number;
 }
 
 export function announcedCertificate(tags: ReadonlyMap<string, string>): AnnouncedCertificate {
-  const [id, validAt] = tags.get(TAG_CERTIFICATE_ID)?.split('.') ?? [];
-  return { name: tags.get(TAG_CERTIFICATE), id, validAt: Number(validAt) || 0 };
+  const [id, validAt, expiry] = tags.get(TAG_CERTIFICATE_ID)?.split('.') ?? [];
+  return { name: tags.get(TAG_CERTIFICATE), id, validAt: Number(validAt) || 0, expiresAt: parseTime(expiry) };
 }
 
 /** Returns the value of {@link TAG_CERTIFICATE_ID}. */
-export function certificateIdTag(id: string, validAt: number): string {
+export function certificateIdTag(id: string, validAt: number, expiresAt: number): string {
+  if (expiresAt > 0) return `${id}.${validAt || ''}.${formatTime(expiresAt)}`;
   return validAt === 0 ? id : `${id}.${validAt}`;
+}
+
+/** Formats a time compactly, because tags and record IDs have size limits. */
+function formatTime(unixMs: number): string {
+  return Math.ceil(unixMs / 1_000).toString(36);
+}
+
+function parseTime(text = ''): number {
+  return /^[0-9a-z]{1,8}$/.test(text) ? Number.parseInt(text, 36) * 1_000 : 0;
 }
 
 /** Returns true if two members have, or may have, the same certificate from the operator's CA. */
@@ -37,9 +49,8 @@ export function mayShareCertificate(one: AnnouncedCertificate, other: AnnouncedC
  * Whether the remaining members use a removed node's key:
  *
  * - `own`: They do not, so the key is revoked.
- * - `shared`: They do. The key is valid while one of them announces it, and becomes `own` when all have replaced it.
- * - `pending`: They may be about to, because they share a certificate that is being renewed. The key is valid while one
- *   of them announces it.
+ * - `shared`: They do, so the key is valid.
+ * - `pending`: They may, so the key is suspended. It is rejected until one of them announces it, and is then `shared`.
  */
 export type Sharing = 'own' | 'shared' | 'pending';
 
@@ -48,10 +59,7 @@ export interface RevokedCertificate {
   readonly node: NodeId;
   /** The member ID, or an empty string if it is unknown. This member's announcements no longer count. */
   readonly member: string;
-  /**
-   * The digest of the common name. It is empty if other members have certificates with the same name and other keys.
-   * Unless the key is `shared`, the record also applies to renewed certificates with this name.
-   */
+  /** The digest of the common name, which is suspended too. It is empty once another member has had that name. */
   readonly name: string;
   /**
    * The digest of the public key, or an empty string if it is unknown. With the built-in CA, it is a revision, and the
@@ -61,6 +69,11 @@ export interface RevokedCertificate {
   readonly sharing: Sharing;
   /** See `Removal.by`. */
   readonly by: string;
+  /**
+   * The certificate's expiry time in Unix milliseconds, or 0 if it is unknown. If the key is unknown, this is the
+   * expiry time of the certificate that took over the name, and the record applies to those that expire earlier.
+   */
+  readonly expiresAt: number;
 }
 
 export interface StoredRevocation extends RevokedCertificate {
@@ -77,8 +90,16 @@ const RECORD_FIELDS = /^(\S+) (\S*) (\S*) (\S*) (own|shared|pending) (.*)$/s;
  * Returns the change that records a revocation. It is encoded as the removal of a nonexistent node, so that every
  * version can store it. Older versions ignore it.
  */
-export function revocationChange({ node, member, name, key, sharing, by }: RevokedCertificate): AuthChange {
-  const suffix = crc32c(utf8(member || node)).toString(16);
+export function revocationChange({
+  node,
+  member,
+  name,
+  key,
+  sharing,
+  by,
+  expiresAt,
+}: RevokedCertificate): Extract<AuthChange, { kind: 'shutOutNode' }> {
+  const suffix = crc32c(utf8(member || node)).toString(16) + (expiresAt > 0 ? `.${formatTime(expiresAt)}` : '');
   return {
     kind: 'shutOutNode',
     node: `${RECORD_PREFIX}${key || name}.${suffix}` as NodeId,
@@ -92,6 +113,7 @@ export function storedRevocations(shutOut: readonly ShutOutNode[]): StoredRevoca
     const fields = record.startsWith(RECORD_PREFIX) ? RECORD_FIELDS.exec(text) : null;
     if (fields === null) return [];
     const [, node = '', member = '', name = '', key = '', sharing, by = ''] = fields;
-    return { record, before, node: node as NodeId, member, name, key, sharing: sharing as Sharing, by };
+    const expiresAt = parseTime(record.split('.')[3]);
+    return { record, before, node: node as NodeId, member, name, key, sharing: sharing as Sharing, by, expiresAt };
   });
 }

@@ -29,6 +29,6 @@ export function sharedCertificateText(node: string, sharers: readonly string[]):
   const more = sharers.length > SHARERS_MAX ? ` and ${sharers.length - SHARERS_MAX} more` : '';
   return (
     `the removed node ${node} shares its certificate with ${sharers.slice(0, SHARERS_MAX).join(', ')}${more}, so it ` +
-    'keeps its access while one of them uses that certificate: give them a certificate with a new key'
+    `keeps its access: give them a certificate with a new key, and then run "funkctl node rm ${shellOperand(node)}" again`
   );
 }

@@ -14,7 +14,7 @@ import {
   TAG_SERVICE_NAME,
   TAG_WEIGHT,
 } from '../model/tags.ts';
-import { keyDigest, nameDigest, parseCertificate } from '../io/tls/node-certificates.ts';
+import { expiryOf, keyDigest, nameDigest, parseCertificate } from '../io/tls/node-certificates.ts';
 import { identityIn } from '../io/tls/secure-names.ts';
 import { certificateIdTag } from '../model/node-certificate.ts';
 
@@ -49,7 +49,9 @@ export function ownTags(
 /** Returns the tags that announce the node's certificate. See `AnnouncedCertificate`. */
 export function certificateTags({ certificate: pem, domain }: TlsMaterial, validAt: number): Map<string, string> {
   const certificate = parseCertificate(pem);
-  const id = domain === undefined ? keyDigest(certificate) : String(identityIn(certificate, domain)?.since ?? 0);
-  const tags = new Map([[TAG_CERTIFICATE_ID, certificateIdTag(id, validAt)]]);
+  const named = domain === undefined ? undefined : identityIn(certificate, domain);
+  const id = domain === undefined ? keyDigest(certificate) : String(named?.since ?? 0);
+  const expiresAt = named?.kind === 'node' && named.role === 'voter' ? 0 : expiryOf(certificate);
+  const tags = new Map([[TAG_CERTIFICATE_ID, certificateIdTag(id, validAt, expiresAt)]]);
   return domain === undefined ? tags.set(TAG_CERTIFICATE, nameDigest(certificate.subject?.CN)) : tags;
 }

@@ -52,7 +52,7 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
 
       await admin.removeNode('n2');
       await first.stop();
-      await assert.rejects(admin.addNode('n2'), /no live gossip member/);
+      if (kind === 'the built-in CA') await assert.rejects(admin.addNode('n2'), /no live gossip member/);
       cluster.logged.length = 0;
       const second = await cluster.restart(first);
       await until(() => cluster.logged.some((text) => text.includes('n2 was removed from the cluster by root')));
@@ -123,7 +123,7 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
   });
 
 describe('with an own CA', OPTIONS, () => {
-  it('nodes that share the removed node’s certificate keep working, until they replace it', async () => {
+  it('nodes that share the removed node’s certificate keep working, and a second removal revokes it once they have replaced it', async () => {
     await using cluster = new SecuredCluster('an own CA');
     const n1 = await cluster.create();
     const shared = cluster.filesOf(n1);
@@ -140,11 +140,12 @@ describe('with an own CA', OPTIONS, () => {
     const next = cluster.newFiles('n1');
     install(next, own);
     await n2.reload();
-    await untilServedBy([], n1, certificateOf(n2));
     const retired = cluster.newFiles('n1');
     install(shared, retired);
     install(next, shared);
     await Promise.all([n1.reload(), n3.reload()]);
+    await until(() => new Set(n1.members.map(({ tags }) => tags.get('fn.cert')?.split('.')[0])).size === 1);
+    await (await cluster.admin(n1)).removeNode('n2');
     for (const node of [n1, n3]) await untilServedBy([], node, certificate);
     await untilServedBy(ALL, n1, certificateOf(n3));
     await until(() => readFileSync(join(n1.dataDir as string, 'REVOKED'), 'utf8').includes(' own '));

@@ -26,6 +26,11 @@ export function keyDigest({ raw }: PresentedCertificate): string {
   return digest(new X509Certificate(raw).publicKey.export({ type: 'spki', format: 'der' }));
 }
 
+/** Returns the expiry time in Unix milliseconds. */
+export function expiryOf({ raw }: PresentedCertificate): number {
+  return Date.parse(new X509Certificate(raw).validTo);
+}
+
 function digest(content: string | Uint8Array): string {
   return createHash('sha256').update(content).digest('base64url').slice(0, DIGEST_LENGTH);
 }

@@ -21,6 +21,7 @@ import type { MemberView } from '../../model/node-view.ts';
 import type { Removal } from '../../model/removal.ts';
 import { TAG_CLUSTER_ID, TAG_PLAIN } from '../../model/tags.ts';
 import {
+  expiryOf,
   isForServers,
   isFromPeerCaOnly,
   keyDigest,
@@ -35,7 +36,7 @@ import type { CertificateOwner, TlsMaterial } from './tls-identity.ts';
 
 export type AnnouncingMember = Pick<MemberView, 'name' | 'status' | 'tags' | 'raft' | 'memberId' | 'isRemoved'>;
 
-interface Announcement extends AnnouncedCertificate {
+interface Announcement extends Omit<AnnouncedCertificate, 'expiresAt'> {
   readonly member: string | undefined;
   /** Whether the member is running, or is in the Raft group and therefore expected to return. */
   readonly isPresent: boolean;
@@ -52,6 +53,8 @@ interface Candidate {
   readonly name: string;
   /** See `AnnouncedCertificate.id`. */
   readonly id: string;
+  /** The expiry time of a node's certificate from the operator's CA, in Unix milliseconds. */
+  readonly expiresAt?: number;
 }
 
 /** The maximum number of cached candidates. The cache is emptied when it is full. */
@@ -151,19 +154,17 @@ export class PeerRegistry {
     return record && { node: record.node, by: record.by };
   }
 
-  /**
-   * A certificate with a removed node's key is revoked, unless the remaining members use it. Any other certificate
-   * with its name is accepted only while a remaining member announces it, as a replacement with the same name does.
-   */
-  #revokes({ name, key, sharing }: StoredRevocation, candidate: Candidate): boolean {
+  /** An announcement ends a suspension at once, because the leader may need that member to update the record. */
+  #revokes({ name, key, sharing, expiresAt }: StoredRevocation, candidate: Candidate): boolean {
     const hasKey = key === candidate.id;
-    if (!hasKey && (name !== candidate.name || (sharing === 'shared' && key !== ''))) return false;
-    const announcers = this.#byName.get(candidate.name) ?? [];
+    if (sharing === 'shared' || (!hasKey && name !== candidate.name)) return false;
+    const present = this.#byName.get(candidate.name)?.filter(({ isPresent }) => isPresent) ?? [];
     // A node cannot become a voter with a revoked key, so a voter that announces one has switched to it.
-    if (hasKey && sharing === 'own') return !announcers.some(({ id, isVoter }) => isVoter && id === key);
-    if (this.#hasOldMember) return false;
-    // A member without a data directory leaves a failed member with the same key behind at every restart.
-    return !announcers.some(({ id = candidate.id, isPresent }) => id === candidate.id && (isPresent || !hasKey));
+    if (hasKey && sharing === 'own') return !present.some(({ id, isVoter }) => isVoter && id === key);
+    if (this.#hasOldMember || present.some(({ id = candidate.id }) => id === candidate.id)) return false;
+    if (key === '') return expiresAt === 0 || (candidate.expiresAt ?? 0) < expiresAt;
+    // A member that has taken over the name uses a renewed key before its announcement arrives.
+    return hasKey || present.every(({ id }) => id === key && sharing === 'own');
   }
 
   #index(): void {
@@ -208,6 +209,7 @@ export class PeerRegistry {
       user: mayBeUser ? { kind: 'user', domain: NO_DOMAIN, user: commonName } : undefined,
       name: nameDigest(given),
       id: mayBeNode ? keyDigest(certificate) : '',
+      expiresAt: mayBeNode ? expiryOf(certificate) : 0,
     };
   }
 }

@@ -34,7 +34,7 @@ import { certificateTags } from '../own-tags.ts';
 import { NodeRevocation } from './node-revocation.ts';
 import { RevocationList } from './revocation-list.ts';
 
-/** The interval at which the leader looks for removed nodes whose certificates are still valid. */
+/** The interval at which the leader updates the revocation records. */
 const REVOCATION_CHECK_MS = 5_000;
 
 const NO_KEY_ACCESS =
@@ -115,7 +115,14 @@ export class SecuredNode implements AsyncDisposable {
   followCluster(handle: LocalNodeHandle, loop: NodeLoop, store: StoreAccess): void {
     const { identity } = this;
     const isExcluded = (node: NodeId): boolean => loop.cluster.isRemoved(node);
-    const revocation = new NodeRevocation({ handle, store, identity, isExcluded, logger: this.#logger });
+    const revocation = new NodeRevocation({
+      handle,
+      store,
+      identity,
+      isExcluded,
+      logger: this.#logger,
+      now: this.#now,
+    });
     handle.wrapMembershipChanges(revocation);
     store.onAuthChange(() => this.#revoked.onApplied(store.auth));
     let isScheduled = false;
@@ -136,7 +143,7 @@ export class SecuredNode implements AsyncDisposable {
       updateMembers();
       this.#announce();
       revocation.update().catch((error: unknown) => {
-        this.#logger.log('warn', 'security', { text: `failed to revoke a removed node's access: ${String(error)}` });
+        this.#logger.log('warn', 'security', { text: `failed to update the revocation records: ${String(error)}` });
       });
     }, REVOCATION_CHECK_MS).unref();
   }

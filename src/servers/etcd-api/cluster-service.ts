@@ -4,6 +4,7 @@
  */
 import type { Member, ResponseHeader } from '../../gen/etcd-messages.ts';
 import type { NodeId } from '../../model/ids.ts';
+import { announcedCertificate, storedRevocations } from '../../model/node-certificate.ts';
 import { EtcdError } from './etcd-error.ts';
 import { leaderMethod } from './leader-relay.ts';
 import { type GroupMember, memberOf, membersOf, nodeAt } from './members.ts';
@@ -31,6 +32,14 @@ export function clusterService(context: ServiceContext): Service {
     if (member === undefined) throw new EtcdError('notFound', 'etcdserver: member not found');
     return member;
   };
+  const hasRevokedKey = (node: NodeId | undefined): boolean => {
+    const { name, id } = announcedCertificate(
+      handle.view().members.find((one) => one.name === node)?.tags ?? new Map(),
+    );
+    return (
+      name !== undefined && storedRevocations(store.auth.shutOut).some((one) => one.key === id && one.sharing === 'own')
+    );
+  };
   const refuse = (reason: string): never => {
     throw new EtcdError('failedPrecondition', `etcdserver: ${reason}`);
   };
@@ -46,13 +55,20 @@ export function clusterService(context: ServiceContext): Service {
       if (isLearner) refuse('start a non-voting node with --role non-voter; it does not need to be added');
       const view = handle.view();
       const node: NodeId | undefined = nodeAt(view, wanted);
-      if (membersOf(view, identity).some((member) => member.node === node)) refuse('Peer URLs already exists');
+      // A node that starts with a revoked key becomes a learner, but cannot receive the log until it is added.
+      const isMember = membersOf(view, identity).some((member) => member.node === node);
+      if (isMember && !hasRevokedKey(node)) refuse('Peer URLs already exists');
       if (node === undefined) {
         const advice = 'start the node with --join and the address of a member, and it will be added automatically';
         return refuse(`no known node has the address ${peerURLs.join(', ')}: ${advice}`);
       }
       await handle.addNode(node);
-      return { ...reply(), member: known(etcdIdOf(node)) };
+      const [ID, current] = [etcdIdOf(node), reply()];
+      const added = current.members.find((member) => member.ID === ID);
+      if (added !== undefined) return { ...current, member: added };
+      // As in etcd, a member that has not started yet has no name.
+      const member = { ID, name: '', isLearner: false, peerURLs, clientURLs: [] };
+      return { ...current, members: [...current.members, member], member };
     }),
 
     ...leaderMethod('/etcdserverpb.Cluster/MemberRemove', context, async ({ ID }) => {

@@ -31,7 +31,8 @@ export function memberOf(view: NodeView, id: string, identity?: TlsIdentity): Gr
 
 /** Returns the node that advertises one of these peer endpoints in gossip, whether or not it is in the Raft group. */
 export function nodeAt({ members }: NodeView, endpoints: readonly string[]): NodeId | undefined {
-  const found = members.find(({ tags }) => endpoints.includes(tags.get(TAG_EP_RAFT) ?? ''));
+  const matching = members.filter(({ tags }) => endpoints.includes(tags.get(TAG_EP_RAFT) ?? ''));
+  const found = matching.find(({ status, isRemoved }) => status === 'alive' || isRemoved === true) ?? matching[0];
   return found !== undefined && isNodeId(found.name) ? found.name : undefined;
 }
 
