@@ -98,7 +98,7 @@ export function mergeState(
     const lamportTime = slot?.lamportTime ?? 0;
     for (const event of slot?.events ?? []) {
       // A push/pull does not carry the coalesce flag, and Serf assumes false.
-      if (userEvents.onEvent(lamportTime, event))
+      if (userEvents.onEvent(lamportTime, event) === 'new')
         options.deliverEvent({ kind: 'userEvent', lamportTime, ...event, coalesce: false });
     }
   }

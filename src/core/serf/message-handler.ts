@@ -1,13 +1,20 @@
 /** Handles individual Serf messages, and Serf's part of a push/pull (serf-wire.md 13, 14). */
 import { unreachable } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
-import { decodeSerfMessage, encodeSerfMessage, type UserEvent } from '../../wire/serf/messages.ts';
+import {
+  decodeSerfMessage,
+  encodeSerfMessage,
+  QUERY_FLAG_NO_BROADCAST,
+  type UserEvent,
+} from '../../wire/serf/messages.ts';
 import { decodePushPull, encodePushPull } from '../../wire/serf/push-pull.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
 import type { PendingQueries } from './pending-queries.ts';
 import type { Broadcasts } from './broadcasts.ts';
 import { type ExchangeDependencies, localState, mergeState, restoreTimes } from './exchange.ts';
 import type { SendDirect } from './query-handler.ts';
+
+const TOO_OLD_REPORT_INTERVAL_MS = 60_000;
 
 export interface MessageHandlerHost extends ExchangeDependencies {
   readonly selfName: string;
@@ -16,10 +23,12 @@ export interface MessageHandlerHost extends ExchangeDependencies {
   /** Returns true if this node is not leaving, in which case a leave intent for it is wrong. */
   isStaying(): boolean;
   deliverEvent(event: UserEvent): void;
+  reportTooOld(buffer: 'event' | 'query'): void;
 }
 
 export class MessageHandler {
   readonly #host: MessageHandlerHost;
+  readonly #reportedAt = { event: Number.NEGATIVE_INFINITY, query: Number.NEGATIVE_INFINITY };
 
   constructor(host: MessageHandlerHost) {
     this.#host = host;
@@ -40,15 +49,20 @@ export class MessageHandler {
         if (verdict === 'news') broadcasts.add('intent', bytes);
         return true;
       }
-      case 'userEvent':
-        if (userEvents.onEvent(message.lamportTime, message)) {
-          broadcasts.add('event', bytes);
-          this.#host.deliverEvent(message);
-        }
+      case 'userEvent': {
+        const result = userEvents.onEvent(message.lamportTime, message);
+        if (result === 'tooOld') this.#onTooOld('event', now);
+        if (result !== 'new') return true;
+        broadcasts.add('event', bytes);
+        this.#host.deliverEvent(message);
         return true;
-      case 'query':
-        if (queries.onQuery(message, now, send)) broadcasts.add('query', bytes);
+      }
+      case 'query': {
+        const result = queries.onQuery(message, now, send);
+        if (result === 'tooOld') this.#onTooOld('query', now);
+        if (result === 'new' && (message.flags & QUERY_FLAG_NO_BROADCAST) === 0) broadcasts.add('query', bytes);
         return true;
+      }
       case 'queryResponse':
         // A duplicate or late response is not an error.
         pendingQueries.onResponse(message);
@@ -89,5 +103,11 @@ export class MessageHandler {
     const lamportTime = memberRecords.clock.time;
     memberRecords.onJoinIntent(node, lamportTime, now);
     broadcasts.add('intent', encodeSerfMessage({ kind: 'joinIntent', lamportTime, node }));
+  }
+
+  #onTooOld(buffer: 'event' | 'query', now: MonotonicMs): void {
+    if (now - this.#reportedAt[buffer] < TOO_OLD_REPORT_INTERVAL_MS) return;
+    this.#reportedAt[buffer] = now;
+    this.#host.reportTooOld(buffer);
   }
 }

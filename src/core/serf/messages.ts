@@ -146,4 +146,6 @@ export type SerfEvent =
    * number of reports suppressed since the last one.
    */
   | { readonly kind: 'tagsMissing'; readonly node: string; readonly reason: string; readonly unwarned: number }
+  /** A user event or query was dropped, because it is older than the buffer that detects duplicates. */
+  | { readonly kind: 'tooOld'; readonly buffer: 'event' | 'query' }
   | { readonly kind: 'dropped'; readonly reason: string; readonly from: Endpoint | undefined };

@@ -19,7 +19,6 @@ import {
   decodeSerfMessage,
   encodeSerfMessage,
   QUERY_FLAG_ACK,
-  QUERY_FLAG_NO_BROADCAST,
   type Query,
   type QueryResponse,
   type Relay,
@@ -30,7 +29,7 @@ import type { SerfConfig } from './config.ts';
 import type { KeyQueryHandler } from './key-query-handler.ts';
 import { LamportClock } from './lamport-clock.ts';
 import type { MemberRecord, MemberRecords } from './member-records.ts';
-import { RecentRing } from './recent-ring.ts';
+import { RecentRing, type RememberResult } from './recent-ring.ts';
 import { compilePattern } from '../../base/pattern.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
@@ -105,13 +104,14 @@ export class QueryHandler {
     this.#recent = new RecentRing<number>(limits, (a, b) => a === b);
   }
 
-  /** Returns true if the query is new and allows rebroadcasting, regardless of whether its filters match this node. */
-  onQuery(query: Query, now: MonotonicMs, send: SendDirect): boolean {
+  /** Answers the query if it is new and its filters match this node. */
+  onQuery(query: Query, now: MonotonicMs, send: SendDirect): RememberResult {
     this.clock.witness(query.lamportTime);
-    if (this.#recent.remember(query.lamportTime, this.clock.time, query.id) !== 'new') return false;
+    const result = this.#recent.remember(query.lamportTime, this.clock.time, query.id);
+    if (result !== 'new') return result;
     const self = this.#memberRecords.get(this.#config.swim.name);
     if (self !== undefined && matchesFilters(query.filters ?? [], self)) this.#answer(query, now, send);
-    return (query.flags & QUERY_FLAG_NO_BROADCAST) === 0;
+    return result;
   }
 
   /** Ignores queries with an earlier Lamport time from now on. */

@@ -30,14 +30,14 @@ export class RecentRing<Item> {
     this.#slots = new Array<undefined>(limits.times).fill(undefined);
   }
 
-  /** Treats items before `time` as `tooOld` from now on. */
+  /** Treats items before `time` as `seen` from now on. */
   forgetBefore(time: number): void {
     this.#minTime = Math.max(this.#minTime, time);
   }
 
   /** Remembers `item` if it is new. `clock` is the clock's time after it has witnessed `lamportTime`. */
   remember(lamportTime: number, clock: number, item: Item): RememberResult {
-    if (lamportTime < this.#minTime) return 'tooOld';
+    if (lamportTime < this.#minTime) return 'seen';
     if (clock > this.#limits.times && lamportTime < clock - this.#limits.times) return 'tooOld';
     const at = lamportTime % this.#limits.times;
     const slot = this.#slots[at];

@@ -395,6 +395,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       broadcasts: this.#broadcasts,
       isStaying: () => this.#leaveStages.stage === 'staying',
       deliverEvent: (event) => this.#requests.deliverEvent(event),
+      reportTooOld: (buffer) => this.#notify({ kind: 'tooOld', buffer }),
     });
   }
 

@@ -4,7 +4,7 @@ import { encodeSerfMessage, type UserEvent } from '../../wire/serf/messages.ts';
 import type { EventSlot, RecentEvent } from '../../wire/serf/push-pull.ts';
 import type { SerfConfig } from './config.ts';
 import { LamportClock } from './lamport-clock.ts';
-import { RecentRing } from './recent-ring.ts';
+import { RecentRing, type RememberResult } from './recent-ring.ts';
 
 export class UserEvents {
   readonly clock: LamportClock = new LamportClock();
@@ -17,14 +17,14 @@ export class UserEvents {
     this.#recent = new RecentRing<RecentEvent>(limits, isSameEvent);
   }
 
-  /** Returns true if the event is new and should be rebroadcast. */
-  onEvent(lamportTime: number, event: RecentEvent): boolean {
+  /** Returns `new` if the event should be delivered and rebroadcast. */
+  onEvent(lamportTime: number, event: RecentEvent): RememberResult | 'tooLarge' {
     this.clock.witness(lamportTime);
     const size = utf8(event.name).length + (event.payload?.length ?? 0);
-    if (size > this.#config.userEventBytesMax) return false;
+    if (size > this.#config.userEventBytesMax) return 'tooLarge';
     // Copy the payload, because the ring outlives the packet.
     const kept = { name: event.name, payload: event.payload?.slice() };
-    return this.#recent.remember(lamportTime, this.clock.time, kept) === 'new';
+    return this.#recent.remember(lamportTime, this.clock.time, kept);
   }
 
   /** Creates a local event and marks it as seen. Returns an error message if the event is rejected. */

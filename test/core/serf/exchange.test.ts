@@ -164,12 +164,12 @@ describe('a Serf push/pull', () => {
     assert.equal(eager.userEvents.slots().length, 2);
     eager.merge(state);
     assert.deepEqual(eager.told, ['deploy@3', 'deploy@4'], 'the application hears of each, once');
-    assert.equal(eager.userEvents.onEvent(4, { name: 'deploy', payload: undefined }), false);
+    assert.equal(eager.userEvents.onEvent(4, { name: 'deploy', payload: undefined }), 'seen');
     const late = side();
     late.merge(state, { skipOldEvents: true });
     assert.equal(late.userEvents.slots().length, 0);
     assert.deepEqual(late.told, []);
-    assert.equal(late.userEvents.onEvent(5, { name: 'deploy', payload: undefined }), true);
+    assert.equal(late.userEvents.onEvent(5, { name: 'deploy', payload: undefined }), 'new');
   });
 });
 

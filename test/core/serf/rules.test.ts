@@ -49,6 +49,20 @@ function answersTo(node: BenchNode, asked: Query): QueryResponse[] {
   return node.sent.flatMap(({ message }) => (message.kind === 'queryResponse' ? [message] : []));
 }
 
+describe('an event or query that is older than its buffer', () => {
+  it('is reported once for a burst, unlike a duplicate', () => {
+    const event = { kind: 'userEvent', name: 'e', payload: undefined, coalesce: false } as const;
+    for (const message of [event, query()]) {
+      const node = withPeer();
+      const reports = (): number => node.kinds().filter((kind) => kind === 'tooOld').length;
+      for (const lamportTime of [1_000, 1_000, 900]) node.hear({ ...message, lamportTime });
+      assert.equal(reports(), 0);
+      for (const lamportTime of [10, 11, 12]) node.hear({ ...message, lamportTime });
+      assert.equal(reports(), 1);
+    }
+  });
+});
+
 describe('Lamport clocks', () => {
   it('14.1: start at 1 and stay ahead of every time that they have witnessed', () => {
     const clock = new LamportClock();
@@ -267,7 +281,7 @@ describe('incoming user events', () => {
       ['new', 'seen', 'full', 'new', 'tooOld'],
     );
     ring.forgetBefore(9);
-    assert.equal(ring.remember(8, 9, 'd'), 'tooOld');
+    assert.equal(ring.remember(8, 9, 'd'), 'seen');
     ring.check();
   });
 });

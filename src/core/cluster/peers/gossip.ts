@@ -277,6 +277,12 @@ export class Gossip {
         warn(`failed to fetch the full set of tags for node ${event.node}: ${event.reason}${more}`, effects);
         return;
       }
+      case 'tooOld':
+        warn(
+          `dropped a gossip ${event.buffer} that is too old, so this node may have missed it: send fewer at once, or raise --${event.buffer}-buffer on all nodes`,
+          effects,
+        );
+        return;
       case 'keyringNotSaved':
         warn(`the keyring changed, but the keyring file could not be written: ${event.reason}`, effects);
         return;
