@@ -3,11 +3,15 @@ import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:chil
 import { win32 } from 'node:path';
 import { ignoring } from './system-error.ts';
 
+/** With these variables, a command could report to systemd in the node's name (sd_notify(3)). */
+const WITHOUT_SYSTEMD = { NOTIFY_SOCKET: undefined, WATCHDOG_USEC: undefined, WATCHDOG_PID: undefined };
+
 /** Starts a command in a shell. Like `spawn`, it throws or emits `error` if the shell cannot be started. */
 export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 'stdio'>): ChildProcess {
   if (process.platform === 'win32') return spawn(command, { ...options, shell: true, windowsHide: true });
+  const env = { ...(options.env ?? process.env), ...WITHOUT_SYSTEMD };
   // The shell leads a new process group, so that its children can be killed with it.
-  return spawn('/bin/sh', ['-c', command], { ...options, detached: true });
+  return spawn('/bin/sh', ['-c', command], { ...options, env, detached: true });
 }
 
 /**
