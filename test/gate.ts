@@ -90,6 +90,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/resize',
   'e2e/shard-hash',
   'client/host-names',
+  'e2e/home-cluster',
   'e2e/secured',
   'e2e/backup',
   'entities/real-nodes',

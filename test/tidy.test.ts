@@ -32,7 +32,7 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   api: 'base model gen io',
   'servers/access': 'base model io api',
   'servers/console': 'base model io api',
-  'servers/discovery': 'base model api',
+  'servers/discovery': 'base model io api',
   'servers/etcd-api': 'base model wire gen io api',
   'servers/events': 'base model io api',
   'servers/management': 'base model wire gen io api',

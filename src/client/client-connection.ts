@@ -1,5 +1,6 @@
 /** A management client's connection. The channel is replaced when the credentials are renewed or a call times out. */
 import { type ChannelOptions, type Client, connectivityState } from '@grpc/grpc-js';
+import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
 import { loadProtos, type Protos } from '../api/management/protos.ts';
@@ -7,15 +8,22 @@ import { TimedOutError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
+import { identifyNode } from './node-identity.ts';
+
+/** These calls show why a node has not joined its cluster. */
+const DIAGNOSTICS: readonly string[] = ['/funk.v1.Node/GetStatus', '/funk.v1.Node/ListMembers'];
 
 export class ClientConnection {
   readonly timeoutMs: number;
   readonly #at: Endpoint;
   readonly #credentials: CurrentCredentials;
   readonly #options: ChannelOptions;
+  readonly #home: HomeCluster;
+  readonly #ownsHome: boolean;
   #cachedClient: { readonly client: Client; readonly version: unknown } | undefined;
   #isClosed = false;
 
+  /** A client that opens one connection after another passes its `home`, and closes that itself. */
   constructor(
     at: Endpoint,
     {
@@ -26,11 +34,15 @@ export class ClientConnection {
       readonly credentials: ClusterCredentials | undefined;
       readonly timeoutMs: number;
     },
+    home?: HomeCluster,
   ) {
     this.#at = at;
     this.#credentials = new CurrentCredentials(credentials);
     this.timeoutMs = timeoutMs;
     this.#options = options;
+    const identify = identifyNode(() => this.credentials);
+    this.#home = home ?? new HomeCluster({ endpoints: () => [at], identify, diagnostics: DIAGNOSTICS });
+    this.#ownsHome = home === undefined;
   }
 
   get address(): string {
@@ -51,7 +63,7 @@ export class ClientConnection {
     const { version } = connect;
     const held = this.#cachedClient;
     if (held !== undefined && (held.version === version || this.#isClosed)) return held.client;
-    const client = grpcClient(connect, grpcTarget(this.#at), this.#options);
+    const client = grpcClient(connect, grpcTarget(this.#at), this.#options, this.#home);
     if (this.#isClosed) client.close();
     this.#cachedClient = { client, version };
     // The old client closes after its pending calls finish.
@@ -85,6 +97,7 @@ export class ClientConnection {
 
   close(): void {
     this.#isClosed = true;
+    if (this.#ownsHome) this.#home.close();
     this.#cachedClient?.client.close();
   }
 }

@@ -6,11 +6,15 @@
 import { backoffMs } from '../base/backoff.ts';
 import { Listeners } from '../base/listeners.ts';
 import { type Random, shuffle } from '../base/random.ts';
+import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { namedEndpoint } from '../io/host-names.ts';
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
+import { parseEndpoint } from '../model/endpoint.ts';
 import type { ClusterCredentials } from './client-options.ts';
-import { connectManagement, type ManagementClient } from './client.ts';
+import { ManagementClient, managementEndpoint } from './client.ts';
 import { CallRefusedError, WrongClusterError } from './client-errors.ts';
+import { openConnection } from './management-calls.ts';
+import { identifyNode } from './node-identity.ts';
 import { WatchedCluster } from './watched-cluster.ts';
 
 export interface ClusterWatchOptions {
@@ -63,6 +67,7 @@ const KNOWN_MAX = 1_000;
 
 export class ClusterWatch implements ClusterSource {
   readonly #options: ClusterWatchOptions;
+  readonly #home: HomeCluster;
   readonly #listeners: Listeners = new Listeners();
   /**
    * The management addresses of members that were alive when last seen. Members that have a shard map are preferred.
@@ -80,6 +85,13 @@ export class ClusterWatch implements ClusterSource {
 
   constructor(options: ClusterWatchOptions) {
     this.#options = options;
+    this.#home = new HomeCluster({
+      endpoints: () => options.contacts().flatMap((contact) => parseEndpoint(contact) ?? []),
+      identify: identifyNode(
+        () => options.credentials?.(),
+        () => this.#clusterName,
+      ),
+    });
   }
 
   /** Starts watching in the background. */
@@ -90,6 +102,7 @@ export class ClusterWatch implements ClusterSource {
   /** Stops the watch and closes its connection. The last known state remains readable. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#home.close();
     this.#watchAborter?.abort();
     this.#cancelBackOff();
     this.#listeners.clear();
@@ -114,6 +127,10 @@ export class ClusterWatch implements ClusterSource {
 
   stats(): ClusterWatchStats {
     return { watched: this.#watched, lastError: this.#lastError, watches: this.#watches };
+  }
+
+  get #clusterName(): string | undefined {
+    return this.#options.clusterName ?? this.#state?.clusterName;
   }
 
   async #run(): Promise<void> {
@@ -171,17 +188,19 @@ export class ClusterWatch implements ClusterSource {
     const aborter = new AbortController();
     const { signal } = aborter;
     this.#watchAborter = aborter;
+    this.#home.rejection = undefined;
     let client: ManagementClient | undefined;
     const cluster = new WatchedCluster();
     const timers = new WatchTimers((error) => aborter.abort(error));
     try {
       const credentials = this.#options.credentials?.();
-      client = await connectManagement(address, {
+      const options = {
         connectTimeoutMs: CONNECT_TIMEOUT_MS,
         keepalive: KEEPALIVE,
         signal,
         ...(credentials && { credentials }),
-      });
+      };
+      client = new ManagementClient(await openConnection(managementEndpoint(address), options, this.#home));
       timers.expectSync(address);
       for await (const change of client.watch({ signal })) {
         cluster.take(change);
@@ -192,7 +211,7 @@ export class ClusterWatch implements ClusterSource {
         timers.onStatus({ isUseless: isUseless(cluster), hasOthers: this.#known.some((one) => one !== address) });
       }
     } catch (error) {
-      if (!this.#isClosed) this.#lastError = error as Error;
+      if (!this.#isClosed) this.#lastError = this.#home.rejection ?? (error as Error);
     } finally {
       timers.clear();
       client?.close();
@@ -208,7 +227,10 @@ export class ClusterWatch implements ClusterSource {
   }
 
   #publish(cluster: WatchedCluster): void {
+    const before = this.#state?.clusterId;
     this.#state = cluster.picture(this.#state);
+    // The watched node takes the reader along if its cluster merges into another.
+    if (this.#state?.clusterId !== before) this.#home.id = this.#state?.clusterId ?? this.#home.id;
     const alive = cluster.members.filter((member) => member.serfState === 'alive' && member.managementAddress !== '');
     const keepsMap = alive.filter((member) => member.kind === 'voter' || member.kind === 'non-voter');
     // Seeds and service nodes have the member list, but not the shard map.
@@ -225,7 +247,7 @@ export class ClusterWatch implements ClusterSource {
   }
 
   #checkCluster({ status }: WatchedCluster): void {
-    const wanted = this.#options.clusterName ?? this.#state?.clusterName;
+    const wanted = this.#clusterName;
     if (status === undefined || wanted === undefined || status.clusterName === wanted) return;
     throw new WrongClusterError(`${status.nodeId} belongs to cluster "${status.clusterName}", not "${wanted}"`);
   }

@@ -3,7 +3,13 @@
  * loop turn share a message. If the stream breaks or the node does not respond, the client moves on to the next node.
  * Pending requests then fail, although their writes may have taken effect.
  */
-import { type Client, type ClientDuplexStream, type StatusObject, status as Status } from '@grpc/grpc-js';
+import {
+  type Client,
+  type ClientDuplexStream,
+  connectivityState,
+  type StatusObject,
+  status as Status,
+} from '@grpc/grpc-js';
 import { checkCall, optional } from '../base/arguments.ts';
 import type { KvAsk as AskMessage } from '../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest } from '../gen/funk/v1/KvExchangeRequest.ts';
@@ -14,7 +20,7 @@ import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } 
 import type { KvRequest } from '../model/kv.ts';
 import { abortable } from '../api/abortable.ts';
 import { KvClient, type KvTryOptions } from '../api/kv/kv-client.ts';
-import { kvErrorFromCode, type KvDone } from '../api/kv/kv-errors.ts';
+import { BusyError, kvErrorFromCode, type KvDone, SessionExpiredError } from '../api/kv/kv-errors.ts';
 import { statusOf } from '../io/grpc-status.ts';
 import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
@@ -22,6 +28,8 @@ import { type ClusterCredentials, authorizationMetadata } from './client-options
 import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
+import { identifyNode } from './node-identity.ts';
+import { HomeCluster } from '../io/channels/home-cluster.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { KV_CHANNEL_OPTIONS, REQUEST_BYTES_MAX } from '../api/management/grpc-options.ts';
 import { fromKvResponseMessage } from '../api/management/kv-replies.ts';
@@ -62,21 +70,70 @@ interface Connection {
 class KvStream implements Disposable {
   readonly #endpoints: readonly Endpoint[];
   readonly #method: Protos['kv']['Exchange'];
+  /**
+   * The cluster's ID for each session that the caller knows by a local number. A recreated cluster issues the same IDs
+   * to other clients, so they are forgotten when the cluster is replaced.
+   */
+  readonly #sessions: Map<number, number> = new Map();
+  #lastSession = 0;
   #at = 0;
   #lastId = 0;
   #connection: Connection | undefined;
   #isClosed = false;
 
   readonly #credentials: CurrentCredentials;
+  readonly #home: HomeCluster;
 
   /** The connection is opened on the first request. */
   constructor(endpoints: readonly Endpoint[], credentials: ClusterCredentials | undefined) {
     this.#endpoints = endpoints;
     this.#credentials = new CurrentCredentials(credentials);
+    this.#home = new HomeCluster({
+      endpoints: () => endpoints,
+      identify: identifyNode(() => this.#credentials.value),
+      onReplaced: () => this.#onReplaced(),
+    });
     this.#method = loadProtos().kv.Exchange;
   }
 
-  ask(request: KvRequest, { timeoutMs, leaderWaitMs, signal }: KvTryOptions): Promise<KvDone> {
+  ask(request: KvRequest, options: KvTryOptions): Promise<KvDone> {
+    if (request.kind === 'openSession') return this.#openSession(options);
+    if (request.kind === 'closeSession')
+      return this.#inSession(request.session, (session) => ({ ...request, session }), options);
+    if (request.kind === 'read' || request.session === undefined) return this.#send(request, options);
+    const mark = request.session;
+    return this.#inSession(mark.session, (session) => ({ ...request, session: { ...mark, session } }), options);
+  }
+
+  async #openSession(options: KvTryOptions): Promise<KvDone> {
+    const done = await this.#send({ kind: 'openSession' }, options);
+    if (done.result.kind !== 'session') return done;
+    this.#lastSession += 1;
+    this.#sessions.set(this.#lastSession, done.result.session);
+    return { ...done, result: { kind: 'session', session: this.#lastSession } };
+  }
+
+  async #inSession(local: number, request: (session: number) => KvRequest, options: KvTryOptions): Promise<KvDone> {
+    const session = this.#sessions.get(local);
+    if (session === undefined) throw new SessionExpiredError('the session has expired, or its cluster was replaced');
+    try {
+      return await this.#send(request(session), options);
+    } catch (error) {
+      if (error instanceof SessionExpiredError) this.#sessions.delete(local);
+      throw error;
+    }
+  }
+
+  #onReplaced(): void {
+    this.#sessions.clear();
+    if (this.#connection === undefined) return;
+    const why = 'the cluster was replaced';
+    // Requests that are still waiting for their connection have not been sent, so they can be retried.
+    const isUnsent = this.#connection.client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING;
+    this.#abandon(this.#connection, why, isUnsent ? new BusyError(why) : undefined);
+  }
+
+  #send(request: KvRequest, { timeoutMs, leaderWaitMs, signal }: KvTryOptions): Promise<KvDone> {
     return abortable(signal, (resolve, reject) => {
       if (this.#isClosed) throw new UnreachableError('the client is closed');
       const connection = this.#connected();
@@ -99,6 +156,7 @@ class KvStream implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isClosed = true;
+    this.#home.close();
     if (this.#connection !== undefined) this.#abandon(this.#connection, 'the client is closed');
   }
 
@@ -106,7 +164,7 @@ class KvStream implements Disposable {
     if (this.#connection !== undefined) return this.#connection;
     const at = this.#endpoints[this.#at % this.#endpoints.length] as Endpoint;
     const address = formatEndpoint(at);
-    const client = grpcClient(this.#credentials.connect, `dns:///${address}`, KV_CHANNEL_OPTIONS);
+    const client = grpcClient(this.#credentials.connect, `dns:///${address}`, KV_CHANNEL_OPTIONS, this.#home);
     const { path, requestSerialize, responseDeserialize } = this.#method;
     const stream: Stream = client.makeBidiStreamRequest(
       path,
@@ -143,7 +201,7 @@ class KvStream implements Disposable {
   }
 
   /** Abandons the connection, so that the next request goes to the next node. */
-  #abandon(connection: Connection, why: string, refusal?: CallRefusedError): void {
+  #abandon(connection: Connection, why: string, refusal?: Error): void {
     if (this.#connection === connection) {
       this.#connection = undefined;
       this.#at += 1;

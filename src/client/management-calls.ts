@@ -1,5 +1,6 @@
 /** The gRPC side of the management client: connecting, reading streams, and converting errors. */
 import { type ClientDuplexStream, status as grpcStatus } from '@grpc/grpc-js';
+import type { HomeCluster } from '../io/channels/home-cluster.ts';
 import { deadlineIn, earlierDeadline } from '../io/deadlines.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import { connected, ConnectionFailedError } from '../api/management/channel-ready.ts';
@@ -12,15 +13,15 @@ import { CallRefusedError, TimedOutError, UnreachableError } from './client-erro
 import { type ConnectOptions, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 
-export async function openConnection(endpoint: Endpoint, options: ConnectOptions): Promise<ClientConnection> {
+export async function openConnection(
+  endpoint: Endpoint,
+  options: ConnectOptions,
+  home?: HomeCluster,
+): Promise<ClientConnection> {
   options.signal?.throwIfAborted();
   const { credentials, timeoutMs = 10_000 } = options;
-  const connection = new ClientConnection(endpoint, {
-    ...CHANNEL_OPTIONS,
-    ...(options.keepalive && keepaliveOptions(options.keepalive)),
-    credentials,
-    timeoutMs,
-  });
+  const channelOptions = { ...CHANNEL_OPTIONS, ...(options.keepalive && keepaliveOptions(options.keepalive)) };
+  const connection = new ClientConnection(endpoint, { ...channelOptions, credentials, timeoutMs }, home);
   const deadline = earlierDeadline(deadlineIn(timeoutMs), deadlineIn(options.connectTimeoutMs ?? 3_000));
   const onAbort = (): void => connection.close();
   options.signal?.addEventListener('abort', onAbort, { once: true });

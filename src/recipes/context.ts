@@ -62,6 +62,7 @@ export class Context {
   constructor(parts: ContextDependencies) {
     this.#deps = parts;
     this.store = parts.store;
+    this.store.onReplaced = () => this.#session?.onStoreReplaced();
   }
 
   /** A signal that is aborted when the `Coordination` is closed. */

@@ -10,6 +10,7 @@ import { fetchPresentedNode } from '../io/tls/presented-authority.ts';
 import type { EtcdConnection } from '../io/etcd-client/etcd-connection.ts';
 import { type EtcdMember, EtcdMembers } from '../io/etcd-client/etcd-members.ts';
 import { type EtcdFailure, OLD_TOKEN } from '../io/etcd-client/etcd-failures.ts';
+import { identifyEtcd } from '../io/etcd-client/etcd-identity.ts';
 import {
   type CallResult,
   callEtcd,
@@ -37,11 +38,6 @@ const BACKOFF_MS = 50;
 const BACKOFF_MS_MAX = 1_000;
 const TLS_PROBE_MS = 2_000;
 const TLS_PROBE_EVERY_MS = 10_000;
-/**
- * A response from a different cluster is accepted if all endpoints agree on that cluster, as they do after a restore,
- * or if the known cluster has not responded for this long.
- */
-const CLUSTER_SWITCH_AFTER_MS = 30_000;
 
 export interface EtcdCallOptions {
   /** How long the request is retried while it makes no progress. */
@@ -84,6 +80,7 @@ interface OpenConnection {
 export class EtcdCalls {
   readonly #find: () => ResolvedSource;
   readonly #onMoved: () => void;
+  readonly #onReplaced: () => void;
   readonly #progress: EtcdProgress = new EtcdProgress();
   readonly #hedges: RetryBudget = new RetryBudget(HEDGES_BURST);
   readonly #retries: RetryBudget = new RetryBudget(RETRIES_BURST);
@@ -93,17 +90,16 @@ export class EtcdCalls {
   #advice: { readonly text: Promise<string>; readonly at: number } | undefined;
   #adviceText = '';
   #token: string | undefined;
-  #cluster: string | undefined;
-  #lastResponseAt = 0;
-  /** The cluster ID in each endpoint's most recent response. */
-  readonly #clusters: WeakMap<EtcdMember, string> = new WeakMap();
+  #hasResponded = false;
   #isClosed = false;
 
   /**
    * `find` resolves the store's address. It is called on the first request, and again on the next request if it throws.
-   * `onMoved` is called when the client switches to a different endpoint.
+   * `onMoved` is called when the client switches to a different endpoint, and `onReplaced` when it follows its
+   * endpoints to another cluster.
    */
-  constructor(find: () => ResolvedSource, onMoved: () => void) {
+  constructor(find: () => ResolvedSource, onMoved: () => void, onReplaced: () => void) {
+    this.#onReplaced = onReplaced;
     this.#find = find;
     this.#onMoved = onMoved;
   }
@@ -125,7 +121,7 @@ export class EtcdCalls {
 
   get silence(): Silence {
     const { ms, reason } = this.#progress.silence;
-    return { ms, reason: reason === undefined || this.#cluster !== undefined ? reason : reason + this.#adviceText };
+    return { ms, reason: reason === undefined || this.#hasResponded ? reason : reason + this.#adviceText };
   }
 
   /** Returns the endpoint that is currently in use. */
@@ -161,7 +157,7 @@ export class EtcdCalls {
       if (answer.reason.includes(TIMED_OUT.reason)) call.stallMsMax *= 2;
       const isInBudget = call.traffic === 'urgent' || this.#retries.spend();
       const pauseMs = isInBudget ? backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX) : BACKOFF_MS_MAX;
-      const advice = this.#cluster === undefined && !this.#isClosed ? this.#adviseTls(address, answer.reason) : '';
+      const advice = !this.#hasResponded && !this.#isClosed ? this.#adviseTls(address, answer.reason) : '';
       if (this.#isClosed || performance.now() + pauseMs >= call.until) {
         const why = `no response: ${answer.reason}${await advice}`;
         throw isWrite && call.doubtful > 0 ? new OutcomeUnknownError(why) : new UnreachableError(why);
@@ -203,8 +199,10 @@ export class EtcdCalls {
     const opened = await this.#open();
     const address = this.#isClosed ? opened.address : this.#find();
     if (address.endpoints[0] === opened.address.endpoints[0]) return;
+    const { id } = opened.members.home;
     opened.members[Symbol.dispose]();
     opened.members = this.#membersOf(address, opened.credentials);
+    opened.members.home.id = id;
     opened.address = address;
     this.#onMoved();
   }
@@ -220,12 +218,17 @@ export class EtcdCalls {
     return { members, tls, credentials, address };
   }
 
-  #membersOf({ endpoints }: ResolvedSource, credentials: grpc.ChannelCredentials): EtcdMembers {
+  #membersOf({ endpoints, user, password }: ResolvedSource, credentials: grpc.ChannelCredentials): EtcdMembers {
     const onMoved = (): void => {
       this.#progress.onMoved(members.current);
       this.#onMoved();
     };
-    const members: EtcdMembers = new EtcdMembers(endpoints, credentials, { logger: NO_LOG, onMoved });
+    const members: EtcdMembers = new EtcdMembers(endpoints, credentials, {
+      logger: NO_LOG,
+      onMoved,
+      onReplaced: this.#onReplaced,
+      identify: (...probe) => identifyEtcd(...probe, { token: this.#token, user, password }),
+    });
     return members;
   }
 
@@ -266,8 +269,8 @@ export class EtcdCalls {
         },
         (member, _deadline, onEnd) => {
           latest = this.#send(call, member, (received) => {
-            const result =
-              received.kind === 'answer' ? this.#checkClusterId(received.response, member, members) : received;
+            const result = members.checkCluster(member, received);
+            this.#hasResponded ||= result.kind === 'answer';
             if (result.kind === 'failed' && !result.isDoubtful) call.doubtful -= 1;
             if (result.kind === 'failed' && result.isUnsupported) unsupported.push(result);
             onEnd(result);
@@ -308,35 +311,6 @@ export class EtcdCalls {
   #connectionFor({ traffic }: Pick<EtcdCallOptions, 'traffic'>, member: EtcdMember): EtcdConnection {
     if (traffic === 'upload') return member.upload;
     return traffic === 'urgent' && this.#progress.isBusy && member.urgent.open() ? member.urgent : member.brief;
-  }
-
-  /**
-   * Rejects a response from a different cluster. An endpoint list that mixes two clusters would let two processes hold
-   * the same lock.
-   */
-  #checkClusterId<Path extends EtcdPath>(
-    response: ResponseFor<Path>,
-    member: EtcdMember,
-    { all }: EtcdMembers,
-  ): CallResult<Path> {
-    const cluster = response.header?.clusterId ?? '';
-    const now = performance.now();
-    this.#clusters.set(member, cluster);
-    const isAgreed = all.every((one) => this.#clusters.get(one) === cluster);
-    if (
-      this.#cluster !== undefined &&
-      cluster !== this.#cluster &&
-      !isAgreed &&
-      now - this.#lastResponseAt < CLUSTER_SWITCH_AFTER_MS
-    )
-      return {
-        kind: 'failed',
-        reason: 'the endpoint belongs to a different cluster than the others',
-        isRefused: false,
-      };
-    this.#cluster = cluster;
-    this.#lastResponseAt = now;
-    return { kind: 'answer', response };
   }
 }
 

@@ -47,6 +47,7 @@ interface Queued extends Call {
 }
 
 export class EtcdStore implements Store {
+  onReplaced?: () => void;
   readonly #calls: EtcdCalls;
   readonly #watches: Set<EtcdWatch> = new Set();
   readonly #flow: FlowControl<Queued> = new FlowControl(() => performance.now());
@@ -56,8 +57,12 @@ export class EtcdStore implements Store {
    * `find` resolves the store's address. It is called on the first request, and again on the next request if it throws.
    */
   constructor(find: () => ResolvedSource) {
-    this.#calls = new EtcdCalls(find, () => {
+    const moveWatches = (): void => {
       for (const watch of this.#watches) watch.move();
+    };
+    this.#calls = new EtcdCalls(find, moveWatches, () => {
+      moveWatches();
+      this.onReplaced?.();
     });
   }
 

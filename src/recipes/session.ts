@@ -188,6 +188,11 @@ export class Session {
     await this.#deps.store.revoke(this.lease).catch(() => undefined);
   }
 
+  /** A restored cluster may still have the lease, but it is not the cluster that granted the locks. */
+  onStoreReplaced(): void {
+    this.#lose('the store was restored from a backup, or replaced by another cluster');
+  }
+
   get #reason(): LostError {
     return this.signal.reason as LostError;
   }

@@ -41,6 +41,8 @@ export interface Store {
   ): () => void;
   /** Reports for how long the store has left all requests unanswered. */
   silence?(): Silence;
+  /** The store calls this when it moves to a restored or recreated cluster. */
+  onReplaced?: () => void;
   close(): void;
 }
 

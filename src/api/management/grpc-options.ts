@@ -14,6 +14,11 @@ const KV_RESPONSE_BYTES_MAX: number = 1024 * 1024 * 1024;
 /** The maximum size of a response message. A shard map with a million shards and their epochs takes less than 10 MB. */
 export const RESPONSE_BYTES_MAX: number = 16 * 1024 * 1024;
 
+/** If a health check has this header, the response has it too, with the node's cluster ID if it has one. */
+export const CLUSTER_ID_KEY = 'funk-cluster-id';
+/** The header in the same response that says whether the node knows of a leader: `true` or `false`. */
+export const HAS_LEADER_KEY = 'funk-has-leader';
+
 const KEEPALIVE: ChannelOptions = keepaliveOptions({ timeMs: 10_000, timeoutMs: 3_000 });
 
 export const CHANNEL_OPTIONS: ChannelOptions = {

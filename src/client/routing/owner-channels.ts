@@ -4,7 +4,7 @@
  */
 import { type ChannelCredentials, type ChannelInterface, type ChannelOptions, connectivityState } from '@grpc/grpc-js';
 import { deadlineIn } from '../../io/deadlines.ts';
-import { openChannel } from '../../io/host-names.ts';
+import { openChannel } from '../../io/channels/channel.ts';
 import { withoutIpServerName } from '../../io/tls/grpc-server-name.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { OwnerCache } from './owner-cache.ts';

@@ -1,14 +1,11 @@
 /** A connection to one etcd member, which can tell whether data is arriving on it. */
 import type { Socket } from 'node:net';
 import * as grpc from '@grpc/grpc-js';
-import { type Endpoint, formatEndpoint, grpcTarget } from '../../model/endpoint.ts';
-import { openChannel } from '../host-names.ts';
+import { openChannel } from '../channels/channel.ts';
+import type { HomeCluster } from '../channels/home-cluster.ts';
 import { withoutIpServerName } from '../tls/grpc-server-name.ts';
 
-/** The channel options. They cap the reconnect back-off, so that a member is used again soon after an outage. */
 const CHANNEL: grpc.ChannelOptions = {
-  'grpc.initial_reconnect_backoff_ms': 100,
-  'grpc.max_reconnect_backoff_ms': 1_000,
   // By default, etcd allows a ping every five seconds.
   'grpc.keepalive_time_ms': 10_000,
   'grpc.max_receive_message_length': -1,
@@ -21,8 +18,9 @@ const PING_TIMEOUT_MS = 3_000;
 
 export interface EtcdTarget {
   readonly url: string;
-  /** If the URL has a host name: the name, and the one of its addresses to connect to. Default: any of them. */
-  readonly pinned?: { readonly name: Endpoint; readonly address: string } | undefined;
+  /** The address to connect to, for as long as the URL's host name lists it. Default: any of its addresses. */
+  readonly pinned?: string | undefined;
+  readonly home?: HomeCluster;
 }
 
 /** Returns the `host:port` of a URL. */
@@ -35,20 +33,18 @@ export class EtcdConnection extends grpc.Client {
   readonly #sockets: ReadonlySet<Socket>;
 
   constructor(
-    { url, pinned }: EtcdTarget,
+    { url, pinned, home }: EtcdTarget,
     credentials: grpc.ChannelCredentials,
     pingTimeoutMs: number = PING_TIMEOUT_MS,
   ) {
     const sockets = new Set<Socket>();
-    const target = pinned ? grpcTarget({ host: pinned.address, port: pinned.name.port }) : `dns:///${authorityOf(url)}`;
-    const channel = openChannel(target, collectingSockets(withoutIpServerName(credentials), sockets), {
-      ...CHANNEL,
-      'grpc.keepalive_timeout_ms': pingTimeoutMs,
-      // The server is sent the name, and its certificate must be valid for the name.
-      ...(pinned && {
-        'grpc.default_authority': formatEndpoint(pinned.name),
-        'grpc.ssl_target_name_override': pinned.name.host,
-      }),
+    const target = `dns:///${authorityOf(url)}`;
+    const plain = withoutIpServerName(credentials);
+    const options = { ...CHANNEL, 'grpc.keepalive_timeout_ms': pingTimeoutMs };
+    const channel = openChannel(target, collectingSockets(plain, sockets), options, {
+      home,
+      pinned,
+      surveyWith: plain,
     });
     super(target, credentials, { channelOverride: channel });
     this.#sockets = sockets;

@@ -7,12 +7,15 @@
 import { randomInt } from 'node:crypto';
 import { isIP } from 'node:net';
 import type * as grpc from '@grpc/grpc-js';
-import type { Endpoint } from '../../model/endpoint.ts';
+import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
+import { HomeCluster, type HomeClusterOptions } from '../channels/home-cluster.ts';
 import { lookUpAddresses, namedEndpoint } from '../host-names.ts';
 import { authorityOf, EtcdConnection, type EtcdTarget } from './etcd-connection.ts';
 import type { EtcdFailure } from './etcd-failures.ts';
+import { identifyEtcd } from './etcd-identity.ts';
+import type { CallResult, EtcdPath } from './etcd-rpc.ts';
 
 /**
  * The delay before the preferred member is tried first again. The client switches back to it if it responds in time.
@@ -33,8 +36,6 @@ const RECONNECT_AFTER_MS = 1_000;
 export class EtcdMember {
   /** The endpoint's URL, followed by the member's address if the host name has several. */
   readonly url: string;
-  /** Whether the member is known to belong to the same etcd cluster as the others. */
-  isAdmitted = false;
   /** The reason why the member is not being used, or undefined while it is responding. */
   failure: string | undefined;
   /** The time of the oldest unanswered request, or Infinity if there is none. */
@@ -128,7 +129,15 @@ interface EtcdEndpoint {
   lookUpAt: number;
 }
 
+export interface EtcdMembersOptions
+  extends Partial<Pick<HomeClusterOptions, 'identify' | 'warn' | 'onReplaced' | 'stayAdvice'>> {
+  readonly logger: Logger;
+  /** Called when the current member changes. */
+  readonly onMoved: () => void;
+}
+
 export class EtcdMembers {
+  readonly home: HomeCluster;
   readonly #endpoints: readonly EtcdEndpoint[];
   readonly #hasNames: boolean;
   #all: readonly EtcdMember[];
@@ -140,16 +149,17 @@ export class EtcdMembers {
   #returnAt = Number.POSITIVE_INFINITY;
   #isClosed = false;
 
-  /** `onMoved` is called when {@link current} changes. */
   constructor(
     urls: readonly string[],
     credentials: grpc.ChannelCredentials,
-    { logger, onMoved }: { readonly logger: Logger; readonly onMoved: () => void },
+    { logger, onMoved, ...options }: EtcdMembersOptions,
   ) {
+    const endpoints = (): Endpoint[] => urls.flatMap((url) => parseEndpoint(authorityOf(url)) ?? []);
+    this.home = new HomeCluster({ endpoints, identify: identifyEtcd, refusesTie: true, ...options });
     this.#endpoints = shuffled(urls).map((url) => ({
       url,
       name: namedEndpoint(authorityOf(url)),
-      members: new Map([['', new EtcdMember({ url }, credentials)]]),
+      members: new Map([['', new EtcdMember({ url, home: this.home }, credentials)]]),
       lookUpAt: 0,
     }));
     this.#hasNames = this.#endpoints.some(({ name }) => name !== undefined);
@@ -256,10 +266,17 @@ export class EtcdMembers {
     askNext();
   }
 
-  /** Marks a member as verified. Once any member has been verified, unverified members are not used. */
-  admit(member: EtcdMember): void {
-    member.isAdmitted = true;
-    if (!this.#current.isAdmitted && this.all.includes(member)) this.#setCurrent(member);
+  /**
+   * Returns a failure if a response is from another cluster, and has the member verified again. This can happen on an
+   * admitted connection if it leads to a proxy.
+   */
+  checkCluster<Path extends EtcdPath>(member: EtcdMember, result: CallResult<Path>): CallResult<Path> {
+    const id = result.kind === 'answer' ? result.response.header?.clusterId : undefined;
+    if (id === undefined || id === '0') return result;
+    this.home.id ??= id;
+    if (id === this.home.id) return result;
+    member.reconnect(this.#credentials);
+    return { kind: 'failed', reason: 'the response came from a different cluster', isRefused: false, isDoubtful: true };
   }
 
   reconnect(credentials: grpc.ChannelCredentials): void {
@@ -270,13 +287,12 @@ export class EtcdMembers {
 
   [Symbol.dispose](): void {
     this.#isClosed = true;
+    this.home.close();
     for (const member of new Set([this.#current, ...this.all])) member.close();
   }
 
   #order(): EtcdMember[] {
-    const others = this.all.filter(
-      (member) => member !== this.#current && member.isAdmitted === this.#current.isAdmitted,
-    );
+    const others = this.all.filter((member) => member !== this.#current);
     return [
       this.#current,
       ...others.filter(({ failure }) => failure === undefined),
@@ -287,7 +303,7 @@ export class EtcdMembers {
   #first(): EtcdMember {
     const preferred = this.all[0] as EtcdMember;
     const now = performance.now();
-    if (now < this.#returnAt || preferred.isAdmitted !== this.#current.isAdmitted) return this.#current;
+    if (now < this.#returnAt) return this.#current;
     this.#returnAt = now + RETURN_MS;
     return preferred;
   }
@@ -309,15 +325,13 @@ export class EtcdMembers {
     const addresses = await lookUpAddresses(name.host).catch(() => []);
     endpoint.lookUpAt = performance.now() + LOOKUP_INTERVAL_MS;
     if (addresses.length === 0 || this.#isClosed) return;
+    this.home.addresses.set(name.host, addresses);
     // One IPv4 and one IPv6 address, as `localhost` has, are taken to be the same server.
     const isOneServer = new Set(addresses.map((address) => isIP(address))).size === addresses.length;
-    const isAdmitted = [...before.values()].some((member) => member.isAdmitted);
-    const create = (address: string): EtcdMember => {
-      const pinned = isIP(address) === 0 ? undefined : { name, address };
-      const member = new EtcdMember({ url, pinned }, this.#credentials, isOneServer ? url : `${url} (${address})`);
-      member.isAdmitted = isAdmitted;
-      return member;
-    };
+    const create = (address: string): EtcdMember =>
+      isOneServer
+        ? new EtcdMember({ url, home: this.home }, this.#credentials)
+        : new EtcdMember({ url, pinned: address, home: this.home }, this.#credentials, `${url} (${address})`);
     const keys = isOneServer ? [addresses.join(' ')] : addresses;
     endpoint.members = new Map(keys.map((key) => [key, before.get(key) ?? create(key)]));
     const listed = new Set(this.#endpoints.flatMap(({ members }) => [...members.values()]));

@@ -34,6 +34,8 @@ export interface CallOptions {
   readonly deadline: number;
   /** The authentication token, if the user has logged in. */
   readonly token?: string | undefined;
+  /** If true, a member that has no leader fails the call. */
+  readonly requiresLeader?: boolean;
 }
 
 /** Sends one request. `onEnd` is called exactly once, even if the returned call is canceled. */
@@ -41,11 +43,11 @@ export function callEtcd<Path extends EtcdPath>(
   client: Client,
   path: Path,
   request: RequestFor<Path>,
-  { deadline, token }: CallOptions,
+  { deadline, token, requiresLeader = false }: CallOptions,
   onEnd: (result: CallResult<Path>) => void,
 ): Call {
   const { encode, decode } = clientCodecFor(path);
-  const metadata = createMetadata(token);
+  const metadata = createMetadata(token, requiresLeader);
   if (METHODS[path].streams === '')
     return client.makeUnaryRequest(path, encode, decode, request, metadata, { deadline }, (error, response) =>
       onEnd(error !== null || response === undefined ? classifyError(error) : { kind: 'answer', response }),
@@ -94,8 +96,7 @@ export function watchEtcd(
   { token, requiresLeader = false, onEvents, onEnd }: WatchOptions,
 ): () => void {
   const { encode, decode } = clientCodecFor(RPC.watch);
-  const metadata = createMetadata(token);
-  if (requiresLeader) metadata.set('hasleader', 'true');
+  const metadata = createMetadata(token, requiresLeader);
   const stream = client.makeBidiStreamRequest(RPC.watch, encode, decode, metadata);
   let isOver = false;
   const cancel = (): void => {
@@ -161,8 +162,9 @@ function clientCodecFor<Path extends EtcdPath>(path: Path): MethodCodec<Path> {
   return { encode, decode: DECODERS[path] ?? decode };
 }
 
-function createMetadata(token: string | undefined): Metadata {
+function createMetadata(token: string | undefined, requiresLeader: boolean): Metadata {
   const metadata = new Metadata();
   if (token !== undefined) metadata.set('token', token);
+  if (requiresLeader) metadata.set('hasleader', 'true');
   return metadata;
 }

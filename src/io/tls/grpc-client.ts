@@ -4,7 +4,8 @@
  */
 import * as grpc from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
-import { openChannel } from '../host-names.ts';
+import { openChannel } from '../channels/channel.ts';
+import type { HomeCluster } from '../channels/home-cluster.ts';
 import type { SecureConnect } from './secure-connect.ts';
 import { SERVER_NAME } from './secure-options.ts';
 
@@ -13,18 +14,28 @@ grpc.setLogVerbosity(grpc.logVerbosity.NONE);
 
 /**
  * Creates a client that connects on its first call, and follows a host name to its current addresses. `target` uses
- * gRPC's syntax, such as `dns:///10.0.0.1:7948`.
+ * gRPC's syntax, such as `dns:///10.0.0.1:7948`. With `home`, it uses only connections to that cluster.
  */
-export function grpcClient(connect: SecureConnect, target: string, options: grpc.ChannelOptions): grpc.Client {
+export function grpcClient(
+  connect: SecureConnect,
+  target: string,
+  options: grpc.ChannelOptions,
+  home?: HomeCluster,
+): grpc.Client {
   const secured = connect.options();
-  if (secured === undefined) return clientOf(target, grpc.credentials.createInsecure(), options);
+  if (secured === undefined) return clientOf(target, grpc.credentials.createInsecure(), options, home);
   const { secureContext, checkServerIdentity } = secured;
   const credentials = grpc.credentials.createFromSecureContext(secureContext as SecureContext, {
     ...(checkServerIdentity && { checkServerIdentity }),
   });
-  return clientOf(target, credentials, { ...options, 'grpc.ssl_target_name_override': SERVER_NAME });
+  return clientOf(target, credentials, { ...options, 'grpc.ssl_target_name_override': SERVER_NAME }, home);
 }
 
-function clientOf(target: string, credentials: grpc.ChannelCredentials, options: grpc.ChannelOptions): grpc.Client {
-  return new grpc.Client(target, credentials, { channelOverride: openChannel(target, credentials, options) });
+function clientOf(
+  target: string,
+  credentials: grpc.ChannelCredentials,
+  options: grpc.ChannelOptions,
+  home: HomeCluster | undefined,
+): grpc.Client {
+  return new grpc.Client(target, credentials, { channelOverride: openChannel(target, credentials, options, { home }) });
 }

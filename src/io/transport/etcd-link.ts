@@ -18,9 +18,9 @@ const BRIEF: HedgeTimeouts = { hedgeMs: 250, limitMs: 1_800 };
 const WRITE: HedgeTimeouts = { hedgeMs: 400, limitMs: 1_500 };
 /** The timeouts for paged reads. */
 const PAGE: HedgeTimeouts = { hedgeMs: 2_000, limitMs: 10_000 };
-/** The timeout for members to report their cluster ID at startup. */
-const CLUSTER_CHECK_TIMEOUT_MS = 2_000;
-const MEMBER_RECHECK_INTERVAL_MS = 2_000;
+/** A node cannot continue with another log, so it never follows its endpoints to another etcd cluster. */
+const STAY_ADVICE =
+  'check --etcd-endpoints, or stop all nodes and see "Restoring etcd" in the manual if etcd was replaced';
 /** A watch that fails after running for at least this long is restarted immediately. */
 const STABLE_WATCH_MS = 1_000;
 
@@ -46,16 +46,6 @@ export class EtcdLink {
   readonly #members: EtcdMembers;
   readonly #watches: Map<number, Watch> = new Map();
   readonly #calls: Set<grpc.Call> = new Set();
-  /** The requests that are waiting for the cluster ID check, or undefined if no check is in progress. */
-  #waiting: EtcdEffect[] | undefined;
-  #hasCheckedClusterIds = false;
-  readonly #foreignMembers: Set<string> = new Set();
-  readonly #logger: Logger;
-  /**
-   * An error message that is set if the endpoints belong to different etcd clusters, in which case no requests are
-   * sent.
-   */
-  #clusterMismatch: string | undefined;
   #isClosed = false;
 
   /** Creates the link without connecting yet. Rejects if a certificate file is unreadable. */
@@ -74,21 +64,19 @@ export class EtcdLink {
   ) {
     assert(endpoints.length > 0, 'the etcd client must have an endpoint');
     this.#post = post;
-    this.#logger = logger;
     this.#certificates = certificates;
     const credentials = certificates?.credentials ?? grpc.credentials.createInsecure();
-    this.#members = new EtcdMembers(endpoints, credentials, { logger, onMoved: () => this.#moveWatches() });
+    this.#members = new EtcdMembers(endpoints, credentials, {
+      logger,
+      onMoved: () => this.#moveWatches(),
+      warn: (text) => logger.log('error', 'etcd', { text }),
+      stayAdvice: STAY_ADVICE,
+    });
     if (certificates !== undefined) certificates.onChange = (changed) => this.#members.reconnect(changed);
   }
 
   perform(effect: EtcdEffect): void {
     if (this.#isClosed) return;
-    if (!this.#hasCheckedClusterIds && effect.kind === 'requestEtcd' && effect.request.kind === 'range')
-      this.#checkClusterIds(effect.request.range);
-    if (this.#waiting !== undefined) {
-      this.#waiting.push(effect);
-      return;
-    }
     switch (effect.kind) {
       case 'requestEtcd':
         this.#ask(effect.request, (answer) => {
@@ -117,82 +105,14 @@ export class EtcdLink {
     this.#certificates?.[Symbol.dispose]();
   }
 
-  /**
-   * Compares the cluster IDs of all reachable members before the first request. Endpoints from different etcd clusters
-   * would split the funknode cluster.
-   */
-  #checkClusterIds(range: KeyRange): void {
-    this.#hasCheckedClusterIds = true;
-    if (this.#members.all.length === 1) return;
-    const waiting: EtcdEffect[] = [];
-    this.#waiting = waiting;
-    this.#fetchClusterIds(range, (stores) => {
-      this.#waiting = undefined;
-      const known = new Map([...stores].map(([member, store]) => [store, member.url]));
-      known.delete(undefined);
-      if (known.size > 1)
-        this.#clusterMismatch = `${[...known.values()].join(' and ')} belong to different etcd clusters: check --etcd-endpoints`;
-      for (const member of stores.keys()) this.#members.admit(member);
-      this.#admitLater(range, [...known.keys()][0]);
-      for (const request of waiting) this.perform(request);
-      // If no member responded, there is nothing to compare yet.
-      if (stores.size === 0) this.#hasCheckedClusterIds = false;
-    });
-  }
-
-  /** Keeps checking members that were unreachable at startup, so that they are verified before they are used. */
-  #admitLater(range: KeyRange, ours: number | undefined): void {
-    const admitted = this.#members.all.filter(({ isAdmitted }) => isAdmitted).length;
-    if (admitted === 0 || admitted === this.#members.all.length) return;
-    const again = (): void => {
-      if (this.#isClosed) return;
-      this.#fetchClusterIds(range, (stores) => {
-        for (const [member, store] of stores) {
-          if (store === undefined || ours === undefined || store === ours) this.#members.admit(member);
-          else this.#reportForeignMember(member);
-        }
-        this.#admitLater(range, ours);
-      });
-    };
-    setTimeout(again, MEMBER_RECHECK_INTERVAL_MS).unref();
-  }
-
-  #reportForeignMember({ url }: EtcdMember): void {
-    if (this.#foreignMembers.has(url)) return;
-    this.#foreignMembers.add(url);
-    const text = `${url} belongs to a different etcd cluster than the other endpoints and is ignored: check --etcd-endpoints`;
-    this.#logger.log('error', 'etcd', { text });
-  }
-
-  /**
-   * Requests the cluster IDs of the unverified members. An ID is undefined if this node is not permitted to read it.
-   */
-  #fetchClusterIds(range: KeyRange, onDone: (stores: Map<EtcdMember, number | undefined>) => void): void {
-    const asked = this.#members.all.filter(({ isAdmitted }) => !isAdmitted);
-    const stores = new Map<EtcdMember, number | undefined>();
-    let left = asked.length;
-    const onEnd = (member: EtcdMember, answer: EtcdAnswer): void => {
-      left -= 1;
-      if (answer.kind === 'range') stores.set(member, answer.store);
-      else if (answer.kind === 'failed' && answer.isRefused) stores.set(member, undefined);
-      if (left === 0) onDone(stores);
-    };
-    const request = { ...encodeKeyRange(range), limit: 1, serializable: true, keysOnly: true };
-    const deadline = Date.now() + CLUSTER_CHECK_TIMEOUT_MS;
-    for (const member of asked)
-      this.#call(member.brief, deadline, RPC.range, request, rangeAnswer, (answer) => onEnd(member, answer));
-  }
-
   #ask(etcdRequest: EtcdRequest, onAnswer: (answer: EtcdAnswer) => void): void {
-    if (this.#clusterMismatch !== undefined) {
-      const reason = this.#clusterMismatch;
-      queueMicrotask(() => onAnswer({ kind: 'failed', reason, isRefused: true }));
-      return;
-    }
     this.#members.ask<EtcdAnswer>(
       timeoutsFor(etcdRequest),
       (member, deadline, onEnd) => this.#askMember(member, etcdRequest, deadline, onEnd),
       (answer) => {
+        const { conflict } = this.#members.home;
+        if (answer.kind === 'failed' && conflict !== undefined)
+          return onAnswer({ kind: 'failed', reason: `${conflict}: check --etcd-endpoints`, isRefused: true });
         // An earlier attempt has already granted the lease, but its response was lost.
         if (etcdRequest.kind === 'grant' && answer.kind === 'failed' && LEASE_EXISTS.test(answer.reason))
           this.#ask({ kind: 'keepAlive', lease: etcdRequest.lease }, onAnswer);
@@ -205,11 +125,15 @@ export class EtcdLink {
   }
 
   #askMember(
-    { brief, bulk }: EtcdMember,
+    member: EtcdMember,
     etcdRequest: EtcdRequest,
     deadline: number,
     onEnd: (answer: EtcdAnswer) => void,
   ): void {
+    const [brief, bulk] = [
+      { member, client: member.brief },
+      { member, client: member.bulk },
+    ];
     switch (etcdRequest.kind) {
       case 'grant': {
         const request = { TTL: etcdRequest.ttlSeconds, ID: String(etcdRequest.lease) };
@@ -253,16 +177,17 @@ export class EtcdLink {
   }
 
   #call<Path extends EtcdPath>(
-    client: grpc.Client,
+    { member, client }: { readonly member: EtcdMember; readonly client: grpc.Client },
     deadline: number,
     path: Path,
     request: RequestFor<Path>,
     read: (response: ResponseFor<Path>) => EtcdAnswer,
     onEnd: (answer: EtcdAnswer) => void,
   ): void {
-    const call = callEtcd(client, path, request, { deadline }, (result) => {
+    const call = callEtcd(client, path, request, { deadline }, (received) => {
       this.#calls.delete(call);
       if (this.#isClosed) return;
+      const result = this.#members.checkCluster(member, received);
       if (result.kind === 'answer') onEnd(read(result.response));
       else onEnd({ kind: 'failed', reason: result.reason, isRefused: result.isRefused });
     });

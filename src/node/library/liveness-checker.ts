@@ -1,10 +1,10 @@
 /** Sends liveness probes without running a node. */
-import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { callback, text } from '../../base/arguments.ts';
 import { DEFAULT_LIVENESS_CONFIG, validateLivenessConfig, type LivenessConfig } from '../../core/liveness/config.ts';
 import { LivenessSettingsError } from '../../core/liveness/errors.ts';
 import type { LivenessEvent } from '../../core/liveness/messages.ts';
+import { lookUpHost } from '../../io/host-names.ts';
 import { parseEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { LivenessStats } from '../../model/node-stats.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
@@ -137,9 +137,9 @@ export class LivenessChecker implements AsyncDisposable {
 
   #resolve(id: string, at: Endpoint): void {
     const isWanted = (): boolean => !this.#closed && this.#wanted.get(id) === at;
-    lookup(at.host).then(
-      (found) => {
-        if (isWanted()) this.#runtime.step({ kind: 'watch', id, endpoint: { host: found.address, port: at.port } });
+    lookUpHost(at.host).then(
+      ([host = at.host]) => {
+        if (isWanted()) this.#runtime.step({ kind: 'watch', id, endpoint: { host, port: at.port } });
       },
       () => {
         if (!isWanted()) return;

@@ -12,12 +12,12 @@ import { CONNECT_OPTIONS } from '../../client/client-arguments.ts';
 import { CallRefusedError, TimedOutError, UnreachableError } from '../../client/client-errors.ts';
 import type { ConnectOptions } from '../../client/client-options.ts';
 import { managementEndpoint } from '../../client/client.ts';
-import { type DuplexCall, openConnection, openDuplexCall, toClientError } from '../../client/management-calls.ts';
+import { toClientError } from '../../client/management-calls.ts';
+import { grpcConnector, type OwnConnection, type OwnConnector, type OwnStream } from '../../client/own-connector.ts';
 import type { OwnAcquire__Output } from '../../gen/funk/v1/OwnAcquire.ts';
 import type { OwnLayout__Output } from '../../gen/funk/v1/OwnLayout.ts';
 import type { OwnLease__Output } from '../../gen/funk/v1/OwnLease.ts';
 import type { OwnRelease__Output } from '../../gen/funk/v1/OwnRelease.ts';
-import type { OwnRequest } from '../../gen/funk/v1/OwnRequest.ts';
 import type { OwnResponse__Output } from '../../gen/funk/v1/OwnResponse.ts';
 import type { ShardGroup__Output } from '../../gen/funk/v1/ShardGroup.ts';
 import { ClockWatch, SystemClock } from '../../io/system-clock.ts';
@@ -97,45 +97,22 @@ export async function ownShards(
 ): Promise<OwnedShards> {
   checkCall({ address: addressCheck, hooks: OWN_SHARDS_HOOKS, options: CONNECT_OPTIONS }, address, hooks, options);
   const endpoint = managementEndpoint(address);
-  const connect: ShardOwnerDependencies['connect'] = (signal) => openStream(endpoint, options, signal);
-  const shards = new ShardOwner({ connect, clock: new SystemClock(), timers: SYSTEM_TIMERS }, hooks, options);
+  const connector = (logger: Logger): OwnConnector => grpcConnector(endpoint, options, logger);
+  const shards = new ShardOwner({ connector, clock: new SystemClock(), timers: SYSTEM_TIMERS }, hooks, options);
   await shards.start();
   return shards;
 }
 
 type Started = Extract<NodeEvent, { kind: 'shardsStarted' }> & { shards: ShardId[]; from: (FormerOwner | undefined)[] };
-type Stream = DuplexCall<OwnRequest, OwnResponse__Output>;
-
-export interface OwnConnection {
-  readonly address: string;
-  readonly stream: Stream;
-  close(): void;
-}
 
 interface ShardOwnerDependencies {
-  readonly connect: (signal: AbortSignal | undefined) => Promise<OwnConnection>;
+  readonly connector: (logger: Logger) => OwnConnector;
   readonly clock: SystemClock;
   readonly timers: Timers;
 }
 
-async function openStream(
-  endpoint: Endpoint,
-  { signal: _first, ...options }: ConnectOptions,
-  signal: AbortSignal | undefined,
-): Promise<OwnConnection> {
-  const connection = await openConnection(endpoint, { ...options, ...(signal && { signal }) });
-  try {
-    signal?.throwIfAborted();
-    const stream: Stream = openDuplexCall(connection, connection.protos.ownership.Own);
-    return { address: connection.address, stream, close: () => connection.close() };
-  } catch (error) {
-    connection.close();
-    throw error;
-  }
-}
-
 export class ShardOwner implements OwnedShards {
-  readonly #connect: ShardOwnerDependencies['connect'];
+  readonly #connector: OwnConnector;
   readonly #timers: Timers;
   readonly #options: ConnectOptions;
   readonly #logger: Logger;
@@ -153,7 +130,7 @@ export class ShardOwner implements OwnedShards {
     reportLoad: (loads) =>
       this.#stream?.write({ load: { loads: Object.fromEntries(loads.map(({ shard, load }) => [shard, load])) } }),
   });
-  #stream: Stream | undefined;
+  #stream: OwnStream | undefined;
   #keyLayout: KeyLayout | undefined;
   /** Resolves when the last release has been sent. They are sent one at a time, so that renewals can go in between. */
   #sent: Promise<unknown> = Promise.resolve();
@@ -165,8 +142,7 @@ export class ShardOwner implements OwnedShards {
   #running: Promise<void> = Promise.resolve();
   #closed: Promise<void> | undefined;
 
-  constructor({ connect, clock, timers }: ShardOwnerDependencies, hooks: OwnShardsHooks, options: ConnectOptions) {
-    this.#connect = connect;
+  constructor({ connector, clock, timers }: ShardOwnerDependencies, hooks: OwnShardsHooks, options: ConnectOptions) {
     this.#clock = clock;
     this.#watch = new ClockWatch(clock);
     this.#timers = timers;
@@ -177,6 +153,7 @@ export class ShardOwner implements OwnedShards {
       log: (...line) => callHook(report, 'the logger', () => logger.log(...line)),
       child: () => this.#logger,
     };
+    this.#connector = connector(this.#logger);
     this.#startsLoading = hooks.onAcquire !== undefined && hooks.servesBeforeAcquired !== true;
     this.#ownerships = new Ownerships(hooks);
     this.#ownerships.attach({
@@ -250,7 +227,9 @@ export class ShardOwner implements OwnedShards {
   /** Resolves when the first stream has attached. */
   start(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#running = this.#run(resolve).catch(reject);
+      this.#running = this.#run(resolve)
+        .catch(reject)
+        .finally(() => this.#connector.close());
     });
   }
 
@@ -299,7 +278,7 @@ export class ShardOwner implements OwnedShards {
 
   /** Runs one stream, and resolves with the reason that it has ended. */
   async #attach(signal: AbortSignal | undefined, onLease: () => void): Promise<Error> {
-    const connection = await this.#connect(signal);
+    const connection = await this.#connector.connect(signal);
     try {
       return await this.#serve(connection, onLease);
     } finally {

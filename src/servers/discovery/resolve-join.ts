@@ -1,6 +1,7 @@
 /** Resolves the addresses given with `--join`. */
-import { lookup, resolveSrv } from 'node:dns/promises';
+import { resolveSrv } from 'node:dns/promises';
 import { isIP } from 'node:net';
+import { lookUpHost } from '../../io/host-names.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { JoinName } from '../../model/join-name.ts';
 
@@ -32,7 +33,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
 const SRV_NAME = /^_[^.]+\._(?:tcp|udp)\./;
 
 const systemNames: NameService = {
-  addresses: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
+  addresses: lookUpHost,
   services: (name) => resolveSrv(name),
 };
 

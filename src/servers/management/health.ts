@@ -1,7 +1,8 @@
 /** Implements grpc.health.v1. The server and its services are SERVING while the node is Operational. */
-import { type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
+import { Metadata, type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { NodeState } from '../../model/node-state.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
+import { CLUSTER_ID_KEY, HAS_LEADER_KEY } from '../../api/management/grpc-options.ts';
 import { serviceDefinition } from '../../api/management/service-definition.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { ServiceHost } from './contained-service.ts';
@@ -43,10 +44,9 @@ export function addHealth(options: {
     for (const watch of watches.keys()) notify(watch);
   };
   server.addService(serviceDefinition(HEALTH_SERVICE), {
-    Check: (
-      { request: { service } }: ServerUnaryCall<HealthRequest, HealthResponse>,
-      callback: sendUnaryData<HealthResponse>,
-    ): void => {
+    Check: (call: ServerUnaryCall<HealthRequest, HealthResponse>, callback: sendUnaryData<HealthResponse>): void => {
+      const { service } = call.request;
+      if (call.metadata.get(CLUSTER_ID_KEY).length > 0) call.sendMetadata(identityHeaders(handle));
       if (names.has(service)) callback(null, { status: statusOf(service) });
       else
         callback({ code: status.NOT_FOUND, details: boundedDetails(`Health status unknown for service ${service}`) });
@@ -78,4 +78,12 @@ export function addHealth(options: {
 
 function toServingStatus(state: NodeState): 'SERVING' | 'NOT_SERVING' {
   return state === 'Operational' ? 'SERVING' : 'NOT_SERVING';
+}
+
+function identityHeaders(handle: NodeHandle): Metadata {
+  const { clusterId, leader } = handle.view();
+  const headers = new Metadata();
+  if (clusterId !== undefined) headers.set(CLUSTER_ID_KEY, clusterId);
+  headers.set(HAS_LEADER_KEY, String(leader !== undefined));
+  return headers;
 }

@@ -15,7 +15,7 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** The standard gRPC services have no generated types, so they are not in the method table. */
 const STANDARD_METHODS: ReadonlyMap<string, Permission> = indexByMethod<Permission>({
-  // Health checks are public because, like `/readyz`, they reveal only the node's state.
+  // Health checks are public because they reveal only the node's state and its cluster's ID.
   'grpc.health.v1.Health': { Check: 'anybody', Watch: 'anybody', List: 'anybody' },
   'grpc.reflection.v1.ServerReflection': { ServerReflectionInfo: 'known' },
   'grpc.reflection.v1alpha.ServerReflection': { ServerReflectionInfo: 'known' },

@@ -1,9 +1,11 @@
 /** Tests what a TLS server sees when funknode's gRPC clients dial it by address or by name. */
 import assert from 'node:assert/strict';
+import dns from 'node:dns';
+import { syncBuiltinESMExports } from 'node:module';
 import { once } from 'node:events';
 import { createSecureServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import { describe, it } from 'node:test';
+import { describe, it, mock } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { EtcdMember } from '../../../src/io/etcd-client/etcd-members.ts';
@@ -26,7 +28,7 @@ async function callAt(
   );
   await once(server.listen(0, host), 'listening');
   const { port } = server.address() as AddressInfo;
-  const pinned = name === undefined ? undefined : { name: { host: name, port }, address: host };
+  const pinned = name === undefined ? undefined : host;
   const member = new EtcdMember(
     { url: `https://${name ?? host}:${port}`, pinned },
     credentials.createSsl(Buffer.from(AUTHORITY)),
@@ -39,6 +41,9 @@ async function callAt(
   server.close();
   return { names, error };
 }
+
+mock.method(dns.promises, 'lookup', async () => [{ address: '127.0.0.1', family: 4 }]);
+syncBuiltinESMExports();
 
 describe('a TLS connection to etcd at one of the addresses of a name', () => {
   it('sends the name, and accepts a certificate for it', async () => {

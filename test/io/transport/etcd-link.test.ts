@@ -90,7 +90,18 @@ describe('the link to a standalone etcd', () => {
     const answer = await asker.ask();
     assert.ok(answer.kind === 'failed' && answer.isRefused);
     assert.match(answer.reason, /belong to different etcd clusters: check --etcd-endpoints/);
-    for (const { url } of [one, other]) assert.ok(answer.reason.includes(url));
+    for (const { url } of [one, other]) assert.ok(answer.reason.includes(new URL(url).host));
+  });
+
+  it('uses the etcd cluster that most of the endpoints belong to', async () => {
+    await using stranger = await FakeEtcdMember.start(2);
+    await using one = await FakeEtcdMember.start(1);
+    await using other = await FakeEtcdMember.start(1);
+    for (let at = 0; at < LINKS; at++) {
+      using asker = await LinkClient.open([stranger, one, other]);
+      await until('it responds', async () => (await asker.ask()).kind === 'range', 60_000);
+    }
+    assert.equal(stranger.reads, 0);
   });
 
   it('ignores a late endpoint from another etcd cluster, and reports that when no other member responds', async () => {
@@ -100,16 +111,17 @@ describe('the link to a standalone etcd', () => {
     using asker = await LinkClient.open([good, late]);
     assert.equal((await asker.ask()).kind, 'range');
     late.isSilent = false;
-    await until('it is refused', () => asker.log.some((text) => text.startsWith(late.url)) || 'not yet', 10_000);
-    assert.match(asker.log.join(), /belongs to a different etcd cluster than the other endpoints and is ignored/);
     good.isSilent = true;
-    const answer = await asker.ask();
-    assert.equal(answer.kind === 'failed' && answer.reason, `${good.url}: the attempt timed out`);
+    const isReported = async (): Promise<boolean> => {
+      assert.equal((await asker.ask()).kind, 'failed');
+      return asker.log.some((text) => text.startsWith(`${new URL(late.url).host} belongs to a different cluster`));
+    };
+    await until('it is reported', isReported, 60_000);
 
     using alone = await LinkClient.open([good, good]);
     assert.equal((await alone.ask()).kind, 'failed');
     good.isSilent = false;
-    assert.equal((await alone.ask()).kind, 'range');
+    await until('it responds', async () => (await alone.ask()).kind === 'range', 60_000);
   });
 
   it('resumes a watch from the same revision on another member', async () => {

@@ -36,7 +36,7 @@ export class FakeEtcdMember implements AsyncDisposable {
 
   static async start(clusterId: number): Promise<FakeEtcdMember> {
     const member = new FakeEtcdMember(clusterId);
-    const loaded = loadSync('etcd/rpc.proto', {
+    const loaded = loadSync(['etcd/rpc.proto', 'etcd/cluster.proto'], {
       longs: Number,
       enums: String,
       defaults: true,
@@ -49,6 +49,10 @@ export class FakeEtcdMember implements AsyncDisposable {
         answer: sendUnaryData<MessageInit<RangeResponse>>,
       ) => member.#onRange(answer),
       Txn: () => undefined,
+    });
+    member.#server.addService(loaded['etcdserverpb.Cluster'] as ServiceDefinition, {
+      MemberList: (call: ServerUnaryCall<object, object>, answer: sendUnaryData<object>) =>
+        member.#onMemberList(call, answer),
     });
     member.#server.addService(loaded['etcdserverpb.Watch'] as ServiceDefinition, {
       Watch: (stream: WatchStream) => member.#onWatch(stream),
@@ -66,6 +70,12 @@ export class FakeEtcdMember implements AsyncDisposable {
   notifyWatchers(key: string, revision: number): void {
     const kv = { key: Buffer.from(key), value: Buffer.from('v'), createRevision: revision, modRevision: revision };
     for (const stream of this.#streams) stream.write({ events: [{ type: 'PUT', kv }] });
+  }
+
+  /** A new connection waits for this response, which a silent member sends when it resumes. */
+  #onMemberList(call: ServerUnaryCall<object, object>, answer: sendUnaryData<object>): void {
+    if (!this.isSilent) answer(null, { header: { clusterId: String(this.clusterId) } });
+    else if (!call.cancelled) setTimeout(() => this.#onMemberList(call, answer), 20).unref();
   }
 
   #onRange(answer: sendUnaryData<MessageInit<RangeResponse>>): void {

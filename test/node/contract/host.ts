@@ -2,6 +2,7 @@
 import { EventEmitter } from 'node:events';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import { UnreachableError } from '../../../src/client/client-errors.ts';
+import type { OwnConnection } from '../../../src/client/own-connector.ts';
 import type { OwnRequest } from '../../../src/gen/funk/v1/OwnRequest.ts';
 import type { OwnResponse } from '../../../src/gen/funk/v1/OwnResponse.ts';
 import { formatHealthReport } from '../../../src/model/health/health-report.ts';
@@ -11,7 +12,7 @@ import { TAG_HEALTH } from '../../../src/model/tags.ts';
 import { ApplicationHost } from '../../../src/node/attached-application.ts';
 import { HealthObserver } from '../../../src/node/health/health-observer.ts';
 import { PortChecks } from '../../../src/node/health/port-checks.ts';
-import { type OwnConnection, ShardOwner } from '../../../src/node/library/own-shards.ts';
+import { ShardOwner } from '../../../src/node/library/own-shards.ts';
 import { checkOwnership } from '../../../src/node/library/shard-api.ts';
 import { hookCalls } from '../../../src/node/library/shard-hooks.ts';
 import type { LocalNodeHandle } from '../../../src/node/local-node-handle.ts';
@@ -104,7 +105,8 @@ export class Host {
   async startApplication(): Promise<void> {
     const clock = this.applicationClock;
     this.counters = this.#createCounters();
-    const dependencies = { clock, timers: clock, connect: async () => this.#connect() };
+    const connector = { connect: async () => this.#connect(), close: () => undefined };
+    const dependencies = { clock, timers: clock, connector: () => connector };
     this.#client = new ShardOwner(dependencies, { ...this.counters.hooks, logger: SILENT }, {});
     await this.#client.start();
   }

@@ -1,0 +1,62 @@
+/** Finds out which cluster a management endpoint belongs to. */
+import { type Client, status } from '@grpc/grpc-js';
+import { CLUSTER_ID_KEY, HAS_LEADER_KEY } from '../api/management/grpc-options.ts';
+import { loadProtos } from '../api/management/protos.ts';
+import { callUnary } from '../api/management/unary-call.ts';
+import { callEmpty, HEALTH_CHECK } from '../io/channels/dial.ts';
+import type { Identify } from '../io/channels/home-cluster.ts';
+import { deadlineIn } from '../io/deadlines.ts';
+import { statusOf } from '../io/grpc-status.ts';
+import { WrongClusterError } from './client-errors.ts';
+import { authorizationMetadata, type ClusterCredentials } from './client-options.ts';
+
+const STATUS_TIMEOUT_MS = 10_000;
+const NO_RESPONSE: readonly status[] = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED];
+
+interface NodeIdentity {
+  readonly id: string;
+  readonly hasLeader: boolean;
+}
+
+/** If `clusterName` returns a name, a node in a cluster with another name is rejected with `WrongClusterError`. */
+export function identifyNode(
+  credentials: () => ClusterCredentials | undefined,
+  clusterName?: () => string | undefined,
+): Identify {
+  return async (client, signal, needsLeader) => {
+    let node: NodeIdentity | undefined;
+    try {
+      const name = clusterName?.();
+      if (name === undefined) node = await fromHealthCheck(client, signal);
+      node ??= await fromStatus(client, signal, credentials(), name);
+    } catch (error) {
+      if (error instanceof WrongClusterError || NO_RESPONSE.includes(statusOf(error).code)) throw error;
+    }
+    if (needsLeader && node?.hasLeader !== true) throw new Error('the node has no leader');
+    return node?.id;
+  };
+}
+
+/** A health check needs no permission. Nodes before version 0.6.0 do not send these headers. */
+async function fromHealthCheck(client: Client, signal: AbortSignal): Promise<NodeIdentity | undefined> {
+  const request = authorizationMetadata();
+  request.set(CLUSTER_ID_KEY, '?');
+  const headers = (await callEmpty(client, HEALTH_CHECK, request, signal)).getMap();
+  if (headers[HAS_LEADER_KEY] === undefined) return undefined;
+  return { id: String(headers[CLUSTER_ID_KEY] ?? ''), hasLeader: headers[HAS_LEADER_KEY] === 'true' };
+}
+
+async function fromStatus(
+  client: Client,
+  signal: AbortSignal,
+  credentials: ClusterCredentials | undefined,
+  name: string | undefined,
+): Promise<NodeIdentity | undefined> {
+  const [deadline, metadata] = [deadlineIn(STATUS_TIMEOUT_MS), authorizationMetadata(credentials)];
+  const options = { deadline, signal, metadata, errorOf: (error: Error) => error };
+  const node = (await callUnary(client, loadProtos().node.GetStatus, {}, options)).status;
+  if (node === null) return undefined;
+  if (name !== undefined && node.clusterName !== name)
+    throw new WrongClusterError(`${node.nodeId} belongs to cluster "${node.clusterName}", not "${name}"`);
+  return { id: node.clusterId, hasLeader: node.leaderId !== '' };
+}

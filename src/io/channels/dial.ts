@@ -1,0 +1,56 @@
+/** Opens a single gRPC connection to a single IP address. */
+import * as grpc from '@grpc/grpc-js';
+import { type Endpoint, formatEndpoint, grpcTarget } from '../../model/endpoint.ts';
+
+export const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
+
+export interface DialOptions {
+  readonly credentials: grpc.ChannelCredentials;
+  readonly options: grpc.ChannelOptions;
+}
+
+/**
+ * Connects to one of an endpoint's addresses. The server is sent the endpoint's host name, and credentials that verify
+ * a host name verify that one. Aborting the signal closes the client, which the caller must also do after a failure.
+ */
+export function dial(at: Endpoint, address: string, how: DialOptions, signal: AbortSignal): Promise<grpc.Client> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const name = { 'grpc.default_authority': formatEndpoint(at), 'grpc.ssl_target_name_override': at.host };
+    const options = { ...(address !== at.host && name), ...how.options };
+    const client = new grpc.Client(grpcTarget({ host: address, port: at.port }), how.credentials, options);
+    signal.addEventListener('abort', () => client.close());
+    const channel = client.getChannel();
+    const check = (): void => {
+      if (signal.aborted) return reject(signal.reason as Error);
+      const state = channel.getConnectivityState(true);
+      if (state === grpc.connectivityState.READY) resolve(client);
+      else if (state !== grpc.connectivityState.TRANSIENT_FAILURE)
+        channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, check);
+      // grpc-js reveals why a connection failed only in the error of a call.
+      else callEmpty(client, HEALTH_CHECK, new grpc.Metadata(), signal).then(() => resolve(client), reject);
+    };
+    check();
+  });
+}
+
+/** Sends an empty request, and resolves with the response's headers. */
+export function callEmpty(
+  client: grpc.Client,
+  path: string,
+  metadata: grpc.Metadata,
+  signal: AbortSignal,
+): Promise<grpc.Metadata> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    let headers = new grpc.Metadata();
+    const same = (bytes: Buffer): Buffer => bytes;
+    const call = client.makeUnaryRequest(path, same, same, Buffer.alloc(0), metadata, (error) =>
+      error ? reject(error) : resolve(headers),
+    );
+    call.on('metadata', (received: grpc.Metadata) => {
+      headers = received;
+    });
+    signal.addEventListener('abort', () => call.cancel());
+  });
+}

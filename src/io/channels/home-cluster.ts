@@ -1,0 +1,307 @@
+/**
+ * Keeps a client with its cluster. Every new connection must identify its cluster before it carries a request, and one
+ * that leads to another cluster is rejected. The client then surveys its configured endpoints, and moves to the other
+ * cluster only if they lead there. The manual states the rule in timing.md.
+ */
+import { once } from 'node:events';
+import { connect, isIP } from 'node:net';
+import type { Client } from '@grpc/grpc-js';
+import { FunkError } from '../../base/errors.ts';
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { lookUpAddresses } from '../host-names.ts';
+import { settledWithin } from '../with-timeout.ts';
+import { dial, type DialOptions } from './dial.ts';
+
+/** How long the cluster may be restarting, or a DNS cache may list its former addresses, as Kubernetes' does. */
+const FOLLOW_AFTER_MS = 30_000;
+/** The shortest wait for a DNS cache, because the last connection may have ended long before the cluster moved. */
+const FOLLOW_AFTER_MS_MIN = 5_000;
+const SURVEY_INTERVAL_MS = 1_000;
+const SURVEY_TIMEOUT_MS = 5_000;
+/** The first request waits for the first survey, which is therefore smaller and shorter. */
+const FIRST_SURVEY = { timeoutMs: 1_000, addressesMax: 5 };
+const SURVEY = { timeoutMs: SURVEY_TIMEOUT_MS, addressesMax: 64 };
+/** How long a connection waits for a survey that may admit it. */
+const VERDICT_WAIT_MS = 1_000;
+/** The limit on remembered warnings and foreign clusters. */
+const REMEMBERED_MAX = 64;
+/** OpenSSL's errors for a certificate from an unknown CA. */
+const UNKNOWN_CA =
+  /self.signed certificate|unable to verify the first|issuer certificate|certificate signature failure/;
+
+/** The cluster ID of a node that has not joined or created a cluster yet. */
+export const NO_CLUSTER = '';
+
+/**
+ * Resolves with the ID of the server's cluster, or with undefined if the server does not reveal it. Rejects if the
+ * server does not respond, or if `needsLeader` is set and it has no leader. A `FunkError` means that its cluster is
+ * the wrong one regardless of its ID.
+ */
+export type Identify = (client: Client, signal: AbortSignal, needsLeader: boolean) => Promise<string | undefined>;
+
+export interface HomeClusterOptions {
+  /** Returns the endpoints that the client was given. */
+  readonly endpoints: () => readonly Endpoint[];
+  readonly identify: Identify;
+  /** Default: a process warning. */
+  readonly warn?: ((text: string) => void) | undefined;
+  /** Called when the client moves to another cluster, before that cluster gets a request. */
+  readonly onReplaced?: (() => void) | undefined;
+  /** If set, the client never moves to another cluster, and its warnings end with this advice. */
+  readonly stayAdvice?: string | undefined;
+  /** Whether a new client refuses to choose between clusters that have equal shares of its endpoints. */
+  readonly refusesTie?: boolean;
+  /** The methods that may be called on a node that has no cluster, and so may yet join another. Default: none. */
+  readonly diagnostics?: readonly string[];
+}
+
+interface Sighting {
+  readonly at: Endpoint;
+  readonly address: string;
+  /** Undefined unless the address has responded with a cluster ID. */
+  id?: string | undefined;
+}
+
+export class HomeCluster {
+  /** The ID of the client's cluster, once it is known. */
+  id: string | undefined;
+  /** Why a new client cannot choose a cluster, if it cannot. */
+  conflict: string | undefined;
+  /** The latest `FunkError` from `identify`. */
+  rejection: FunkError | undefined;
+  /** The result of each host name's last successful lookup. */
+  readonly addresses: Map<string, readonly string[]> = new Map();
+  readonly #options: HomeClusterOptions;
+  /** Each admitted connection, which is closed by aborting it. */
+  readonly #connections: Set<AbortController> = new Set();
+  /** The connections to nodes that have no cluster, although the client has one. */
+  readonly #restricted: WeakSet<AbortController> = new WeakSet();
+  readonly #warned: Set<string> = new Set();
+  /** The clusters that have been seen running beside this one, and so have not replaced it. */
+  readonly #neighbors: Set<string> = new Set();
+  /** The addresses that the names had when they last led to this cluster. */
+  #formerAddresses: readonly string[] = [];
+  #disconnectedAt = 0;
+  #successor: { readonly id: string; readonly since: number } | undefined;
+  #how: DialOptions | undefined;
+  #choosing: Promise<void> | undefined;
+  #reviewing: Promise<void> | undefined;
+  #surveying: AbortController | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #isReachable = false;
+  #isClosed = false;
+
+  constructor(options: HomeClusterOptions) {
+    this.#options = options;
+  }
+
+  /** Rejects with the reason if a new connection must not be used. `label` names its address in messages. */
+  async admit(client: Client, label: string, how: DialOptions, connection: AbortController): Promise<void> {
+    const { signal } = connection;
+    this.#how = how;
+    const id = await this.#options.identify(client, signal, false).catch((error: unknown) => {
+      if (error instanceof FunkError) {
+        this.rejection = error;
+        this.#reportForeign(label);
+      }
+      throw error;
+    });
+    if (this.id === undefined && id) await this.#choose(id);
+    if (this.id !== undefined && id !== this.id) {
+      const isReachable = await this.#findHome();
+      if (id && id !== this.id) throw new Error(this.#reportForeign(label));
+      // A server that rejects the credentials is used as a last resort, so that the caller gets its error.
+      const isUsable = !isReachable && (id === undefined || this.#options.diagnostics !== undefined);
+      if (!id && !isUsable) throw new Error(`${label} has not shown that it belongs to this client's cluster`);
+    }
+    signal.throwIfAborted();
+    if (id) this.#formerAddresses = [...this.addresses.values()].flat();
+    if (id === NO_CLUSTER && this.id !== undefined) this.#restricted.add(connection);
+    else this.#restricted.delete(connection);
+    if (id === NO_CLUSTER) this.#admitLater(client, label, how, connection);
+    if (this.#connections.has(connection)) return;
+    this.#connections.add(connection);
+    signal.addEventListener('abort', () => {
+      this.#connections.delete(connection);
+      this.#disconnectedAt = performance.now();
+    });
+  }
+
+  /** Returns true if an admitted connection may carry a call of this method. */
+  allows(connection: AbortController, method: string): boolean {
+    return !this.#restricted.has(connection) || this.#options.diagnostics?.includes(method) === true;
+  }
+
+  /** Reports an address of a known cluster that has failed to connect because it presents another CA's certificate. */
+  onFailed(label: string, reason: string): void {
+    if (this.id !== undefined && UNKNOWN_CA.test(reason) && remember(this.#warned, label))
+      this.#warn(
+        `${label} is ignored because its CA is not trusted: it belongs to a different cluster, or the CA was rotated`,
+      );
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+    this.#surveying?.abort();
+  }
+
+  /** Surveys the endpoints, at most once a second, and resolves with true if one of them leads to this cluster. */
+  async #findHome(): Promise<boolean> {
+    this.#reviewing ??= this.#review();
+    await settledWithin(this.#reviewing, VERDICT_WAIT_MS);
+    return this.#isReachable;
+  }
+
+  /** Warns once about an address that has responded for another cluster, and returns the message. */
+  #reportForeign(label: string): string {
+    const advice = this.#options.stayAdvice ?? 'check the endpoints and their DNS records';
+    const text = `${label} belongs to a different cluster and is ignored: ${advice}`;
+    if (remember(this.#warned, label)) this.#warn(text);
+    return text;
+  }
+
+  /** Learns which cluster a starting node has joined. */
+  #admitLater(client: Client, label: string, how: DialOptions, connection: AbortController): void {
+    const check = async (): Promise<void> => {
+      if (connection.signal.aborted) return;
+      const id = await this.#options.identify(client, AbortSignal.timeout(SURVEY_TIMEOUT_MS), false);
+      if (id === NO_CLUSTER) timer.refresh();
+      else await this.admit(client, label, how, connection);
+    };
+    const timer = setTimeout(() => void check().catch(() => connection.abort()), SURVEY_INTERVAL_MS / 2).unref();
+  }
+
+  /** Chooses the cluster that most of the addresses lead to. `first` is the one that has responded first. */
+  #choose(first: string): Promise<void> {
+    const { endpoints, refusesTie = false } = this.#options;
+    const choose = async (): Promise<void> => {
+      const total = endpoints().reduce((sum, { host }) => sum + (this.addresses.get(host)?.length ?? 1), 0);
+      const count = (seen: readonly Sighting[], id: string): number => seen.filter((one) => one.id === id).length;
+      const isDecided = (seen: readonly Sighting[]): boolean =>
+        2 * count(seen, first) > Math.min(total, FIRST_SURVEY.addressesMax);
+      const seen = total < (refusesTie ? 2 : 3) ? [] : await this.#survey(FIRST_SURVEY, isDecided);
+      const ids = [...new Set([first, ...seen.flatMap(({ id }) => id ?? [])])];
+      const [most = first, second] = ids.sort((a, b) => count(seen, b) - count(seen, a));
+      const isTie = refusesTie && second !== undefined && count(seen, second) === count(seen, most);
+      const labels = ids.flatMap((id) => seen.find((one) => one.id === id) ?? []).map(labelOf);
+      this.conflict = isTie ? `${labels.join(' and ')} belong to different etcd clusters` : undefined;
+      if (isTie) throw new Error(this.conflict);
+      this.id ??= most;
+      this.#noteNeighbors(seen);
+    };
+    this.#choosing ??= choose().finally(() => {
+      this.#choosing = undefined;
+    });
+    return this.#choosing;
+  }
+
+  /** Finds out where the endpoints lead. It repeats for as long as the client is waiting to follow another cluster. */
+  async #review(): Promise<void> {
+    const seen = await this.#survey(SURVEY, () => false);
+    if (this.#isClosed) return;
+    const [id, ...others] = new Set(seen.flatMap((one) => one.id ?? []));
+    this.#isReachable = seen.some((one) => one.id === this.id);
+    if (this.#isReachable) this.#noteNeighbors(seen);
+    const isUnanimous = seen.every((one) => one.id === id || isUnusedFamily(one, seen));
+    const mayFollow = !this.#isReachable && others.length === 0 && this.#options.stayAdvice === undefined;
+    if (id === undefined || !mayFollow || (!isUnanimous && this.#neighbors.has(id))) this.#successor = undefined;
+    else {
+      if (this.#successor?.id !== id) this.#successor = { id, since: performance.now() };
+      const waitedMs = performance.now() - this.#successor.since;
+      if (waitedMs >= FOLLOW_AFTER_MS || (isUnanimous && !this.#mayBeCached(seen, waitedMs))) this.#follow(id, seen);
+    }
+    this.#timer = setTimeout(() => {
+      this.#reviewing = this.#successor && this.#review();
+    }, SURVEY_INTERVAL_MS).unref();
+  }
+
+  /** Returns true if a name may lead to another cluster only because DNS has not caught up with a move. */
+  #mayBeCached(seen: readonly Sighting[], waitedMs: number): boolean {
+    const goneMs = this.#connections.size > 0 ? 0 : performance.now() - this.#disconnectedAt;
+    if (waitedMs >= FOLLOW_AFTER_MS_MIN && goneMs >= FOLLOW_AFTER_MS) return false;
+    return seen.some(
+      ({ at, address }) => at.host !== address && at.host !== 'localhost' && this.#formerAddresses.includes(address),
+    );
+  }
+
+  #follow(id: string, seen: readonly Sighting[]): void {
+    const endpoints = new Set(seen.filter((one) => one.id === id).map(({ at }) => formatEndpoint(at)));
+    this.id = id;
+    this.#successor = undefined;
+    this.#warned.clear();
+    this.#neighbors.clear();
+    for (const connection of this.#connections) connection.abort();
+    this.#warn(
+      `the cluster at ${[...endpoints].join(', ')} was restored or replaced: this client now uses the new cluster, and has lost any locks and shards that it held`,
+    );
+    this.#options.onReplaced?.();
+  }
+
+  #noteNeighbors(seen: readonly Sighting[]): void {
+    for (const one of seen) {
+      if (one.id === undefined || one.id === this.id) continue;
+      remember(this.#neighbors, one.id);
+      this.#reportForeign(labelOf(one));
+    }
+  }
+
+  /** Identifies the current addresses of the endpoints. A name that does not resolve counts as a silent address. */
+  async #survey(limits: typeof SURVEY, isDecided: (seen: readonly Sighting[]) => boolean): Promise<Sighting[]> {
+    if (this.#isClosed) return [];
+    const survey = new AbortController();
+    this.#surveying = survey;
+    const probes: AbortController[] = [];
+    const endpoints = this.#options.endpoints();
+    const seen = endpoints.map((at): Sighting[] => [{ at, address: '' }]);
+    const probe = async (one: Sighting): Promise<void> => {
+      if (survey.signal.aborted || probes.length >= limits.addressesMax) return;
+      const connection = new AbortController();
+      probes.push(connection);
+      one.id = await this.#probe(one, connection.signal);
+      if (isDecided(seen.flat())) survey.abort();
+    };
+    const work = endpoints.map(async (at, index) => {
+      seen[index] = (await lookUpAddresses(at.host)).map((address) => ({ at, address }));
+      await Promise.allSettled(seen[index].map(probe));
+    });
+    const done = Promise.race([Promise.allSettled(work), once(survey.signal, 'abort')]).then(() => undefined);
+    await settledWithin(done, limits.timeoutMs);
+    for (const controller of [survey, ...probes]) controller.abort();
+    return seen.flat();
+  }
+
+  async #probe({ at, address }: Sighting, signal: AbortSignal): Promise<string | undefined> {
+    // grpc-js cannot cancel an attempt to reach an address that drops packets, which would keep the process alive.
+    const socket = connect(at.port, address);
+    await once(socket, 'connect', { signal }).finally(() => socket.destroy());
+    const client = await dial(at, address, this.#how as DialOptions, signal);
+    const id = await this.#options.identify(client, signal, false);
+    // A node that a recovery has left behind keeps the old ID, and must not hold the client back.
+    if (id !== undefined && id === this.id) await this.#options.identify(client, signal, true);
+    return id === NO_CLUSTER ? undefined : id;
+  }
+
+  #warn(text: string): void {
+    if (this.#options.warn === undefined) process.emitWarning(text, 'FunknodeWarning');
+    else this.#options.warn(text);
+  }
+}
+
+/** Names an endpoint, followed by the address if it has a host name. */
+export function labelOf({ at, address }: Pick<Sighting, 'at' | 'address'>): string {
+  return at.host === address ? formatEndpoint(at) : `${formatEndpoint(at)} (${address})`;
+}
+
+/** Returns true if the servers behind a name respond only in the other address family, as with `localhost`. */
+function isUnusedFamily({ at, address }: Sighting, seen: readonly Sighting[]): boolean {
+  const responding = seen.filter((one) => one.at === at && one.id !== undefined);
+  return responding.length > 0 && responding.every((one) => isIP(one.address) !== isIP(address));
+}
+
+/** Returns true if the item is new. A full set drops its oldest item. */
+function remember(items: Set<string>, item: string): boolean {
+  if (items.has(item)) return false;
+  if (items.add(item).size > REMEMBERED_MAX) items.delete(items.values().next().value as string);
+  return true;
+}
