@@ -110,6 +110,28 @@ for (const isAttached of [false, true])
         for (const [name, { epoch }] of before) assert.equal(hosts[4].counters.jobs.get(name)?.epoch, epoch);
       }));
 
+    it('O-20: keeps its state if a node pauses during a move for much less than a long lease', () =>
+      run({ isAttached, node: { raftProfile: 'steady' } }, async (site, hosts) => {
+        hosts[4].clock.pause();
+        site.world.clock.after(800, () => hosts[4].clock.resume());
+        await site.add({ ...hosts[4].options, index: 5 });
+        await site.settle();
+      }));
+
+    it('O-12: serves again after a late acknowledgement, if no other node can take its shards', () =>
+      run({ isAttached }, async (site, hosts) => {
+        const { handle } = site.leader;
+        await handle.configureShards({ resize: { kind: 'begin', to: 60 } });
+        for (const host of hosts.slice(0, 4)) await host.handle.drain();
+        await site.settle();
+        site.hasFailure = true;
+        hosts[4].clock.pause();
+        site.world.clock.after(700, () => hosts[4].clock.resume());
+        await handle.configureShards({ resize: { kind: 'done' } });
+        await site.settle();
+        assert.equal(hosts[4].counters.jobs.size, 60);
+      }));
+
     it('is reported while it fails to load its shards, and passes their state on', () =>
       run({ isAttached }, async (site, hosts) => {
         const failing = await site.add({ ...hosts[4].options, index: 5 }, true);

@@ -122,7 +122,7 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   noShards: switchOption(false, { group: 'Shards', text: 'do not assign shards to this node' }),
   ackTimeout: durationOption([50, 60_000], 500, {
     group: 'Shards',
-    text: 'how long the leader waits for a node to respond to a shard move; a node that takes longer loses its lease and all its shards. If it is set without --release-timeout, it also limits the release. While the lease is longer than when the cluster was created, the timeout is at least half the lease, up to 3s',
+    text: 'how long the leader waits for a node to respond to a shard move; a node that takes longer loses its lease and all its shards. If it is set without --release-timeout, it also limits the release. A long lease can extend it to half the lease, up to 3s',
   }),
   releaseTimeout: option(duration(0, 600_000).optional(), {
     group: 'Shards',

@@ -3,6 +3,7 @@ import { InvariantError, unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type MemberId, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
+import { parseHealthReport } from '../../model/health/health-report.ts';
 import { hasLongSelector } from '../../model/node-selector.ts';
 import type { ShardSettingsChange, ShardWhatIf } from '../../model/shard-plan.ts';
 import {
@@ -17,6 +18,7 @@ import {
   TAG_SET,
   TAG_DATA_ID,
   TAG_ENTITIES,
+  TAG_HEALTH,
   TRUST_TAGS,
 } from '../../model/tags.ts';
 import { encodeShardCommand } from '../../wire/sharding/map-entry.ts';
@@ -331,9 +333,17 @@ export class Requests {
     const problem = serf.checkTags(new Map([[TAG_CLUSTER_ID, NO_CLUSTER_ID], ...tags]));
     if (problem !== undefined) return refusal('TAGS_TOO_LARGE', problem);
     // Shards follow an admission at once, so callers need the endpoint of the entities just as soon. Other nodes
-    // may reject a new certificate until they have seen its announcement.
-    const isUrgent = changes.has(TAG_ENTITIES) || (changes.has(TAG_CERTIFICATE) && kind === 'setTrustTags');
+    // may reject a new certificate until they have seen its announcement. Gossip can miss a node until the next full
+    // sync, and that node would count shards as served that the application has not loaded.
+    const isUrgent =
+      changes.has(TAG_ENTITIES) ||
+      countLoading(tags) !== countLoading(before) ||
+      (changes.has(TAG_CERTIFICATE) && kind === 'setTrustTags');
     if (peers.setTags(tags)) gossip.step({ kind: 'setTags', tags, isUrgent }, now, effects);
     return { kind: 'done', count: 1 };
   }
+}
+
+function countLoading(tags: ReadonlyMap<string, string>): number {
+  return parseHealthReport(tags.get(TAG_HEALTH) ?? '').loading;
 }

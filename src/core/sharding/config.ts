@@ -166,9 +166,11 @@ function extendAckTimeout(ackTimeoutMs: number, leaseMs: number, initialLeaseMs:
 /**
  * Returns how long the leader waits for a voter's acknowledgement (O-20). It depends on the longest lease, because a
  * loser may have started its release before the lease was shortened, possibly under another leader.
+ * Unless the timeout also limits the release, a lease that has been long from the start extends the wait too.
  */
-export function ackWaitMs({ ackTimeoutMs, longestLeaseMs, initialLeaseMs }: ShardingConfig): number {
-  return extendAckTimeout(ackTimeoutMs, longestLeaseMs, initialLeaseMs);
+export function ackWaitMs({ ackTimeoutMs, longestLeaseMs, initialLeaseMs, releaseTimeoutMs }: ShardingConfig): number {
+  const limitsRelease = releaseTimeoutMs <= RELEASE_SHARE * ackTimeoutMs;
+  return extendAckTimeout(ackTimeoutMs, longestLeaseMs, limitsRelease ? initialLeaseMs : 0);
 }
 
 /**

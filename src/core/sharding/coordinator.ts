@@ -415,6 +415,7 @@ export class Coordinator {
     this.#hasNoEligibleNodes = eligible.length === 0;
     if (this.#hasNoEligibleNodes && !this.#mustReplace && this.#slowCount === 0) {
       this.#isPlanDone = true;
+      if (this.#maps.pending === undefined) this.#grants.readmitGone(now);
       return;
     }
     const isUrgent =
@@ -457,7 +458,9 @@ export class Coordinator {
     if (next === undefined || (base !== undefined && isSameMap(next.map, base) && !this.#mustReplace)) {
       this.#isPlanDone = true;
       this.#isRestDue &&= pending !== undefined;
-      if (pending === undefined) this.#onGoalReached(now);
+      if (pending !== undefined) return;
+      this.#grants.readmitGone(planning.startedAt);
+      this.#onGoalReached(now);
       return;
     }
     const losers = findLosers(active, next.map);

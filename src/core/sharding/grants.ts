@@ -217,6 +217,11 @@ export class Grants {
     else this.#leftOut.set(keyOf(pair), pair);
   }
 
+  /** Stops refusing the owners that were left out and are gone, because no node can take their shards (O-12). */
+  readmitGone(now: number): void {
+    for (const [key, pair] of this.#leftOut) if (now > this.#replacedAt(pair)) this.#leftOut.delete(key);
+  }
+
   onRenew(renew: LeaseRenew, now: number, effects: ShardingEffect[]): void {
     if (renew.node === this.#self.node) {
       if (renew.boot !== this.#self.boot) this.#refuse(renew, 'idInUse', effects);

@@ -11,8 +11,9 @@ export type CounterSettings = { readonly node: NodeOptions } | ({ readonly addre
 export type Increments = [shard: number, value: number, epoch: number][];
 
 const settings = JSON.parse(process.env['SETTINGS'] as string) as CounterSettings;
+let releases = 0;
 const counters = new Counters({
-  work: (hook) => sleep(hook === 'release' ? 300 + 200 * Math.random() : 20),
+  work: (hook) => sleep(hook === 'release' ? 300 + ((73 * releases++) % 200) : 20),
   onProblem: (problem) => {
     console.error(problem);
     process.exit(1);

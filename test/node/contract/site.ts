@@ -47,6 +47,8 @@ export class Site {
   /** Runs a scenario in simulated time, while the applications work. */
   async run(hosts: readonly HostOptions[], scenario: () => Promise<void>): Promise<void> {
     const { clock } = this.world;
+    // Simulated time would pass while the first scrape loads this module.
+    await import('../../../src/servers/metrics/metric-pages.ts');
     const keepWorking = (): void => {
       this.#work();
       if (this.hosts.length > 0) clock.after(WORK_INTERVAL_MS, keepWorking);
