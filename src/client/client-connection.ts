@@ -10,8 +10,14 @@ import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { identifyNode } from './node-identity.ts';
 
-/** These calls show why a node has not joined its cluster. */
-const DIAGNOSTICS: readonly string[] = ['/funk.v1.Node/GetStatus', '/funk.v1.Node/ListMembers'];
+/** These calls show why a node has not joined its cluster, or help it to join. */
+const DIAGNOSTICS: readonly string[] = [
+  ...['GetStatus', 'ListMembers', 'ListEndpoints', 'Watch', 'Join', 'ManageKeys'].map(
+    (method) => `/funk.v1.Node/${method}`,
+  ),
+  ...['Reload', 'ReadEvents'].map((method) => `/funk.v1.Operations/${method}`),
+  '/funk.v1.Security/WhoAmI',
+];
 
 export class ClientConnection {
   readonly timeoutMs: number;

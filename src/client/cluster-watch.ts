@@ -64,6 +64,8 @@ const ROUND_BACKOFF_MS_MAX = 2_000;
 const LEADERLESS_TIMEOUT_MS = 3_000;
 /** The maximum number of node addresses to keep. */
 const KNOWN_MAX = 1_000;
+/** The number of known nodes that are checked before the watch moves to another cluster. */
+const SURVEYED_MAX = 5;
 
 export class ClusterWatch implements ClusterSource {
   readonly #options: ClusterWatchOptions;
@@ -87,6 +89,7 @@ export class ClusterWatch implements ClusterSource {
     this.#options = options;
     this.#home = new HomeCluster({
       endpoints: () => options.contacts().flatMap((contact) => parseEndpoint(contact) ?? []),
+      members: () => this.#known.slice(0, SURVEYED_MAX).flatMap((address) => parseEndpoint(address) ?? []),
       identify: identifyNode(
         () => options.credentials?.(),
         () => this.#clusterName,

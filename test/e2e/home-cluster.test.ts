@@ -207,6 +207,14 @@ const STORIES: Readonly<Record<string, Story>> = {
       await site.start('home', 2);
     },
   },
+  'it swaps addresses after a long outage, and DNS is stale for 20 s': {
+    run: async (site, poke) => {
+      await sleep(31_000);
+      await Promise.all([site.start('home', 2), site.start('other', 1)]);
+      await Promise.all([poke(), sleep(20_000)]);
+      site.list([2]);
+    },
+  },
   'it swaps addresses while DNS fails': {
     run: async (site, poke) => {
       site.breakDns('fails');
@@ -303,6 +311,8 @@ async function runStory({ run, endsAt = 'home' }: Story): Promise<void> {
     if (endsAt === 'home') return;
     assert.match(String(lock.signal.reason), /restored/);
     await until(() => site.warnings(/different cluster.*--etcd-endpoints/) > 0);
+    for (const { kind, use } of clients) if (kind.neverFollows) assert.equal(await use(), undefined);
+    assert.deepEqual([...faults], []);
   } finally {
     over.abort();
     await Promise.all([...loops, ...clients.map(({ client }) => client.close())]);
@@ -325,6 +335,23 @@ describe('every client', { concurrency: 2, timeout: 900_000, skip: process.platf
     const skip = !IS_SOAK && !story.isInGate && 'runs in the soak';
     it(`${story.endsAt ? 'follows' : 'stays with'} its cluster when ${change}`, { skip }, () => runStory(story));
   }
+
+  it('returns to its cluster after DNS has led it to another', { skip: !IS_SOAK && 'runs in the soak' }, async () => {
+    await using site = new Site();
+    site.list([1]);
+    await Promise.all([site.start('home', 1), site.start('other', 2)]);
+    await using kv = connectKv(site.management);
+    const reach = (cluster: Cluster): Promise<void> =>
+      until(cluster, () => kv.get('app/cluster').then((found) => found?.text === cluster, String), WAIT_MS);
+    await reach('home');
+    site.list([2]);
+    await site.stopHome();
+    await reach('other');
+    await site.start('home', 1);
+    site.list([1]);
+    await reach('home');
+    assert.equal(site.warnings(/is back/), 1);
+  });
 
   it('does not use its key-value session in a recreated cluster, where another client has that ID', async () => {
     await using site = new Site();

@@ -14,12 +14,14 @@ import { dial, type DialOptions } from './dial.ts';
 
 /** How long the cluster may be restarting, or a DNS cache may list its former addresses, as Kubernetes' does. */
 const FOLLOW_AFTER_MS = 30_000;
-/** The shortest wait for a DNS cache, because the last connection may have ended long before the cluster moved. */
-const FOLLOW_AFTER_MS_MIN = 5_000;
+/** How often the endpoints are surveyed after a move, or while the client uses an unidentified server. */
+const RECHECK_INTERVAL_MS = 10_000;
 const SURVEY_INTERVAL_MS = 1_000;
 const SURVEY_TIMEOUT_MS = 5_000;
 /** The first request waits for the first survey, which is therefore smaller and shorter. */
-const FIRST_SURVEY = { timeoutMs: 1_000, addressesMax: 5 };
+const FIRST_SURVEY = { timeoutMs: 700, addressesMax: 5 };
+/** The first survey of a client that cannot correct its choice. */
+const FINAL_SURVEY = { ...FIRST_SURVEY, timeoutMs: 3_000 };
 const SURVEY = { timeoutMs: SURVEY_TIMEOUT_MS, addressesMax: 64 };
 /** How long a connection waits for a survey that may admit it. */
 const VERDICT_WAIT_MS = 1_000;
@@ -42,6 +44,8 @@ export type Identify = (client: Client, signal: AbortSignal, needsLeader: boolea
 export interface HomeClusterOptions {
   /** Returns the endpoints that the client was given. */
   readonly endpoints: () => readonly Endpoint[];
+  /** Returns a few other nodes of the client's cluster. They can keep the client from moving, but never move it. */
+  readonly members?: () => readonly Endpoint[];
   readonly identify: Identify;
   /** Default: a process warning. */
   readonly warn?: ((text: string) => void) | undefined;
@@ -81,7 +85,11 @@ export class HomeCluster {
   readonly #neighbors: Set<string> = new Set();
   /** The addresses that the names had when they last led to this cluster. */
   #formerAddresses: readonly string[] = [];
-  #disconnectedAt = 0;
+  /** The connections to servers that have not revealed their cluster, although the client has one. */
+  readonly #unidentified: Set<AbortController> = new Set();
+  /** The cluster that the client has left. It may only have been down, or missing from DNS. */
+  #formerId: string | undefined;
+  #recheckTimer: NodeJS.Timeout | undefined;
   #successor: { readonly id: string; readonly since: number } | undefined;
   #how: DialOptions | undefined;
   #choosing: Promise<void> | undefined;
@@ -119,11 +127,13 @@ export class HomeCluster {
     if (id === NO_CLUSTER && this.id !== undefined) this.#restricted.add(connection);
     else this.#restricted.delete(connection);
     if (id === NO_CLUSTER) this.#admitLater(client, label, how, connection);
+    if (id === undefined && this.id !== undefined) this.#unidentified.add(connection);
+    this.#recheckLater();
     if (this.#connections.has(connection)) return;
     this.#connections.add(connection);
     signal.addEventListener('abort', () => {
       this.#connections.delete(connection);
-      this.#disconnectedAt = performance.now();
+      this.#unidentified.delete(connection);
     });
   }
 
@@ -143,6 +153,7 @@ export class HomeCluster {
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#timer);
+    clearTimeout(this.#recheckTimer);
     this.#surveying?.abort();
   }
 
@@ -151,6 +162,15 @@ export class HomeCluster {
     this.#reviewing ??= this.#review();
     await settledWithin(this.#reviewing, VERDICT_WAIT_MS);
     return this.#isReachable;
+  }
+
+  #recheckLater(): void {
+    if (this.#isClosed || (this.#formerId === undefined && this.#unidentified.size === 0)) return;
+    this.#recheckTimer ??= setTimeout(() => {
+      this.#recheckTimer = undefined;
+      this.#reviewing ??= this.#review();
+      this.#recheckLater();
+    }, RECHECK_INTERVAL_MS).unref();
   }
 
   /** Warns once about an address that has responded for another cluster, and returns the message. */
@@ -174,13 +194,13 @@ export class HomeCluster {
 
   /** Chooses the cluster that most of the addresses lead to. `first` is the one that has responded first. */
   #choose(first: string): Promise<void> {
-    const { endpoints, refusesTie = false } = this.#options;
+    const { endpoints, refusesTie = false, stayAdvice } = this.#options;
+    const limits = stayAdvice === undefined ? FIRST_SURVEY : FINAL_SURVEY;
     const choose = async (): Promise<void> => {
       const total = endpoints().reduce((sum, { host }) => sum + (this.addresses.get(host)?.length ?? 1), 0);
-      const count = (seen: readonly Sighting[], id: string): number => seen.filter((one) => one.id === id).length;
       const isDecided = (seen: readonly Sighting[]): boolean =>
-        2 * count(seen, first) > Math.min(total, FIRST_SURVEY.addressesMax);
-      const seen = total < (refusesTie ? 2 : 3) ? [] : await this.#survey(FIRST_SURVEY, isDecided);
+        2 * count(seen, first) > Math.min(total, limits.addressesMax);
+      const seen = total < (refusesTie ? 2 : 3) ? [] : await this.#survey(endpoints(), limits, isDecided);
       const ids = [...new Set([first, ...seen.flatMap(({ id }) => id ?? [])])];
       const [most = first, second] = ids.sort((a, b) => count(seen, b) - count(seen, a));
       const isTie = refusesTie && second !== undefined && count(seen, second) === count(seen, most);
@@ -198,18 +218,25 @@ export class HomeCluster {
 
   /** Finds out where the endpoints lead. It repeats for as long as the client is waiting to follow another cluster. */
   async #review(): Promise<void> {
-    const seen = await this.#survey(SURVEY, () => false);
+    const members = this.#options.members?.() ?? [];
+    const all = await this.#survey([...this.#options.endpoints(), ...members], SURVEY, () => false);
     if (this.#isClosed) return;
+    const seen = all.filter(({ at }) => !members.includes(at));
+    if (this.#formerId !== undefined && 2 * count(seen, this.#formerId) > seen.filter(({ id }) => id).length)
+      this.#follow(this.#formerId, seen);
     const [id, ...others] = new Set(seen.flatMap((one) => one.id ?? []));
-    this.#isReachable = seen.some((one) => one.id === this.id);
-    if (this.#isReachable) this.#noteNeighbors(seen);
+    this.#isReachable = all.some((one) => one.id === this.id);
+    if (this.#isReachable) {
+      this.#noteNeighbors(seen);
+      for (const connection of this.#unidentified) connection.abort();
+    }
     const isUnanimous = seen.every((one) => one.id === id || isUnusedFamily(one, seen));
     const mayFollow = !this.#isReachable && others.length === 0 && this.#options.stayAdvice === undefined;
     if (id === undefined || !mayFollow || (!isUnanimous && this.#neighbors.has(id))) this.#successor = undefined;
     else {
       if (this.#successor?.id !== id) this.#successor = { id, since: performance.now() };
       const waitedMs = performance.now() - this.#successor.since;
-      if (waitedMs >= FOLLOW_AFTER_MS || (isUnanimous && !this.#mayBeCached(seen, waitedMs))) this.#follow(id, seen);
+      if (waitedMs >= FOLLOW_AFTER_MS || (isUnanimous && !this.#mayBeCached(seen))) this.#follow(id, seen);
     }
     this.#timer = setTimeout(() => {
       this.#reviewing = this.#successor && this.#review();
@@ -217,9 +244,7 @@ export class HomeCluster {
   }
 
   /** Returns true if a name may lead to another cluster only because DNS has not caught up with a move. */
-  #mayBeCached(seen: readonly Sighting[], waitedMs: number): boolean {
-    const goneMs = this.#connections.size > 0 ? 0 : performance.now() - this.#disconnectedAt;
-    if (waitedMs >= FOLLOW_AFTER_MS_MIN && goneMs >= FOLLOW_AFTER_MS) return false;
+  #mayBeCached(seen: readonly Sighting[]): boolean {
     return seen.some(
       ({ at, address }) => at.host !== address && at.host !== 'localhost' && this.#formerAddresses.includes(address),
     );
@@ -227,14 +252,17 @@ export class HomeCluster {
 
   #follow(id: string, seen: readonly Sighting[]): void {
     const endpoints = new Set(seen.filter((one) => one.id === id).map(({ at }) => formatEndpoint(at)));
+    const isReturn = id === this.#formerId;
+    const what = isReturn
+      ? 'is back: this client uses it again'
+      : 'was restored or replaced: this client now uses the new cluster';
+    this.#formerId = isReturn ? undefined : this.id;
     this.id = id;
     this.#successor = undefined;
     this.#warned.clear();
     this.#neighbors.clear();
     for (const connection of this.#connections) connection.abort();
-    this.#warn(
-      `the cluster at ${[...endpoints].join(', ')} was restored or replaced: this client now uses the new cluster, and has lost any locks and shards that it held`,
-    );
+    this.#warn(`the cluster at ${[...endpoints].join(', ')} ${what}, and has lost any locks and shards that it held`);
     this.#options.onReplaced?.();
   }
 
@@ -247,12 +275,15 @@ export class HomeCluster {
   }
 
   /** Identifies the current addresses of the endpoints. A name that does not resolve counts as a silent address. */
-  async #survey(limits: typeof SURVEY, isDecided: (seen: readonly Sighting[]) => boolean): Promise<Sighting[]> {
+  async #survey(
+    endpoints: readonly Endpoint[],
+    limits: typeof SURVEY,
+    isDecided: (seen: readonly Sighting[]) => boolean,
+  ): Promise<Sighting[]> {
     if (this.#isClosed) return [];
     const survey = new AbortController();
     this.#surveying = survey;
     const probes: AbortController[] = [];
-    const endpoints = this.#options.endpoints();
     const seen = endpoints.map((at): Sighting[] => [{ at, address: '' }]);
     const probe = async (one: Sighting): Promise<void> => {
       if (survey.signal.aborted || probes.length >= limits.addressesMax) return;
@@ -278,7 +309,8 @@ export class HomeCluster {
     const client = await dial(at, address, this.#how as DialOptions, signal);
     const id = await this.#options.identify(client, signal, false);
     // A node that a recovery has left behind keeps the old ID, and must not hold the client back.
-    if (id !== undefined && id === this.id) await this.#options.identify(client, signal, true);
+    if (id !== undefined && (id === this.id || id === this.#formerId))
+      await this.#options.identify(client, signal, true);
     return id === NO_CLUSTER ? undefined : id;
   }
 
@@ -286,6 +318,10 @@ export class HomeCluster {
     if (this.#options.warn === undefined) process.emitWarning(text, 'FunknodeWarning');
     else this.#options.warn(text);
   }
+}
+
+function count(seen: readonly Sighting[], id: string): number {
+  return seen.filter((one) => one.id === id).length;
 }
 
 /** Names an endpoint, followed by the address if it has a host name. */

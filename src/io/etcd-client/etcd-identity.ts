@@ -9,8 +9,8 @@ type Probe = { readonly [Path in EtcdPath]: readonly [Path, RequestFor<Path>] }[
 const MEMBER_LIST: Probe = ['/etcdserverpb.Cluster/MemberList', {}];
 /** funknode answers it before the user has logged in. */
 const AUTH_STATUS: Probe = ['/etcdserverpb.Auth/AuthStatus', {}];
-/** For proxies and other servers that have no member list of their own. */
-const READ: Probe = [RPC.range, { key: Uint8Array.of(0), serializable: true, countOnly: true }];
+/** For proxies and other servers that have no member list of their own. A proxy caches serializable reads. */
+const READ: Probe = [RPC.range, { key: Uint8Array.of(0), countOnly: true }];
 
 export interface EtcdLogin {
   readonly token?: string | undefined;
@@ -45,7 +45,7 @@ export async function identifyEtcd(
 }
 
 function probesFor({ token, user, password = '' }: EtcdLogin): Probe[] {
-  if (user === undefined) return [MEMBER_LIST, READ];
+  if (user === undefined) return [MEMBER_LIST, READ, AUTH_STATUS];
   const first = token === undefined ? [AUTH_STATUS, MEMBER_LIST] : [MEMBER_LIST, AUTH_STATUS];
   return [...first, [RPC.authenticate, { name: user, password }]];
 }
