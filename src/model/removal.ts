@@ -25,10 +25,23 @@ export function reportsRemoval(message: string): boolean {
 /** The maximum number of node IDs in {@link sharedCertificateText}. */
 const SHARERS_MAX = 5;
 
-export function sharedCertificateText(node: string, sharers: readonly string[]): string {
+const KEY_PREFIX = 'key.';
+
+/** Returns the digest of a key that `funkctl node rm` was given in place of a node ID. */
+export function namedKey(operand: string): string | undefined {
+  return operand.startsWith(KEY_PREFIX) ? operand.slice(KEY_PREFIX.length) : undefined;
+}
+
+/** The command names the key, because the node's ID may belong to its replacement by the time it runs. */
+export function revokeKeyCommand(key: string): string {
+  return `"funkctl node rm ${shellOperand(KEY_PREFIX + key)}"`;
+}
+
+/** `key` is empty if the node has not announced it. */
+export function sharedCertificateText(node: string, key: string, sharers: readonly string[]): string {
   const more = sharers.length > SHARERS_MAX ? ` and ${sharers.length - SHARERS_MAX} more` : '';
   return (
     `the removed node ${node} shares its certificate with ${sharers.slice(0, SHARERS_MAX).join(', ')}${more}, so it ` +
-    `keeps its access: give them a certificate with a new key, and then run "funkctl node rm ${shellOperand(node)}" again`
+    `keeps its access: give them a certificate with a new key${key && `, and then run ${revokeKeyCommand(key)}`}`
   );
 }

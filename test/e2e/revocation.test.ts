@@ -123,7 +123,7 @@ for (const kind of ['the built-in CA', 'an own CA'] as const)
   });
 
 describe('with an own CA', OPTIONS, () => {
-  it('nodes that share the removed node’s certificate keep working, and a second removal revokes it once they have replaced it', async () => {
+  it('nodes that share the removed node’s certificate keep working, and it can be revoked once they have replaced it', async () => {
     await using cluster = new SecuredCluster('an own CA');
     const n1 = await cluster.create();
     const shared = cluster.filesOf(n1);
@@ -133,6 +133,9 @@ describe('with an own CA', OPTIONS, () => {
     const certificate = certificateOf(n2);
     await (await cluster.admin(n1)).removeNode('n2');
     assert(cluster.logged.some((text) => text.startsWith('the removed node n2 shares its certificate with n1,')));
+    const key = /node rm (key\.[\w-]+)/u.exec(cluster.logged.join())?.[1] ?? assert.fail('no command was logged');
+    await assert.rejects((await cluster.admin(n1)).removeNode('n2'), new RegExp(key, 'u'));
+    await assert.rejects((await cluster.admin(n1)).removeNode(key), /n1 still uses this key/u);
     const n3 = await cluster.join('n3', n1, shared);
     await untilServedBy(ALL, n1, certificate);
 
@@ -145,7 +148,7 @@ describe('with an own CA', OPTIONS, () => {
     install(next, shared);
     await Promise.all([n1.reload(), n3.reload()]);
     await until(() => new Set(n1.members.map(({ tags }) => tags.get('fn.cert')?.split('.')[0])).size === 1);
-    await (await cluster.admin(n1)).removeNode('n2');
+    await (await cluster.admin(n1)).removeNode(key);
     for (const node of [n1, n3]) await untilServedBy([], node, certificate);
     await untilServedBy(ALL, n1, certificateOf(n3));
     await until(() => readFileSync(join(n1.dataDir as string, 'REVOKED'), 'utf8').includes(' own '));

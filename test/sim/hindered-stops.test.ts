@@ -147,7 +147,7 @@ describe('after a staggered shutdown', () => {
     simulation.run(10_000);
     for (const machine of order.slice(0, 3)) simulation.start(machine);
     simulation.run(15_000);
-    if (simulation.leader() !== undefined) return;
+    assert.equal(simulation.leader(), undefined);
     const names = order.slice(3).map(({ nodeId }) => nodeId);
     for (const machine of simulation.running())
       assert.match(simulation.view(machine)?.waiting?.advice ?? '', new RegExp(`start (${names.join('|')})`));

@@ -6,7 +6,7 @@ import {
   announcedCertificate,
   mayShareCertificate,
 } from '../../../src/model/node-certificate.ts';
-import { sharedCertificateText } from '../../../src/model/removal.ts';
+import { namedKey, sharedCertificateText } from '../../../src/model/removal.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
@@ -15,7 +15,14 @@ import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 /** `funkctl node add`: adds a node to the cluster as a voter. */
 export async function addNode(node: string, options: GlobalOptions): Promise<void> {
-  const leaderId = await withNode(options, (client) => client.addNode(node));
+  const { leaderId, members } = await withNode(options, async (client) => ({
+    members: (await client.members()).members,
+    leaderId: await client.addNode(node),
+  }));
+  if (!members.some(({ name, serfState, isRemoved }) => name === node && (serfState === 'alive' || isRemoved)))
+    printNotice(
+      `Node ${node} is not running, so only its certificate was readmitted: start it with an empty data directory, or run this command again after you have started it with its data`,
+    );
   if (options.json) return printJson({ nodeId: node, leaderId, added: true });
   printLine(`Node ${printable(node)} added to cluster`);
 }
@@ -29,23 +36,24 @@ const TRANSIENT_REASONS: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER
  * the one handling the request.
  */
 export async function removeNode(node: string, options: GlobalOptions): Promise<void> {
-  const { leaderId, sharers } = await withNode(options, async (client) => ({
-    sharers: await nodesWithSameCertificate(client, node),
+  const { leaderId, warning } = await withNode(options, async (client) => ({
+    warning: await sharedCertificateWarning(client, node),
     leaderId: await remove(client, node),
   }));
-  if (sharers.length > 0) printNotice(`Warning: ${sharedCertificateText(node, sharers)}`);
+  if (warning !== undefined) printNotice(`Warning: ${warning}`);
   if (options.json) return printJson({ nodeId: node, leaderId, removed: true });
-  printLine(`Node ${printable(node)} removed from cluster`);
+  printLine(`${namedKey(node) === undefined ? 'Node' : 'Key'} ${printable(node)} removed from cluster`);
 }
 
-async function nodesWithSameCertificate(client: ManagementClient, node: string): Promise<string[]> {
+async function sharedCertificateWarning(client: ManagementClient, node: string): Promise<string | undefined> {
   const certificateOf = ({ tags }: ClusterMember): AnnouncedCertificate =>
     announcedCertificate(new Map(Object.entries(tags)));
   const { members } = await client.members();
   const own = members.filter(({ name }) => name === node).map(certificateOf)[0];
-  if (own === undefined) return [];
+  if (own === undefined) return undefined;
   const others = members.filter(({ name, serfState }) => name !== node && serfState === 'alive');
-  return others.filter((member) => mayShareCertificate(own, certificateOf(member))).map(({ name }) => name);
+  const sharers = others.filter((member) => mayShareCertificate(own, certificateOf(member))).map(({ name }) => name);
+  return sharers.length > 0 ? sharedCertificateText(node, own.id ?? '', sharers) : undefined;
 }
 
 async function remove(client: ManagementClient, node: string): Promise<string> {

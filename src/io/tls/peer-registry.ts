@@ -157,7 +157,7 @@ export class PeerRegistry {
   /** An announcement ends a suspension at once, because the leader may need that member to update the record. */
   #revokes({ name, key, sharing, expiresAt }: StoredRevocation, candidate: Candidate): boolean {
     const hasKey = key === candidate.id;
-    if (sharing === 'shared' || (!hasKey && name !== candidate.name)) return false;
+    if ((sharing === 'shared' && key !== '') || (!hasKey && name !== candidate.name)) return false;
     const present = this.#byName.get(candidate.name)?.filter(({ isPresent }) => isPresent) ?? [];
     // A node cannot become a voter with a revoked key, so a voter that announces one has switched to it.
     if (hasKey && sharing === 'own') return !present.some(({ id, isVoter }) => isVoter && id === key);

@@ -15,6 +15,7 @@ import type { NodeId } from '../../model/ids.ts';
 import { announcedCertificate, storedRevocations } from '../../model/node-certificate.ts';
 import type { MemberView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import { namedKey, revokeKeyCommand } from '../../model/removal.ts';
 import { TAG_CLUSTER_ID, TAG_ROLE } from '../../model/tags.ts';
 import type { MembershipChanges } from '../local-node-handle.ts';
 import { BuiltInCaPlans, type Holder, OperatorCaPlans, type RevocationPlans, type Step } from './revocation-plans.ts';
@@ -60,12 +61,12 @@ export class NodeRevocation implements MembershipChanges {
       const { auth } = store;
       const member = handle.view().members.find(({ name, memberId }) => name === node && memberId !== undefined);
       const [plans, holder] = [this.#plans(auth), member && this.#holder(member)];
-      const steps = plans.removeAgain?.(node, by, holder) ?? [];
+      const steps = plans.revokeKey?.(namedKey(node) ?? '', by) ?? [];
       // A retry completes a removal that was interrupted before the revocation.
       const records = this.#isBuiltInCa ? auth.shutOut : storedRevocations(auth.shutOut);
       const mayLackRecord = holder?.isRemoved ?? (isExcluded(node) && !records.some((one) => one.node === node));
       if (unknown === undefined || mayLackRecord) steps.push(...plans.remove(node, by, holder));
-      if (unknown !== undefined && steps.length === 0) throw unknown;
+      if (unknown !== undefined && steps.length === 0) throw sparedKeyError(node, auth) ?? unknown;
       await this.#commit(steps);
     });
   }
@@ -151,7 +152,6 @@ export class NodeRevocation implements MembershipChanges {
       member: memberId ?? name,
       address: formatEndpoint(address),
       isPresent: status === 'alive' || status === 'leaving' || raft !== '',
-      isVoter: raft === 'Voter',
       isRemoved: this.#isRemoved(member),
     };
   }
@@ -176,4 +176,13 @@ export class NodeRevocation implements MembershipChanges {
     for (const deadline = performance.now() + HAND_OVER_MS; ownsShards() && performance.now() < deadline; )
       await sleep(HAND_OVER_POLL_MS);
   }
+}
+
+/** Returns the error for the repeated removal of a node whose keys have not all been revoked. */
+function sparedKeyError(node: NodeId, { shutOut }: AuthView): UnknownNodeError | undefined {
+  const spared = storedRevocations(shutOut).find((one) => one.node === node && one.key !== '' && one.sharing !== 'own');
+  return (
+    spared &&
+    new UnknownNodeError(node, `it is no longer a member; to revoke its key, run ${revokeKeyCommand(spared.key)}`)
+  );
 }

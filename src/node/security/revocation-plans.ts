@@ -2,6 +2,7 @@
  * Decides which revocation records the leader writes and deletes. `docs/guides/security.md` states the rule, and
  * `peer-registry.ts` applies the records to a connection.
  */
+import { RefusedError } from '../../api/handle-errors.ts';
 import { BACKDATE_MS, CERTIFICATE_LIFE_MS } from '../../io/tls/authority.ts';
 import { nameDigest } from '../../io/tls/node-certificates.ts';
 import { fingerprintOf } from '../../io/tls/token-text.ts';
@@ -16,8 +17,7 @@ import {
   type StoredRevocation,
   storedRevocations,
 } from '../../model/node-certificate.ts';
-import { sharedCertificateText } from '../../model/removal.ts';
-import { shellOperand } from '../../model/text/printed-text.ts';
+import { revokeKeyCommand, sharedCertificateText } from '../../model/removal.ts';
 
 /** A gossip member and its certificate. */
 export interface Holder extends AnnouncedCertificate {
@@ -26,7 +26,6 @@ export interface Holder extends AnnouncedCertificate {
   readonly address: string;
   /** Whether the member is running, or is in the Raft group and therefore expected to return. */
   readonly isPresent: boolean;
-  readonly isVoter: boolean;
   readonly isRemoved: boolean;
 }
 
@@ -40,8 +39,8 @@ export interface Step {
 export interface RevocationPlans {
   /** Plans the record for a removed node. `holder` is the member with its ID, which can be its replacement. */
   remove(node: NodeId, by: string, holder: Holder | undefined): Step[];
-  /** Plans the revocation of the keys that an earlier removal of this node had to spare. */
-  removeAgain?(node: NodeId, by: string, holder: Holder | undefined): Step[];
+  /** Plans the revocation of a key that a removal had to spare. Throws if a running member or a voter has it. */
+  revokeKey?(key: string, by: string): Step[];
   /** Plans a readmission. `holder` is undefined if the node is not running. */
   add(node: NodeId, holder: Holder | undefined): Step[];
   /** Plans the record for a removed member's current certificate, if there is none. */
@@ -63,33 +62,27 @@ export interface RevocationState {
 export class OperatorCaPlans implements RevocationPlans {
   readonly #state: RevocationState;
   readonly #records: readonly StoredRevocation[];
-  /** The members that were not removed, and did not start with a revoked key. */
+  /** The members that were not removed, and do not have a revoked key. */
   readonly #remaining: readonly Holder[];
 
   constructor(state: RevocationState) {
     this.#state = state;
     this.#records = storedRevocations(state.auth.shutOut);
     const revoked = new Set<string | undefined>(this.#records.flatMap((one) => (one.sharing === 'own' ? one.key : [])));
-    this.#remaining = state.holders.filter(({ id, isRemoved, isVoter }) => !isRemoved && (isVoter || !revoked.has(id)));
+    this.#remaining = state.holders.filter(({ id, isRemoved }) => !isRemoved && !revoked.has(id));
   }
 
   remove(node: NodeId, by: string, holder: Holder | undefined): Step[] {
-    if (holder?.isRemoved === true) return this.#recordKey(holder, by, 'own');
+    if (holder?.isRemoved === true) return this.#recordKey(holder, by);
     return [this.#write({ node, member: '', name: nameDigest(node), key: '', sharing: 'own', by, expiresAt: 0 })];
   }
 
-  removeAgain(node: NodeId, by: string, holder: Holder | undefined): Step[] {
-    const others = this.#othersThan(holder);
-    const spared = this.#records.filter((one) => one.node === node && one.key !== '' && one.sharing !== 'own');
-    return spared.flatMap((record) => {
-      // A later member with this ID and key gets a record of its own.
-      if (record.key === holder?.id && record.member !== holder.member) return [];
-      // Version 0.4.0 announces only a name.
-      const sharing = sharingAmong(
-        others.filter(({ name, id = record.key }) => name !== undefined && id === record.key),
-      );
-      return sharing === record.sharing || sharing === 'shared' ? [] : this.#write({ ...record, sharing, by }, record);
-    });
+  revokeKey(key: string, by: string): Step[] {
+    const records = this.#records.filter((record) => key !== '' && record.key === key);
+    const user = this.#usersOf(key).find(({ isPresent }) => isPresent);
+    if (records.length > 0 && user !== undefined)
+      throw new RefusedError(`node ${user.node} still uses this key: give it a certificate with a new key first`);
+    return records.map((record) => this.#write({ ...record, sharing: 'own', by }, record));
   }
 
   add(node: NodeId, holder: Holder | undefined): Step[] {
@@ -106,20 +99,23 @@ export class OperatorCaPlans implements RevocationPlans {
   }
 
   complete(holder: Holder): Step[] {
-    return this.#recordKey(holder, '', 'pending');
+    return this.#recordKey(holder, '');
   }
 
   maintain(): Step[] {
     const present = this.#remaining.filter(({ isPresent }) => isPresent);
     return this.#records.flatMap((record) => {
       const { node, name, key, sharing, expiresAt } = record;
-      if (sharing !== 'shared' && present.some(({ id }) => id === key))
+      if (sharing === 'pending' && present.some(({ id }) => id === key))
         return this.#write({ ...record, name: '', sharing: 'shared' }, record);
       const successors = present.filter((one) => one.name === name);
       if (successors.length > 0) {
         const text = `the common name of the removed node ${node} is valid again, because a member uses it`;
-        if (key !== '') return info(text, replacement({ ...record, name: '' }, record));
         const first = Math.min(...successors.map((one) => one.expiresAt));
+        // The removed node's earlier keys are unknown, but their certificates expire before its last one.
+        const earlier = { ...record, key: '', expiresAt: Math.min(first || expiresAt, expiresAt || first) };
+        const kept = sharing === 'shared' ? [] : replacement(earlier);
+        if (key !== '') return info(text, [...kept, ...replacement({ ...record, name: '' }, record)]);
         if (expiresAt === 0 && first > 0) return info(text, replacement({ ...record, expiresAt: first }, record));
       }
       const holders = this.#state.holders.filter(({ id, member }) =>
@@ -134,18 +130,23 @@ export class OperatorCaPlans implements RevocationPlans {
     });
   }
 
+  /** Version 0.4.0 announces only a name, so it may have any key. */
+  #usersOf(key: string): Holder[] {
+    return this.#remaining.filter(({ name, id = key }) => name !== undefined && id === key);
+  }
+
   #onlyKeyOf(node: NodeId): string | undefined {
     const keys = new Set(this.#records.flatMap((one) => (one.node === node && one.key !== '' ? one.key : [])));
     return keys.size === 1 ? [...keys][0] : undefined;
   }
 
   /** A stopped member with the same address is an earlier run of the same node, under another random ID. */
-  #othersThan(holder: Holder | undefined): Holder[] {
-    return this.#remaining.filter(({ isPresent, address }) => isPresent || address !== holder?.address);
+  #othersThan(holder: Holder): Holder[] {
+    return this.#remaining.filter(({ isPresent, address }) => isPresent || address !== holder.address);
   }
 
-  /** `unshared` is the outcome for a key that no other member has. */
-  #recordKey(holder: Holder, by: string, unshared: Sharing): Step[] {
+  /** A removal revokes only the key that the member had at the time. Its later keys are suspended. */
+  #recordKey(holder: Holder, by: string): Step[] {
     const { node, member, name = nameDigest(node), id: key = '', expiresAt } = holder;
     const earlier = this.#records.filter((record) => record.member === member);
     if (earlier.some((record) => record.key === key)) return [];
@@ -153,8 +154,10 @@ export class OperatorCaPlans implements RevocationPlans {
     // If the others share a certificate, the removed node may have been the first to receive its renewal.
     const othersShare = new Set(sameName.map(({ id }) => id)).size < sameName.length;
     const sharers = sameName.filter((one) => mayShareCertificate(holder, one));
-    const staysShared = unshared === 'pending' && earlier.some((record) => record.sharing === 'shared');
-    const sharing = staysShared ? 'shared' : sharingAmong(sharers, othersShare ? 'pending' : unshared);
+    const staysShared = earlier.some((record) => record.sharing === 'shared');
+    const sharing = staysShared
+      ? 'shared'
+      : sharingAmong(sharers, othersShare || earlier.length > 0 ? 'pending' : 'own');
     const coversName = key === '' || (sameName.length === 0 && earlier.every((record) => record.name !== ''));
     return [this.#write({ node, member, name: coversName ? name : '', key, sharing, by, expiresAt })];
   }
@@ -166,9 +169,9 @@ export class OperatorCaPlans implements RevocationPlans {
     if (sharing === 'shared' && previous !== undefined)
       return info(`${subject} is valid again, because a member uses it`, changes);
     if (sharing === 'shared') {
-      const sharers = this.#remaining.filter(({ id = key, name }) => name !== undefined && id === key);
+      const sharers = this.#usersOf(key);
       const names = sharers.length > 0 ? sharers.map((one) => one.node) : ['other members'];
-      return { changes, level: 'warn', text: sharedCertificateText(node, names) };
+      return { changes, level: 'warn', text: sharedCertificateText(node, key, names) };
     }
     if (key === '') {
       const text =
@@ -180,7 +183,7 @@ export class OperatorCaPlans implements RevocationPlans {
         : { changes, level: 'warn', text };
     }
     if (sharing === 'own') return info(`revoked ${subject}`, changes);
-    const advice = `to revoke it, run "funkctl node rm ${shellOperand(node)}" again`;
+    const advice = `to revoke it, run ${revokeKeyCommand(key)}`;
     return info(`suspended ${subject} until another member uses it; ${advice}`, changes);
   }
 }
@@ -264,7 +267,7 @@ function caDigest(certificate: string): string {
   return nameDigest(fingerprintOf(certificate));
 }
 
-function sharingAmong(sharers: readonly Holder[], unshared: Sharing = 'own'): Sharing {
+function sharingAmong(sharers: readonly Holder[], unshared: Sharing): Sharing {
   if (sharers.length === 0) return unshared;
   return sharers.some(({ isPresent }) => isPresent) ? 'shared' : 'pending';
 }

@@ -56,7 +56,7 @@ async function startSecured(servers: Servers): Promise<void> {
   await first.write(SETTINGS, plain);
   await first.run(guideBlock(SERVERS, 'token create'));
   await joinWithToken(servers);
-  assert.doesNotMatch(await first.run(`cat ${SETTINGS}`), /secure/u);
+  assert.match(await first.run(`cat ${SETTINGS}`), /^secure: true\njoin:/mu);
   await onEach(others, `sudo rm ${TOKEN}`);
 }
 
@@ -202,7 +202,6 @@ for (const kind of ['plain', 'secured'] as const)
         const [first] = servers;
         await stopWithBackup(servers);
         await onEach(servers, 'sudo rm -r /var/lib/funknode');
-        await first.run(`sudo sed -i '1i secure: true' ${SETTINGS}`);
         await first.run(guideBlock(BACKUPS, 'restore cluster.backup'));
         await first.run(guideBlock(SERVERS, 'token create').replace(/^sudo sed.*\n/gmu, ''));
         await joinWithToken(servers);

@@ -2,6 +2,7 @@
  * Runs the real revocation code, auth store and certificates against a model of gossip and of the log's exclusions, so
  * that days pass at no cost.
  */
+import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { UnknownNodeError } from '../../../src/api/handle-errors.ts';
 import type { StoreAccess } from '../../../src/api/store-access.ts';
@@ -92,6 +93,13 @@ export class RevocationWorld {
       if (machine.isRemoved) throw new UnknownNodeError(machine.id, 'it has already been removed');
       machine.isRemoved = true;
     });
+  }
+
+  /** Runs the command that the leader has advised for a shared key. */
+  async revokeKey({ tags }: Certificate): Promise<void> {
+    const operand = `key.${tags.get('fn.cert')?.split('.')[0]}` as NodeId;
+    assert(this.logged.some((text) => text.includes(`"funkctl node rm ${operand}"`)));
+    await this.#revocation().remove(operand, 'root', () => Promise.reject(new UnknownNodeError(operand, 'unknown')));
   }
 
   async add(machine: Machine): Promise<void> {

@@ -63,7 +63,9 @@ class Operator {
     const [{ world }, { id, certificate }] = [this, machine];
     if (this.#pick([true, false])) machine.stoppedAt = world.now;
     world.logged.length = 0;
-    await world.remove(machine);
+    // A change of leader can interrupt the removal before the revocation.
+    machine.isRemoved = this.#pick([true, false, false]);
+    await (machine.isRemoved ? world.settle() : world.remove(machine));
     assert(
       world.logged.some((text) => text.includes(`removed node ${id}`)),
       'the removal was not logged',
@@ -76,7 +78,7 @@ class Operator {
       await this.renew(machine);
     } else if (this.#pick([true, false])) {
       await this.renew(machine);
-      await world.remove(machine);
+      await world.revokeKey(certificate);
       this.#revoked.add(certificate);
     }
     machine.stoppedAt ??= world.now;
@@ -228,4 +230,38 @@ it('removing the first worker that has a renewed shared key does not lock out th
   assert(!world.accepts(first.certificate));
   second.certificate = first.certificate;
   assert(world.accepts(second.certificate));
+});
+
+it('a worker cannot undo an interrupted removal by restarting', async () => {
+  const [world, worker] = worldOfTwo(false, 'non-voter');
+  worker.isRemoved = true;
+  await world.settle();
+  world.start('n2', worker.certificate);
+  await world.settle();
+  assert(!world.accepts(worker.certificate));
+});
+
+it("a replacement does not make the removed node's earlier certificate valid", async () => {
+  const [world, removed, pass] = worldOfTwo(false, 'voter');
+  const first = removed.certificate;
+  await pass(1);
+  removed.certificate = world.renewed(first);
+  await world.remove(removed);
+  const { certificate } = world.start('n2', world.issue('n2', 'voter'));
+  await pass(1);
+  assert.deepEqual(
+    [first, removed.certificate, certificate, world.renewed(certificate)].map((one) => world.accepts(one)),
+    [false, false, true, true],
+  );
+});
+
+it('a revoked key is valid only while a voter uses it', async () => {
+  const [world, removed] = worldOfTwo(false, 'voter');
+  const voter = world.start('n3', world.issue('n3', 'voter'));
+  await world.remove(removed);
+  for (const certificate of [removed.certificate, voter.certificate]) {
+    voter.certificate = certificate;
+    await world.settle();
+    assert.equal(world.accepts(removed.certificate), certificate === removed.certificate);
+  }
 });
