@@ -57,14 +57,19 @@ class Service {
   }
 }
 
-/** Formats the number of shards per owner, as in `ada 3334, barbara 3333, grace 3333`. */
-function formatShares({ owners, ownerOf }: ShardMap): string {
+function countShares({ owners, ownerOf }: ShardMap): number[] {
   const counts = owners.map(() => 0);
   for (const owner of ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
-  return owners.map(({ node }, i) => `${node} ${counts[i]}`).join(', ');
+  return counts;
 }
 
-/** Resolves with the first shard map that has exactly these owners. */
+/** Formats the number of shards per owner, as in `ada 3334, barbara 3333, grace 3333`. */
+function formatShares(map: ShardMap): string {
+  const counts = countShares(map);
+  return map.owners.map(({ node }, i) => `${node} ${counts[i]}`).join(', ');
+}
+
+/** Resolves with the first shard map that gives exactly these owners equal shares. A move can take several maps. */
 async function waitForMap(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
   const wanted = [...owners].sort().join();
   for await (const { shardMap } of reader.clusterStates({ signal: AbortSignal.timeout(STARTUP_TIMEOUT_MS) })) {
@@ -72,7 +77,9 @@ async function waitForMap(reader: ClusterReader, owners: readonly string[]): Pro
       .map(({ node }) => node as string)
       .sort()
       .join();
-    if (shardMap !== undefined && actual === wanted) return shardMap;
+    if (shardMap === undefined || actual !== wanted) continue;
+    const shares = countShares(shardMap);
+    if (Math.max(...shares) - Math.min(...shares) <= 1) return shardMap;
   }
   throw new Error('the reader was closed');
 }

@@ -22,6 +22,7 @@ describe('the demo', { timeout: ENDS_WITHIN_MS }, () => {
     const [code] = (await once(demo, 'close')) as [number | null];
     assert.equal(code, 0, said);
     assert.match(said, /kill -9 \w+, which is the leader/);
+    assert.match(said, /received its share: ada 333[34], barbara 333[34], grace 333[34]/);
     assert.match(said, /\(0 on unaffected shards\)/);
     const counted = /Result: (\d+) increments were acknowledged, the store holds (\d+)/.exec(said);
     assert.ok(counted !== null && Number(counted[1]) > 100 && counted[1] === counted[2], said);
