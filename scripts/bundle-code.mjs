@@ -17,6 +17,23 @@ const CLIENT_ENTRIES = ['src/client.js', 'src/recipes.js', 'src/routing.js'];
 const NODE_WORKER = 'src/node/node-worker.js';
 const WAL_WORKER = 'src/io/storage/wal-worker.js';
 const BCRYPT_WORKER = 'src/io/bcrypt-worker.js';
+const REAL_TIMERS = 'src/io/real-timers.js';
+
+/** The globals that fake timers replace, and the exports of `REAL_TIMERS` that the library uses instead. */
+const REAL_GLOBALS = {
+  setTimeout: 'realSetTimeout',
+  clearTimeout: 'realClearTimeout',
+  setInterval: 'realSetInterval',
+  clearInterval: 'realClearInterval',
+  setImmediate: 'realSetImmediate',
+  clearImmediate: 'realClearImmediate',
+  queueMicrotask: 'realQueueMicrotask',
+  performance: 'realPerformance',
+  'process.nextTick': 'realNextTick',
+  'process.hrtime': 'realHrtime',
+  // Only `SystemClock` uses this form. gRPC deadlines must use the same `Date` as grpc-js and the application.
+  'globalThis.Date.now': 'realDateNow',
+};
 
 const OPTIONS = {
   bundle: true,
@@ -52,7 +69,9 @@ export async function bundleCode(esbuild, root, entries) {
     inputs.push(...Object.keys(metafile.inputs).map((path) => resolve(dist, path)));
     return toAscii(outputFiles[0].text);
   };
-  const withoutPackages = (modules, from) => bundle(moduleTable(modules), { from, packages: 'external' });
+  const realTimers = { define: REAL_GLOBALS, inject: [join(dist, REAL_TIMERS)] };
+  const withoutPackages = (modules, from) =>
+    bundle(moduleTable(modules), { from, packages: 'external', ...realTimers });
   const modulesOf = (part) => shared.filter((name) => partOf(name) === part);
   const alone = (name, options) => bundle('', { stdin: undefined, entryPoints: [name], ...options });
   const [wal, bcrypt] = await Promise.all([alone(WAL_WORKER), alone(BCRYPT_WORKER)]);
@@ -98,7 +117,7 @@ function nameOf(dist, path) {
 
 /** Assigns each module to a part. `shared` lists the modules that are used from outside their part. */
 async function assignParts(esbuild, dist, entries) {
-  const roots = [...entries, NODE_WORKER];
+  const roots = [...entries, NODE_WORKER, REAL_TIMERS];
   const contents = moduleTable([...roots, 'cmd/funknode/main.js']);
   const plugins = [{ name: 'modules', setup: (build) => loadModules(build, dist, () => undefined) }];
   const input = { stdin: { contents, resolveDir: dist }, absWorkingDir: dist, plugins, logLevel: 'error' };
@@ -177,12 +196,15 @@ function loadModules(build, dist, substitute, publicNames = new Set()) {
 const LOCATES_FILES = ['src/io/package-version.js', 'src/io/worker-source.js', 'src/servers/console/built-page.js'];
 /** webpack warns about a missing optional package, unless it is told to leave it to Node.js. */
 const OPTIONAL_PG = "(typeof __webpack_require__ === 'function' ? __non_webpack_require__('pg') : require('pg'))";
+/** Fake timers also replace the exports of this module. */
+const PROMISED_IMMEDIATE = /import \{ setImmediate as (\w+) \} from 'node:timers\/promises';/;
 
 function adapt(name, compiled, publicNames) {
   const text = compiled
     .replace(/^#!.*/, '')
     .replace(/^\/\/# sourceMappingURL.*/m, '')
     .replace("import { createRequire } from 'node:module';", '')
+    .replace(PROMISED_IMMEDIATE, 'const $1 = () => new Promise((resolve) => setImmediate(resolve));')
     .replace("createRequire(import.meta.url)('pg')", OPTIONAL_PG)
     .replaceAll('createRequire(import.meta.url)(', 'require(');
   if (text.includes('import.meta') && !LOCATES_FILES.includes(name))

@@ -24,7 +24,8 @@ export class SystemClock implements Clock {
   }
 
   wall(): number {
-    return Date.now();
+    // The build replaces this expression with a clock that ignores fake timers.
+    return globalThis.Date.now();
   }
 
   wakeAt(at: MonotonicMs, turn: () => void): void {
@@ -84,6 +85,11 @@ export class SystemClock implements Clock {
     this.#timer = undefined;
     this.#armedAt = Number.POSITIVE_INFINITY;
   }
+}
+
+/** Returns the Unix time as the application sees it, which a test may have faked. */
+export function applicationTime(): number {
+  return Date.now();
 }
 
 /**

@@ -4,7 +4,7 @@
  * skips ahead while a test is waiting for the cluster.
  */
 import { DeadlineHeap } from '../base/deadline-heap.ts';
-import { SystemClock } from '../io/system-clock.ts';
+import { applicationTime } from '../io/system-clock.ts';
 import { MessageChannel } from 'node:worker_threads';
 
 /** After a stall, the clock catches up with real time by at most this much. */
@@ -22,7 +22,7 @@ export class ClusterClock {
   readonly #tasks: DeadlineHeap<Task> = new DeadlineHeap();
   readonly #alarm: Alarm = new Alarm(() => this.#step());
   #now = 0;
-  readonly #startedWallMs: number = new SystemClock().wall();
+  readonly #startedWallMs: number = applicationTime();
   /** The cluster time minus the real time. */
   #offset: number = -realNow();
   #urgentCount = 0;

@@ -1,11 +1,14 @@
 /** Starts the stores that the table runs against, and the processes that run it. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { it } from 'node:test';
+import { build, type Plugin } from 'esbuild';
 import { type Endpoint, formatEndpoint } from '../../src/index.ts';
 import { EtcdMembers } from '../peers/etcd-members.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { tempDir } from '../support/temp-dir.ts';
+import { ROOT } from '../tools/source-tree.ts';
 import type { RemoteStore } from './habits.ts';
 import { startNode } from './tables.ts';
 
@@ -23,6 +26,27 @@ export function onEachStore(run: (remote?: RemoteStore) => Promise<void>): void 
   it('hold on etcd', { skip: skipWithout('etcd') }, async () => {
     await using etcd = await EtcdMembers.start(directory, 1, undefined, ['--unsafe-no-fsync']);
     await run({ kind: 'etcd', client: etcd.urls[0] ?? '', management: '' });
+  });
+}
+
+/** Bundles a program in this directory. It imports the built package's entry points from where `locate` says. */
+export async function bundleCases(contents: string, outfile: string, locate: (entry: string) => string): Promise<void> {
+  const builtPackage: Plugin = {
+    name: 'built-package',
+    setup: (bundler) =>
+      bundler.onResolve({ filter: /\/src\// }, ({ path }) => ({
+        path: locate(path.replace(/.*\/src\/(.*)\.js$/, '$1')),
+        external: true,
+      })),
+  };
+  await build({
+    stdin: { contents, resolveDir: join(ROOT, 'dist/test/habits') },
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: outfile.endsWith('.cjs') ? 'cjs' : 'esm',
+    ignoreAnnotations: true,
+    plugins: [builtPackage],
   });
 }
 

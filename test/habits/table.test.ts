@@ -1,13 +1,20 @@
 /** Applies the habits to every public method. To select cases, set `HABITS` to a pattern such as `etcd.*Queue.put`. */
 // Command: npm run test:real
+import { join } from 'node:path';
 import { describe } from 'node:test';
-import { fileURLToPath } from 'node:url';
-import { assertPasses, onEachStore } from './stores.ts';
+import { tempDir } from '../support/temp-dir.ts';
+import { ROOT } from '../tools/source-tree.ts';
+import { assertPasses, bundleCases, onEachStore } from './stores.ts';
 
-const PROGRAM: string = fileURLToPath(new URL('programs/run-cases.js', import.meta.url));
+const PROGRAM: string = join(tempDir('habits-program'), 'run-cases.mjs');
+/** The directory of the package to test, which can be an earlier release. */
+const PACKAGE: string = process.env['HABITS_PACKAGE'] ?? ROOT;
 /** Flushing old bytecode would shrink the heap, and hide a leak. */
 const FLAGS: readonly string[] = ['--expose-gc', '--no-flush-bytecode', '--test-reporter=spec'];
 
 describe('the habits', () => {
-  onEachStore((remote) => assertPasses([...FLAGS, PROGRAM, ...(remote === undefined ? [] : [JSON.stringify(remote)])]));
+  onEachStore(async (remote) => {
+    await bundleCases(`import './programs/run-cases.js';`, PROGRAM, (entry) => join(PACKAGE, `dist/lib/${entry}.mjs`));
+    await assertPasses([...FLAGS, PROGRAM, ...(remote === undefined ? [] : [JSON.stringify(remote)])]);
+  });
 });

@@ -6,6 +6,7 @@ import * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../../base/backoff.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { grpcTarget, parseEndpoint } from '../../model/endpoint.ts';
+import { createGrpcChannel } from '../grpc-channel.ts';
 import { namedEndpoint } from '../host-names.ts';
 import { AddressRace, type Connection, type Destination } from './address-race.ts';
 import { type Call, WaitingCall } from './waiting-call.ts';
@@ -23,7 +24,7 @@ export function openChannel(
 ): grpc.ChannelInterface {
   const address = target.replace(/^dns:\/\/\//, '');
   const at = checks.home === undefined ? namedEndpoint(address) : parseEndpoint(address);
-  if (at === undefined) return new grpc.Channel(target, credentials, options);
+  if (at === undefined) return createGrpcChannel(target, credentials, options);
   return new VerifiedChannel({ at, credentials, options, ...checks, known: checks.home?.addresses ?? new Map() });
 }
 

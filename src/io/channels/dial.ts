@@ -1,6 +1,7 @@
 /** Opens a single gRPC connection to a single IP address. */
 import * as grpc from '@grpc/grpc-js';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../../model/endpoint.ts';
+import { createGrpcChannel } from '../grpc-channel.ts';
 
 export const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 
@@ -17,7 +18,7 @@ export function dial(at: Endpoint, address: string, how: DialOptions, signal: Ab
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const name = { 'grpc.default_authority': formatEndpoint(at), 'grpc.ssl_target_name_override': at.host };
-    const options = { ...(address !== at.host && name), ...how.options };
+    const options = { ...(address !== at.host && name), ...how.options, channelFactoryOverride: createGrpcChannel };
     const client = new grpc.Client(grpcTarget({ host: address, port: at.port }), how.credentials, options);
     signal.addEventListener('abort', () => client.close());
     const channel = client.getChannel();

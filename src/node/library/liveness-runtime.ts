@@ -1,7 +1,6 @@
 /** Runs a liveness core with real sockets, a clock and a timer. Both the checker and the endpoint use it. */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv6, type AddressInfo } from 'node:net';
-import { performance } from 'node:perf_hooks';
 import { randomBytes } from 'node:crypto';
 import { plainBytes } from '../../base/bytes.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
