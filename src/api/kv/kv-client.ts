@@ -5,9 +5,11 @@
  */
 import { callback, checkCall, optional } from '../../base/arguments.ts';
 import { backoffMs } from '../../base/backoff.ts';
+import { binaryText } from '../../base/bytes.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { abortable, withTimeLimit } from '../abortable.ts';
+import { CallOrder, type Span, type Turn } from '../call-order.ts';
 import { checkArguments } from '../checked-methods.ts';
 import { assert } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
@@ -35,7 +37,7 @@ import {
 import { toKvEntries, toKvEntry, type KvOperationResult, type KvText, toOperationResult } from './kv-entries.ts';
 import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
 import type { NodeHandle } from '../node-handle.ts';
-import { type Lane, Lanes, type Ticket } from './kv-sessions.ts';
+import { type Lane, Lanes, QUEUE_MAX, type Ticket } from './kv-sessions.ts';
 import { SystemRandom } from '../../io/system-random.ts';
 import type { Timers } from '../../model/ports/timers.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
@@ -139,11 +141,13 @@ const TIMER_STEP_MS = 50;
 const LEADER_WAIT_FRACTION = 0.5;
 const BACKOFF_MIN_MS = 5;
 const BACKOFF_MAX_MS = 500;
+/** Sorts after the binary text of every key. */
+const END_OF_KEYS = '\u0100';
 
 /**
  * A client for the key-value store. A failed call rejects with an error whose `code` indicates whether anything has
  * changed. If a write times out and may have taken effect, the error is an OutcomeUnknownError. An aborted call rejects
- * with the signal's reason.
+ * with the signal's reason. Writes to the same key take effect in the order of the calls.
  */
 export class KvClient implements AsyncDisposable {
   static {
@@ -155,6 +159,10 @@ export class KvClient implements AsyncDisposable {
   readonly #timers: () => Timers;
   readonly #sessions: Lanes = new Lanes();
   readonly #random: SystemRandom = new SystemRandom();
+  readonly #order: CallOrder = new CallOrder();
+  /** The number of writes that are waiting for earlier writes to their keys. */
+  #queuedWrites = 0;
+  #completedWrites = 0;
 
   constructor(ask: KvAsk, end: () => void = () => undefined, timers: () => Timers = () => SYSTEM_TIMERS) {
     checkCall({ ask: callback, end: optional(callback) }, ask, end);
@@ -252,6 +260,12 @@ export class KvClient implements AsyncDisposable {
 
   /** Closes the client's sessions on a best-effort basis. Sessions that cannot be closed expire after an hour. */
   async close(): Promise<void> {
+    if (this.#queuedWrites > 0) {
+      const turn = this.#order.enter([{ start: '', end: END_OF_KEYS }]);
+      // Writes that remain report their own errors.
+      await this.#awaitTurn(turn, { timeoutMs: CLOSE_TIMEOUT_MS }, true).catch(() => undefined);
+      turn.end();
+    }
     for (const lane of this.#sessions.all) {
       const session = await lane.opened();
       if (session === undefined) continue;
@@ -265,13 +279,47 @@ export class KvClient implements AsyncDisposable {
   }
 
   async #mutate(mutation: KvMutation, options: KvCallOptions = {}): Promise<KvDone> {
-    const deadline = new Deadline(options, this.#timers());
-    const taken = this.#sessions.take();
-    const ticket = taken instanceof Promise ? await this.#waitFor(taken, deadline) : taken;
+    const turn = this.#order.enter(...spansOf(mutation));
+    let ticket: Ticket | undefined;
     try {
-      return await this.#mutateInSession(ticket, mutation, deadline);
+      if (turn.ready !== undefined && this.#queuedWrites >= QUEUE_MAX)
+        throw new BusyError(
+          `${QUEUE_MAX} writes from this client are already waiting for earlier writes to their keys`,
+        );
+      const deadline =
+        turn.ready === undefined
+          ? new Deadline(options, this.#timers())
+          : await this.#awaitTurn(turn, options, options.timeoutMs === undefined);
+      const taken = this.#sessions.take();
+      ticket = taken instanceof Promise ? await this.#waitFor(taken, deadline) : taken;
+      const done = await this.#mutateInSession(ticket, mutation, deadline);
+      this.#completedWrites += 1;
+      return done;
     } finally {
-      this.#sessions.release(ticket);
+      if (ticket !== undefined) this.#sessions.release(ticket);
+      turn.end();
+    }
+  }
+
+  /**
+   * Waits for the earlier writes to the same keys, and returns the call's deadline. With `restartsTimeout`, the timeout
+   * starts again if writes have completed in the meantime, so that a burst is slow instead of failing.
+   */
+  async #awaitTurn(turn: Turn, options: KvCallOptions, restartsTimeout: boolean): Promise<Deadline> {
+    const busy = (): Error => new BusyError('an earlier write to the same key is still waiting for its response');
+    let deadline = new Deadline(options, this.#timers());
+    this.#queuedWrites += 1;
+    try {
+      while (turn.ready !== undefined) {
+        const completed = this.#completedWrites;
+        const [wait] = await Promise.allSettled([deadline.within(turn.ready, busy)]);
+        options.signal?.throwIfAborted();
+        if (restartsTimeout && this.#completedWrites > completed) deadline = new Deadline(options, this.#timers());
+        else if (wait.status === 'rejected') throw wait.reason;
+      }
+      return deadline;
+    } finally {
+      this.#queuedWrites -= 1;
     }
   }
 
@@ -447,6 +495,21 @@ class Deadline {
       this.#timers,
     );
   }
+}
+
+/** Returns the keys that a mutation may change, and the others that it reads. */
+function spansOf(mutation: KvMutation): [writes: Span[], reads: Span[]] {
+  if (mutation.kind !== 'txn') return [[spanOf(mutation)], []];
+  const operations = [...mutation.success, ...mutation.failure];
+  const writes = new Set(operations.filter(({ kind }) => kind !== 'range').map(spanOf));
+  const reads = [...mutation.compares, ...operations.filter(({ kind }) => kind === 'range')].map(spanOf);
+  return [[...writes], reads.filter((span) => !writes.has(span))];
+}
+
+function spanOf({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array }): Span {
+  if (rangeEnd === undefined || rangeEnd.length === 0) return binaryText(key);
+  const end = binaryText(rangeEnd);
+  return { start: binaryText(key), end: end === '\0' ? END_OF_KEYS : end };
 }
 
 function isRangeRead(request: KvRequest): boolean {

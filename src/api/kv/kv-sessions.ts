@@ -11,7 +11,7 @@ import { BusyError } from './kv-errors.ts';
  */
 const WINDOW = 60;
 const LANES_MAX = 32;
-const QUEUE_MAX = 10_000;
+export const QUEUE_MAX = 10_000;
 
 export class Lane {
   readonly #unanswered: Set<number> = new Set();
