@@ -32,7 +32,7 @@ async function arrive(
   const what = `barrier ${name}`;
   const { hold } = await joinWaitQueue(
     context,
-    { what, name, keyPrefix: `${keyPrefix}here/`, value: context.me },
+    { what, name, keyPrefix: `${keyPrefix}here/`, permits: count, value: context.me },
     waiting,
   );
   const countArrivals = async (): Promise<number> =>

@@ -2,7 +2,9 @@
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
+import { CallOrder } from '../api/call-order.ts';
 import { timersOf } from '../api/timers-of.ts';
+import { UnreachableError } from '../client/client-errors.ts';
 import type { LocalProcesses } from '../io/platform/local-processes.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import { recipePrefix } from '../model/recipe-keys.ts';
@@ -45,6 +47,8 @@ export class Context {
   readonly store: Store;
   /** A human-readable name for this process. It is stored as the value of the keys that the process holds. */
   readonly me: string = `${hostname()}:${process.pid}`;
+  readonly order: CallOrder = new CallOrder();
+  readonly #warnedOf: Set<string> = new Set();
   readonly #deps: ContextDependencies;
   readonly #closed: AbortController = manyListeners(new AbortController());
   /** The work that `close` waits for. */
@@ -152,6 +156,31 @@ export class Context {
         if (!(error instanceof LostError) || this.closed.aborted) throw error;
       }
     }
+  }
+
+  /**
+   * Runs `work` after this instance's earlier calls that use the same keys. If one of those finds the store
+   * unreachable, the calls behind it fail too, instead of timing out one after the other.
+   */
+  async inOrder<T>(writes: readonly string[], reads: readonly string[], work: () => Promise<T>): Promise<T> {
+    const turn = this.order.enter(writes, reads);
+    let outage = turn.ready && (await turn.ready);
+    try {
+      if (outage !== undefined) throw outage;
+      return await work();
+    } catch (error) {
+      if (error instanceof UnreachableError) outage = error;
+      throw error;
+    } finally {
+      turn.end(outage);
+    }
+  }
+
+  /** Emits a process warning, unless this instance has already warned of the topic. */
+  warnOnce(topic: string, message: string): void {
+    if (this.#warnedOf.has(topic)) return;
+    this.#warnedOf.add(topic);
+    process.emitWarning(message, 'FunknodeWarning');
   }
 
   /**

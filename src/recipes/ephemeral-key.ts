@@ -67,8 +67,12 @@ export class EphemeralKey implements AsyncDisposable {
     this.#value = toKvBytes(value);
     const [session, hold] = [this.#session, this.#hold];
     if (session === undefined || hold?.held() !== true) return;
+    const write = {
+      compares: [created(this.key, hold.token)],
+      operations: [putting(this.key, this.#value, session.lease)],
+    };
     try {
-      await session.commit([created(this.key, hold.token)], [putting(this.key, this.#value, session.lease)]);
+      await this.#context.inOrder([this.key], [], () => session.write(write));
     } catch (error) {
       if (!session.signal.aborted) throw error;
     }

@@ -1,4 +1,5 @@
 /** Reports errors from background work. Neither an error nor a failing callback may crash the process. */
+import { inspect, types } from 'node:util';
 import { errorMessage } from '../model/text/error-text.ts';
 
 export type ErrorListener = (error: unknown) => void;
@@ -26,10 +27,14 @@ export function callGuarded(what: string, callback: () => unknown): void {
 
 /** Converts any thrown value to a message. */
 export function describeError(error: unknown): string {
-  return errorMessage(error).slice(0, STORED_CHARS_MAX);
+  const message = errorMessage(error);
+  return (message === '[object Object]' ? inspect(error, { customInspect: false }) : message).slice(
+    0,
+    STORED_CHARS_MAX,
+  );
 }
 
 function warn(what: string, error: unknown): void {
-  const detail = error instanceof Error && !('code' in error) ? error.stack : undefined;
+  const detail = types.isNativeError(error) && !('code' in error) ? error.stack : undefined;
   process.emitWarning(`${what}: ${describeError(error)}`, { type: 'FunknodeWarning', ...(detail && { detail }) });
 }

@@ -2,6 +2,7 @@
 import type { Revision } from '../model/kv.ts';
 import { LostError } from './errors.ts';
 import type { Session } from './session.ts';
+import { StopSignal } from './stop-signal.ts';
 
 /** The period during which a job or a service has the exclusive right to run. */
 export interface Term {
@@ -34,8 +35,7 @@ export class Hold implements Term, AsyncDisposable {
   /** The fencing token, which is higher than any previous holder's token. */
   readonly token: Revision;
   readonly #parts: HoldDependencies;
-  /** It is created on demand, because a signal is the most expensive part of a hold. */
-  #lost: AbortController | undefined;
+  readonly #lost: StopSignal = new StopSignal();
   readonly #unguard: () => void;
   #isReleased = false;
 
@@ -53,7 +53,6 @@ export class Hold implements Term, AsyncDisposable {
    * it.
    */
   get signal(): AbortSignal {
-    this.#lost ??= new AbortController();
     return this.#lost.signal;
   }
 
@@ -62,7 +61,7 @@ export class Hold implements Term, AsyncDisposable {
    * true again.
    */
   held(): boolean {
-    return !this.#isReleased && this.#parts.session.held() && this.#lost?.signal.aborted !== true;
+    return !this.#isReleased && this.#parts.session.held() && this.#lost.reason === undefined;
   }
 
   /**
@@ -83,7 +82,6 @@ export class Hold implements Term, AsyncDisposable {
 
   #lose(error: LostError): void {
     this.#unguard();
-    this.#lost ??= new AbortController();
     this.#lost.abort(error);
   }
 }

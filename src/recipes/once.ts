@@ -1,17 +1,17 @@
 /** Runs a job once, in whichever process gets to it first. */
-import { utf8 } from '../base/bytes.ts';
-import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { Context } from './context.ts';
+import { StoreRefusedError } from './errors.ts';
 import { type Hold, toLostError, type Term } from './hold.ts';
 import { takeTurn } from './wait-queue.ts';
-import { created, putting, reading } from './store.ts';
+import { created, decodeText, encodeText, putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
 export interface OnceResult {
   /** Whether this call ran the job. */
   readonly ranHere: boolean;
   /**
-   * The value that the job returned, in this process or another one. It is an empty string if the job returned nothing.
+   * The string that the job returned, in this process or another one. It is empty if the job returned anything else, or
+   * a string that is too large to store.
    */
   readonly result: string;
 }
@@ -26,7 +26,7 @@ export async function once(context: Context, name: string, job: OnceJob, options
   const waiting = new Waiting(context, options);
   const readResult = async (): Promise<OnceResult | undefined> => {
     const [done] = (await waiting.read(what, reading(doneKey))).kvs;
-    return done && { ranHere: false, result: toKvEntry(done).text };
+    return done && { ranHere: false, result: decodeText(done.value) };
   };
   const before = await readResult();
   if (before !== undefined) return before;
@@ -47,11 +47,28 @@ export async function once(context: Context, name: string, job: OnceJob, options
   }
 }
 
+/** A job that has completed is recorded whatever it returns, because it would otherwise run again. */
 async function run(context: Context, job: OnceJob, turn: Hold, doneKey: string): Promise<OnceResult> {
-  const result = (await job(turn)) ?? '';
+  const returned: unknown = (await job(turn)) ?? '';
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
-  const isStillHeld = await context.write([created(turn.key, turn.token)], [putting(doneKey, utf8(result))]);
-  if (!isStillHeld) throw toLostError(turn);
-  return { ranHere: true, result };
+  const record = async (text: string, problem: string): Promise<OnceResult> => {
+    const value = encodeText(text);
+    if (!(await context.write([created(turn.key, turn.token)], [putting(doneKey, value)]))) throw toLostError(turn);
+    const result = decodeText(value);
+    if (result !== returned)
+      context.warnOnce('once result', `once ${turn.name} has completed, but its result was not preserved: ${problem}`);
+    return { ranHere: true, result };
+  };
+  if (typeof returned !== 'string')
+    return await record(
+      '',
+      `its type is ${typeof returned}; return nothing or a string, such as JSON.stringify(value)`,
+    );
+  try {
+    return await record(returned, 'it contains an unpaired surrogate');
+  } catch (error) {
+    if (!(error instanceof StoreRefusedError) || returned === '') throw error;
+    return await record('', error.message);
+  }
 }

@@ -6,7 +6,6 @@ import type { Context } from './context.ts';
 import { LostError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener } from './failure-reports.ts';
 import { isOutage } from './outage-retry.ts';
-import { trackAcknowledgement } from './queue-acknowledgements.ts';
 import { undoClaim } from './queue-claims.ts';
 import type { Seat } from './queue-isolation.ts';
 import type { FailOptions } from './queue-item.ts';
@@ -15,6 +14,7 @@ import { type AttemptLog, failedLog, formatLog, releasedLog, sizeHint, type Stor
 import { commitDeletion } from './queue-removal.ts';
 import { delayAfterFailuresMs, itemDelayMs, type RetryOptions } from './retry-policy.ts';
 import type { Session } from './session.ts';
+import { StopSignal } from './stop-signal.ts';
 import { deleting, putting, unchanged } from './store.ts';
 
 /**
@@ -70,12 +70,9 @@ export class Delivery {
   readonly #queue: QueueSettings;
   readonly #takenKey: string;
   #onEnd: ((returnedAt: Revision) => void) | undefined;
-  #controller: AbortController | undefined;
-  /** The reason why the job must stop. */
-  #stopReason: Error | undefined;
+  readonly #stop: StopSignal = new StopSignal({ detectsUse: true });
   #isLost = false;
-  /** Whether the job has used `signal` or `held`, and may thus have stopped with its work half done. */
-  #isObserved = false;
+  #hasCalledHeld = false;
   #isRemoved = false;
   /** Whether the application itself has called `done`. */
   #isConfirmed = false;
@@ -88,7 +85,7 @@ export class Delivery {
     this.#context = context;
     this.#queue = queue;
     this.#takenKey = queue.keys.taken + claim.id;
-    const allowClose = context.keepOpen(() => this.#stop(new LostError('the Coordination instance was closed')));
+    const allowClose = context.keepOpen(() => this.#stop.abort(new LostError('the Coordination instance was closed')));
     const unguard = claim.session.guard(this.#takenKey, (error) => {
       // The key may be missing because of this delivery's own write.
       if (claim.session.signal.aborted || (this.#removing ?? this.#returning) === undefined) this.#lose(error);
@@ -102,20 +99,17 @@ export class Delivery {
   }
 
   get signal(): AbortSignal {
-    this.#isObserved = true;
-    this.#controller ??= new AbortController();
-    if (this.#stopReason !== undefined) this.#controller.abort(this.#stopReason);
-    return this.#controller.signal;
+    return this.#stop.signal;
   }
 
   /** Whether the job may have ended because it was told to stop. */
   get isInterrupted(): boolean {
-    return this.#isObserved && this.#stopReason !== undefined;
+    return (this.#hasCalledHeld || this.#stop.isUsed) && this.#stop.reason !== undefined;
   }
 
   held(): boolean {
-    this.#isObserved = true;
-    return this.#isClaimed && this.#returning === undefined && this.#stopReason === undefined;
+    this.#hasCalledHeld = true;
+    return this.#isClaimed && this.#returning === undefined && this.#stop.reason === undefined;
   }
 
   async done(): Promise<void> {
@@ -135,7 +129,8 @@ export class Delivery {
     try {
       if (this.#returning !== undefined || this.#isRemoved) return;
       if (!this.#isClaimed && (isInterrupted || this.claim.session.held())) throw this.#lostError;
-      if (!isInterrupted) await this.#remove();
+      if (isInterrupted) this.#warnOfRepetition();
+      else await this.#remove();
     } catch (error) {
       if (this.#context.closed.aborted) return;
       if (!isOutage(error)) throw error;
@@ -154,14 +149,14 @@ export class Delivery {
   }
 
   release(): Promise<void> {
-    this.#returning ??= this.#giveBack({ kind: this.#stopReason === undefined ? 'released' : 'interrupted' });
+    this.#returning ??= this.#giveBack({ kind: this.#stop.reason === undefined ? 'released' : 'interrupted' });
     return this.#returning;
   }
 
   /** Fails the attempt of a job that is still running, and tells the job to stop. */
   abandon(error: Error): Promise<void> {
     this.#returning ??= this.#giveBack({ kind: 'failed', error: describeError(error) });
-    this.#stop(error);
+    this.#stop.abort(error);
     return this.#returning;
   }
 
@@ -184,26 +179,37 @@ export class Delivery {
   }
 
   get #lostError(): LostError {
-    return this.#stopReason instanceof LostError ? this.#stopReason : new LostError('its key was deleted');
+    return this.#stop.reason instanceof LostError ? this.#stop.reason : new LostError('its key was deleted');
   }
 
   get #description(): string {
     return `item ${this.claim.id} of queue ${this.#queue.name}`;
   }
 
+  #warnOfRepetition(): void {
+    if (this.#isConfirmed) return;
+    this.#context.warnOnce(
+      'interrupted job',
+      `${this.#description} will run again, because its job checks for cancellation and returned after close() had aborted it: call item.done() when the work is complete, throw if it is not, or await worker.close() first`,
+    );
+  }
+
   #remove(): Promise<void> {
     if (this.#removing !== undefined) return this.#removing;
+    // A new item that reuses the ID must wait for this write, which itself never waits behind new items.
+    const turn = this.#context.order.enter([this.#queue.keys.items + this.claim.id]);
     this.#removing = this.#delete().then(
       () => {
+        turn.end();
         this.#isRemoved = true;
         this.#end(0);
       },
       (error: unknown) => {
+        turn.end();
         this.#removing = undefined;
         throw error;
       },
     );
-    trackAcknowledgement(this.#context, this.#queue.keys.items + this.claim.id, this.#removing);
     return this.#removing;
   }
 
@@ -319,13 +325,8 @@ export class Delivery {
 
   #lose(error: LostError): void {
     this.#isLost = true;
-    this.#stop(error);
+    this.#stop.abort(error);
     this.#end(0);
-  }
-
-  #stop(reason: Error): void {
-    this.#stopReason ??= reason;
-    this.#controller?.abort(reason);
   }
 
   #end(returnedAt: Revision): void {

@@ -17,7 +17,7 @@ export interface QueueKeys {
   readonly items: string;
   /** The items that a process has claimed, or that are waiting for their next attempt. */
   readonly taken: string;
-  /** The attempt log (queue-log.ts) for each item that has been delivered or is large. */
+  /** The attempt log (queue-log.ts) for each item that has been delivered, is large or has a rank. */
   readonly attempts: string;
   /** The values and attempt logs for items that have exhausted their attempts. */
   readonly failed: string;

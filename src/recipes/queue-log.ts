@@ -9,7 +9,7 @@ import { isInteger, parseDetails } from './run-record.ts';
 import { decodeText, encodeText, putting } from './store.ts';
 
 const CONSUMER_LOST_MESSAGE = 'its consumer died or lost its lease';
-const COUNTS = ['crashes', 'releases', 'bytes'] as const;
+const COUNTS = ['crashes', 'releases', 'bytes', 'rank'] as const;
 const FLAGS = ['isReleased', 'isFinal'] as const;
 
 export interface AttemptLog {
@@ -23,6 +23,8 @@ export interface AttemptLog {
   readonly releases?: number;
   /** The size of the value, if it is large. */
   readonly bytes?: number;
+  /** Orders the items that one write has added: by rank, which defaults to 0, and then by ID. A claim drops it. */
+  readonly rank?: number;
   /** Whether the last delivery was released. */
   readonly isReleased?: boolean;
   /** Whether the item has failed for good, but could not be moved to the list of failed items. */
@@ -60,9 +62,9 @@ export function sizeHint({ length }: Uint8Array): Pick<AttemptLog, 'bytes'> {
 }
 
 /** Returns the operations that add an item to the back of the queue. */
-export function puttingItem({ items, attempts }: QueueKeys, id: string, value: Uint8Array): StoreOperation[] {
+export function puttingItem({ items, attempts }: QueueKeys, id: string, value: Uint8Array, rank = 0): StoreOperation[] {
   const item = putting(items + id, value);
-  const log = initialAttemptLog(value);
+  const log = rank === 0 ? initialAttemptLog(value) : formatLog({ ...NO_LOG.log, ...sizeHint(value), rank });
   return log === undefined ? [item] : [item, putting(attempts + id, log)];
 }
 

@@ -9,22 +9,12 @@ import { pause } from './outage-retry.ts';
 import { deletingItem, itemIdFromKey, notWrittenAfter, parseTimerKey, type QueueKeys, timerKey } from './queue-keys.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
 import type { Session } from './session.ts';
-import { SharedByName } from './shared-by-name.ts';
 import { created, decodeText, deleting, firstIn, reading, unchanged } from './store.ts';
 import { BATCH_PARTS_MAX, type Committed, type Write } from './write-batches.ts';
 
 const NO_SPACE = /database space exceeded/;
 /** `clear` lists this many items at a time, and removes them in concurrent writes. */
 const PAGE_ITEMS: number = 16 * BATCH_PARTS_MAX;
-
-/** The pass of `clear` that is running, and the one that waits for it. */
-interface Passes {
-  current?: Promise<void> | undefined;
-  next?: Promise<void> | undefined;
-  readonly onUnused: () => void;
-}
-
-const PASSES: SharedByName<Passes> = new SharedByName((_context, _name, onUnused) => ({ onUnused }));
 
 /**
  * Applies a write that only deletes keys. A full etcd rejects the lease and the key that detect a duplicate write, so
@@ -78,25 +68,8 @@ async function findTimers(store: Context['store'], keys: QueueKeys, delayed: Key
   return kvs.map(({ key }) => decodeText(key)).filter((key) => parseTimerKey(keys, key).id === id);
 }
 
-/** Concurrent calls share the next pass over the queue, because each pass examines the whole backlog. */
-export function clearQueue(context: Context, keys: QueueKeys): Promise<void> {
-  const passes = PASSES.get(context, keys.all);
-  const run = async (): Promise<void> => {
-    // The earlier pass reports its error to its own callers.
-    await passes.current?.catch(() => undefined);
-    [passes.current, passes.next] = [passes.next, undefined];
-    try {
-      await clearOnce(context, keys);
-    } finally {
-      if (passes.next === undefined) passes.onUnused();
-    }
-  };
-  passes.next ??= run();
-  return passes.next;
-}
-
 /** Removes the waiting and delayed items. The delayed ones go first, because consumers move them among the others. */
-async function clearOnce(context: Context, keys: QueueKeys): Promise<void> {
+export async function clearQueue(context: Context, keys: QueueKeys): Promise<void> {
   await removeAll(context, keys.timers, async (timers) =>
     timers.map(({ key, createRevision }) => ({
       compares: [created(key, createRevision)],

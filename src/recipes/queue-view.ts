@@ -7,8 +7,8 @@ import type { KeyValue, KvEvent, LeaseId, Revision } from '../model/kv.ts';
 import { LARGE_ITEM_BYTES } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
-import { parseTimerKey, type QueueKeys } from './queue-keys.ts';
-import type { StoredLog } from './queue-log.ts';
+import { itemIdFromKey, parseTimerKey, type QueueKeys } from './queue-keys.ts';
+import { parseLog, type StoredLog } from './queue-log.ts';
 import { decodeText, reading, type StoreWatchOutcome } from './store.ts';
 
 /** The store examines the whole backlog to find a page, so pages are large, except for a one-off `take`. */
@@ -16,6 +16,8 @@ const FIRST_PAGE_ITEMS = 512;
 const PAGE_ITEMS = 8_192;
 /** For this long after another process's last claim, it is expected to claim more. */
 const SHARED_MS = 1_000;
+/** A process warns when it has downloaded this much in large values for items that others have claimed. */
+const UNUSED_BYTES_MAX: number = 64 * 1024 * 1024;
 
 export interface ListedItem {
   readonly id: string;
@@ -52,6 +54,7 @@ export class QueueView {
   /** All items that were created up to `#listedUpTo`, in delivery order. */
   readonly #items: Map<string, ListedItem> = new Map();
   #listedUpTo: Revision = 0;
+  #unusedBytes = 0;
   #sharedUntil = Number.NEGATIVE_INFINITY;
   /** The events that have arrived while a page is being read. */
   #deferred: (readonly KvEvent[])[] | undefined;
@@ -120,21 +123,38 @@ export class QueueView {
     // The limit may have cut off some of the last revision's items.
     const upTo = (kvs[limit - 1]?.createRevision ?? Number.POSITIVE_INFINITY) - 1;
     if (upTo === this.#listedUpTo) return await this.#list(2 * limit);
+    const listed = kvs.filter(({ createRevision }) => createRevision <= upTo);
+    const ranked = await this.#readRankedLogs(listed);
+    const items = listed.map((kv): ListedItem => {
+      const id = itemIdFromKey(kv, prefix);
+      return { id, createRevision: kv.createRevision, bytes: undefined, hasLog: ranked.has(id), log: ranked.get(id) };
+    });
+    const rankOf = ({ log }: ListedItem): number => log?.log.rank ?? 0;
+    items.sort((a, b) => a.createRevision - b.createRevision || rankOf(a) - rankOf(b) || (a.id < b.id ? -1 : 1));
     this.#listedUpTo = upTo;
-    this.#append(
-      kvs.filter(({ createRevision }) => createRevision <= upTo),
-      false,
-    );
+    for (const item of items) this.#items.set(item.id, item);
   }
 
-  #append(kvs: readonly KeyValue[], hasValues: boolean): void {
-    const items = kvs.map(({ key, value, createRevision }): ListedItem => {
-      const id = decodeText(key).slice(this.#keys.items.length);
-      const bytes = hasValues ? value.length : undefined;
-      return { id, createRevision, bytes, hasLog: (bytes ?? 0) > LARGE_ITEM_BYTES, log: undefined };
-    });
-    items.sort((a, b) => a.createRevision - b.createRevision || (a.id < b.id ? -1 : 1));
-    for (const item of items) this.#items.set(item.id, item);
+  /** Returns the logs that have a rank, by ID. They were created together with their items. */
+  async #readRankedLogs(items: readonly KeyValue[]): Promise<Map<string, StoredLog>> {
+    const prefix = this.#keys.attempts;
+    const shared = items.map((kv) => kv.createRevision).filter((revision, at, all) => revision === all[at + 1]);
+    if (shared.length === 0) return new Map();
+    const created = { minCreateRevision: shared[0] as Revision, maxCreateRevision: shared.at(-1) as Revision };
+    const { kvs } = await this.#context.store.read(reading({ prefix }, { ...created, revision: this.revision }));
+    const logs = kvs.map((kv) => [itemIdFromKey(kv, prefix), { kv, log: parseLog(kv) }] as const);
+    return new Map(logs.filter(([, { log }]) => log.rank !== undefined));
+  }
+
+  /** Appends the items of one write, whose events are in the order of its operations. */
+  #append(kvs: readonly KeyValue[]): void {
+    let [hasRank, lastId] = [false, ''];
+    for (const kv of kvs) {
+      const [id, bytes] = [itemIdFromKey(kv, this.#keys.items), kv.value.length];
+      [hasRank, lastId] = [hasRank || id < lastId, id];
+      const hasLog = hasRank || bytes > LARGE_ITEM_BYTES;
+      this.#items.set(id, { id, createRevision: kv.createRevision, bytes, hasLog, log: undefined });
+    }
   }
 
   #onOutcome(outcome: StoreWatchOutcome): void {
@@ -154,7 +174,7 @@ export class QueueView {
       else if (!key.startsWith(this.#keys.items)) this.#onPut(key, kv);
       else if (this.hasAllItems && kv.version === 1) added.push(kv);
       if (added.length === 0 || events[at + 1]?.kv.modRevision === this.revision) continue;
-      this.#append(added.splice(0), true);
+      this.#append(added.splice(0));
       if (this.#items.size - this.taken.size >= PAGE_ITEMS) this.#listedUpTo = this.revision;
     }
   }
@@ -164,12 +184,24 @@ export class QueueView {
     if (key.startsWith(taken)) {
       this.taken.add(key.slice(taken.length));
       // A later version of the key is a back-off.
-      if (kv.lease !== this.lease && kv.version === 1) this.#sharedUntil = this.#context.clocks.monotonic() + SHARED_MS;
+      if (kv.lease !== this.lease && kv.version === 1) this.#onClaimedElsewhere(key.slice(taken.length));
     } else if (key.startsWith(wants)) {
       const lease = key.slice(wants.length);
       this.wants.delete(lease);
       this.wants.set(lease, { count: Math.max(1, Number(decodeText(kv.value)) || 1), servableSince: undefined });
     } else if (key.startsWith(timers)) this.nextDue = Math.min(this.nextDue, parseTimerKey(this.#keys, key).due);
+  }
+
+  #onClaimedElsewhere(id: string): void {
+    this.#sharedUntil = this.#context.clocks.monotonic() + SHARED_MS;
+    const bytes = this.#items.get(id)?.bytes ?? 0;
+    if (bytes <= LARGE_ITEM_BYTES) return;
+    this.#unusedBytes += bytes;
+    if (this.#unusedBytes < UNUSED_BYTES_MAX) return;
+    this.#context.warnOnce(
+      'large items',
+      `this process has downloaded ${UNUSED_BYTES_MAX / 2 ** 20} MiB of items in ${this.#keys.all} that other processes have taken, because every consumer receives every new value: store large payloads elsewhere, and put a reference in the item`,
+    );
   }
 
   #onDelete(key: string): void {

@@ -2,6 +2,7 @@
  * A work queue that any process can consume. Items are delivered oldest first, each to one consumer at a time, until
  * they are done or have exhausted their attempts.
  */
+import { AsyncResource } from 'node:async_hooks';
 import {
   type ArgumentChecks,
   type Check,
@@ -22,26 +23,26 @@ import { toKvEntry } from '../api/kv/kv-entries.ts';
 import { optionFields } from '../io/option-fields.ts';
 import type { KeyValue, StoreOperation } from '../model/kv.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import { LARGE_ITEM_BYTES, queueCountQueries, type QueueCounts, toQueueCounts } from '../model/recipe-keys.ts';
+import { queueCountQueries, type QueueCounts, toQueueCounts } from '../model/recipe-keys.ts';
 import type { Context } from './context.ts';
 import { describeError, errorReporter } from './failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
 import { retryDuringOutage } from './outage-retry.ts';
-import { pendingAcknowledgement } from './queue-acknowledgements.ts';
 import type { ItemAttempt, QueueSettings } from './queue-delivery.ts';
 import { QueueDispatcher } from './queue-dispatcher.ts';
 import { QueueItem } from './queue-item.ts';
-import { isUnusedId, itemIdFromKey, queueKeys, timerKey } from './queue-keys.ts';
+import { itemIdFromKey, queueKeys } from './queue-keys.ts';
 import { parseLog, puttingItem } from './queue-log.ts';
+import { type Addition, QueueProducer } from './queue-producer.ts';
 import { clearQueue, commitDeletion, removeItem } from './queue-removal.ts';
 import { SizeEstimate } from './queue-sizes.ts';
 import { type QueueJob, QueueWorker, type WorkOptions } from './queue-worker.ts';
 import type { RetryOptions } from './retry-policy.ts';
 import { SharedByName } from './shared-by-name.ts';
 import { stallReporter } from './stall-reports.ts';
-import { deleting, encodeText, firstIn, getting, putting, reading, unchanged } from './store.ts';
+import { deleting, firstIn, getting, reading, unchanged } from './store.ts';
 import { WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
-import { BATCH_PARTS_MAX, type Committed } from './write-batches.ts';
+import { BATCH_PARTS_MAX } from './write-batches.ts';
 
 const ATTEMPTS = 10;
 const DEFAULT_FAILED_LIMIT = 100;
@@ -49,10 +50,11 @@ const CONCURRENCY_MAX = 10_000;
 const ID_CHARS_MAX = 256;
 const DELAY_MS_MAX: number = 3_650 * 86_400_000;
 const ABORTED_WAIT_MS = 400;
-/** The size that the due time of a large delayed item is padded to. It exceeds the size of the item's first log. */
-const PADDED_DUE_BYTES = 128;
+/** The longest time by which a delayed item is postponed to keep its place. */
+const POSTPONED_MS_MAX = 1_000;
 const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
 const DISPATCHERS: SharedByName<QueueDispatcher> = new SharedByName((...parts) => new QueueDispatcher(...parts));
+const PRODUCERS: SharedByName<QueueProducer> = new SharedByName((...parts) => new QueueProducer(...parts));
 
 const itemId: Check = (value, name) => {
   text(value, name);
@@ -152,8 +154,12 @@ export class Queue implements AsyncIterable<QueueItem> {
   readonly name: string;
   readonly #context: Context;
   readonly #settings: QueueSettings;
+  #lastDelayed: { readonly id: string; readonly delayMs: number; readonly due: number } | undefined;
 
-  constructor(context: Context, name: string, { onError, maxAttempts = ATTEMPTS, ...delay }: QueueOptions = {}) {
+  constructor(context: Context, name: string, options: QueueOptions = {}) {
+    const { onError: listener, maxAttempts = ATTEMPTS, ...delay } = options;
+    // All consumers of a queue share the task that reports its errors.
+    const onError = listener && AsyncResource.bind(listener);
     this.#context = context;
     this.name = name;
     const report = (error: unknown, item?: ItemAttempt): void => {
@@ -167,17 +173,16 @@ export class Queue implements AsyncIterable<QueueItem> {
   /** Adds an item to the back of the queue. To learn its ID, or whether it was a duplicate, use {@link add}. */
   async put(value: KvBytes, options?: QueuePutOptions): Promise<void> {
     const id = options?.id ?? this.#context.newId();
-    const [result] = (await this.#write(id, value, options)).results;
-    if (result?.kind === 'txn' && !result.succeeded)
+    if ((await this.#write(id, value, options)).added === false)
       DISPATCHERS.find(this.#context, this.name)?.onDuplicate(this.#settings, id);
   }
 
   /** Like {@link put}, but resolves with the item's ID, and with whether it was added or was a duplicate. */
   async add(value: KvBytes, options?: QueuePutOptions): Promise<QueueAddResult> {
     const id = options?.id ?? this.#context.newId();
-    const { results, revision } = await this.#write(id, value, options);
+    const { added, revision } = await this.#write(id, value, options);
     if (options?.id === undefined) return { id, added: true };
-    if (results[0]?.kind === 'txn') return { id, added: results[0].succeeded };
+    if (added !== undefined) return { id, added };
     // The response was lost, so look up what the write has done.
     const { items, delayed } = this.#settings.keys;
     const key = ((options.delayMs ?? 0) > 0 ? delayed : items) + id;
@@ -194,12 +199,13 @@ export class Queue implements AsyncIterable<QueueItem> {
    * is working on it.
    */
   remove(id: string): Promise<boolean> {
-    return removeItem(this.#context, this.#settings.keys, id);
+    return this.#inOrder(id, () => removeItem(this.#context, this.#settings.keys, id));
   }
 
-  /** Removes all waiting and delayed items. Active and failed items remain, and items that are added meanwhile may. */
+  /** Removes all waiting and delayed items. Active and failed items remain, and other processes' new items may. */
   clear(): Promise<void> {
-    return clearQueue(this.#context, this.#settings.keys);
+    const { keys } = this.#settings;
+    return this.#context.inOrder([keys.all], [], () => clearQueue(this.#context, keys));
   }
 
   /** Calls `job` for each item, until the worker or the coordination is closed. */
@@ -307,35 +313,37 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { attempts, error } = parseLog(log);
     const compares = [unchanged(keyText, kv.modRevision)];
     const operations = [deleting(keyText), deleting(keys.errors + id)];
+    const retry = (): Promise<boolean> => context.write(compares, [...operations, ...puttingItem(keys, id, value)]);
     return {
       id,
       value,
       text,
       attempts,
       error,
-      retry: async () => void (await context.write(compares, [...operations, ...puttingItem(keys, id, value)])),
-      remove: async () => void (await commitDeletion(context, { compares, operations })),
+      retry: async () => void (await this.#inOrder(id, retry)),
+      remove: async () => void (await this.#inOrder(id, () => commitDeletion(context, { compares, operations }))),
     };
   }
 
-  #write(id: string, value: KvBytes, options: QueuePutOptions | undefined): Promise<Committed> {
-    const context = this.#context;
-    const { keys } = this.#settings;
-    const delayMs = options?.delayMs ?? 0;
-    const bytes = Buffer.from(value);
-    const due = Math.ceil(context.clocks.wall() + delayMs);
-    const dueText = `${due}`.padEnd(bytes.length > LARGE_ITEM_BYTES ? PADDED_DUE_BYTES : 0);
-    let operations: StoreOperation[] =
-      delayMs > 0
-        ? [putting(timerKey(keys, due, id), bytes), putting(keys.delayed + id, encodeText(dueText))]
-        : puttingItem(keys, id, bytes);
-    // The conditions are nested, so that a duplicate does not fail its batch. With the padding, they also make a
-    // delayed item's request larger than the one that later moves it, so an item that is too large is rejected now.
-    if (options?.id !== undefined || delayMs > 0)
-      operations = [{ kind: 'txn', compares: isUnusedId(keys, id), success: operations, failure: [] }];
-    const subject = keys.items + id;
-    const commit = (): Promise<Committed> => context.commit({ compares: [], operations, subject });
-    return pendingAcknowledgement(context, subject)?.then(commit) ?? commit();
+  #inOrder<T>(id: string, work: () => Promise<T>): Promise<T> {
+    const { items, all } = this.#settings.keys;
+    return this.#context.inOrder([items + id], [all], work);
+  }
+
+  #write(id: string, value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): Promise<Addition> {
+    const due = delayMs > 0 ? this.#nextDue(id, delayMs) : undefined;
+    const item = { id, mayBeDuplicate: given !== undefined, value: Buffer.from(value), due };
+    return PRODUCERS.get(this.#context, this.name).add(item);
+  }
+
+  /** Items that are due in the same millisecond are ordered by ID, so an item may have to take the next one. */
+  #nextDue(id: string, delayMs: number): number {
+    const last = this.#lastDelayed;
+    const wanted = Math.ceil(this.#context.clocks.wall() + delayMs);
+    const earliest = last?.delayMs === delayMs ? last.due + Number(id < last.id) : wanted;
+    const due = Math.min(Math.max(wanted, earliest), wanted + POSTPONED_MS_MAX);
+    this.#lastDelayed = { id, delayMs, due };
+    return due;
   }
 
   get #dispatcher(): QueueDispatcher {

@@ -244,8 +244,14 @@ export class ScheduleKeys {
       state: state === 'aborted' ? state : 'failed',
       attempts: isInteger(attempts) ? attempts : 1,
       error: typeof error === 'string' ? error : '',
-      retry: async () => void (await this.#context.write([exists(failedKey)], [putting(requestKey, EMPTY_BYTES)])),
-      remove: async () => void (await this.#context.write([], [deleting(failedKey), deleting(requestKey)])),
+      retry: async () =>
+        void (await this.#context.inOrder([failedKey], [], () =>
+          this.#context.write([exists(failedKey)], [putting(requestKey, EMPTY_BYTES)]),
+        )),
+      remove: async () =>
+        void (await this.#context.inOrder([failedKey], [], () =>
+          this.#context.write([], [deleting(failedKey), deleting(requestKey)]),
+        )),
     };
   }
 

@@ -13,6 +13,7 @@ import { formatTime, RunArbiter } from './run-arbiter.ts';
 import { type RunRecord, spanBefore } from './run-record.ts';
 import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
 import { stallReporter } from './stall-reports.ts';
+import { StopSignal } from './stop-signal.ts';
 import { reading, type StoreWatchOutcome } from './store.ts';
 import { Timetable } from './timetable.ts';
 import { formatDuration } from '../model/text/durations.ts';
@@ -89,6 +90,7 @@ export class Schedule implements AsyncDisposable {
   #steadySince: number;
   /** The time at which this process last finished waiting for a run to end. */
   #busyUntil = Number.NEGATIVE_INFINITY;
+  #latestTerm: JobTerm | undefined;
 
   constructor(context: Context, { name, times, job }: ScheduleDefinition, options: ScheduleOptions = {}) {
     if ('timeZone' in options)
@@ -257,7 +259,9 @@ export class Schedule implements AsyncDisposable {
   }
 
   async #callJob({ hold, record, isRequested }: Attempt): Promise<Outcome> {
+    this.#latestTerm?.detach();
     const term = new JobTerm(hold, this.#stopped.signal);
+    this.#latestTerm = term;
     try {
       const missed = this.#times.between(record.missedAfter, record.at, MISSED_MAX);
       await this.#job(term.addTo({ at: new Date(record.at), missed, attempt: record.attempt }));
@@ -348,18 +352,20 @@ function stoppedBy({ by }: RunRecord): Outcome {
 
 /** Tracks a job's `Term`, and whether the job was interrupted. */
 class JobTerm {
+  /** Keeps the signal from being aborted later, so that it can be garbage collected. */
+  readonly detach: () => void;
   readonly #hold: Hold;
-  readonly #signal: AbortSignal;
-  #isObserved = false;
+  readonly #stop: StopSignal = new StopSignal({ detectsUse: true });
+  #hasCalledHeld = false;
 
   /** The job's signal is aborted when the hold is lost, or when `stopped` is aborted. */
   constructor(hold: Hold, stopped: AbortSignal) {
     this.#hold = hold;
-    this.#signal = AbortSignal.any([hold.signal, stopped]);
+    this.detach = this.#stop.follow([hold.signal, stopped]);
   }
 
   get isAborted(): boolean {
-    return this.#signal.aborted;
+    return this.#stop.reason !== undefined;
   }
 
   /**
@@ -368,22 +374,22 @@ class JobTerm {
    * used `signal` or `held`.
    */
   get mayHaveEndedEarly(): boolean {
-    return this.#isObserved && this.isAborted;
+    return (this.#hasCalledHeld || this.#stop.isUsed) && this.isAborted;
   }
 
   /** Adds the properties of a {@link Term} to the job's argument. */
   addTo<Fields extends object>(fields: Fields): Fields & Term {
-    const observe = (): AbortSignal => {
-      this.#isObserved = true;
-      return this.#signal;
-    };
+    const stop = this.#stop;
     return {
       ...fields,
       token: this.#hold.token,
       get signal(): AbortSignal {
-        return observe();
+        return stop.signal;
       },
-      held: () => !observe().aborted && this.#hold.held(),
+      held: () => {
+        this.#hasCalledHeld = true;
+        return !this.isAborted && this.#hold.held();
+      },
     };
   }
 }

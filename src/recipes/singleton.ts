@@ -6,6 +6,7 @@ import { takeTurn } from './wait-queue.ts';
 import { isOutage, pause } from './outage-retry.ts';
 import { delayAfterFailuresMs } from './retry-policy.ts';
 import { stallReporter } from './stall-reports.ts';
+import { StopSignal } from './stop-signal.ts';
 
 /**
  * The delay before this process rejoins the queue after its service has exited, so that the next process can take over
@@ -32,6 +33,8 @@ export class Singleton implements AsyncDisposable {
   readonly #ended: AbortController = new AbortController();
   readonly #done: Promise<void>;
   #turn: Hold | undefined;
+  /** Detaches the latest run's signal, which work that outlives the service's function may still use. */
+  #unfollow: (() => void) | undefined;
 
   constructor(context: Context, name: string, service: Service, options: SingletonOptions = {}) {
     this.#context = context;
@@ -85,7 +88,10 @@ export class Singleton implements AsyncDisposable {
   }
 
   async #serve(turn: Hold, service: Service): Promise<void> {
-    const signal = AbortSignal.any([turn.signal, this.#ended.signal]);
+    const stop = new StopSignal();
+    const { signal } = stop;
+    this.#unfollow?.();
+    this.#unfollow = stop.follow([turn.signal, this.#ended.signal]);
     try {
       await service({ token: turn.token, signal, held: () => this.held() });
     } catch (error) {

@@ -1,4 +1,5 @@
 /** Reports why background work cannot make progress, without flooding the application with reports. */
+import { AsyncResource } from 'node:async_hooks';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
@@ -20,7 +21,8 @@ const WARNED: WeakMap<Context, Reported> = new WeakMap();
  * A lost lease is not reported, because the next attempt gets a new one or fails with the actual cause.
  */
 export function stallReporter(context: Context, what: string, onError?: ErrorListener): ErrorListener {
-  const report = errorReporter(what, onError);
+  // The connections and watches that detect a stall are shared by all callers.
+  const report = errorReporter(what, onError && AsyncResource.bind(onError));
   let reported: Reported | undefined;
   return (error) => {
     if (error instanceof LostError || context.closing.aborted) return;

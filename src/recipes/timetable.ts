@@ -1,4 +1,5 @@
 /** Looks up a schedule's run times. All times are in Unix milliseconds. */
+import { types } from 'node:util';
 import { InvalidArgumentError } from '../base/arguments.ts';
 import type { CronTimes } from './cron.ts';
 
@@ -16,7 +17,7 @@ export class Timetable {
     const time = this.#times.nextRun(new Date(after));
     if (time === null) return Number.POSITIVE_INFINITY;
     // Without this check, the searches below would never terminate.
-    if (!(time instanceof Date && time.getTime() > after))
+    if (!(types.isDate(time) && time.getTime() > after))
       throw new InvalidArgumentError('times.nextRun(after) must return null or a Date later than its argument');
     return time.getTime();
   }

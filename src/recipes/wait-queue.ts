@@ -75,7 +75,12 @@ interface Joined {
 
 /** Resolves when this waiter's key has been created at the back of the queue. A key that comes too late is removed. */
 export function joinWaitQueue(context: Context, waiter: Waiter, waiting: Waiting): Promise<Joined> {
-  return waiting.bound(waiter.what, join(context, waiter, waiting.caller(waiter.what)), ({ hold }) => hold.release());
+  const { what, keyPrefix, before = keyPrefix, resource = keyPrefix, permits = 1 } = waiter;
+  const work = (): Promise<Joined> => join(context, waiter, waiting.caller(what));
+  // Exclusive waiters proceed one at a time anyway, so they also join that way, in the order of the calls.
+  const isExclusive = permits === 1 && before === resource && !waiting.isSingleAttempt;
+  const joining = isExclusive ? context.inOrder([resource], [], work) : context.inOrder([], [resource], work);
+  return waiting.bound(what, joining, ({ hold }) => hold.release());
 }
 
 async function join(context: Context, waiter: Waiter, caller: Caller | undefined): Promise<Joined> {

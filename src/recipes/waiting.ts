@@ -29,10 +29,10 @@ export const WAIT_CHECKS: ArgumentChecks = { signal: optional(signal), timeoutMs
 export const WAIT_OPTIONS: Check = optional(optionFields(WAIT_CHECKS));
 
 export class Waiting {
+  readonly isSingleAttempt: boolean;
   readonly #context: Context;
   readonly #signal: AbortSignal | undefined;
   readonly #until: number;
-  readonly #isSingleAttempt: boolean;
   #hasGivenUp = false;
 
   constructor(context: Context, { signal: given, timeoutMs = Number.POSITIVE_INFINITY }: WaitOptions = {}) {
@@ -40,7 +40,7 @@ export class Waiting {
     this.#context = context;
     this.#signal = given;
     this.#until = context.clocks.monotonic() + timeoutMs;
-    this.#isSingleAttempt = timeoutMs === 0;
+    this.isSingleAttempt = timeoutMs === 0;
   }
 
   /** Returns the caller for a request, which is dropped if its response would come too late. */
@@ -50,7 +50,7 @@ export class Waiting {
       isOver: () =>
         this.#hasGivenUp ||
         this.#signal?.aborted === true ||
-        (!this.#isSingleAttempt && this.#context.clocks.monotonic() > this.#until + GRACE_MS / 2),
+        (!this.isSingleAttempt && this.#context.clocks.monotonic() > this.#until + GRACE_MS / 2),
       giveUp: () => (this.#signal?.aborted === true ? this.#signal.reason : this.#giveUp(what)),
     };
   }
@@ -107,13 +107,13 @@ export class Waiting {
    */
   whenOverdue(what: string, giveUp: (error: Error) => void): () => void {
     const { clocks, timers, store } = this.#context;
-    const firstCheckMs = this.#until + (this.#isSingleAttempt ? SINGLE_ATTEMPT_MS : 0) - clocks.monotonic();
+    const firstCheckMs = this.#until + (this.isSingleAttempt ? SINGLE_ATTEMPT_MS : 0) - clocks.monotonic();
     if (firstCheckMs > TIMER_MS_MAX) return () => undefined;
     const check = (): void => {
       const lateMs = clocks.monotonic() - this.#until;
       const silentMs = store.silence?.().ms;
       let leftMs = SINGLE_ATTEMPT_MS - (silentMs ?? lateMs);
-      if (!this.#isSingleAttempt) leftMs = GRACE_MS - Math.max(lateMs, silentMs ?? 0);
+      if (!this.isSingleAttempt) leftMs = GRACE_MS - Math.max(lateMs, silentMs ?? 0);
       if (leftMs > 0) timer = checkAfter(leftMs);
       else giveUp(this.#giveUp(what));
     };
@@ -188,7 +188,7 @@ export class Waiting {
     const cause = reason === undefined ? '' : `: ${reason}`;
     // A loop that retries after each timeout survives a short outage, and still notices a permanent one. After a single
     // attempt, a timeout would be taken to mean that another process holds the lock.
-    return ms >= UNREACHABLE_AFTER_MS || this.#isSingleAttempt
+    return ms >= UNREACHABLE_AFTER_MS || this.isSingleAttempt
       ? new UnreachableError(`${what}: no response${cause}`)
       : new TimedOutError(`${what}: the store did not respond in time${cause}`);
   }

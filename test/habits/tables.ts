@@ -3,8 +3,9 @@ import { randomUUID } from 'node:crypto';
 import { FunkNode } from '../../src/index.ts';
 import { HABITS, type RemoteStore, type Runner, type Store, type Table } from './habits.ts';
 import { KV } from './kv-rows.ts';
+import { RECIPES } from './recipe-rows.ts';
 
-export const TABLES: readonly Table[] = [KV];
+export const TABLES: readonly Table[] = [KV, RECIPES];
 
 interface TestApi {
   test(title: string, run: () => Promise<void>): unknown;

@@ -1,0 +1,69 @@
+/** The signal that tells the application's code to stop. */
+import { AsyncResource } from 'node:async_hooks';
+import { onAbort } from '../api/abortable.ts';
+
+/** Other runtimes read a signal's state natively, for example in `fetch`, so its use cannot be detected there. */
+const CAN_DETECT_USE: boolean = !('bun' in process.versions || 'deno' in process.versions);
+const USED: WeakSet<AbortSignal> = new WeakSet();
+/** A prototype that records the signals whose state is read or listened to. */
+const RECORDING: object = Object.create(AbortSignal.prototype) as object;
+for (const name of ['aborted', 'reason', 'throwIfAborted', 'addEventListener', 'onabort'])
+  Object.defineProperty(RECORDING, name, {
+    get(this: AbortSignal): unknown {
+      USED.add(this);
+      return Reflect.get(AbortSignal.prototype, name, this);
+    },
+    set(this: AbortSignal, value: unknown): void {
+      USED.add(this);
+      Reflect.set(AbortSignal.prototype, name, value, this);
+    },
+  });
+
+/**
+ * Creates its signal on demand, because that is expensive. The listeners run in the async context of the code that first
+ * requested the signal, because the timers that abort it are shared by all callers.
+ */
+export class StopSignal {
+  /** The reason for the first `abort` call. */
+  reason: Error | undefined;
+  readonly #detectsUse: boolean;
+  #created: { readonly controller: AbortController; readonly scope: AsyncResource } | undefined;
+
+  constructor({ detectsUse = false }: { readonly detectsUse?: boolean } = {}) {
+    this.#detectsUse = detectsUse && CAN_DETECT_USE;
+  }
+
+  get signal(): AbortSignal {
+    if (this.#created === undefined) {
+      const controller = new AbortController();
+      if (this.reason !== undefined) controller.abort(this.reason);
+      if (this.#detectsUse) Object.setPrototypeOf(controller.signal, RECORDING);
+      this.#created = { controller, scope: new AsyncResource('FunknodeSignal') };
+    }
+    return this.#created.controller.signal;
+  }
+
+  /** Whether the application may have reacted to the signal. With `detectsUse`, merely obtaining it does not count. */
+  get isUsed(): boolean {
+    return this.#created !== undefined && (!this.#detectsUse || USED.has(this.#created.controller.signal));
+  }
+
+  abort(reason: Error): void {
+    this.reason ??= reason;
+    this.#created?.scope.runInAsyncScope(() => this.#created?.controller.abort(reason));
+  }
+
+  /**
+   * Aborts this signal together with any of the others, until the returned function is called. On Node.js 20,
+   * `AbortSignal.any` would leak memory for as long as one of them lives.
+   */
+  follow(signals: readonly AbortSignal[]): () => void {
+    const stops = signals.map((signal) => {
+      if (signal.aborted) this.abort(signal.reason as Error);
+      return onAbort(signal, () => this.abort(signal.reason as Error));
+    });
+    return () => {
+      for (const stop of stops) stop();
+    };
+  }
+}
