@@ -11,7 +11,14 @@ import type { KeyValue, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import { retryDuringOutage } from './outage-retry.ts';
-import { entryBytes, isMissingRevision, type ReadAnswer, reading, type StoreWatchOutcome } from './store.ts';
+import {
+  decodeText,
+  entryBytes,
+  isMissingRevision,
+  type ReadAnswer,
+  reading,
+  type StoreWatchOutcome,
+} from './store.ts';
 import { stallReporter } from './stall-reports.ts';
 import { Waiting } from './waiting.ts';
 import { createHash } from 'node:crypto';
@@ -50,14 +57,43 @@ export const FOLLOW_OPTIONS: Check = optional(optionFields({ signal: optional(si
 const WAITING_MAX = 1_000;
 const WAITING_BYTES_MAX = 8 * 1_024 * 1_024;
 
-/** Yields the changes until the `Coordination` is closed. */
+/** The directories in which the recipes keep their own keys. */
+const RECIPE_KEY =
+  /^\.(?:barrier|counter(?:-turn)?|election|ephemeral|(?:read-write-)?lock|once|queue|schedule(?:-failed)?|semaphore|service|singleton|writes)\//;
+
+/** An `events` batch has all changes of one or more revisions. The area's base is removed from their keys. */
+type Batch =
+  | Extract<KeyChange, { readonly kind: 'list' | 'compacted' }>
+  | { readonly kind: 'events'; readonly events: readonly KvEvent[] };
+
+/** Yields the changes one at a time, until the `Coordination` is closed. */
 export async function* follow(
+  context: Context,
+  area: Area,
+  options?: FollowOptions,
+): AsyncGenerator<KeyChange, void, undefined> {
+  for await (const batch of followBatches(context, area, options)) {
+    if (batch.kind !== 'events') yield batch;
+    else
+      for (const { kind, kv } of batch.events) {
+        const revision = kv.modRevision;
+        yield kind === 'put'
+          ? { kind, entry: toKvEntry(kv), revision }
+          : { kind, keyText: decodeText(kv.key), revision };
+      }
+  }
+}
+
+/** Yields the changes in batches, each of which leads to a state that existed in the store. */
+export async function* followBatches(
   context: Context,
   { prefix, base }: Area,
   { signal }: FollowOptions = {},
-): AsyncGenerator<KeyChange, void, undefined> {
+): AsyncGenerator<Batch, void, undefined> {
   const baseLength = utf8(base).length;
-  const entry = (kv: KeyValue): KeyEntry => toKvEntry({ ...kv, key: kv.key.subarray(baseLength) });
+  const withoutBase = (kv: KeyValue): KeyValue => ({ ...kv, key: kv.key.subarray(baseLength) });
+  const isWholeNamespace = prefix === context.key('');
+  const isVisible = (kv: KeyValue): boolean => !isWholeNamespace || !RECIPE_KEY.test(nameOf(kv));
   const what = `watching ${prefix}`;
   const onOutage = stallReporter(context, what);
   const waiting = new Waiting(context, signal && { signal });
@@ -68,7 +104,7 @@ export async function* follow(
     if (now === undefined) return;
     if (compacted !== undefined)
       yield { kind: 'compacted', revision: compacted === 'unknown' ? now.revision : compacted };
-    yield { kind: 'list', entries: now.kvs.map(entry), revision: now.revision };
+    yield { kind: 'list', entries: now.kvs.map(withoutBase).filter(isVisible).map(toKvEntry), revision: now.revision };
     const reportedState = new ReportedState(now.kvs);
     const position = { prefix, revision: now.revision };
     for (compacted = undefined; compacted === undefined; ) {
@@ -77,12 +113,11 @@ export async function* follow(
         if (outcome.kind === 'compacted') compacted = outcome.compacted;
         if (outcome.kind !== 'events') break;
         position.revision = outcome.revision;
-        for (const event of outcome.events) {
-          reportedState.apply(event);
-          const [changed, revision] = [entry(event.kv), event.kv.modRevision];
-          const { kind } = event;
-          yield kind === 'put' ? { kind, entry: changed, revision } : { kind, keyText: changed.keyText, revision };
-        }
+        for (const event of outcome.events) reportedState.apply(event);
+        const events = outcome.events
+          .map((event) => ({ ...event, kv: withoutBase(event.kv) }))
+          .filter(({ kv }) => isVisible(kv));
+        if (events.length > 0) yield { kind: 'events', events };
       }
       if (context.closed.aborted) return;
       if (compacted === undefined && !(await isHistoryIntact(read, position, reportedState))) compacted = 'unknown';

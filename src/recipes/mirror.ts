@@ -1,12 +1,14 @@
 /** A local copy of a set of keys, which is kept in sync with the store. */
 import { text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
-import { binaryText, utf8 } from '../base/bytes.ts';
+import { binaryText, compareBytes, utf8 } from '../base/bytes.ts';
 import { Listeners } from '../base/listeners.ts';
 import { abortable } from '../api/abortable.ts';
+import { toKvEntry } from '../api/kv/kv-entries.ts';
 import { pullValues } from '../api/watch-iterator.ts';
+import type { KvEvent } from '../model/kv.ts';
 import type { Context } from './context.ts';
-import { type Area, type KeyEntry, follow, FOLLOW_OPTIONS, type FollowOptions, nameOf } from './follow.ts';
+import { type Area, type KeyEntry, followBatches, FOLLOW_OPTIONS, type FollowOptions, nameOf } from './follow.ts';
 
 export class Mirror implements Disposable {
   static {
@@ -15,7 +17,8 @@ export class Mirror implements Disposable {
 
   readonly #ended: AbortController = new AbortController();
   readonly #changed: Listeners = new Listeners();
-  #entries: Map<string, KeyEntry> | undefined;
+  /** The entries are kept in the order of {@link entries}, so that no change has to sort all of them. */
+  readonly #entries: Map<string, KeyEntry> = new Map();
   #version = 0;
   #failure: unknown;
   #hasEnded = false;
@@ -51,18 +54,18 @@ export class Mirror implements Disposable {
    */
   get(key: string): KeyEntry | undefined {
     this.#check();
-    return this.#entries?.get(binaryText(utf8(key)));
+    return this.#entries.get(binaryText(utf8(key)));
   }
 
-  /** Returns all entries, with the oldest key first. */
+  /** Returns all entries, with the oldest key first. Keys that were created together are sorted by key. */
   entries(): KeyEntry[] {
     this.#check();
-    return [...(this.#entries?.values() ?? [])].sort((a, b) => a.createRevision - b.createRevision);
+    return [...this.#entries.values()];
   }
 
   /**
-   * Yields all entries, and yields them again after each change. A slow consumer skips to the latest state. The
-   * iteration ends when the mirror is closed.
+   * Yields all entries, and yields them again after each change. A transaction is one change. A slow consumer skips to
+   * the latest state. The iteration ends when the mirror is closed.
    */
   async *changes({ signal }: FollowOptions = {}): AsyncGenerator<readonly KeyEntry[], void, undefined> {
     let yieldedVersion = -1;
@@ -87,11 +90,13 @@ export class Mirror implements Disposable {
 
   async #follow(context: Context, area: Area): Promise<void> {
     try {
-      for await (const change of follow(context, area, { signal: this.#ended.signal })) {
-        if (change.kind === 'compacted') continue;
-        if (change.kind === 'list') this.#entries = new Map(change.entries.map((entry) => [nameOf(entry), entry]));
-        else if (change.kind === 'put') this.#entries?.set(nameOf(change.entry), change.entry);
-        else this.#entries?.delete(binaryText(utf8(change.keyText)));
+      for await (const batch of followBatches(context, area, { signal: this.#ended.signal })) {
+        if (batch.kind === 'compacted') continue;
+        if (batch.kind === 'events') this.#apply(batch.events);
+        else {
+          this.#entries.clear();
+          this.#append(batch.entries.map((entry) => [nameOf(entry), entry]));
+        }
         this.#version += 1;
         this.#changed.call();
       }
@@ -100,6 +105,22 @@ export class Mirror implements Disposable {
     }
     this.#hasEnded = true;
     this.#changed.call();
+  }
+
+  #apply(events: readonly KvEvent[]): void {
+    const created = new Map<string, KeyEntry>();
+    for (const { kind, kv } of events) {
+      const name = nameOf(kv);
+      const entries = this.#entries.has(name) ? this.#entries : created;
+      if (kind === 'put') entries.set(name, toKvEntry(kv));
+      else entries.delete(name);
+    }
+    this.#append([...created]);
+  }
+
+  #append(created: [string, KeyEntry][]): void {
+    created.sort(([, a], [, b]) => a.createRevision - b.createRevision || compareBytes(a.key, b.key));
+    for (const [name, entry] of created) this.#entries.set(name, entry);
   }
 
   #check(): void {
