@@ -95,11 +95,14 @@ async function healthMonitor(): Promise<void> {
 }
 
 async function transaction(): Promise<void> {
-  const remaining = await shared.transaction(async (tx) => {
-    const stock = Number((await tx.get('stock/apples'))?.text ?? 10);
-    if (stock > 0) tx.put('stock/apples', `${stock - 1}`);
-    return stock - 1;
-  });
+  const remaining = await shared.transaction(
+    async (tx) => {
+      const stock = Number((await tx.get('stock/apples'))?.text ?? 10);
+      if (stock > 0) tx.put('stock/apples', `${stock - 1}`);
+      return (await tx.get('stock/apples'))?.text;
+    },
+    { readOwnWrites: true },
+  );
   console.log(`apples remaining: ${remaining}`);
 }
 

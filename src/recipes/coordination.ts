@@ -95,7 +95,9 @@ export class Coordination implements AsyncDisposable {
         sync: { prefix: text, options: FOLLOW_OPTIONS },
         transaction: {
           run: callback,
-          options: optional(optionFields({ signal: optional(signal), holding: optional(aHold) })),
+          options: optional(
+            optionFields({ signal: optional(signal), holding: optional(aHold), readOwnWrites: optional(booleanValue) }),
+          ),
         },
         barrier: { name: text, count: wholeNumber(1, 10_000), options: WAIT_OPTIONS },
       },

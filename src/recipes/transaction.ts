@@ -4,19 +4,32 @@ import { checkArguments } from '../api/checked-methods.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
-import type { Revision, StoreOperation } from '../model/kv.ts';
+import type { KeyValue, Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';
 import { pause } from './outage-retry.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
 import { SharedByName } from './shared-by-name.ts';
-import { type Caller, created, deleting, firstIn, isMissingRevision, putting, reading, unchanged } from './store.ts';
+import {
+  type Caller,
+  created,
+  deleting,
+  encodeText,
+  firstIn,
+  isMissingRevision,
+  putting,
+  reading,
+  unchanged,
+} from './store.ts';
 import { Waiting } from './waiting.ts';
 
 const TURNS: SharedByName<RetryTurns> = new SharedByName(
   (context, _key, onUnused) => new RetryTurns(context, onUnused),
 );
+
+/** The instances that have warned about a read after a write. */
+const WARNED: WeakSet<Context> = new WeakSet();
 
 export interface TransactionOptions {
   /**
@@ -29,11 +42,19 @@ export interface TransactionOptions {
    * rejects with a `LostError`. Default: none.
    */
   readonly holding?: Hold;
+  /**
+   * Whether `get` sees the transaction's earlier `put` and `delete` calls. Default: false, with a process warning the
+   * first time that a key is read after it was written.
+   */
+  readonly readOwnWrites?: boolean;
 }
 
 /** The operations that are available in a transaction. */
 export interface Transaction {
-  /** Returns the key's entry as of the start of this transaction. The transaction does not see its own writes. */
+  /**
+   * Returns the key's entry. All reads see the same revision of the store. With `readOwnWrites`, a key that this
+   * transaction has put has the new value, and its revisions and version are 0, because it is not committed yet.
+   */
   get(key: string): Promise<KeyEntry | undefined>;
   put(key: string, value: KvBytes): void;
   delete(key: string): void;
@@ -51,22 +72,36 @@ class OpenTransaction implements Transaction {
   readonly #read: Map<string, KeyEntry | undefined> = new Map();
   readonly #written: Map<string, Uint8Array | undefined> = new Map();
   readonly #caller: Caller | undefined;
-  #revision: Revision = 0;
+  readonly #readOwnWrites: boolean | undefined;
+  #revision: Revision | undefined;
 
-  constructor(context: Context, caller: Caller | undefined) {
+  constructor(context: Context, caller: Caller | undefined, readOwnWrites: boolean | undefined) {
     this.#context = context;
     this.#caller = caller;
+    this.#readOwnWrites = readOwnWrites;
   }
 
   async get(key: string): Promise<KeyEntry | undefined> {
-    if (this.#read.has(key)) return this.#read.get(key);
-    const { store } = this.#context;
-    const query = reading(this.#context.key(key), { revision: this.#revision });
-    const { kvs, revision } = await store.read(query, undefined, this.#caller);
-    if (this.#revision === 0) this.#revision = revision;
-    const entry = kvs[0] && toKvEntry(kvs[0]);
-    this.#read.set(key, entry);
-    return entry;
+    if (this.#written.has(key)) {
+      const value = this.#written.get(key);
+      if (this.#readOwnWrites === true)
+        return value && toKvEntry({ key: encodeText(key), value, createRevision: 0, modRevision: 0, version: 0 });
+      if (this.#readOwnWrites !== false) warnOfStaleRead(this.#context, key);
+    }
+    if (!this.#read.has(key)) {
+      const kv = await this.#fetch(key);
+      this.#read.set(key, kv && toKvEntry({ ...kv, key: encodeText(key) }));
+    }
+    return this.#read.get(key);
+  }
+
+  /** The first response sets the revision. A concurrent read that was served at another revision is repeated. */
+  async #fetch(key: string): Promise<KeyValue | undefined> {
+    const requested = this.#revision;
+    const query = reading(this.#context.key(key), { revision: requested ?? 0 });
+    const { kvs, revision } = await this.#context.store.read(query, undefined, this.#caller);
+    this.#revision ??= revision;
+    return (requested ?? revision) === this.#revision ? kvs[0] : await this.#fetch(key);
   }
 
   put(key: string, value: KvBytes): void {
@@ -101,6 +136,15 @@ class OpenTransaction implements Transaction {
   }
 }
 
+function warnOfStaleRead(context: Context, key: string): void {
+  if (WARNED.has(context)) return;
+  WARNED.add(context);
+  process.emitWarning(
+    `a transaction read ${JSON.stringify(key)} after writing it, and got the value from before the write; pass { readOwnWrites: true } to get the new value, or false to keep this behavior`,
+    'FunknodeWarning',
+  );
+}
+
 export async function transaction<T>(
   context: Context,
   run: (tx: Transaction) => Promise<T> | T,
@@ -128,7 +172,7 @@ interface Progress {
 async function retry<T>(
   context: Context,
   run: (tx: Transaction) => Promise<T> | T,
-  { signal, holding, caller }: TransactionOptions & { readonly caller: Caller | undefined },
+  { signal, holding, readOwnWrites, caller }: TransactionOptions & { readonly caller: Caller | undefined },
   progress: Progress,
 ): Promise<T> {
   let endTurn: (() => void) | undefined;
@@ -137,7 +181,7 @@ async function retry<T>(
       signal?.throwIfAborted();
       if (holding?.held() === false) throw toLostError(holding);
       const startedAt = context.clocks.monotonic();
-      const tx = new OpenTransaction(context, caller);
+      const tx = new OpenTransaction(context, caller, readOwnWrites);
       let contested: string | undefined;
       try {
         const result = await run(tx);
