@@ -47,7 +47,7 @@ export function pause({ closed, timers }: Context, ms: number, signal?: AbortSig
       end();
       resolve();
     };
-    const timer = timers.after(ms, onClosed);
+    const timer = timers.after(closed.aborted ? 0 : ms, onClosed);
     const stopListening = onAbort(closed, onClosed);
     return end;
   });

@@ -24,6 +24,59 @@ describe('transactions', () => {
     assert.equal(await processes[0]?.shared.counter('ids').get(), 30);
   });
 
+  for (const [options, left, warnings] of [
+    [{ readOwnWrites: true }, '5', 0],
+    [{ readOwnWrites: false }, '8', 0],
+    [{}, '8', 1],
+  ] as const)
+    it(`leave ${left} of 10 after taking 3 and 2, with ${JSON.stringify(options)}`, async (t) => {
+      await using world = new FakeWorld();
+      const { shared } = world.start();
+      const warned = t.mock.method(process, 'emitWarning', () => undefined);
+      for (const key of ['apples', 'pears']) {
+        await shared.transaction((tx) => tx.put(key, '10'));
+        await shared.transaction(async (tx) => {
+          for (const count of [3, 2]) tx.put(key, `${Number((await tx.get(key))?.text) - count}`);
+        }, options);
+        assert.equal((await shared.transaction((tx) => tx.get(key)))?.text, left);
+      }
+      assert.equal(warned.mock.calls.filter((call) => /readOwnWrites/.test(`${call.arguments[0]}`)).length, warnings);
+    });
+
+  it('return keys that they accept, and see their own deletions and empty values', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    await shared.transaction((tx) => tx.put('a/b', '1'));
+    const [deleted, empty] = await shared.transaction(
+      async (tx) => {
+        tx.delete((await tx.get('a/b'))?.keyText ?? assert.fail());
+        tx.put('a/c', '');
+        return [await tx.get('a/b'), await tx.get('a/c')];
+      },
+      { readOwnWrites: true },
+    );
+    assert.deepEqual([deleted, empty?.keyText, empty?.text], [undefined, 'a/c', '']);
+    assert.equal(await shared.transaction((tx) => tx.get('a/b')), undefined);
+  });
+
+  it('read from one revision if a write lands between concurrent reads', async (t) => {
+    await using world = new FakeWorld();
+    const [{ shared, connection }, writer] = [world.start(), world.start()];
+    const write = (value: string): Promise<void> =>
+      writer.shared.transaction((tx) => {
+        for (const key of ['x', 'y']) tx.put(key, value);
+      });
+    await write('old');
+    const read = connection.read.bind(connection);
+    let reads = 0;
+    t.mock.method(connection, 'read', async (...args: Parameters<typeof read>) => {
+      if (++reads === 2) await write('new');
+      return await read(...args);
+    });
+    const [x, y] = await shared.transaction((tx) => Promise.all([tx.get('x'), tx.get('y')]));
+    assert.deepEqual([x?.text, y?.text], ['old', 'old']);
+  });
+
   it('read from one revision, and write atomically and only while a lock is held', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
@@ -51,6 +104,26 @@ describe('transactions', () => {
 });
 
 describe('observe and sync', () => {
+  it("omit the recipes' own keys, unless the prefix asks for them", async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    const early = await shared.sync('');
+    shared.schedule('a', '* * * * *', () => assert.fail(), { maxAttempts: 1, onError: () => undefined });
+    shared.singleton('a', () => undefined);
+    await Promise.all([
+      ...[shared.lock('a'), shared.readLock('a'), shared.semaphore('a', 2), shared.lead('a'), shared.barrier('a', 1)],
+      ...[shared.once('a', () => ''), shared.counter('a').add(), shared.queue('a').put(''), shared.announce('a', '')],
+      shared.ephemeral('.env/a', ''),
+    ]);
+    await world.pass(61_000, 1_000);
+    for (const mirror of [early, await shared.sync('')])
+      assert.deepEqual(
+        mirror.entries().map(({ keyText }) => keyText),
+        ['.env/a'],
+      );
+    assert.equal((await shared.sync('.lock/')).entries().length, 1);
+  });
+
   it('report all keys and then every change in order, and signal when changes were missed', async () => {
     await using world = new FakeWorld();
     const [writer, reader] = [world.start(), world.start()];
@@ -182,6 +255,17 @@ describe('barriers and health checks', () => {
     assert.equal(through, 0);
     await Promise.all([...early, come(2)]);
     await processes[1]?.shared.barrier('b', 3);
+  });
+
+  it('end without waiting for the next check if the loop closes the instance', async () => {
+    await using world = new FakeWorld();
+    const { shared } = world.start();
+    const states = shared.health();
+    await states.next();
+    await shared.close();
+    const next = states.next();
+    await world.pass(100);
+    assert.deepEqual(await Promise.race([next, 'waiting']), { done: true, value: undefined });
   });
 
   it('report when the store becomes unavailable and when it recovers', async () => {
