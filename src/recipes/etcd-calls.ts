@@ -7,7 +7,8 @@ import { backoffMs } from '../base/backoff.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { fetchPresentedNode } from '../io/tls/presented-authority.ts';
-import type { EtcdConnection } from '../io/etcd-client/etcd-connection.ts';
+import { PORT_NAMES, portKindAt } from '../io/transport/port-kind.ts';
+import { authorityOf, type EtcdConnection } from '../io/etcd-client/etcd-connection.ts';
 import { type EtcdMember, EtcdMembers } from '../io/etcd-client/etcd-members.ts';
 import { type EtcdFailure, OLD_TOKEN } from '../io/etcd-client/etcd-failures.ts';
 import { identifyEtcd } from '../io/etcd-client/etcd-identity.ts';
@@ -23,7 +24,7 @@ import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import { StoreRefusedError } from './errors.ts';
 import { type Attempt, EtcdProgress, type TimedCall } from './etcd-progress.ts';
 import type { ResolvedSource } from './source.ts';
-import type { Silence } from './store.ts';
+import { encodeText, type Silence } from './store.ts';
 import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
 
 /** Another endpoint is tried when an attempt has made no progress for this long. */
@@ -44,6 +45,8 @@ export interface EtcdCallOptions {
   readonly limitMs: number;
   /** The size of the request, unless it is negligible. */
   readonly bytes?: number;
+  /** One of the request's keys. It is read to check the endpoint during a long upload. */
+  readonly key?: string;
   /** An `urgent` request is always hedged, and never waits behind others. An `upload` must not delay others. */
   readonly traffic?: 'urgent' | 'upload' | undefined;
   /**
@@ -89,6 +92,9 @@ export class EtcdCalls {
   /** The latest check for an endpoint that requires TLS, which all failing calls share. */
   #advice: { readonly text: Promise<string>; readonly at: number } | undefined;
   #adviceText = '';
+  /** What the endpoints are, if they do not serve the etcd API. */
+  #portAdvice: Promise<string> | undefined;
+  #isProbing = false;
   #token: string | undefined;
   #hasResponded = false;
   #isClosed = false;
@@ -107,12 +113,16 @@ export class EtcdCalls {
   async ask<Path extends EtcdPath>(
     path: Path,
     request: RequestFor<Path>,
-    { limitMs, bytes = 0, traffic, isWrite = false }: EtcdCallOptions,
+    { limitMs, bytes = 0, key, traffic, isWrite = false }: EtcdCallOptions,
   ): Promise<Answered<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
     this.#progress.startCall();
     try {
-      const call = { path, request, traffic, bytes, limitMs, until, stallMsMax: STALL_MS, doubtful: 0 };
+      // Only the first attempt is checked, so that probes that a congested link loses cannot keep restarting an upload.
+      const onSilentUpload = (): void => {
+        if (key !== undefined && call.doubtful === 1) void this.#probe(key);
+      };
+      const call = { path, request, traffic, bytes, limitMs, until, stallMsMax: STALL_MS, doubtful: 0, onSilentUpload };
       return await this.#retry(call, isWrite);
     } finally {
       this.#progress.endCall();
@@ -152,7 +162,10 @@ export class EtcdCalls {
       if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
       else if (answer.isRefused && isWrite && call.doubtful > 0)
         throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
-      else if (answer.isRefused) throw new StoreRefusedError(answer.reason);
+      else if (answer.isRefused && answer.isUnsupported) {
+        this.#portAdvice ??= advisePort(address);
+        throw new StoreRefusedError((await this.#portAdvice) + answer.reason);
+      } else if (answer.isRefused) throw new StoreRefusedError(answer.reason);
       await this.#followNode();
       if (answer.reason.includes(TIMED_OUT.reason)) call.stallMsMax *= 2;
       const isInBudget = call.traffic === 'urgent' || this.#retries.spend();
@@ -165,6 +178,23 @@ export class EtcdCalls {
       await new Promise((resolve) => {
         setTimeout(resolve, pauseMs);
       });
+    }
+  }
+
+  /**
+   * Distinguishes a frozen endpoint from a slow link, which delays all endpoints. If another endpoint responds to this
+   * read first, the client switches to it, and the uploads follow.
+   */
+  async #probe(key: string): Promise<void> {
+    if (this.#isProbing) return;
+    this.#isProbing = true;
+    try {
+      if ((await this.#open()).members.all.length === 1) return;
+      await this.ask(RPC.range, { key: encodeText(key), countOnly: true }, { limitMs: STALL_MS, traffic: 'urgent' });
+    } catch {
+      // The upload reports its own failure.
+    } finally {
+      this.#isProbing = false;
     }
   }
 
@@ -327,6 +357,14 @@ async function adviseTls({ endpoints }: ResolvedSource): Promise<string> {
     () => false,
   );
   return isSecured ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile` : '';
+}
+
+/** Returns the start of the error message for endpoints that do not serve the etcd API. */
+async function advisePort({ endpoints: [url = ''] }: ResolvedSource): Promise<string> {
+  const at = parseEndpoint(authorityOf(url));
+  const kind = at && (await portKindAt(at));
+  if (kind === undefined || kind === 'etcd') return '';
+  return `${authorityOf(url)} is ${PORT_NAMES[kind]}, but the recipes need a client port (2379 by default): `;
 }
 
 const EARNED_PER_RESPONSE = 0.1;

@@ -15,6 +15,8 @@ const TICK_MS_MAX = 2 * TICK_MS;
 /** The operating system hides the progress of an upload, so it is given the time that it takes at 0.5 Mbit/s. */
 const UPLOAD_BYTES_PER_MS = 64;
 const UPLOAD_MS_MAX = 30_000;
+/** If the store is silent for this long during an upload, a small request checks that the endpoint is working. */
+const PROBE_AFTER_MS = 200;
 /** After a switch to another endpoint, the previous one has this long to show that it is still working. */
 const LEFT_BEHIND_MS = 500;
 /** An outage is forgotten if there has been no call for this long. */
@@ -29,6 +31,8 @@ export interface TimedCall {
   /** How long an attempt may go without progress. */
   stallMsMax: number;
   readonly bytes: number;
+  /** Called on each tick while the call appears to be uploading, and the store is silent. */
+  readonly onSilentUpload?: () => void;
 }
 
 export interface Attempt {
@@ -156,6 +160,7 @@ export class EtcdProgress {
       attempt.leftBehindMs = isArriving || this.#answered.has(member) ? undefined : attempt.leftBehindMs + passedMs;
     const isLeftBehind = (attempt.leftBehindMs ?? 0) >= LEFT_BEHIND_MS;
     if (isMoving || (attempt.uploadMs > 0 && member.failure === undefined && !isLeftBehind)) {
+      if (!isMoving && this.#silentMs >= PROBE_AFTER_MS) call.onSilentUpload?.();
       attempt.stalledMs = 0;
       attempt.hasProgressed = true;
       member.unansweredSince = Number.POSITIVE_INFINITY;

@@ -82,15 +82,15 @@ export class EtcdStore implements Store {
 
   txn(transaction: StoreTransaction, limitMs: number = UNREACHABLE_AFTER_MS, isAdmitted = false): Promise<TxnAnswer> {
     const bytes = requestBytes([transaction]);
+    const key = firstKey(transaction.success);
     const send = async (leftMs: number): Promise<TxnAnswer> => {
       const traffic = bytes > UPLOAD_BYTES_MIN && hasLargeValue(transaction) ? 'upload' : undefined;
-      const callOptions = { limitMs: leftMs, bytes, traffic, isWrite: !isReadOnly(transaction) } as const;
+      const callOptions = { limitMs: leftMs, key, bytes, traffic, isWrite: !isReadOnly(transaction) } as const;
       const { response, isRepeated } = await this.#calls.ask(RPC.txn, txnRequest(transaction), callOptions);
       const { succeeded, responses, header } = response;
       return { revision: header?.revision ?? 0, succeeded, results: responses.map(toKvResult), isRepeated };
     };
     if (isAdmitted) return send(limitMs);
-    const key = firstKey(transaction.success);
     return this.#inTurn({ key, bytes, limitMs, send, responseBytes: ({ results }) => responseBytes(results) });
   }
 

@@ -69,6 +69,17 @@ describe('requests to the store', { concurrency: true, timeout: 2 * WAIT_MS }, (
     assert.ok(lock.held());
   });
 
+  it('move a large write off a frozen endpoint, without waiting for the time that an upload may take', async () => {
+    await using one = await SlowLink.to(portOf(plain), 1_000);
+    await using other = await SlowLink.to(portOf(plain), 1_000);
+    // With this lease, no renewal detects the failure.
+    await using shared = coordination([one.address, other.address], { namespace: 'upload', ttlMs: 600_000 });
+    await shared.transaction((tx) => tx.put('find the endpoint', 'x'.repeat(100_000)));
+    (one.bytes.up > other.bytes.up ? one : other).isFrozen = true;
+    // The upload may take 22 s.
+    await shared.transaction((tx) => tx.put('large', 'x'.repeat(1_400_000)), { signal: AbortSignal.timeout(20_000) });
+  });
+
   it('fail together in an outage, although conflicting transactions take turns', async () => {
     await using link = await SlowLink.to(portOf(plain), 1_000);
     await using shared = coordination(link.address, { namespace: 'turns' });
