@@ -44,7 +44,7 @@ import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblem
 import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
 import { exposureWarning, gossipKeyWarning, gossipProblems, securityProblems } from './options/security.ts';
 import { type SerfRpcConfig, toSerfRpcConfig, serfRpcProblems } from './options/serf-agent.ts';
-import { LEASE_MS, RELEASE_TIMEOUT_MS, toShardingConfig } from './options/shards.ts';
+import { LEASE_MS, RELEASE_TIMEOUT_MS, releaseTimeWarning, toShardingConfig } from './options/shards.ts';
 import { storageProblems } from './options/storage.ts';
 import { tagProblems } from './options/tags.ts';
 import { etcdTlsProblems } from './options/etcd-tls.ts';
@@ -98,6 +98,8 @@ export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly ackTimeoutMs: number;
   /** If it is absent or 0, a release has 80% of `ackTimeoutMs`. */
   readonly releaseTimeoutMs?: number;
+  /** Whether `ackTimeout` was set without `releaseTimeout`. */
+  readonly isReleaseTimeoutImplied?: boolean;
   readonly flapHoldMs: number;
   readonly restartGraceMs: number;
   /** The settings for a standalone etcd, or undefined if the nodes run Raft themselves. */
@@ -164,6 +166,7 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   const config = {
     ...complete({ ...values, releaseTimeout }, on, { host, kind: kindOf(values, options) }),
     isTimingAdaptive,
+    ...(releaseTimeout !== values.releaseTimeout && { isReleaseTimeoutImplied: true }),
   };
   problems.push(...crossOptionProblems(config, values, placeOf, nameOf));
   if (problems.length > 0) throw new ConfigError(problems);
@@ -186,6 +189,7 @@ export function configWarnings(
     founderWarning(config),
     quotaWarning(config.quotaBackendBytes, memoryLimit()),
     requestSizeWarning(config),
+    releaseTimeWarning(config),
   ];
   return [...others.filter((text) => text !== undefined), ...shardingWarnings];
 }

@@ -1,6 +1,6 @@
 /** The options that determine how many shards a node gets, and when it gives them up. */
 import type { RaftProfile } from '../../core/raft/config.ts';
-import { type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
+import { RELEASE_SHARE, type ShardingConfig, shardingConfig } from '../../core/sharding/config.ts';
 import { NODE_WEIGHT_MAX, NODE_WEIGHT_MIN } from '../../model/shard-settings.ts';
 import { TIMING_PROFILES } from '../../model/timing.ts';
 import type { NodeConfig } from '../node-config.ts';
@@ -140,6 +140,14 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
     text: "how long to reserve a node's shards after a graceful shutdown, so that they do not move during a quick restart. Requests for those shards wait in the meantime. If set to 0ms, other nodes take over the shards before the node stops",
   }),
 };
+
+/** Returns a warning if `--ack-timeout` has shortened the time for a release, which is rarely intended. */
+export function releaseTimeWarning(config: NodeConfig): string | undefined {
+  const releaseMs = Math.round(RELEASE_SHARE * config.ackTimeoutMs);
+  if (config.isReleaseTimeoutImplied !== true || !config.wantsShards || releaseMs >= RELEASE_TIMEOUT_MS)
+    return undefined;
+  return `ack-timeout is set without release-timeout, so the application has ${releaseMs} ms instead of ${RELEASE_TIMEOUT_MS / 1_000} s to release its shards: set release-timeout (releaseTimeout) as well`;
+}
 
 export function toShardingConfig(config: NodeConfig): ShardingConfig {
   const { shards: shardCount, wantsShards, leaseMs, clockDrift, ackTimeoutMs } = config;
