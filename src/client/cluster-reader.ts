@@ -33,7 +33,7 @@ import type { EndpointChange } from '../model/endpoint-table.ts';
 import type { NodeId, ShardId } from '../model/ids.ts';
 import type { ShardKey, ShardNumbering } from '../model/shard-hash.ts';
 import type { ShardMap } from '../model/shard-map.ts';
-import { callGuarded } from '../api/guarded-calls.ts';
+import { guardListener } from '../api/guarded-calls.ts';
 import { SystemRandom } from '../io/system-random.ts';
 
 /** The reader was closed, or its node stopped, while a call was waiting. */
@@ -116,7 +116,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   /** To create a reader, use {@link openClusterReader} or `FunkNode.openReader`. */
   constructor(parts: ReaderParts) {
     this.#deps = parts;
-    this.#unsubscribe = parts.source.subscribe(() => this.#notify());
+    this.#unsubscribe = parts.source.subscribe(() => this.#listeners.call());
   }
 
   /**
@@ -133,11 +133,11 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /**
-   * Calls `listener` after changes. The listener must return quickly and must not throw. To receive the changes
-   * themselves, use the streams. Returns a function that unsubscribes.
+   * Calls `listener` after changes. The listener must return quickly. To receive the changes themselves, use the
+   * streams. Returns a function that unsubscribes.
    */
   subscribe(listener: () => void): () => void {
-    return this.#listeners.add(listener);
+    return this.#listeners.add(guardListener('subscribe', listener));
   }
 
   /** See {@link ClusterSource.timers}. */
@@ -242,8 +242,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 
   /**
    * Like `endpointChanges`, but delivers the changes to a listener. The listener is never called synchronously. Returns
-   * a function that unsubscribes immediately, even when it is called from within the listener. An error thrown by the
-   * listener becomes an uncaught exception.
+   * a function that unsubscribes immediately, even when it is called from within the listener.
    */
   observeEndpoints(
     listener: (change: EndpointChange) => void,
@@ -252,7 +251,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
       readonly name?: string;
     } = {},
   ): () => void {
-    return observeEndpoints(this, listener, options);
+    return observeEndpoints(this, guardListener('observeEndpoints', listener), options);
   }
 
   /**
@@ -312,16 +311,11 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     };
   }
 
-  /** An error thrown by a listener becomes an uncaught exception, and the source keeps running. */
-  #notify(): void {
-    callGuarded(() => this.#listeners.call());
-  }
-
   async #close(): Promise<void> {
     this.#unsubscribe();
     await Promise.resolve();
     // `hasEnded` is true at this point, so waking the streams ends them.
-    this.#notify();
+    this.#listeners.call();
     this.#listeners.clear();
     await this.#deps.close();
   }

@@ -34,7 +34,7 @@ import { LOGS_EVENTS, type Logger } from '../../model/ports/logger.ts';
 import type { ShardHooks } from '../../model/ports/shard-hooks.ts';
 import { entityServicesOf, provideIdentity } from '../../api/entity-services.ts';
 import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
-import { callListener } from '../../api/guarded-calls.ts';
+import { guardListener } from '../../api/guarded-calls.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
 import { askHandle, KvClient } from '../../api/kv/kv-client.ts';
@@ -92,7 +92,8 @@ export class FunkNode implements AsyncDisposable {
   readonly #hooks: FunkNodeHooks;
   readonly #logger: Logger | undefined;
   readonly #stopRequested: AbortController = new AbortController();
-  readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
+  /** The guarded listeners, keyed by the application's functions. */
+  readonly #listeners: Map<unknown, (event: NodeEvent) => void> = new Map();
   readonly #services: OwnServices = new OwnServices((tags) => this.handle.setTags(tags));
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
@@ -422,7 +423,7 @@ export class FunkNode implements AsyncDisposable {
    * unsubscribes.
    */
   subscribe(listener: (event: NodeEvent) => void): () => void {
-    this.#listeners.add(listener);
+    this.#listeners.set(listener, guardListener('subscribe', listener));
     return () => this.#listeners.delete(listener);
   }
 
@@ -487,7 +488,7 @@ export class FunkNode implements AsyncDisposable {
       onEvent: (event) => {
         ownerships.onEvent(event);
         this.#warnings?.onEvent(event);
-        for (const listener of this.#listeners) callListener(listener, event);
+        for (const listener of this.#listeners.values()) listener(event);
       },
     };
     const createRunner = (this.#hooks as { readonly [CREATE_RUNNER]?: CreateRunner })[CREATE_RUNNER];

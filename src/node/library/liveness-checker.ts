@@ -9,7 +9,7 @@ import { parseEndpoint, type Endpoint } from '../../model/endpoint.ts';
 import type { LivenessStats } from '../../model/node-stats.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { address } from '../../api/shared-checks.ts';
-import { callGuarded } from '../../api/guarded-calls.ts';
+import { guardListener } from '../../api/guarded-calls.ts';
 import { LivenessRuntime } from './liveness-runtime.ts';
 
 export interface LivenessCheckerOptions {
@@ -27,8 +27,7 @@ const UNRESOLVED_ENDPOINT: Endpoint = { host: '0.0.0.0', port: 0 };
 
 /**
  * Probes peers with short UDP packets, several times per second. A peer is considered alive when it is added. `onDead`
- * reports when it stops responding, and `onAlive` reports when it responds again. You can add several listeners, and
- * they must not throw.
+ * reports when it stops responding, and `onAlive` reports when it responds again. You can add several listeners.
  *
  * Peers can be funknode or clusterfunk liveness endpoints. Nodes in a secured cluster respond only to members of that
  * cluster.
@@ -44,8 +43,8 @@ export class LivenessChecker implements AsyncDisposable {
 
   readonly #config: LivenessConfig;
   readonly #runtime: LivenessRuntime;
-  readonly #onDead: Set<(id: string) => void> = new Set();
-  readonly #onAlive: Set<(id: string) => void> = new Set();
+  readonly #onDead: Map<unknown, (id: string) => void> = new Map();
+  readonly #onAlive: Map<unknown, (id: string) => void> = new Map();
   /** The endpoint from the most recent `add` for each ID. A lookup that completes after `remove` is ignored. */
   readonly #wanted: Map<string, Endpoint> = new Map();
   readonly #retries: Map<string, NodeJS.Timeout> = new Map();
@@ -109,7 +108,7 @@ export class LivenessChecker implements AsyncDisposable {
 
   /** Calls `listener` with the ID of each peer that stops responding. Returns a function that removes the listener. */
   onDead(listener: (id: string) => void): () => void {
-    this.#onDead.add(listener);
+    this.#onDead.set(listener, guardListener('onDead', listener));
     return () => void this.#onDead.delete(listener);
   }
 
@@ -117,7 +116,7 @@ export class LivenessChecker implements AsyncDisposable {
    * Calls `listener` with the ID of each dead peer that responds again. Returns a function that removes the listener.
    */
   onAlive(listener: (id: string) => void): () => void {
-    this.#onAlive.add(listener);
+    this.#onAlive.set(listener, guardListener('onAlive', listener));
     return () => void this.#onAlive.delete(listener);
   }
 
@@ -160,10 +159,10 @@ export class LivenessChecker implements AsyncDisposable {
   #report(event: LivenessEvent): void {
     switch (event.kind) {
       case 'dead':
-        for (const listener of this.#onDead) callGuarded(() => listener(event.id));
+        for (const listener of this.#onDead.values()) listener(event.id);
         break;
       case 'alive':
-        for (const listener of this.#onAlive) callGuarded(() => listener(event.id));
+        for (const listener of this.#onAlive.values()) listener(event.id);
         break;
       case 'dropped':
         // Dropped packets are counted in `stats`.

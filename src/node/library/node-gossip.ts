@@ -1,5 +1,6 @@
 /** Gives applications access to Serf's user events and queries (serf-wire.md 15, 16). */
 import { callback, optional, signal, text, textOrBytes, booleanValue } from '../../base/arguments.ts';
+import { guardListener } from '../../api/guarded-calls.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { toOwnBytes } from '../../base/bytes.ts';
 import { optionFields } from '../../io/option-fields.ts';
@@ -92,18 +93,20 @@ export class NodeGossip {
 
   /** Calls `listener` for every future user event. Returns a function that unsubscribes. */
   onEvent(listener: (event: UserEvent) => void): () => void {
+    const guarded = guardListener('onEvent', listener);
     return this.#handle().subscribe((event) => {
       const userEvent = userEventIn(event);
-      if (userEvent !== undefined) listener(userEvent);
+      if (userEvent !== undefined) guarded(userEvent);
     });
   }
 
   /** Calls `listener` for every future query that is addressed to this node. Returns a function that unsubscribes. */
   onQuery(listener: (query: IncomingQuery) => void): () => void {
     const handle = this.#handle();
+    const guarded = guardListener('onQuery', listener);
     return handle.subscribe((event) => {
       const query = incomingQuery(event, handle);
-      if (query !== undefined) listener(query);
+      if (query !== undefined) guarded(query);
     });
   }
 

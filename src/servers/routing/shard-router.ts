@@ -23,6 +23,7 @@ import { RouteTable } from './route-table.ts';
 import { ROUTER, ROUTER_ARGUMENTS } from './routing-arguments.ts';
 import { ServedRequests } from './served-requests.ts';
 import { applicationErrorReporter } from '../../api/application-errors.ts';
+import { guardListener } from '../../api/guarded-calls.ts';
 import { checkedShardOf } from '../../api/shared-checks.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 import type { ShardKey, ShardNumbering } from '../../model/shard-hash.ts';
@@ -120,7 +121,7 @@ export class ShardRouter implements Disposable {
   readonly #load: LoadCounter;
   readonly #served: ServedRequests = new ServedRequests();
   readonly #overdue: OverdueRequests;
-  readonly #goneListeners: Set<(address: string) => void> = new Set();
+  readonly #goneListeners: Map<unknown, (address: string) => void> = new Map();
   readonly #waitMsMax: number;
   /**
    * Whether the node is stopping. Requests that would have to wait are then rejected, but requests for other owners are
@@ -152,7 +153,7 @@ export class ShardRouter implements Disposable {
     this.#table = new RouteTable(handle, `ep.${this.service}`, {
       changed: () => this.#queue.retryAll(),
       gone: (address) => {
-        for (const listener of this.#goneListeners) listener(address);
+        for (const listener of this.#goneListeners.values()) listener(address);
       },
       releasing: (release) => this.#overdue.onReleasing(release),
       leaving: () => {
@@ -298,7 +299,7 @@ export class ShardRouter implements Disposable {
 
   /** Calls `listener` when an endpoint is no longer published. Returns a function that unsubscribes. */
   onEndpointGone(listener: (address: string) => void): () => void {
-    this.#goneListeners.add(listener);
+    this.#goneListeners.set(listener, guardListener('onEndpointGone', listener));
     return () => this.#goneListeners.delete(listener);
   }
 
