@@ -114,6 +114,8 @@ export const GATE_PROCESSES: readonly string[] = [
   'recipes/real-stores',
   'recipes/real-transport',
   'recipes/full-store',
+  'recipes/real-views',
+  'client/process-lifetime',
   'servers/management/contracts',
   'servers/management/users',
   'servers/metrics/dashboard',

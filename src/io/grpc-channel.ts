@@ -12,12 +12,12 @@ import * as timers from './real-timers.ts';
 const SHARED_MODULES = /^[^.]|\.json$|\/(?:channel-credentials|call-credentials|metadata|logging)$/;
 const COPIES: Map<string, { exports: unknown }> = new Map();
 
-export function createGrpcChannel(...args: ConstructorParameters<typeof grpc.Channel>): grpc.Channel {
+/** Returns the copy of grpc-js with which to create a channel. */
+export function grpcForChannels(): typeof grpc {
   // An application's bundle has no grpc-js files to read.
   const file = typeof module === 'undefined' ? '' : module.filename;
-  if (!/[\\/]bundle[\\/]client\.cjs$/.test(file) || !mayHaveFakeTimers()) return new grpc.Channel(...args);
-  const { Channel } = loadCopy(requireFrom(file).resolve('@grpc/grpc-js')) as typeof grpc;
-  return new Channel(...args);
+  if (!/[\\/]bundle[\\/]client\.cjs$/.test(file) || !mayHaveFakeTimers()) return grpc;
+  return loadCopy(requireFrom(file).resolve('@grpc/grpc-js')) as typeof grpc;
 }
 
 /** Environment variables would also be inherited by the threads and processes that a test starts. */

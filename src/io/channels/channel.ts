@@ -6,8 +6,9 @@ import * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../../base/backoff.ts';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import { grpcTarget, parseEndpoint } from '../../model/endpoint.ts';
-import { createGrpcChannel } from '../grpc-channel.ts';
+import { grpcForChannels } from '../grpc-channel.ts';
 import { namedEndpoint } from '../host-names.ts';
+import { openAddressChannel } from './address-channel.ts';
 import { AddressRace, type Connection, type Destination } from './address-race.ts';
 import { type Call, WaitingCall } from './waiting-call.ts';
 
@@ -23,8 +24,10 @@ export function openChannel(
   checks: Pick<Destination, 'home' | 'pinned' | 'surveyWith'> = {},
 ): grpc.ChannelInterface {
   const address = target.replace(/^dns:\/\/\//, '');
-  const at = checks.home === undefined ? namedEndpoint(address) : parseEndpoint(address);
-  if (at === undefined) return createGrpcChannel(target, credentials, options);
+  const at = parseEndpoint(address);
+  if (at === undefined) return new (grpcForChannels().Channel)(target, credentials, options);
+  if (checks.home === undefined && namedEndpoint(address) === undefined)
+    return openAddressChannel(at, credentials, options);
   return new VerifiedChannel({ at, credentials, options, ...checks, known: checks.home?.addresses ?? new Map() });
 }
 

@@ -1,7 +1,7 @@
 /** Opens a single gRPC connection to a single IP address. */
 import * as grpc from '@grpc/grpc-js';
-import { type Endpoint, formatEndpoint, grpcTarget } from '../../model/endpoint.ts';
-import { createGrpcChannel } from '../grpc-channel.ts';
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
+import { openAddressChannel } from './address-channel.ts';
 
 export const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 
@@ -18,10 +18,10 @@ export function dial(at: Endpoint, address: string, how: DialOptions, signal: Ab
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const name = { 'grpc.default_authority': formatEndpoint(at), 'grpc.ssl_target_name_override': at.host };
-    const options = { ...(address !== at.host && name), ...how.options, channelFactoryOverride: createGrpcChannel };
-    const client = new grpc.Client(grpcTarget({ host: address, port: at.port }), how.credentials, options);
+    const options = { ...(address !== at.host && name), ...how.options };
+    const channel = openAddressChannel({ host: address, port: at.port }, how.credentials, options);
+    const client = new grpc.Client(channel.getTarget(), how.credentials, { channelOverride: channel });
     signal.addEventListener('abort', () => client.close());
-    const channel = client.getChannel();
     const check = (): void => {
       if (signal.aborted) return reject(signal.reason as Error);
       const state = channel.getConnectivityState(true);
