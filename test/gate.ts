@@ -111,6 +111,7 @@ export const GATE_PROCESSES: readonly string[] = [
   'e2e/grpc-client',
   'e2e/metrics',
   'e2e/placement-rules',
+  'habits/table',
   'recipes/real-stores',
   'recipes/real-transport',
   'recipes/full-store',

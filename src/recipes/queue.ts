@@ -55,6 +55,10 @@ const POSTPONED_MS_MAX = 1_000;
 const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
 const DISPATCHERS: SharedByName<QueueDispatcher> = new SharedByName((...parts) => new QueueDispatcher(...parts));
 const PRODUCERS: SharedByName<QueueProducer> = new SharedByName((...parts) => new QueueProducer(...parts));
+/** The next pass of `clear`, which calls share until it starts or another write follows it. */
+const CLEARS: SharedByName<{ done?: Promise<void>; readonly stopSharing: () => void }> = new SharedByName(
+  (_context, _name, stopSharing) => ({ stopSharing }),
+);
 
 const itemId: Check = (value, name) => {
   text(value, name);
@@ -205,7 +209,13 @@ export class Queue implements AsyncIterable<QueueItem> {
   /** Removes all waiting and delayed items. Active and failed items remain, and other processes' new items may. */
   clear(): Promise<void> {
     const { keys } = this.#settings;
-    return this.#context.inOrder([keys.all], [], () => clearQueue(this.#context, keys));
+    const pass = CLEARS.get(this.#context, this.name);
+    const run = (): Promise<void> =>
+      Promise.resolve()
+        .then(pass.stopSharing)
+        .then(() => clearQueue(this.#context, keys));
+    pass.done ??= this.#context.inOrder([keys.all], [], run).finally(pass.stopSharing);
+    return pass.done;
   }
 
   /** Calls `job` for each item, until the worker or the coordination is closed. */
@@ -327,12 +337,14 @@ export class Queue implements AsyncIterable<QueueItem> {
 
   #inOrder<T>(id: string, work: () => Promise<T>): Promise<T> {
     const { items, all } = this.#settings.keys;
+    CLEARS.find(this.#context, this.name)?.stopSharing();
     return this.#context.inOrder([items + id], [all], work);
   }
 
   #write(id: string, value: KvBytes, { id: given, delayMs = 0 }: QueuePutOptions = {}): Promise<Addition> {
     const due = delayMs > 0 ? this.#nextDue(id, delayMs) : undefined;
     const item = { id, mayBeDuplicate: given !== undefined, value: Buffer.from(value), due };
+    CLEARS.find(this.#context, this.name)?.stopSharing();
     return PRODUCERS.get(this.#context, this.name).add(item);
   }
 

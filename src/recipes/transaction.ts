@@ -125,12 +125,13 @@ class OpenTransaction implements Transaction {
     const otherwise = read.map(
       ([key]): StoreOperation => ({ kind: 'range', ...reading(this.#context.key(key), { keysOnly: true }) }),
     );
-    const { succeeded, results } = await this.#context.commit({
-      compares,
-      operations,
-      otherwise,
-      caller: this.#caller,
-    });
+    // The comparisons already order the writes to keys that were read, so those commits can be concurrent.
+    const unread = [...this.#written.keys()].filter((key) => !this.#read.has(key));
+    const { succeeded, results } = await this.#context.inOrder(
+      unread.map((key) => this.#context.key(key)),
+      read.map(([key]) => this.#context.key(key)),
+      () => this.#context.commit({ compares, operations, otherwise, caller: this.#caller }),
+    );
     if (succeeded) return undefined;
     return read.find(([, entry], at) => entry?.modRevision !== firstIn(results[at])?.modRevision)?.[0] ?? '';
   }

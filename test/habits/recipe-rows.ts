@@ -146,7 +146,7 @@ const QUEUE_ROWS: readonly Row<Subject>[] = [
     methods: ['Queue.clear', 'Queue.counts'],
     use: async ({ shared }, name, _, index) => {
       const queue = shared.queue(name + index);
-      await Promise.all([queue.put('a'), queue.put('b'), queue.clear(), queue.put('c')]);
+      await Promise.all([queue.put('a'), queue.clear(), queue.put('b'), queue.clear(), queue.put('c')]);
       assert.equal((await queue.counts()).waiting, 1);
     },
   },

@@ -2,6 +2,7 @@
 // Command: npm run test:real
 import { join } from 'node:path';
 import { describe } from 'node:test';
+import { IS_SOAK } from '../budget.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { assertPasses, bundleCases, onEachStore } from './stores.ts';
@@ -11,6 +12,9 @@ const PROGRAM: string = join(tempDir('habits-program'), 'run-cases.mjs');
 const PACKAGE: string = process.env['HABITS_PACKAGE'] ?? ROOT;
 /** Flushing old bytecode would shrink the heap, and hide a leak. */
 const FLAGS: readonly string[] = ['--expose-gc', '--no-flush-bytecode', '--test-reporter=spec'];
+
+// The gate has time for only a sample.
+if (!IS_SOAK) process.env['HABITS'] ??= '^embedded.*(fake timers|context|any value)|^etcd.*Queue.put.*order';
 
 describe('the habits', () => {
   onEachStore(async (remote) => {

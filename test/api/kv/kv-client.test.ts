@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import fc from 'fast-check';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import type { FunkError } from '../../../src/base/errors.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
@@ -19,6 +20,7 @@ import {
   type KvDone,
   NoLeaderError,
 } from '../../../src/api/kv/kv-errors.ts';
+import { TEST_SEED } from '../../budget.ts';
 
 type Fate = 'done' | 'answer lost' | 'request lost' | 'no leader' | 'busy' | 'disk full';
 
@@ -63,11 +65,56 @@ test('a write whose response was lost is retried and takes effect once', async (
 test('responses are acknowledged, so hundreds of concurrent writes stay within the session limits', async () => {
   const store = new Store();
   const client = new KvClient(store.ask);
-  await Promise.all(Array.from({ length: 3_000 }, (_, i) => client.put(`k${i % 50}`, `${i}`)));
+  await Promise.all(Array.from({ length: 3_000 }, (_, i) => client.put(`k${i}`, `${i}`)));
   assert.equal(store.kv.revision, 3_001);
   assert.equal(store.kv.stats.sessions, 32);
   await client.close();
   assert.equal(store.kv.stats.sessions, 0);
+});
+
+test('writes that are not awaited give the same results as sequential ones, despite retries', async () => {
+  const key = fc.constantFrom('a', 'a/1', 'a/2', 'b');
+  const calls = fc.array(fc.tuple(fc.constantFrom('put', 'delete', 'putIfMissing'), key, key), { minLength: 12 });
+  const fates = fc.array(fc.constantFrom<Fate>('done', 'answer lost', 'request lost', 'busy'), { maxLength: 4 });
+  const property = fc.asyncProperty(calls, fates, async (writes, losses) => {
+    const client = new KvClient(Object.assign(new Store(), { fates: [...losses] }).ask);
+    const model = new Map<string, string>();
+    const checks = writes.map(async ([kind, target, other], at) => {
+      if (kind === 'delete') {
+        const deleted = [...model.keys()].filter((one) => one.startsWith(target) && model.delete(one));
+        return assert.equal((await client.delete({ prefix: target })).deleted, deleted.length);
+      }
+      const [previous, isMissing, value] = [model.get(target), !model.has(other), `${at}`];
+      if (kind === 'put' || isMissing) model.set(target, value);
+      if (kind === 'put') return assert.equal((await client.put(target, value)).prev?.text, previous);
+      const missing = { key: other, target: 'version', relation: 'equal', operand: 0 } as const;
+      assert.equal((await client.txn([missing], [{ kind: 'put', key: target, value }])).succeeded, isMissing);
+    });
+    await Promise.all(checks);
+  });
+  await fc.assert(property, { seed: TEST_SEED, numRuns: 40 });
+});
+
+test('a slow write delays only its own key, and writes that give up behind it change nothing', async () => {
+  const store = new Store();
+  let resume = (): void => undefined;
+  const stalled = new Promise<void>((resolve) => {
+    resume = resolve;
+  });
+  let writes = 0;
+  const client = new KvClient(async (request) => {
+    if (request.kind === 'mutate' && writes++ === 0) await stalled;
+    return await store.ask(request);
+  });
+  const slow = client.put('a', 'slow');
+  await assert.rejects(client.put('a', 'late', { timeoutMs: 1 }), { code: 'FUNK_BUSY' });
+  await assert.rejects(client.put('a', 'aborted', { signal: AbortSignal.abort() }), { name: 'AbortError' });
+  const last = client.put('a', 'last');
+  await client.put('b', 'unrelated');
+  resume();
+  await client.close();
+  assert.equal((await client.get('a'))?.text, 'last');
+  assert.deepEqual([(await slow).prev, (await last).prev?.text], [undefined, 'slow']);
 });
 
 test('a lost session is reopened, unless the write may have taken effect', async () => {

@@ -1,0 +1,136 @@
+/** Tests the habits that need a shutdown, a lost lease or a failing store. `test/habits/` has the others. */
+import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { describe, it, type TestContext } from 'node:test';
+import { FakeWorld, sleep, TTL_MS } from './fake-world.ts';
+
+function recordWarnings(t: TestContext): () => string[] {
+  const { mock } = t.mock.method(process, 'emitWarning', () => undefined);
+  return () => mock.calls.map((call) => String(call.arguments[0]));
+}
+
+describe('a job that returns during close()', () => {
+  const checks: Readonly<Record<string, (signal: AbortSignal) => unknown>> = {
+    aborted: (signal) => signal.aborted,
+    reason: (signal) => signal.reason,
+    throwIfAborted: (signal) => signal.throwIfAborted(),
+    addEventListener: (signal) => signal.addEventListener('abort', () => undefined),
+    onabort: (signal) => Object.assign(signal, { onabort: () => undefined }),
+    'AbortSignal.any': (signal) => AbortSignal.any([signal]),
+    Request: (signal) => new Request('http://127.0.0.1', { signal }),
+  };
+
+  async function countRequeued(world: FakeWorld, use: (signal: AbortSignal) => unknown): Promise<number> {
+    const { shared } = world.start();
+    await Promise.all([shared.queue('q').put('a'), shared.queue('q').put('b')]);
+    shared.queue('q').work(({ signal }) => Promise.all([use(signal), sleep(1_000)]), { concurrency: 2 });
+    await world.pass(100);
+    await Promise.all([shared.close(), world.pass(2_000)]);
+    return (await world.start().shared.queue('q').counts()).waiting;
+  }
+
+  it('is done if it has merely destructured its signal', async (t) => {
+    await using world = new FakeWorld();
+    const warnings = recordWarnings(t);
+    assert.deepEqual([await countRequeued(world, () => undefined), warnings()], [0, []]);
+  });
+
+  for (const [name, check] of Object.entries(checks))
+    it(`runs again, with one warning, if it has used ${name}`, async (t) => {
+      await using world = new FakeWorld();
+      const warnings = recordWarnings(t);
+      assert.equal(await countRequeued(world, check), 2);
+      assert.match(warnings().join('\n'), /^item .* will run again.*item\.done\(\).*$/);
+    });
+});
+
+it('finishes a scheduled run that has merely destructured its signal during stop()', async () => {
+  await using world = new FakeWorld();
+  const schedule = world.start().shared.schedule('s', '* * * * * *', ({ signal: _ }) => sleep(1_000));
+  await world.pass(1_500);
+  await Promise.all([schedule.stop(), world.pass(1_000)]);
+  assert.deepEqual(await schedule.failed(), []);
+});
+
+it('reports a lost lease in the async context of each caller', async () => {
+  await using world = new FakeWorld();
+  const { shared, connection } = world.start();
+  const storage = new AsyncLocalStorage<string>();
+  const seen = new Set<string>();
+  await storage.run('first', () => shared.queue('q').put('job'));
+  // The worker notices the outage when this item is due.
+  await shared.queue('q').put('later', { delayMs: 5_000 });
+  const callers: Readonly<Record<string, (note: () => void) => unknown>> = {
+    lock: async (note) => (await shared.lock('a')).signal.addEventListener('abort', note),
+    item: async (note) => (await shared.queue('q').take()).signal.addEventListener('abort', note),
+    worker: (onError) => shared.queue('q', { onError }).work(() => undefined),
+    ephemeral: (note) => shared.ephemeral('a', '', { onLost: note, onRestored: note }),
+    singleton: (onError) => shared.singleton('a', untilAborted(onError), { onError }),
+    schedule: (onError) => shared.schedule('a', '* * * * * *', untilAborted(onError), { onError }),
+  };
+  for (const [name, call] of Object.entries(callers))
+    await storage.run(name, call, () => void seen.add(`${name} in ${storage.getStore()}`));
+  await world.pass(2_000);
+  connection.isCut = true;
+  await world.pass(3 * TTL_MS, 500);
+  connection.mend();
+  await world.pass(TTL_MS, 500);
+  assert.deepEqual(seen, new Set(Object.keys(callers).map((name) => `${name} in ${name}`)));
+});
+
+function untilAborted(listener: () => void): (term: { readonly signal: AbortSignal }) => Promise<void> {
+  return ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', () => resolve(listener())));
+}
+
+it('does not repeat a job of once whose result is too large', async (t) => {
+  await using world = new FakeWorld();
+  const warnings = recordWarnings(t);
+  const once = () => world.start().shared.once('a', () => 'x'.repeat(2_000_000));
+  assert.deepEqual([(await once()).ranHere, await once()], [true, { ranHere: false, result: '' }]);
+  assert.match(warnings().join(), /once a has completed.*too large/);
+});
+
+it('keeps the order of queue items despite lost responses, a refused item and an expired lease', async () => {
+  await using world = new FakeWorld();
+  const { shared, connection } = world.start();
+  const queue = shared.queue('q');
+  const ids = Array.from({ length: 300 }, (_, at) => `${(at * 7) % 300}`);
+  connection.answersLost = 2;
+  const puts = ids.slice(0, 200).map((id) => queue.put('', { id }));
+  puts.push(assert.rejects(queue.put('x'.repeat(2_000_000)), { code: 'FUNK_STORE_REFUSED' }));
+  await puts[0];
+  world.block(2 * TTL_MS);
+  await Promise.all([...puts, ...ids.slice(200).map((id) => queue.put('', { id }))]);
+  const taken: string[] = [];
+  world
+    .start()
+    .shared.queue('q')
+    .work(({ id }) => taken.push(id));
+  await world.pass(1_000);
+  assert.deepEqual(taken, ids);
+});
+
+it('fails the calls that wait for each other together during an outage', async () => {
+  await using world = new FakeWorld();
+  const { shared, connection } = world.start();
+  connection.isCut = true;
+  let failures = 0;
+  for (let at = 0; at < 300; at++)
+    for (const call of [shared.lock('a'), shared.queue('q').put(''), shared.transaction((tx) => tx.put('a', ''))])
+      call.catch(() => failures++);
+  await world.pass(TTL_MS + 1_000);
+  assert.equal(failures, 900);
+});
+
+it('warns once when a consumer downloads many large items that others take', async (t) => {
+  await using world = new FakeWorld();
+  const warnings = recordWarnings(t);
+  const [busy, other] = [world.start().shared.queue('q'), world.start().shared.queue('q')];
+  await busy.put('');
+  await busy.take();
+  for (let at = 0; at < 80; at++) {
+    await other.put(new Uint8Array(900_000));
+    await (await other.take()).done();
+  }
+  assert.match(warnings().join('\n'), /^this process has downloaded 64 MiB.*$/);
+});
