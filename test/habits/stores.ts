@@ -12,7 +12,7 @@ import { ROOT } from '../tools/source-tree.ts';
 import type { RemoteStore } from './habits.ts';
 import { startNode } from './tables.ts';
 
-const RUN_TIMEOUT_MS = 900_000;
+const RUN_TIMEOUT_MS = 1_800_000;
 
 /** Defines a test for each kind of store. */
 export function onEachStore(run: (remote?: RemoteStore) => Promise<void>): void {

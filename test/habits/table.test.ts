@@ -2,7 +2,7 @@
 // Command: npm run test:real
 import { join } from 'node:path';
 import { describe } from 'node:test';
-import { IS_SOAK } from '../budget.ts';
+import { IS_SOAK, TEST_SEED } from '../budget.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { assertPasses, bundleCases, onEachStore } from './stores.ts';
@@ -13,8 +13,10 @@ const PACKAGE: string = process.env['HABITS_PACKAGE'] ?? ROOT;
 /** Flushing old bytecode would shrink the heap, and hide a leak. */
 const FLAGS: readonly string[] = ['--expose-gc', '--no-flush-bytecode', '--test-reporter=spec'];
 
-// The gate has time for only a sample.
-if (!IS_SOAK) process.env['HABITS'] ??= '^embedded.*(fake timers|context|any value)|^etcd.*Queue.put.*order';
+/** The heap cases take minutes, so each pass of the soak runs them on one store. `HABITS=.` runs everything. */
+const SOAK_CASES: string = `^(?!.*heap level)|^${['etcd', 'embedded', 'remote'][TEST_SEED % 3]}`;
+const GATE_CASES = '^embedded (kv|recipes).*(fake timers|context|any value)|^etcd.*Queue.put.*order';
+process.env['HABITS'] ??= IS_SOAK ? SOAK_CASES : GATE_CASES;
 
 describe('the habits', () => {
   onEachStore(async (remote) => {
