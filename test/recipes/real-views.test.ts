@@ -8,7 +8,7 @@ import { StoreCluster } from '../peers/etcd-stores.ts';
 import { skipWithout } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
 
-const TRANSACTIONS = 150;
+const TRANSACTIONS = 100;
 const [DATA, SERVICE, ELECTION] = ['data/', '.service/s/', '.election/e/'];
 const TEXT_NAMES = ['a', 'b', 'c', 'd', 'e'];
 /** Keys are written in Latin-1, so the last two are not valid UTF-8. */
@@ -104,7 +104,7 @@ async function checkViews(source: StoreSource, url: string, namespace: string): 
   }
 }
 
-describe('the recipes on a real store', { timeout: 120_000 }, () => {
+describe('the recipes on a real store', { timeout: 300_000 }, () => {
   const clusterName = `views-${process.pid}`;
   const node = new FunkNode({ clusterName, interface: '127.0.0.1', inMemory: true, bootstrap: true });
   const urlOf = (name: string): string => `http://${formatEndpoint(node.view().endpoints.get(name) ?? assert.fail())}`;

@@ -265,7 +265,7 @@ describe('barriers and health checks', () => {
     await shared.close();
     const next = states.next();
     await world.pass(100);
-    assert.deepEqual(await Promise.race([next, 'waiting']), { done: true, value: undefined });
+    assert.deepEqual(await Promise.race([next, Promise.resolve('waiting')]), { done: true, value: undefined });
   });
 
   it('report when the store becomes unavailable and when it recovers', async () => {

@@ -1,4 +1,4 @@
-/** Adds listeners that throw and reject, and prints how each error was reported and which async context it came from. */
+/** Adds listeners that throw and reject, and prints how each error was reported, and its async context. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { FunkNode } from '../../../src/index.ts';
 import { until } from '../../support/until.ts';
