@@ -85,7 +85,7 @@ export class QueueProducer {
     this.#context.timers.soon(() => void this.#run());
   }
 
-  /** A refusal is narrowed down to one item. An outage fails all waiting items, instead of one batch after the other. */
+  /** A refusal is narrowed down to one item. An outage fails all waiting items at the same time. */
   #onFailed(count: number, error: unknown): void {
     if (error instanceof StoreRefusedError && count > 1) {
       this.#batchItemsMax = count >> 1;

@@ -2,26 +2,31 @@
 import { AsyncResource } from 'node:async_hooks';
 import { onAbort } from '../api/abortable.ts';
 
-/** Other runtimes read a signal's state natively, for example in `fetch`, so its use cannot be detected there. */
-const CAN_DETECT_USE: boolean = !('bun' in process.versions || 'deno' in process.versions);
 const USED: WeakSet<AbortSignal> = new WeakSet();
-/** A prototype that records the signals whose state is read or listened to. */
-const RECORDING: object = Object.create(AbortSignal.prototype) as object;
-for (const name of ['aborted', 'reason', 'throwIfAborted', 'addEventListener', 'onabort'])
-  Object.defineProperty(RECORDING, name, {
-    get(this: AbortSignal): unknown {
-      USED.add(this);
-      return Reflect.get(AbortSignal.prototype, name, this);
-    },
-    set(this: AbortSignal, value: unknown): void {
-      USED.add(this);
-      Reflect.set(AbortSignal.prototype, name, value, this);
-    },
-  });
+/** A prototype that records every access to a signal, including that of Node.js to its internal properties. */
+const RECORDING: object = new Proxy(Object.create(AbortSignal.prototype) as object, {
+  get(prototype, name, signal: AbortSignal): unknown {
+    USED.add(signal);
+    return Reflect.get(prototype, name, signal);
+  },
+  set(prototype, name, value, signal: AbortSignal): boolean {
+    USED.add(signal);
+    return Reflect.set(prototype, name, value, signal);
+  },
+});
+const CAN_DETECT_USE: boolean = canDetectUse();
+
+/** Other runtimes read a signal's state natively, and a future version of Node.js might. */
+function canDetectUse(): boolean {
+  if ('bun' in process.versions || 'deno' in process.versions || typeof AbortSignal.any !== 'function') return false;
+  const signal = Object.setPrototypeOf(new AbortController().signal, RECORDING) as AbortSignal;
+  AbortSignal.any([signal]);
+  return USED.has(signal);
+}
 
 /**
- * Creates its signal on demand, because that is expensive. The listeners run in the async context of the code that first
- * requested the signal, because the timers that abort it are shared by all callers.
+ * Creates its signal on demand, because that is expensive. The listeners run in the async context of the code that
+ * first requested the signal, because the timers that abort it are shared by all callers.
  */
 export class StopSignal {
   /** The reason for the first `abort` call. */
@@ -50,7 +55,10 @@ export class StopSignal {
 
   abort(reason: Error): void {
     this.reason ??= reason;
-    this.#created?.scope.runInAsyncScope(() => this.#created?.controller.abort(reason));
+    if (this.#created === undefined) return;
+    const [{ controller, scope }, wasUsed] = [this.#created, this.isUsed];
+    scope.runInAsyncScope(() => controller.abort(reason));
+    if (!wasUsed) USED.delete(controller.signal);
   }
 
   /**

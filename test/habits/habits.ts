@@ -1,5 +1,5 @@
 /**
- * The habits of JavaScript programmers that every public method must support. The `*-rows.ts` files describe how to call
+ * The habits of JavaScript programmers that every public method must support. The `*-rows.ts` files show how to call
  * each method. They also run in Jest and Vitest against the tarball, so they import only the public entry points.
  */
 import assert from 'node:assert/strict';
