@@ -2,6 +2,7 @@
  * Encodes state, arguments and results as JSON. A value that JSON would lose or alter is written as an object of the
  * form `{"$":"Date","v":…}`. The text never contains a line break, a tab or a NUL.
  */
+import { types } from 'node:util';
 import { EntityError } from './errors.ts';
 
 const DEPTH_MAX = 100;
@@ -47,8 +48,7 @@ function encodeObject(value: object, path: Path, bytesMax: number): string {
   if (path.length > DEPTH_MAX) throw unsupported(path.slice(0, 5), `circular, or nested over ${DEPTH_MAX} levels deep`);
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (prototype === REFERENCE_PROTOTYPE) throw unsupported(path, 'a reference to an entity', "the entity's key");
-  // Classes are compared by name, because Jest runs tests in a context that has its own built-in classes.
-  const kind = prototype === null || Object.getPrototypeOf(prototype) === null ? 'Object' : prototype.constructor.name;
+  const kind = prototype === null || Object.getPrototypeOf(prototype) === null ? 'Object' : classOf(value, prototype);
   const tagged = (content: unknown): string => `{"$":"${kind}","v":${encode(content, path, bytesMax)}}`;
   switch (kind) {
     case 'Array':
@@ -68,6 +68,21 @@ function encodeObject(value: object, path: Path, bytesMax: number): string {
     default:
       throw unsupported(path, `an instance of ${kind === '' ? 'a class' : kind}`);
   }
+}
+
+/** Classes are compared by name, because Jest runs tests in a context that has its own built-in classes. */
+function classOf(value: object, prototype: object): string {
+  const { name } = prototype.constructor;
+  if (name === 'Array' || name === 'Date') return name;
+  if (name === 'Map' || name === 'Set')
+    return Reflect.get(value, Symbol.toStringTag) === name ? name : `the application's own class ${name}`;
+  // Fake timers replace `Date` with a subclass that adds nothing to it.
+  const isFakeDate = types.isDate(value) && addsNothing(value) && addsNothing(prototype);
+  return isFakeDate ? classOf(value, Object.getPrototypeOf(prototype) as object) : name;
+}
+
+function addsNothing(object: object): boolean {
+  return Reflect.ownKeys(object).every((key) => key === 'constructor');
 }
 
 function encodeMembers(value: object, keys: Iterable<string | number>, path: Path, bytesMax: number): string {
