@@ -1,9 +1,10 @@
 /** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
+import { withoutContext } from '../io/no-context.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import { afterFailure, afterInterruption, NO_ATTEMPTS, nextAttemptAt } from './alarm-attempts.ts';
 import { AlarmIds } from './alarm-ids.ts';
 import { fingerprint } from './digest.ts';
-import { type Entity, type EntityClass, invoke, RUNS } from './entity.ts';
+import { type Entity, type EntityClass, invoke } from './entity.ts';
 import { EntityError } from './errors.ts';
 import type { Job } from './job.ts';
 import { Mailbox } from './mailbox.ts';
@@ -13,14 +14,17 @@ import { OutputGate } from './output-gate.ts';
 import type { ShardTenure } from './placement.ts';
 import { findResult, type Receipts, wasBusy, withReceipt } from './receipts.ts';
 import type { EntityRuntime } from './runtime.ts';
-import { encodeError } from './sent-errors.ts';
+import { decodeError, encodeError } from './sent-errors.ts';
 import { checkState, decodeState, encodeState } from './state.ts';
 import { isRefusal } from './store.ts';
 import { FencedError, StoredEntity } from './stored-entity.ts';
 import { encodeValue } from './values.ts';
+import { findMissingFields } from './warnings.ts';
 
 type Step = 'activate' | 'call' | 'alarm';
 
+/** An alarm that is set again for the same time, but as a delay, moves by the time that the calculation takes. */
+const ALARM_DRIFT_MS = 10;
 const NO_RESULT: Reply = { kind: 'result', payload: 'null' };
 const DESTROYED: Reply = { kind: 'retry', payload: 'onActivate has destroyed the entity' };
 
@@ -67,7 +71,7 @@ export class Activation {
     const instance = this.#instance;
     this.#instance = undefined;
     if (instance === undefined) return;
-    RUNS.run(undefined, async () => await invoke(instance, 'onDeactivate')).catch((error: unknown) =>
+    withoutContext(async () => await invoke(instance, 'onDeactivate')).catch((error: unknown) =>
       this.#runtime.report(error, `onDeactivate of ${this.entity}`),
     );
   }
@@ -206,11 +210,11 @@ export class Activation {
     const run = new MethodRun(this.#runtime, job, gate, callId);
     const mailbox = this.mailbox as Mailbox;
     const lateMs = step === 'alarm' ? this.#runtime.wall() - (gate.alarm?.[0] ?? 0) : 0;
-    if (step !== 'alarm') run.alarmAt = gate.alarm?.[0];
+    run.alarmAt = step === 'alarm' ? gate.stored.nextAlarmAt : gate.alarm?.[0];
     mailbox.current = run;
     try {
       const method = step === 'activate' ? 'onActivate' : job.request.method;
-      const outcome = run.execute(method, () => this.#instance ?? this.#instantiate(Class, gate.state as string));
+      const outcome = run.execute(method, () => this.#instance ?? this.#instantiate(Class, run));
       const value = outcome instanceof Promise ? await outcome : outcome;
       if (step === 'alarm' && !('onAlarm' in (run.instance as Entity))) {
         this.#fail(job, gate, this.#cannotRing(`method ${classOf(this.entity)}.onAlarm`));
@@ -218,6 +222,7 @@ export class Activation {
       }
       if (run.isPostponed) throw new Error('the method has caught the error of waitFor');
       const payload = step === 'call' ? encodeValue(value, 'the result', PAYLOAD_BYTES_MAX) : 'null';
+      if (step === 'activate') this.#afterActivate(run);
       const isSaved = this.#commit(step, run, payload);
       if (step === 'alarm') gate.afterSave(0, (failure) => failure ?? this.#countAlarm(lateMs));
       if (step !== 'activate') this.#reply(job, gate, { kind: 'result', payload, isSaved });
@@ -246,9 +251,31 @@ export class Activation {
     return stored.alarmIds.take(job, alarm?.[1] ?? 0);
   }
 
-  #instantiate(Class: EntityClass, state: string): Entity {
+  /** Loading an entity must not cost it a due alarm, so a later time from `onActivate` applies after that alarm. */
+  #afterActivate(run: MethodRun): void {
+    const [{ gate, isDestroyed }, { warnings, wall }] = [run, this.#runtime];
+    if (!isDestroyed) warnings.checkFields(this.entity, run.instance as Entity, run.missingFields);
+    const [savedAt, wantedAt, now] = [gate.alarm?.[0], isDestroyed ? undefined : run.alarmAt, wall()];
+    if (savedAt === undefined) return;
+    if (savedAt > now) {
+      if (wantedAt !== undefined && wantedAt > savedAt + ALARM_DRIFT_MS)
+        warnings.onAlarmReplaced(this.entity, 'postponed the');
+    } else if (wantedAt === undefined) warnings.onAlarmReplaced(this.entity, 'canceled the due');
+    else {
+      if (wantedAt > Math.ceil(now)) gate.stored.nextAlarmAt = wantedAt;
+      run.alarmAt = savedAt;
+    }
+  }
+
+  #instantiate(Class: EntityClass, run: MethodRun): Entity {
     const instance = new Class();
-    if (state !== '') Reflect.set(instance, 'state', decodeState(state));
+    if (run.gate.state !== '') {
+      const saved = decodeState(run.gate.state as string);
+      run.missingFields = findMissingFields(Reflect.get(instance, 'state'), saved);
+      Reflect.set(instance, 'state', saved);
+      if (!('onActivate' in Class.prototype))
+        this.#runtime.warnings.checkFields(this.entity, instance, run.missingFields);
+    }
     this.#stateDigest = fingerprint(encodeState(instance));
     this.#instance = instance;
     return instance;
@@ -287,11 +314,12 @@ export class Activation {
   }
 
   #fail(job: Job, gate: OutputGate, error: unknown, nextRound?: number, isReported = false): void {
+    const payload = encodeError(error);
     if (job.request.kind === 'alarm') {
-      gate.attempts = afterFailure(gate.attempts, error, nextRound);
+      gate.attempts = afterFailure(gate.attempts, decodeError(payload), nextRound);
       gate.save();
     }
-    this.#reply(job, gate, { kind: 'error', payload: encodeError(error) }, isReported);
+    this.#reply(job, gate, { kind: 'error', payload }, isReported);
   }
 
   /** Even a result that changes nothing, or an error, may depend on state that earlier calls have not saved yet. */

@@ -4,9 +4,9 @@
  * entity twice is harmless, because its row decides whether it is due.
  */
 import { backoffMs } from '../base/backoff.ts';
+import { withoutContext } from '../io/no-context.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { ALARM_TIMEOUT_MS } from './alarm-ids.ts';
-import { RUNS } from './entity.ts';
 import type { EntityRuntime } from './runtime.ts';
 import type { Due } from './store.ts';
 
@@ -118,7 +118,7 @@ export class Alarms {
     try {
       // The alarm's timer may have inherited the context of the method that set it.
       const target = { kind: 'alarm', entity, method: 'onAlarm', payload: '[]' } as const;
-      await RUNS.run(undefined, () => caller.call(target, { timeoutMs: ALARM_TIMEOUT_MS }));
+      await withoutContext(() => caller.call(target, { timeoutMs: ALARM_TIMEOUT_MS }));
       this.#failures.delete(entity);
     } catch (error) {
       if (this.#scan === 'closed') return;

@@ -1,5 +1,6 @@
 /** Starts calls: it gives each an ID and a deadline, and links it to the method that makes it, if there is one. */
 import { randomBytes } from 'node:crypto';
+import { onAbort } from '../api/abortable.ts';
 import { RequestTrace } from '../api/routing/request-trace.ts';
 import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
@@ -105,7 +106,7 @@ export class Caller {
 
   #start(target: Target, options: CallOptions, chain: readonly string[], nested?: Nested): Promise<Reply> {
     const [{ signal }, run, inherited] = [options, nested?.run, nested?.id];
-    const { timers, wall, counts } = this.#runtime;
+    const { timers, wall, counts, pacer } = this.#runtime;
     // The owner adds to the timeout, and the sum must still fit in a timer.
     const timeoutMs = Math.min(options.timeoutMs ?? TIMEOUT_MS, TIMER_MS_MAX / 2);
     signal?.throwIfAborted();
@@ -128,7 +129,6 @@ export class Caller {
     const parent = inherited && run?.job;
     parent?.onNestedIdTaken();
     return new Promise((resolve, reject) => {
-      const onAbort = (): void => call.abort(signal?.reason);
       const call = new OutgoingCall(this.#runtime, {
         request: { kind, entity, method, payload, caller, slot, seq, floor, root, deadline, chain },
         until,
@@ -137,10 +137,11 @@ export class Caller {
         parent,
         trace: kind === 'call' ? this.#trace(target, chain) : undefined,
         onOutcome: (outcome) => {
-          signal?.removeEventListener('abort', onAbort);
+          stopListening();
           if (kind === 'call') counts['payload' in outcome ? 'calls' : 'failedCalls'] += 1;
-          if ('payload' in outcome) resolve(outcome);
-          else reject(outcome.error);
+          const settle = (): void => ('payload' in outcome ? resolve(outcome) : reject(outcome.error));
+          if (lane.isLocal) pacer.pass(settle);
+          else settle();
         },
         onEnd: () => {
           lane.remove(call);
@@ -154,7 +155,7 @@ export class Caller {
         },
       });
       this.#pending.set(number, call);
-      signal?.addEventListener('abort', onAbort);
+      const stopListening = onAbort(signal, () => call.abort(signal?.reason));
       lane.add(call);
     });
   }

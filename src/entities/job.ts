@@ -64,7 +64,7 @@ export class Job {
   onFinished: (() => void) | undefined;
   readonly #runtime: EntityRuntime;
   readonly #broken: BrokenLanes;
-  readonly #send: (reply: Reply) => void;
+  #send: ((reply: Reply) => void) | undefined;
   #caller: 'waiting' | CancelReason = 'waiting';
   #hasNestedCalls: boolean;
   /** The number of nested calls whose IDs are in use. */
@@ -136,20 +136,20 @@ export class Job {
     const sent = isUnheard && !isRetried ? WITHDRAWN : reply;
     const { hasEffects, isBusy } = this;
     if (this.#isConnected)
-      this.#send(this.#isFollowed && (hasEffects || isBusy) ? { ...sent, hasEffects, isBusy } : sent);
+      this.#send?.(this.#isFollowed && (hasEffects || isBusy) ? { ...sent, hasEffects, isBusy } : sent);
     if (isRetried && this.#isConnected && lane && !this.isOutOfOrder) {
       this.#broken.add(lane);
       this.mailbox?.reject({ ...OUT_OF_ORDER, payload: reply.payload }, (job) => job.isOutOfOrder);
     }
     this.endHold?.();
-    if (!isBusy) this.onFinished?.();
+    if (!isBusy) this.#finish();
   }
 
   /** Called before each nested call. */
   onNestedCall(): void {
     if (this.#hasStarted) return;
     this.#hasNestedCalls = this.#hasStarted = true;
-    if (this.#isFollowed && this.#isConnected) this.#send(STARTED);
+    if (this.#isFollowed && this.#isConnected) this.#send?.(STARTED);
   }
 
   onNestedIdTaken(): void {
@@ -159,7 +159,16 @@ export class Job {
   onNestedIdFree(): void {
     this.#nestedIds -= 1;
     if (!this.hasEnded || this.isBusy) return;
-    if (this.#isFollowed && this.#isConnected) this.#send(FINISHED);
+    if (this.#isFollowed && this.#isConnected) this.#send?.(FINISHED);
+    this.#finish();
+  }
+
+  /**
+   * A timer that the method has started keeps this job in memory. A local caller leads to the job that started its own
+   * timer, and so on, so an entity that calls itself would keep all its calls.
+   */
+  #finish(): void {
+    this.#send = undefined;
     this.onFinished?.();
   }
 
@@ -170,7 +179,7 @@ export class Job {
     this.round += 1;
     this.durations = undefined;
     this.hasRun = this.#hasStarted = this.#mustFinish = hasEffects;
-    if (isNews && this.#isConnected) this.#send({ ...POSTPONED, hasEffects });
+    if (isNews && this.#isConnected) this.#send?.({ ...POSTPONED, hasEffects });
   }
 
   /** Called when the application no longer waits for the reply. A method that has started still finishes. */

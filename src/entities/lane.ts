@@ -39,6 +39,10 @@ export class Lane {
     return this.#calls.size;
   }
 
+  get isLocal(): boolean {
+    return this.#place?.owner === this.#runtime.placement.self;
+  }
+
   add(call: OutgoingCall): void {
     this.#calls.add(call);
     if (this.#isClear) call.send(this.#place as Place, this.#number);

@@ -1,4 +1,5 @@
 /** Queues the calls to one entity, runs them one at a time, and fails those that wait for each other in a cycle. */
+import { withoutContext } from '../io/no-context.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
 import { EntityError } from './errors.ts';
 import type { Job } from './job.ts';
@@ -44,8 +45,8 @@ export class Mailbox {
     if (this.current !== undefined && chain.includes(this.current.id)) return job.reply(cycle([this.entity]));
     job.mailbox = this;
     this.#queue.add(job);
-    if (!this.#isDraining) void this.#drain();
-    else if (chain.length > 0) this.#probeTimer ??= this.#timers.after(PROBE_INTERVAL_MS, () => void this.#findCycle());
+    if (!this.#isDraining) this.#start();
+    else if (chain.length > 0) this.#probeTimer ??= this.#probeLater();
   }
 
   /** Removes a job that is not running. Returns false if it was not waiting. */
@@ -71,7 +72,7 @@ export class Mailbox {
   resumePostponed(): void {
     if (!this.#postponed?.size) return;
     this.#mustResume = true;
-    if (!this.#isDraining) void this.#drain();
+    if (!this.#isDraining) this.#start();
   }
 
   /** Replies to the calls that have not started, or to those of them that match. */
@@ -102,6 +103,11 @@ export class Mailbox {
     if (chain.includes(run.id)) return [run.id, ...path];
     const found = await Promise.all([...run.nested].map((call) => call.probe(chain, path)));
     return found.find((one) => one.length > 0) ?? [];
+  }
+
+  /** The loop serves all callers, so it must neither expose the first one's context nor keep it in memory. */
+  #start(): void {
+    void withoutContext(() => this.#drain());
   }
 
   async #drain(): Promise<void> {
@@ -137,6 +143,10 @@ export class Mailbox {
     this.#onEmpty();
   }
 
+  #probeLater(): Timer {
+    return withoutContext(() => this.#timers.after(PROBE_INTERVAL_MS, () => void this.#findCycle()));
+  }
+
   /** Finds a cycle that several independent calls have formed, such as A calling B while B calls A. */
   async #findCycle(): Promise<void> {
     const run = this.current;
@@ -144,7 +154,7 @@ export class Mailbox {
     const [id, ...path] = chain.length === 0 ? [] : await this.probe(chain, []);
     if (id !== undefined && this.current === run) this.reject(cycle(path), (job) => job.request.chain.includes(id));
     const isNeeded = [...this.#queue].some(({ request }) => request.chain.length > 0);
-    this.#probeTimer = isNeeded ? this.#timers.after(PROBE_INTERVAL_MS, () => void this.#findCycle()) : undefined;
+    this.#probeTimer = isNeeded ? this.#probeLater() : undefined;
   }
 }
 

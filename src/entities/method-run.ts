@@ -1,5 +1,6 @@
 /** One execution of an entity's method: what the method has requested so far, and the calls that it is waiting for. */
 import { RequestTrace } from '../api/routing/request-trace.ts';
+import { withoutContext } from '../io/no-context.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { digest } from './digest.ts';
 import { type Entity, invoke, RUNS } from './entity.ts';
@@ -12,6 +13,7 @@ import type { EntityRuntime } from './runtime.ts';
 import { decodeValue } from './values.ts';
 import { findJournal, JOURNALS_LENGTH_MAX, withJournal } from './receipts.ts';
 import { decodeError, encodeError } from './sent-errors.ts';
+import type { FieldPath } from './warnings.ts';
 
 /** A call that a method has made to another entity. */
 export interface NestedCall {
@@ -35,6 +37,8 @@ export class MethodRun {
   readonly nested: Set<NestedCall> = new Set();
   instance: Entity | undefined;
   alarmAt: number | undefined;
+  /** The fields of the initial state that the saved one lacked, if this run has created the instance. */
+  missingFields: readonly FieldPath[] | undefined;
   isDestroyed = false;
   isPostponed = false;
   isAbandoned = false;
@@ -75,7 +79,7 @@ export class MethodRun {
       return invoke(this.instance, method, method === 'onActivate' ? [] : (decodeValue(payload) as unknown[]));
     };
     try {
-      const value = RequestTrace.resumed(trace, () => RUNS.run(this, start));
+      const value = withoutContext(() => RequestTrace.resumed(trace, () => RUNS.run(this, start)));
       const isPending = typeof (value as Partial<Promise<unknown>> | undefined)?.then === 'function';
       return isPending || this.nested.size > 0 ? this.#await(value) : value;
     } catch (error) {
@@ -144,11 +148,12 @@ export class MethodRun {
     const [{ timers }, { until }, { ownership }] = [this.runtime, this.job, this.tenure];
     this.#controller = controller;
     // The listeners are the method's code, so their errors must be contained like its other errors (containment.ts).
-    const abort = (reason: unknown): void => RUNS.run(this, () => controller.abort(reason));
+    const abort = (reason: unknown): void => withoutContext(() => RUNS.run(this, () => controller.abort(reason)));
     this.#onLost = () => abort(ownership.signal.reason);
     const timeOut = (): void => abort(new EntityError('FUNK_TIMED_OUT', 'the deadline has passed'));
     if (until <= timers.now()) timeOut();
     else this.#deadline = timers.after(until - timers.now(), timeOut);
+    this.#deadline?.keepAlive(false);
     if (ownership.signal.aborted) this.#onLost();
     else ownership.signal.addEventListener('abort', this.#onLost);
     return controller.signal;

@@ -45,6 +45,7 @@ export class PublicEntities implements Entities {
   async whenAvailable(Class: EntityClass, method?: string, options: CallOptions = {}): Promise<void> {
     checkCall({ method: optional(text), options: CALL_OPTIONS }, method, options);
     await whenAvailable(this.#runtime, this.#runtime.classes.nameOf(Class), method, options);
+    await new Promise<void>((resolve) => this.#runtime.pacer.pass(resolve));
   }
 
   async list(Class: EntityClass | string, options: EntityListOptions = {}): Promise<EntityInfo[]> {

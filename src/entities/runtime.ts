@@ -2,6 +2,7 @@
 import { applicationErrorReporter } from '../api/application-errors.ts';
 import { type EntityService, entityServicesOf } from '../api/entity-services.ts';
 import { InvalidArgumentError } from '../base/arguments.ts';
+import { withoutContext } from '../io/no-context.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
@@ -27,12 +28,14 @@ import { Host } from './host.ts';
 import { Links } from './links.ts';
 import { operate } from './operations.ts';
 import { type EntitiesOptions, type Settings, toSettings } from './options.ts';
+import { Pacer } from './pacer.ts';
 import { Placement } from './placement.ts';
 import { PostgresStore } from './postgres-store.ts';
 import { PublicEntities } from './public-entities.ts';
 import { startReports } from './reports.ts';
 import { type EntityStore, WriteBatcher } from './store.ts';
 import { TcpNetwork } from './tcp-network.ts';
+import { Warnings } from './warnings.ts';
 
 const CLOCK = new SystemClock();
 /** The kinds of events after which entities may have moved, or their owners may have other endpoints. */
@@ -53,7 +56,8 @@ export class EntityRuntime implements EntityService {
   readonly database: PostgresStore | undefined;
   readonly store: EntityStore;
   readonly batcher: WriteBatcher;
-  report: ReportFailure;
+  readonly pacer: Pacer;
+  readonly report: ReportFailure = (error, operation) => withoutContext(() => this.#report(error, operation));
   readonly admission: Admission;
   readonly app: Entities = new PublicEntities(this);
   readonly classes: Classes = new Classes();
@@ -63,8 +67,10 @@ export class EntityRuntime implements EntityService {
   readonly links: Links = new Links(this);
   readonly caller: Caller = new Caller(this);
   readonly alarms: Alarms = new Alarms(this);
+  readonly warnings: Warnings = new Warnings();
   isClosed = false;
   #options: EntitiesOptions;
+  #report: ReportFailure;
   readonly #unsubscribe: () => void;
   readonly #openMapSource: () => Promise<MapSource>;
   /** Supplies the shard map to a non-member. */
@@ -99,7 +105,8 @@ export class EntityRuntime implements EntityService {
     this.network = simulated?.network ?? new TcpNetwork(node, port);
     this.#openMapSource = simulated?.openMapSource ?? (() => node.openReader());
     this.batcher = new WriteBatcher(this.store, this.timers);
-    this.report = applicationErrorReporter(name, options.onError);
+    this.pacer = new Pacer(this.timers);
+    this.#report = applicationErrorReporter(name, options.onError);
     this.admission = new Admission(this);
     this.classes.register(classes);
     if (this.isHost) containCrashes();
@@ -128,7 +135,7 @@ export class EntityRuntime implements EntityService {
     }
     this.#options = { ...this.#options, ...options };
     this.settings = toSettings(this.#options);
-    if (options.onError !== undefined) this.report = applicationErrorReporter(this.settings.name, options.onError);
+    if (options.onError !== undefined) this.#report = applicationErrorReporter(this.settings.name, options.onError);
     this.classes.register(classes);
   }
 
@@ -159,6 +166,7 @@ export class EntityRuntime implements EntityService {
     this.admission.close();
     this.alarms.close();
     this.caller.close(reason);
+    this.pacer.flush();
     this.host.close();
     this.#stopReports?.();
     this.links.flushReplies();

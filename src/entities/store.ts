@@ -1,4 +1,5 @@
 /** The storage that entities need, and the batching of writes that all stores share. */
+import { withoutContext } from '../io/no-context.ts';
 import type { Timers } from '../model/ports/timers.ts';
 
 export interface Row {
@@ -87,7 +88,7 @@ export class WriteBatcher {
   }
 
   #flush(): void {
-    if (this.#batch.length > 0) void this.#send(this.#batch);
+    if (this.#batch.length > 0) void withoutContext(() => this.#send(this.#batch));
     this.#batch = [];
     this.#length = 0;
   }

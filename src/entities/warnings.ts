@@ -1,0 +1,56 @@
+/** Warns once about code that probably does not do what its author expects when a saved entity is loaded. */
+import { printable } from '../model/text/printed-text.ts';
+import type { Entity } from './entity.ts';
+import { classOf } from './messages.ts';
+
+/** The keys that lead from an entity to a field. The first one is `state`. */
+export type FieldPath = readonly string[];
+
+/** The limit for each class and code, because an initial state can have computed keys. */
+const WARNINGS_MAX = 10;
+
+export class Warnings {
+  readonly #topics: Map<string, Set<string>> = new Map();
+
+  /** The fields are not filled in, because a program may have deleted them, or may migrate a state that lacks them. */
+  checkFields(entity: string, instance: Entity, missing: readonly FieldPath[] = []): void {
+    for (const path of missing) {
+      if (path.reduce<unknown>((value, key) => Reflect.get(Object(value), key), instance) !== undefined) continue;
+      const field = `this.${path.join('.')}`;
+      const problem = `${field} is undefined in ${entity}, because its saved state replaces the initial state`;
+      this.#emit(entity, field, `${problem}; set a default in onActivate() with ${field} ??= VALUE`, {
+        /** A process warning: a saved entity lacks a field of its class's initial state. Set it in `onActivate`. */
+        code: 'FUNK_MISSING_STATE_FIELD',
+      });
+    }
+  }
+
+  onAlarmReplaced(entity: string, how: 'postponed the' | 'canceled the due'): void {
+    const problem = `onActivate() has ${how} alarm of ${entity}, and it runs whenever the entity is loaded`;
+    this.#emit(entity, how, `${problem}; to keep the alarm, first check that this.alarm is undefined`, {
+      /** A process warning: `onActivate` has postponed an entity's alarm, or canceled one that was due. */
+      code: 'FUNK_ALARM_REPLACED',
+    });
+  }
+
+  #emit(entity: string, topic: string, message: string, { code }: { readonly code: string }): void {
+    const group = `${code} ${classOf(entity)}`;
+    const topics = this.#topics.get(group) ?? new Set();
+    if (topics.has(topic) || topics.size >= WARNINGS_MAX) return;
+    this.#topics.set(group, topics.add(topic));
+    process.emitWarning(printable(message), { type: 'FunknodeWarning', code });
+  }
+}
+
+/** Returns the fields that have a value in `initial`, and do not exist in `saved`. */
+export function findMissingFields(initial: unknown, saved: unknown, path: FieldPath = ['state']): FieldPath[] {
+  if (saved === undefined) return initial === undefined ? [] : [path];
+  if (!isRecord(initial) || !isRecord(saved)) return [];
+  return Object.keys(initial).flatMap((key) =>
+    key in saved && !isRecord(saved[key]) ? [] : findMissingFields(initial[key], saved[key], [...path, key]),
+  );
+}
+
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !(Symbol.iterator in value);
+}

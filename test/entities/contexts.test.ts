@@ -1,0 +1,101 @@
+/** What one call leaves behind for the next. `test/habits/` has the cases that entities share with other APIs. */
+import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { describe, it } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { gate } from './gate.ts';
+
+const storage = new AsyncLocalStorage<string>();
+// Frameworks load modules during their first request.
+const [{ Entity }, { startEntities }] = await storage.run('the loader', () =>
+  Promise.all([import('../../src/entities.ts'), import('./entity-cluster.ts')]),
+);
+
+setFlagsFromString('--expose-gc');
+const collectGarbage = runInNewContext('gc') as () => void;
+
+describe('entities', () => {
+  it('run all application code in an empty async context, even after enterWith', async (t) => {
+    const seen = new Set<string>();
+    const record = (place: string): void => {
+      seen.add(`${place} ${storage.getStore()}`);
+      storage.enterWith(place);
+    };
+    class Spy extends Entity {
+      onActivate(): void {
+        record('onActivate');
+      }
+      run(): void {
+        record('method');
+        this.setAlarm(0);
+      }
+      async listen(): Promise<void> {
+        await new Promise((resolve) => this.signal.addEventListener('abort', () => resolve(record('listener'))));
+      }
+      onAlarm(): void {
+        record('onAlarm');
+      }
+      onDeactivate(): void {
+        record('onDeactivate');
+        throw new Error('reported');
+      }
+    }
+    const options = { size: 1, entitiesMax: 1, onError: () => record('onError') };
+    const { cluster, on, interceptSave } = await storage.run('setup', () => startEntities(t, { Spy }, options));
+    const app = on(cluster.leader);
+    interceptSave((write) => {
+      record('store');
+      return write();
+    });
+    await Promise.all(['ann', 'bob'].map((user) => storage.run(user, app.get(Spy, 'a').run)));
+    await cluster.advance(100);
+    await Promise.allSettled([storage.run('cy', app.get(Spy, 'b', { timeoutMs: 50 }).listen), cluster.advance(100)]);
+    const places = ['onActivate', 'method', 'store', 'onAlarm', 'onDeactivate', 'onError', 'listener'];
+    assert.deepEqual(seen, new Set(places.map((place) => `${place} undefined`)));
+  });
+
+  for (const method of ['tick', 'tickLater', 'tickNested'] as const)
+    it(`release the finished calls of a timer loop (${method})`, async (t) => {
+      const signals: WeakRef<AbortSignal>[] = [];
+      const done = gate();
+      class Ticker extends Entity {
+        tick(): void {
+          const next = this.entities.get(Ticker, 'a')[method];
+          if (signals.push(new WeakRef(this.signal)) < 100) return void setImmediate(next);
+          const timer = setInterval(done.open, 1);
+          t.after(() => clearInterval(timer));
+        }
+        async tickLater(): Promise<void> {
+          await nextTurn();
+          this.tick();
+        }
+        async tickNested(): Promise<void> {
+          await this.entities.get(Ticker, 'b').tick();
+        }
+      }
+      const { cluster, on } = await startEntities(t, { Ticker }, { size: 1 });
+      await on(cluster.leader).get(Ticker, 'a')[method]();
+      await done.opened;
+      collectGarbage();
+      const kept = signals.filter((signal) => signal.deref() !== undefined).length;
+      assert.ok(kept < 10, `${kept} calls are still in memory`);
+    });
+
+  it('let a method finish while a loop retries the calls that its mailbox refuses', async (t) => {
+    class Slow extends Entity {
+      run(): Promise<void> {
+        return nextTurn();
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Slow }, { size: 1, mailboxMax: 1 });
+    const slow = on(cluster.leader).get(Slow, 'a');
+    const retry = async (): Promise<void> => {
+      for (let attempt = 0; (await slow.run().catch(({ code }) => code)) === 'FUNK_BUSY'; attempt++)
+        assert.ok(attempt < 30_000, 'the event loop is starved');
+    };
+    await slow.run();
+    await Promise.all([retry(), retry(), retry()]);
+  });
+});
