@@ -54,6 +54,8 @@ export interface Table<Subject = unknown> {
   readonly stores: readonly Store['kind'][];
   open(store: Store): Promise<Subject> | Subject;
   close(subject: Subject): Promise<unknown>;
+  /** Stops what the cases have shared, after the last of them. */
+  stop?(): Promise<unknown>;
   readonly rows: readonly Row<Subject>[];
 }
 

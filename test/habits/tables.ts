@@ -1,11 +1,12 @@
 /** Combines the habits and the rows into test cases for any test runner. */
 import { randomUUID } from 'node:crypto';
 import { FunkNode } from '../../src/index.ts';
+import { ENTITIES } from './entity-rows.ts';
 import { HABITS, type RemoteStore, type Runner, type Store, type Table } from './habits.ts';
 import { KV } from './kv-rows.ts';
 import { RECIPES } from './recipe-rows.ts';
 
-export const TABLES: readonly Table[] = [KV, RECIPES];
+export const TABLES: readonly Table[] = [KV, RECIPES, ENTITIES];
 
 interface TestApi {
   test(title: string, run: () => Promise<void>): unknown;
@@ -26,6 +27,7 @@ export function defineCases(api: TestApi, runner: Runner, remote?: RemoteStore):
     return { kind: 'embedded', node: await started };
   };
   api.after(async () => await (await started)?.stop());
+  api.after(async () => void (await Promise.all(TABLES.map((table) => table.stop?.()))));
   for (const table of TABLES.filter(({ stores }) => stores.includes(kind)))
     for (const row of table.rows)
       for (const habit of HABITS) {
