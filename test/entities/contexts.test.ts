@@ -63,7 +63,7 @@ describe('entities', () => {
       class Ticker extends Entity {
         tick(): void {
           const next = this.entities.get(Ticker, 'a')[method];
-          if (signals.push(new WeakRef(this.signal)) < 100) return void setImmediate(next);
+          if (signals.push(new WeakRef(this.signal)) < 100) return void setImmediate(() => void next());
           const timer = setInterval(done.open, 1);
           t.after(() => clearInterval(timer));
         }

@@ -27,7 +27,7 @@ export function defineCases(api: TestApi, runner: Runner, remote?: RemoteStore):
     return { kind: 'embedded', node: await started };
   };
   api.after(async () => await (await started)?.stop());
-  api.after(async () => void (await Promise.all(TABLES.map((table) => table.stop?.()))));
+  api.after(async () => void (await Promise.all(TABLES.map(async (table) => await table.stop?.()))));
   for (const table of TABLES.filter(({ stores }) => stores.includes(kind)))
     for (const row of table.rows)
       for (const habit of HABITS) {
