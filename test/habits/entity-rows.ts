@@ -145,7 +145,11 @@ export const ENTITIES: Table<Entities> = {
         assert.ok(app.stats().calls > 0);
       },
       order: (app, key) => ({ write: (value) => app.get(Probe, key).add(value), applied: byCount }),
-      call: (app, key, callback) => withCallback(randomUUID(), callback, app.get(Probe, key).run),
+      call: async (app, key, callback) => {
+        // Calls that wait for the node's admission are not sent from their callers' contexts.
+        await app.get(Probe, `${key}-other`).ringsAfter(-1);
+        return await withCallback(randomUUID(), callback, app.get(Probe, key).run);
+      },
       ...COPIES,
     },
     {
