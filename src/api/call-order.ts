@@ -66,6 +66,15 @@ export class CallOrder {
     return turn;
   }
 
+  /** Returns a turn that is ready when the current calls have ended. Later calls do not wait for it. */
+  afterAll(): Turn {
+    const users = [...this.#keys.values(), ...this.#ranges.values()];
+    return new Turn(
+      users.flatMap(({ writer, readers = [] }) => [...(writer ? [writer] : []), ...readers]),
+      () => undefined,
+    );
+  }
+
   #collect(span: Span, isWrite: boolean, earlier: Turn[]): void {
     const add = (users: Users | undefined): void => {
       if (users === undefined || !overlaps(span, users.span)) return;

@@ -1,35 +1,34 @@
 /** Helpers for calling application code, which may throw. */
 import { AsyncResource } from 'node:async_hooks';
 import type { NodeEvent } from '../model/node-event.ts';
-import { applicationErrorReporter } from './application-errors.ts';
 
 /**
  * Wraps an application's listener, so that it runs in the async context in which it was added, and never throws. If it
- * throws or rejects, the error goes to the program's handler for uncaught errors, or else becomes a process warning.
+ * throws or rejects, the error is uncaught, as with an `EventEmitter`. A warning says so before that ends the process.
  */
 export function guardListener<Arguments extends unknown[]>(
   method: string,
   listener: (...args: Arguments) => unknown,
 ): (...args: Arguments) => void {
   const scope = new AsyncResource('FunknodeListener');
-  const warn = applicationErrorReporter(method, undefined);
-  const onRejected = (error: unknown): void => {
-    if (hasExceptionHandler() || process.listenerCount('unhandledRejection') > 0) throw error;
-    warn(error, 'the listener');
+  const warnUnlessHandled = (...events: readonly string[]): void => {
+    if (events.some((event) => process.listenerCount(event) > 0)) return;
+    const text = `a listener that was passed to ${method}() has failed, which ends the process: catch errors inside the listener`;
+    process.emitWarning(text, 'FunknodeWarning');
+  };
+  const onRejected = (error: unknown): never => {
+    warnUnlessHandled('uncaughtException', 'unhandledRejection');
+    throw error;
   };
   return (...args) => {
     try {
       const result = scope.runInAsyncScope(listener, undefined, ...args);
       if (result !== undefined) void Promise.resolve(result).catch(onRejected);
     } catch (error) {
-      if (hasExceptionHandler()) throwUncaught(error);
-      else warn(error, 'the listener');
+      warnUnlessHandled('uncaughtException');
+      throwUncaught(error);
     }
   };
-}
-
-function hasExceptionHandler(): boolean {
-  return process.listenerCount('uncaughtException') > 0;
 }
 
 function throwUncaught(error: unknown): void {

@@ -38,6 +38,8 @@ interface Extras {
   /** The number of the last alarm, if none is set. Version 0.4.0 drops this and the following field too. */
   readonly alarmNumber?: number | undefined;
   readonly busyAlarms?: readonly BusyAlarm[] | undefined;
+  /** See `StoredEntity.nextAlarmAt`. Versions before 0.6.0 drop it. */
+  readonly nextAlarmAt?: number | undefined;
 }
 
 /** Returns undefined if the row is damaged. */
@@ -107,6 +109,7 @@ export class StoredEntity {
     this.version = row.version;
     this.dueAt = row.dueAt;
     this.alarmNumber = meta?.alarm?.[1] ?? meta?.alarmNumber ?? 0;
+    this.nextAlarmAt = meta?.nextAlarmAt;
     const isInterrupted = meta?.attempts?.runner !== undefined;
     if (isInterrupted || meta?.busyAlarms !== undefined)
       this.alarmIds = new AlarmIds(this.#runtime.wall, meta?.busyAlarms);
@@ -159,7 +162,15 @@ export class StoredEntity {
     const tokenBase = this.#tokenBase || undefined;
     const busy = this.alarmIds?.busy() ?? [];
     const busyAlarms = busy.length > 0 ? busy : undefined;
-    const extras = JSON.stringify({ attempts, shared, tokenBase, alarmNumber, busyAlarms } satisfies Extras);
+    const { nextAlarmAt } = this;
+    const extras = JSON.stringify({
+      attempts,
+      shared,
+      tokenBase,
+      alarmNumber,
+      busyAlarms,
+      nextAlarmAt,
+    } satisfies Extras);
     const { token, cluster } = this.tenure;
     const text = JSON.stringify(receipts);
     const dueAt = alarm?.[0] ?? (state === '' ? this.#removeAt(receipts, busy) : undefined);

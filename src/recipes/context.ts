@@ -13,7 +13,7 @@ import type { Clocks } from './lease-clock.ts';
 import type { ScheduleDefinition } from './schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import { stallReporter } from './stall-reports.ts';
-import { reading, type Store } from './store.ts';
+import { type Caller, reading, type Store } from './store.ts';
 import type { Committed, Write } from './write-batches.ts';
 
 /** The largest range that `randomInt` supports. */
@@ -162,14 +162,20 @@ export class Context {
    * Runs `work` after this instance's earlier calls that use the same keys. If one of those finds the store
    * unreachable, the calls behind it fail too, instead of timing out one after the other.
    */
-  async inOrder<T>(writes: readonly string[], reads: readonly string[], work: () => Promise<T>): Promise<T> {
+  async inOrder<T>(
+    writes: readonly string[],
+    reads: readonly string[],
+    work: () => Promise<T>,
+    caller?: Caller,
+  ): Promise<T> {
     const turn = this.order.enter(writes, reads);
     let outage = turn.ready && (await turn.ready);
     try {
       if (outage !== undefined) throw outage;
       return await work();
     } catch (error) {
-      if (error instanceof UnreachableError) outage = error;
+      // A caller that has given up may have done so long before the others would.
+      if (error instanceof UnreachableError && caller?.isOver() !== true) outage = error;
       throw error;
     } finally {
       turn.end(outage);

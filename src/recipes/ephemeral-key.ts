@@ -26,6 +26,15 @@ export interface EphemeralOptions extends WaitOptions {
   readonly onRestored?: () => void;
 }
 
+/** Beyond this many waiting values, a new one replaces the last, so that a fast caller cannot build up a backlog. */
+const WAITING_MAX = 256;
+
+interface WaitingValue {
+  value: Uint8Array;
+  readonly hold: Hold;
+  written?: Promise<void>;
+}
+
 export class EphemeralKey implements AsyncDisposable {
   static {
     checkArguments(EphemeralKey, { rejecting: { set: { value: textOrBytes } }, throwing: {} });
@@ -38,6 +47,8 @@ export class EphemeralKey implements AsyncDisposable {
   #value: Uint8Array;
   #session: Session | undefined;
   #hold: Hold | undefined;
+  /** The value that is being written, and those that are waiting for it. */
+  readonly #waiting: WaitingValue[] = [];
 
   /** Resolves when the key has been created. If another process holds the key, this waits until it is removed. */
   static async make(
@@ -67,14 +78,27 @@ export class EphemeralKey implements AsyncDisposable {
     this.#value = toKvBytes(value);
     const [session, hold] = [this.#session, this.#hold];
     if (session === undefined || hold?.held() !== true) return;
-    const write = {
-      compares: [created(this.key, hold.token)],
-      operations: [putting(this.key, this.#value, session.lease)],
-    };
+    const last = this.#waiting.at(-1);
+    const next: WaitingValue =
+      this.#waiting.length > WAITING_MAX && last?.hold === hold ? last : { value: this.#value, hold };
+    next.value = this.#value;
+    next.written ??= this.#write(session, next);
+    await next.written;
+  }
+
+  async #write(session: Session, next: WaitingValue): Promise<void> {
+    const write = (): Promise<unknown> =>
+      session.write({
+        compares: [created(this.key, next.hold.token)],
+        operations: [putting(this.key, next.value, session.lease)],
+      });
+    this.#waiting.push(next);
     try {
-      await this.#context.inOrder([this.key], [], () => session.write(write));
+      await this.#context.inOrder([this.key], [], write);
     } catch (error) {
       if (!session.signal.aborted) throw error;
+    } finally {
+      this.#waiting.shift();
     }
   }
 

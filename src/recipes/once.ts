@@ -10,8 +10,8 @@ export interface OnceResult {
   /** Whether this call ran the job. */
   readonly ranHere: boolean;
   /**
-   * The string that the job returned, in this process or another one. It is empty if the job returned anything else, or
-   * a string that is too large to store.
+   * What the job returned, or an empty string if it returned nothing. Only strings are stored, so other calls get an
+   * empty string in place of another value, or of a string that is too large to store.
    */
   readonly result: string;
 }
@@ -55,20 +55,22 @@ async function run(context: Context, job: OnceJob, turn: Hold, doneKey: string):
   const record = async (text: string, problem: string): Promise<OnceResult> => {
     const value = encodeText(text);
     if (!(await context.write([created(turn.key, turn.token)], [putting(doneKey, value)]))) throw toLostError(turn);
-    const result = decodeText(value);
-    if (result !== returned)
-      context.warnOnce('once result', `once ${turn.name} has completed, but its result was not preserved: ${problem}`);
-    return { ranHere: true, result };
+    if (decodeText(value) !== returned)
+      context.warnOnce(
+        'once result',
+        `once ${turn.name} has completed, but its result was not preserved for other calls: ${problem}`,
+      );
+    return { ranHere: true, result: returned as string };
   };
-  if (typeof returned !== 'string')
-    return await record(
-      '',
-      `its type is ${typeof returned}; return nothing or a string, such as JSON.stringify(value)`,
-    );
+  const text = typeof returned === 'string' || Buffer.isBuffer(returned) ? returned.toString() : '';
+  const problem =
+    typeof returned === 'string'
+      ? 'it contains an unpaired surrogate'
+      : `its type is ${typeof returned}; return nothing or a string, such as JSON.stringify(value)`;
   try {
-    return await record(returned, 'it contains an unpaired surrogate');
+    return await record(text, problem);
   } catch (error) {
-    if (!(error instanceof StoreRefusedError) || returned === '') throw error;
+    if (!(error instanceof StoreRefusedError) || text === '') throw error;
     return await record('', error.message);
   }
 }

@@ -27,6 +27,7 @@ const CLOCK_CHECK_MS = 1_000;
  */
 const LATE_MS_MAX = 3_600_000;
 const MISSED_MAX = 1_000;
+const EARLIER_TERMS_MAX = 100;
 const CATCH_UP_ATTEMPTS = 5;
 
 export interface Run extends Term {
@@ -90,7 +91,8 @@ export class Schedule implements AsyncDisposable {
   #steadySince: number;
   /** The time at which this process last finished waiting for a run to end. */
   #busyUntil = Number.NEGATIVE_INFINITY;
-  #latestTerm: JobTerm | undefined;
+  /** The latest run's term, and earlier ones that have left work behind which listens to their signal. */
+  #terms: JobTerm[] = [];
 
   constructor(context: Context, { name, times, job }: ScheduleDefinition, options: ScheduleOptions = {}) {
     if ('timeZone' in options)
@@ -259,9 +261,10 @@ export class Schedule implements AsyncDisposable {
   }
 
   async #callJob({ hold, record, isRequested }: Attempt): Promise<Outcome> {
-    this.#latestTerm?.detach();
+    const kept = this.#terms.filter(({ hasListeners }) => hasListeners).slice(-EARLIER_TERMS_MAX);
+    for (const earlier of this.#terms) if (!kept.includes(earlier)) earlier.detach();
     const term = new JobTerm(hold, this.#stopped.signal);
-    this.#latestTerm = term;
+    this.#terms = [...kept, term];
     try {
       const missed = this.#times.between(record.missedAfter, record.at, MISSED_MAX);
       await this.#job(term.addTo({ at: new Date(record.at), missed, attempt: record.attempt }));
@@ -362,6 +365,10 @@ class JobTerm {
   constructor(hold: Hold, stopped: AbortSignal) {
     this.#hold = hold;
     this.detach = this.#stop.follow([hold.signal, stopped]);
+  }
+
+  get hasListeners(): boolean {
+    return this.#stop.hasListeners;
   }
 
   get isAborted(): boolean {

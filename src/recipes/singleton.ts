@@ -1,5 +1,6 @@
 /** Runs a service in one of the participating processes at a time. */
 import type { Context } from './context.ts';
+import { LostError } from './errors.ts';
 import { errorReporter } from './failure-reports.ts';
 import type { Hold, Term } from './hold.ts';
 import { takeTurn } from './wait-queue.ts';
@@ -33,8 +34,8 @@ export class Singleton implements AsyncDisposable {
   readonly #ended: AbortController = new AbortController();
   readonly #done: Promise<void>;
   #turn: Hold | undefined;
-  /** Detaches the latest run's signal, which work that outlives the service's function may still use. */
-  #unfollow: (() => void) | undefined;
+  /** Aborts the latest run's signal, which work that outlives the service's function may still use. */
+  #endLatestRun: (() => void) | undefined;
 
   constructor(context: Context, name: string, service: Service, options: SingletonOptions = {}) {
     this.#context = context;
@@ -90,8 +91,12 @@ export class Singleton implements AsyncDisposable {
   async #serve(turn: Hold, service: Service): Promise<void> {
     const stop = new StopSignal();
     const { signal } = stop;
-    this.#unfollow?.();
-    this.#unfollow = stop.follow([turn.signal, this.#ended.signal]);
+    const unfollow = stop.follow([turn.signal, this.#ended.signal]);
+    this.#endLatestRun?.();
+    this.#endLatestRun = () => {
+      unfollow();
+      stop.abort(new LostError('the service was started again'));
+    };
     try {
       await service({ token: turn.token, signal, held: () => this.held() });
     } catch (error) {

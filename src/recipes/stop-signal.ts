@@ -1,5 +1,6 @@
 /** The signal that tells the application's code to stop. */
 import { AsyncResource } from 'node:async_hooks';
+import { getEventListeners } from 'node:events';
 import { onAbort } from '../api/abortable.ts';
 
 const USED: WeakSet<AbortSignal> = new WeakSet();
@@ -51,6 +52,10 @@ export class StopSignal {
   /** Whether the application may have reacted to the signal. With `detectsUse`, merely obtaining it does not count. */
   get isUsed(): boolean {
     return this.#created !== undefined && (!this.#detectsUse || USED.has(this.#created.controller.signal));
+  }
+
+  get hasListeners(): boolean {
+    return this.#created !== undefined && getEventListeners(this.#created.controller.signal, 'abort').length > 0;
   }
 
   abort(reason: Error): void {

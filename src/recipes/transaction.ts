@@ -28,9 +28,6 @@ const TURNS: SharedByName<RetryTurns> = new SharedByName(
   (context, _key, onUnused) => new RetryTurns(context, onUnused),
 );
 
-/** The instances that have warned about a read after a write. */
-const WARNED: WeakSet<Context> = new WeakSet();
-
 export interface TransactionOptions {
   /**
    * Aborts the call, which then rejects with the signal's abort reason, and has changed nothing. A commit that is
@@ -74,6 +71,7 @@ class OpenTransaction implements Transaction {
   readonly #caller: Caller | undefined;
   readonly #readOwnWrites: boolean | undefined;
   #revision: Revision | undefined;
+  #hasReturned = false;
 
   constructor(context: Context, caller: Caller | undefined, readOwnWrites: boolean | undefined) {
     this.#context = context;
@@ -105,15 +103,24 @@ class OpenTransaction implements Transaction {
   }
 
   put(key: string, value: KvBytes): void {
-    this.#written.set(key, toKvBytes(value));
+    this.#write(key, toKvBytes(value));
   }
 
   delete(key: string): void {
-    this.#written.set(key, undefined);
+    this.#write(key, undefined);
+  }
+
+  #write(key: string, value: Uint8Array | undefined): void {
+    if (!this.#hasReturned) return void this.#written.set(key, value);
+    this.#context.warnOnce(
+      'late write',
+      `a write to ${JSON.stringify(key)} was dropped, because its transaction's function had already returned: await all work inside that function`,
+    );
   }
 
   /** Resolves with undefined on success, and otherwise with the key that another writer has changed. */
   async commit(holding: Hold | undefined): Promise<string | undefined> {
+    this.#hasReturned = true;
     if (this.#written.size === 0) return undefined;
     const compares = [...this.#read].map(([key, entry]) => unchanged(this.#context.key(key), entry?.modRevision ?? 0));
     const operations = [...this.#written].map(([key, value]): StoreOperation => {
@@ -138,11 +145,9 @@ class OpenTransaction implements Transaction {
 }
 
 function warnOfStaleRead(context: Context, key: string): void {
-  if (WARNED.has(context)) return;
-  WARNED.add(context);
-  process.emitWarning(
+  context.warnOnce(
+    'stale read',
     `a transaction read ${JSON.stringify(key)} after writing it, and got the value from before the write; pass { readOwnWrites: true } to get the new value, or false to keep this behavior`,
-    'FunknodeWarning',
   );
 }
 

@@ -76,10 +76,11 @@ interface Joined {
 /** Resolves when this waiter's key has been created at the back of the queue. A key that comes too late is removed. */
 export function joinWaitQueue(context: Context, waiter: Waiter, waiting: Waiting): Promise<Joined> {
   const { what, keyPrefix, before = keyPrefix, resource = keyPrefix, permits = 1 } = waiter;
-  const work = (): Promise<Joined> => join(context, waiter, waiting.caller(what));
+  const caller = waiting.caller(what);
   // Exclusive waiters proceed one at a time anyway, so they also join that way, in the order of the calls.
   const isExclusive = permits === 1 && before === resource && !waiting.isSingleAttempt;
-  const joining = isExclusive ? context.inOrder([resource], [], work) : context.inOrder([], [resource], work);
+  const [writes, reads] = isExclusive ? [[resource], []] : [[], [resource]];
+  const joining = context.inOrder(writes, reads, () => join(context, waiter, caller), caller);
   return waiting.bound(what, joining, ({ hold }) => hold.release());
 }
 

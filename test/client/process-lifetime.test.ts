@@ -29,11 +29,11 @@ describe('a program', { concurrency: true }, () => {
     assert.deepEqual(await run('closing-clients', ...server.lines), ['closed']);
   });
 
-  it('gets warnings for the errors of its listeners', async () => {
-    assert.deepEqual(await run('failing-listeners', 'warning'), fromEachListener('warning rejected', 'warning thrown'));
+  it('says which listener has ended it', async () => {
+    await assert.rejects(run('failing-listeners'), /a listener that was passed to \w+\(\) has failed/);
   });
 
-  it('gets those errors in its own handlers, if it has any', async () => {
+  it('gets the errors of its listeners in its own handlers, if it has any', async () => {
     assert.deepEqual(
       await run('failing-listeners', 'warning', 'uncaughtException', 'unhandledRejection'),
       fromEachListener('uncaughtException thrown', 'unhandledRejection rejected'),

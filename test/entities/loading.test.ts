@@ -73,6 +73,26 @@ describe('an alarm that onActivate sets', () => {
     assert.equal((await app.inspect(Flaky, 'a'))?.alarm, undefined);
   });
 
+  it('is saved with the state, although the due alarm fails and the entity moves', async (t) => {
+    let [loads, isFailing] = [0, true];
+    class Migrating extends Bell {
+      onActivate(): void {
+        if (++loads === 2) this.setAlarm(20_000);
+      }
+      override onAlarm(): void {
+        if (isFailing) throw new Error('not yet');
+        super.onAlarm();
+      }
+    }
+    const { cluster, on } = await startEntities(t, { Migrating }, { ...EVICTING, size: 2 });
+    await on(cluster.leader).get(Migrating, 'a').set(1_000);
+    await cluster.advance(1_500);
+    for (const node of cluster.nodes) await node.handle.drain().then(() => node.handle.undrain());
+    isFailing = false;
+    await cluster.advance(25_000);
+    assert.equal(await on(cluster.leader).get(Migrating, 'a').rings(), 2);
+  });
+
   it('rings once if it is set for the same time again', async (t) => {
     let dueAt: number | undefined;
     class Deadline extends Bell {

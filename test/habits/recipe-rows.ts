@@ -226,13 +226,12 @@ const JOB_ROWS: readonly Row<Subject>[] = [
     call: async ({ shared, connect, warnings }, name, callback, index) => {
       await using other = connect();
       const { result } = await other.once(name + index, callback as () => void);
-      assert.deepEqual(await shared.once(name + index, callback as () => void), { ranHere: false, result });
+      const second = await shared.once(name + index, callback as () => void);
       const warning = warnings.find((text) => text.includes(`${name + index} `));
-      if (warning !== undefined) throw new Error(warning);
+      assert.ok(!second.ranHere && (second.result === result || warning?.includes('its result was not preserved')));
       return result;
     },
     preserves: ['returned', 'thrown'],
-    refusal: /its result was not preserved/,
     isSame: (received, original) => isDeepStrictEqual(received ?? '', original ?? ''),
   },
   {

@@ -134,3 +134,74 @@ it('warns once when a consumer downloads many large items that others take', asy
   }
   assert.match(warnings().join('\n'), /^this process has downloaded 64 MiB.*$/);
 });
+
+it('does not fail a waiter because a single attempt before it has given up', async () => {
+  await using world = new FakeWorld();
+  const { shared, connection } = world.start();
+  await (await shared.lock('a')).release();
+  connection.isCut = true;
+  const calls = [{}, { timeoutMs: 0 }, {}].map(async (options) => (await shared.lock('a', options)).release());
+  const outcomes = Promise.allSettled(calls);
+  await world.pass(3_000);
+  connection.mend();
+  await world.pass(1_000);
+  assert.equal((await outcomes).map(({ status }) => status).join(), 'fulfilled,rejected,fulfilled');
+});
+
+it('ends a burst of values for an ephemeral key with the last one, after a bounded number of writes', async () => {
+  await using world = new FakeWorld();
+  const { shared } = world.start();
+  const key = await shared.ephemeral('progress', '');
+  await Promise.all(Array.from({ length: 5_000 }, (_, at) => key.set(`${at}`)));
+  const entry = await shared.transaction((tx) => tx.get('progress'));
+  assert.deepEqual([entry?.text, (entry?.version ?? 0) < 300], ['4999', true]);
+});
+
+it('aborts the work that earlier runs of a service or a schedule have left behind', async () => {
+  await using world = new FakeWorld();
+  const { shared } = world.start();
+  let [started, stopped] = [0, 0];
+  const run = ({ signal }: { readonly signal: AbortSignal }): void => {
+    started += 1;
+    signal.addEventListener('abort', () => stopped++);
+  };
+  const running = [shared.singleton('a', run), shared.schedule('a', '* * * * * *', run)];
+  await world.pass(3_500);
+  await Promise.all(running.map((one) => one.stop()));
+  assert.deepEqual([started > 4, stopped], [true, started]);
+});
+
+it('runs each worker of one queue in its own async context', async () => {
+  await using world = new FakeWorld();
+  const queue = world.start().shared.queue('q');
+  const storage = new AsyncLocalStorage<string>();
+  const seen = new Set<string>();
+  for (const name of 'abc')
+    storage.run(name, () => queue.work(() => sleep(50).then(() => seen.add(name + storage.getStore()))));
+  await storage.run('producer', () => Promise.all(Array.from({ length: 12 }, () => queue.put(''))));
+  await world.pass(2_000);
+  assert.deepEqual(seen, new Set(['aa', 'bb', 'cc']));
+});
+
+it('lets unrelated calls overtake a burst of ordered ones', async () => {
+  await using world = new FakeWorld();
+  const { shared } = world.start();
+  const writes = [
+    (name: string) => shared.transaction((tx) => tx.put(name, '')),
+    (name: string) => shared.queue(name).put(new Uint8Array(200_000)),
+    async (name: string) => (await shared.lock(name)).release(),
+  ];
+  for (const write of writes) {
+    const finished: string[] = [];
+    await Promise.all([...'aaaaaaaaaaaab'].map((name) => write(name).then(() => finished.push(name))));
+    assert.ok(finished.indexOf('b') < 4, finished.join());
+  }
+});
+
+it('warns of a write that a transaction has not awaited', async (t) => {
+  await using world = new FakeWorld();
+  const warnings = recordWarnings(t);
+  await world.start().shared.transaction((tx) => void sleep(10).then(() => tx.put('late', '')));
+  await world.pass(100);
+  assert.match(warnings().join(), /"late" was dropped/);
+});

@@ -18,5 +18,5 @@ export function findRuntimeCorruption(convert: (value: number) => unknown = Stri
     if (actual !== expected) examples.push(`String(${expected}) returned ${inspect(actual, { depth: 0 })}`);
   }
   if (examples.length === 0) return undefined;
-  return `The JavaScript runtime is corrupted: ${examples.join(', ')}. See docs/reference/known-issues.md.`;
+  return `The JavaScript runtime is corrupted: ${examples.join(', ')}. See docs/internals/testing.md.`;
 }

@@ -260,12 +260,9 @@ export class KvClient implements AsyncDisposable {
 
   /** Closes the client's sessions on a best-effort basis. Sessions that cannot be closed expire after an hour. */
   async close(): Promise<void> {
-    if (this.#queuedWrites > 0) {
-      const turn = this.#order.enter([{ start: '', end: END_OF_KEYS }]);
-      // Writes that remain report their own errors.
-      await this.#awaitTurn(turn, { timeoutMs: CLOSE_TIMEOUT_MS }, true).catch(() => undefined);
-      turn.end();
-    }
+    // Writes that remain report their own errors.
+    if (this.#queuedWrites > 0)
+      await this.#awaitTurn(this.#order.afterAll(), { timeoutMs: CLOSE_TIMEOUT_MS }, true).catch(() => undefined);
     for (const lane of this.#sessions.all) {
       const session = await lane.opened();
       if (session === undefined) continue;

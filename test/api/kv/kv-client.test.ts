@@ -110,9 +110,10 @@ test('a slow write delays only its own key, and writes that give up behind it ch
   await assert.rejects(client.put('a', 'late', { timeoutMs: 1 }), { code: 'FUNK_BUSY' });
   await assert.rejects(client.put('a', 'aborted', { signal: AbortSignal.abort() }), { name: 'AbortError' });
   const last = client.put('a', 'last');
+  const closed = client.close();
   await client.put('b', 'unrelated');
   resume();
-  await client.close();
+  await closed;
   assert.equal((await client.get('a'))?.text, 'last');
   assert.deepEqual([(await slow).prev, (await last).prev?.text], [undefined, 'slow']);
 });
