@@ -15,5 +15,5 @@ export {
 export { Entity, type EntityClass, type EntityRef } from './entities/entity.ts';
 export { EntityError, type EntityErrorCode } from './entities/errors.ts';
 export type { EntitiesOptions } from './entities/options.ts';
-export type { PostgresPool } from './entities/postgres-queries.ts';
+export type { PostgresPool } from './entities/store/postgres-queries.ts';
 export type { EntityCounts } from './model/entity-counts.ts';

@@ -9,8 +9,8 @@ export { OutcomeUnknownError } from './api/handle-errors.ts';
 export type { KvBytes } from './api/kv/kv-arguments.ts';
 export { type Coordination, coordination, type CoordinationOptions } from './recipes/coordination.ts';
 export type { Counter } from './recipes/counter.ts';
-export type { CronTimes } from './recipes/cron.ts';
-export type { Leader, LeadOptions } from './recipes/election.ts';
+export type { CronTimes } from './recipes/schedule/cron.ts';
+export type { Leader, LeadOptions } from './recipes/locks/election.ts';
 export type { EphemeralKey, EphemeralOptions } from './recipes/ephemeral-key.ts';
 export {
   ClockSkewError,
@@ -23,17 +23,22 @@ export type { KeyEntry, FollowOptions, KeyChange } from './recipes/follow.ts';
 export type { Health, HealthOptions } from './recipes/health.ts';
 export type { Hold, Term } from './recipes/hold.ts';
 export type { Mirror } from './recipes/mirror.ts';
-export type { RunCoordinator } from './recipes/node-cron.ts';
-export type { OnceJob, OnceResult } from './recipes/once.ts';
-export type { FailedItem, Queue, QueueAddResult, QueueOptions, QueuePutOptions } from './recipes/queue.ts';
-export type { ItemAttempt } from './recipes/queue-delivery.ts';
-export type { FailOptions, QueueItem } from './recipes/queue-item.ts';
-export type { QueueJob, QueueWorker, WorkOptions } from './recipes/queue-worker.ts';
+export type { RunCoordinator } from './recipes/schedule/node-cron.ts';
+export type { OnceJob, OnceResult } from './recipes/locks/once.ts';
+export type { FailedItem, Queue, QueueAddResult, QueueOptions, QueuePutOptions } from './recipes/queue/queue.ts';
+export type { ItemAttempt } from './recipes/queue/queue-delivery.ts';
+export type { FailOptions, QueueItem } from './recipes/queue/queue-item.ts';
+export type { QueueJob, QueueWorker, WorkOptions } from './recipes/queue/queue-worker.ts';
 export type { QueueCounts } from './model/recipe-keys.ts';
 export type { RetryOptions } from './recipes/retry-policy.ts';
-export type { Run, Schedule, ScheduledJob, ScheduleOptions } from './recipes/schedule.ts';
-export type { FailedRun } from './recipes/schedule-keys.ts';
-export type { Service, Singleton, SingletonOptions } from './recipes/singleton.ts';
-export { NoClientEndpointError, type NodeWithClients, type StoreAddress, type StoreSource } from './recipes/source.ts';
+export type { Run, Schedule, ScheduledJob, ScheduleOptions } from './recipes/schedule/schedule.ts';
+export type { FailedRun } from './recipes/schedule/schedule-keys.ts';
+export type { Service, Singleton, SingletonOptions } from './recipes/locks/singleton.ts';
+export {
+  NoClientEndpointError,
+  type NodeWithClients,
+  type StoreAddress,
+  type StoreSource,
+} from './recipes/store/source.ts';
 export type { Transaction, TransactionOptions } from './recipes/transaction.ts';
 export type { WaitOptions } from './recipes/waiting.ts';

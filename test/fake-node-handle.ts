@@ -36,7 +36,7 @@ import { doneOrError } from '../src/api/kv/kv-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../src/api/node-handle.ts';
 import type { RequestAnswer, RequestInput, RequestName } from '../src/api/node-requests.ts';
 import { zeroStats } from './fake-node-stats.ts';
-import { Ownerships } from '../src/node/ownerships.ts';
+import { Ownerships } from '../src/node/ownership/ownerships.ts';
 
 export interface FakeCall {
   readonly name: RequestName | 'confirmShardMap' | 'released' | 'discovered';

@@ -8,7 +8,7 @@ import { errorMessage } from '../model/text/error-text.ts';
 import { areRelated, type Manifest } from './classes.ts';
 import { EntityError } from './errors.ts';
 import type { EntityRuntime } from './runtime.ts';
-import { isRefusal } from './store.ts';
+import { isRefusal } from './store/store.ts';
 
 interface ApplicationRecord {
   /** The ID of the database, or an empty string for the cluster's store. */

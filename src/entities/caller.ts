@@ -6,12 +6,12 @@ import { InFlightMap } from '../base/in-flight-map.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
 import { RUNS } from './entity.ts';
 import { EntityError } from './errors.ts';
-import { Lane } from './lane.ts';
-import { CHAIN_LENGTH_MAX } from './mailbox.ts';
-import { type CallId, OVERRUN_MS, type Reply, type Request } from './messages.ts';
-import type { MethodRun } from './method-run.ts';
-import { OutgoingCall } from './outgoing-call.ts';
-import { CLOCK_SKEW_MS } from './receipts.ts';
+import { Lane } from './calls/lane.ts';
+import { CHAIN_LENGTH_MAX } from './hosting/mailbox.ts';
+import { type CallId, OVERRUN_MS, type Reply, type Request } from './calls/messages.ts';
+import type { MethodRun } from './hosting/method-run.ts';
+import { OutgoingCall } from './calls/outgoing-call.ts';
+import { CLOCK_SKEW_MS } from './store/receipts.ts';
 import type { EntityRuntime } from './runtime.ts';
 
 export interface CallOptions {

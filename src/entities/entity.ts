@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { InvalidArgumentError, isObject } from '../base/arguments.ts';
 import type { Entities } from './entities.ts';
-import type { MethodRun } from './method-run.ts';
+import type { MethodRun } from './hosting/method-run.ts';
 
 /** These symbols are global, because a framework can bundle several copies of this module into one process. */
 const SHARED_RUNS: unique symbol = Symbol.for('funknode.entities.runs');

@@ -2,11 +2,11 @@
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { ENTITY_LIST_MAX, type EntityRecord, type EntityRequest } from '../model/entity-requests.ts';
 import { EntityError } from './errors.ts';
-import { classOf, keyOf } from './messages.ts';
+import { classOf, keyOf } from './calls/messages.ts';
 import { checkClassName, checkKey } from './options.ts';
 import type { EntityRuntime } from './runtime.ts';
-import type { Due, Row } from './store.ts';
-import { readMeta } from './stored-entity.ts';
+import type { Due, Row } from './store/store.ts';
+import { readMeta } from './store/stored-entity.ts';
 
 /** This many rows of the maximum size fit in one response from the cluster's store. */
 const PAGE_SIZE = 40;

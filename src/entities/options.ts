@@ -12,8 +12,8 @@ import {
   wholeNumber,
 } from '../base/arguments.ts';
 import { type EntityClass, isEntityClass } from './entity.ts';
-import { PAYLOAD_BYTES_MAX } from './messages.ts';
-import type { PostgresPool } from './postgres-queries.ts';
+import { PAYLOAD_BYTES_MAX } from './calls/messages.ts';
+import type { PostgresPool } from './store/postgres-queries.ts';
 
 export interface EntitiesOptions {
   /**

@@ -6,7 +6,7 @@ import { shardOfKey } from '../model/shard-hash.ts';
 import type { ShardMap } from '../model/shard-map.ts';
 import { yieldedText } from '../model/text/no-map-text.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
-import { keyOf, MOVED, type Reply, type Request } from './messages.ts';
+import { keyOf, MOVED, type Reply, type Request } from './calls/messages.ts';
 import type { EntityRuntime } from './runtime.ts';
 
 /** One process's right to serve a shard. */

@@ -3,13 +3,13 @@ import { checkCall, finiteMilliseconds, optional, signal, text } from '../base/a
 import { optionFields } from '../io/option-fields.ts';
 import type { EntityCounts } from '../model/entity-counts.ts';
 import { ENTITY_LIST_MAX, type EntityRecord } from '../model/entity-requests.ts';
-import { whenAvailable } from './availability.ts';
+import { whenAvailable } from './calls/availability.ts';
 import type { CallOptions } from './caller.ts';
-import { watchIfNested } from './containment.ts';
+import { watchIfNested } from './hosting/containment.ts';
 import type { Entities, EntityDetails, EntityInfo, EntityListOptions } from './entities.ts';
 import type { Entity, EntityClass, EntityRef } from './entity.ts';
 import { EntityError } from './errors.ts';
-import { PAYLOAD_BYTES_MAX } from './messages.ts';
+import { PAYLOAD_BYTES_MAX } from './calls/messages.ts';
 import { operate } from './operations.ts';
 import { checkKey } from './options.ts';
 import type { EntityRuntime } from './runtime.ts';

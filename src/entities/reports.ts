@@ -2,7 +2,7 @@
 import type { CumulativeBuckets } from '../base/histogram.ts';
 import type { EntityClassStats } from '../model/entity-counts.ts';
 import type { Timer } from '../model/ports/timers.ts';
-import { classOf } from './messages.ts';
+import { classOf } from './calls/messages.ts';
 import type { EntityRuntime } from './runtime.ts';
 
 const INTERVAL_MS = 1_000;

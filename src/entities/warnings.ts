@@ -1,7 +1,7 @@
 /** Warns once about code that probably does not do what its author expects when a saved entity is loaded. */
 import { printable } from '../model/text/printed-text.ts';
 import type { Entity } from './entity.ts';
-import { classOf } from './messages.ts';
+import { classOf } from './calls/messages.ts';
 
 /** The keys that lead from an entity to a field. The first one is `state`. */
 export type FieldPath = readonly string[];

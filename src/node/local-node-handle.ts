@@ -32,7 +32,7 @@ import { doneOrError, type KvDone } from '../api/kv/kv-errors.ts';
 import { type CallOptions, type Discovered, NodeHandle } from '../api/node-handle.ts';
 import { checkedInput, type RequestAnswer, type RequestInput, type RequestName } from '../api/node-requests.ts';
 import type { NodeLoop } from './node-loop.ts';
-import { Ownerships } from './ownerships.ts';
+import { Ownerships } from './ownership/ownerships.ts';
 import { RoutingTally } from './routing-tally.ts';
 import type { SystemClock } from '../io/system-clock.ts';
 import { contained, type ReportFailure } from '../model/contained-failures.ts';

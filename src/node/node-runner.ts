@@ -13,7 +13,7 @@ import type { Logger } from '../model/ports/logger.ts';
 import type { ManageEntities } from '../api/entity-services.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';
-import type { Ownerships } from './ownerships.ts';
+import type { Ownerships } from './ownership/ownerships.ts';
 
 /** The application's callbacks. They are all called in the application's thread. */
 export interface NodeRunnerHooks {

@@ -10,11 +10,11 @@ import type { Timers } from '../model/ports/timers.ts';
 import { recipePrefix } from '../model/recipe-keys.ts';
 import { CoordinationClosedError, LostError } from './errors.ts';
 import type { Clocks } from './lease-clock.ts';
-import type { ScheduleDefinition } from './schedule.ts';
+import type { ScheduleDefinition } from './schedule/schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import { stallReporter } from './stall-reports.ts';
-import { type Caller, reading, type Store } from './store.ts';
-import type { Committed, Write } from './write-batches.ts';
+import { type Caller, reading, type Store } from './store/store.ts';
+import type { Committed, Write } from './store/write-batches.ts';
 
 /** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;

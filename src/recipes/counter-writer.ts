@@ -8,9 +8,9 @@ import { utf8 } from '../base/bytes.ts';
 import type { KeyValue, Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
-import { pause } from './outage-retry.ts';
+import { pause } from './store/outage-retry.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
-import { decodeText, firstIn, getting, putting, reading, unchanged } from './store.ts';
+import { decodeText, firstIn, getting, putting, reading, unchanged } from './store/store.ts';
 
 /** The first attempt notifies the winner, and the second may still lose to the winner's last write. */
 const ATTEMPTS_PER_ROUND = 3;

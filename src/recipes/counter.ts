@@ -4,7 +4,7 @@ import { checkArguments } from '../api/checked-methods.ts';
 import type { Context } from './context.ts';
 import { counterKey, CounterWriter, parseCounter } from './counter-writer.ts';
 import { SharedByName } from './shared-by-name.ts';
-import { reading } from './store.ts';
+import { reading } from './store/store.ts';
 
 const STEP: Check = wholeNumber(-Number.MAX_SAFE_INTEGER);
 const WRITERS: SharedByName<CounterWriter> = new SharedByName((...parts) => new CounterWriter(...parts));

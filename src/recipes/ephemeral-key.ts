@@ -7,11 +7,11 @@ import type { Context } from './context.ts';
 import type { LostError } from './errors.ts';
 import { callGuarded } from './failure-reports.ts';
 import { Hold } from './hold.ts';
-import { pause } from './outage-retry.ts';
+import { pause } from './store/outage-retry.ts';
 import type { Session } from './session.ts';
 import { stallReporter } from './stall-reports.ts';
-import { type Caller, created, putting, reading } from './store.ts';
-import { takeTurn } from './wait-queue.ts';
+import { type Caller, created, putting, reading } from './store/store.ts';
+import { takeTurn } from './locks/wait-queue.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
 const RETRY_MS = 1_000;

@@ -10,7 +10,7 @@ import { optionFields } from '../io/option-fields.ts';
 import type { KeyValue, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
-import { retryDuringOutage } from './outage-retry.ts';
+import { retryDuringOutage } from './store/outage-retry.ts';
 import {
   decodeText,
   entryBytes,
@@ -18,7 +18,7 @@ import {
   type ReadAnswer,
   reading,
   type StoreWatchOutcome,
-} from './store.ts';
+} from './store/store.ts';
 import { stallReporter } from './stall-reports.ts';
 import { Waiting } from './waiting.ts';
 import { createHash } from 'node:crypto';

@@ -3,8 +3,8 @@ import { errorMessage } from '../model/text/error-text.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import type { FollowOptions } from './follow.ts';
-import { pause } from './outage-retry.ts';
-import { reading } from './store.ts';
+import { pause } from './store/outage-retry.ts';
+import { reading } from './store/store.ts';
 import { Waiting } from './waiting.ts';
 
 const EVERY_MS = 5_000;

@@ -18,8 +18,8 @@ import {
   type Store,
   type TxnAnswer,
   unchanged,
-} from './store.ts';
-import { type Committed, type Write, WriteBatches } from './write-batches.ts';
+} from './store/store.ts';
+import { type Committed, type Write, WriteBatches } from './store/write-batches.ts';
 
 /** The lease is renewed when this fraction of its TTL has passed. */
 const RENEW_AFTER = 1 / 3;

@@ -4,7 +4,7 @@ import { errorMessage } from '../model/text/error-text.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
 import { type ErrorListener, errorReporter } from './failure-reports.ts';
-import { isOutage } from './outage-retry.ts';
+import { isOutage } from './store/outage-retry.ts';
 
 const REPEAT_AFTER_MS = 60_000;
 /** Further causes are not reported until the earlier ones are a minute old. */

@@ -8,7 +8,7 @@ import type { KeyValue, Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';
-import { pause } from './outage-retry.ts';
+import { pause } from './store/outage-retry.ts';
 import { conflictBackoffMs } from './retry-policy.ts';
 import { SharedByName } from './shared-by-name.ts';
 import {
@@ -21,7 +21,7 @@ import {
   putting,
   reading,
   unchanged,
-} from './store.ts';
+} from './store/store.ts';
 import { Waiting } from './waiting.ts';
 
 const TURNS: SharedByName<RetryTurns> = new SharedByName(

@@ -8,7 +8,7 @@ import type { KeyRange, KvEvent, Revision, StoreQuery } from '../model/kv.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
-import { type Caller, type ReadAnswer, UNREACHABLE_AFTER_MS } from './store.ts';
+import { type Caller, type ReadAnswer, UNREACHABLE_AFTER_MS } from './store/store.ts';
 
 /** After the timeout, a store that is responding gets this long to complete the call's requests. */
 const GRACE_MS = 400;

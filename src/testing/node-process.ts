@@ -20,7 +20,7 @@ import { LocalNodeHandle } from '../node/local-node-handle.ts';
 import { type IoEffect, NodeLoop } from '../node/node-loop.ts';
 import { type NodeRunner, type NodeRunnerHooks, NotRunningError } from '../node/node-runner.ts';
 import { ownTags } from '../node/own-tags.ts';
-import { type HookFunctions, ShardHookCalls } from '../node/shard-hook-calls.ts';
+import { type HookFunctions, ShardHookCalls } from '../node/ownership/shard-hook-calls.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import { type Network, PORTS, type Socket } from './network.ts';
 import type { NodeData } from './node-data.ts';

@@ -10,7 +10,7 @@ import type { Timers } from '../model/ports/timers.ts';
 import type { StoreAnswer, StoreRefusal, StoreRequest, StoreResult, WatchRequest } from '../model/store-request.ts';
 import type { NodeLoop } from '../node/node-loop.ts';
 import { StoreRefusedError } from '../recipes/errors.ts';
-import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../recipes/store.ts';
+import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../recipes/store/store.ts';
 import { answerToEtcdError } from '../servers/etcd-api/store-answers.ts';
 import { STORE_ERRORS } from '../wire/kv/store-errors.ts';
 

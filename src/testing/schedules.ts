@@ -8,8 +8,8 @@ import { abortable } from '../api/abortable.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { NotReadyError } from '../node/library/node-ready.ts';
 import { NotRunningError } from '../node/node-runner.ts';
-import type { Run, ScheduledJob } from '../recipes/schedule.ts';
-import type { Timetable } from '../recipes/timetable.ts';
+import type { Run, ScheduledJob } from '../recipes/schedule/schedule.ts';
+import type { Timetable } from '../recipes/schedule/timetable.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 
 const POLL_MS = 10;

@@ -3,11 +3,11 @@ import type { LeaseId } from '../model/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { Context, type ContextDependencies } from '../recipes/context.ts';
-import { CronExpression } from '../recipes/cron.ts';
+import { CronExpression } from '../recipes/schedule/cron.ts';
 import type { Clocks } from '../recipes/lease-clock.ts';
-import type { ScheduleDefinition } from '../recipes/schedule.ts';
+import type { ScheduleDefinition } from '../recipes/schedule/schedule.ts';
 import type { Session } from '../recipes/session.ts';
-import { Timetable } from '../recipes/timetable.ts';
+import { Timetable } from '../recipes/schedule/timetable.ts';
 import type { ScheduleControl, Schedules } from './schedules.ts';
 
 export class TestContext extends Context {

@@ -3,7 +3,7 @@ import { Agent, request } from 'node:https';
 import { type ClientHttp2Stream, connect as connectHttp2 } from 'node:http2';
 import type { Duplex } from 'node:stream';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
-import { controlRequest, encodeRequest } from '../../src/entities/messages.ts';
+import { controlRequest, encodeRequest } from '../../src/entities/calls/messages.ts';
 import type { Endpoint, FunkNode } from '../../src/index.ts';
 
 export type ClientCertificate = Pick<ConnectionOptions, 'cert' | 'key'>;

@@ -2,7 +2,7 @@
 import type { TestContext } from 'node:test';
 import type { Entities, EntitiesOptions, EntityClass } from '../../src/entities.ts';
 import { EntityRuntime } from '../../src/entities/runtime.ts';
-import type { Change, EntityStore } from '../../src/entities/store.ts';
+import type { Change, EntityStore } from '../../src/entities/store/store.ts';
 import type { FunkNode } from '../../src/index.ts';
 import type { Timers } from '../../src/model/ports/timers.ts';
 import { startCluster, type TestCluster } from '../../src/testing.ts';

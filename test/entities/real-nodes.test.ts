@@ -10,7 +10,7 @@ import { trace } from '@opentelemetry/api';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
 import { connectManagement, readCredential } from '../../src/client.ts';
 import { type Entities, type EntitiesOptions, Entity, entities } from '../../src/entities.ts';
-import { encodeRequest } from '../../src/entities/messages.ts';
+import { encodeRequest } from '../../src/entities/calls/messages.ts';
 import { type Endpoint, FunkNode, formatEndpoint, type NodeOptions } from '../../src/index.ts';
 import { skipWithoutPostgres, startPostgres } from '../peers/postgres.ts';
 import { freePort } from '../support/ports.ts';

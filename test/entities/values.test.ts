@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { EntityError } from '../../src/entities/errors.ts';
-import { decodeError, encodeError } from '../../src/entities/sent-errors.ts';
+import { decodeError, encodeError } from '../../src/entities/calls/sent-errors.ts';
 import { decodeValue, encodeValue } from '../../src/entities/values.ts';
 import { budget } from '../budget.ts';
 

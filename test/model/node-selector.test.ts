@@ -4,7 +4,7 @@ import { it } from 'node:test';
 import { type Boot, isNodeId, type NodeId } from '../../src/model/ids.ts';
 import { compileSelector, selectorId, selectorText } from '../../src/model/node-selector.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../src/model/shard-settings.ts';
-import { planShards } from '../../src/core/sharding/planner.ts';
+import { planShards } from '../../src/core/sharding/placement/planner.ts';
 
 it('a selector round-trips, and a short one has the form of a node ID', () => {
   for (const text of ['disk=ssd', 'disk!=', 'standby:zone!=rack 7/ö', `t=${'x'.repeat(42)}`, `t=${'x'.repeat(398)}`]) {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
-import { planShards } from '../../src/core/sharding/planner.ts';
+import { planShards } from '../../src/core/sharding/placement/planner.ts';
 import { placementOf, unmetRules } from '../../src/model/health/unmet-rules.ts';
 import type { Boot, NodeId } from '../../src/model/ids.ts';
 import { selectorId, selectorText } from '../../src/model/node-selector.ts';

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
 import type { Coordination, Hold } from '../../src/recipes.ts';
 import { Context } from '../../src/recipes/context.ts';
-import { created, deleting, putting } from '../../src/recipes/store.ts';
+import { created, deleting, putting } from '../../src/recipes/store/store.ts';
 import { FakeWorld, settled, sleep } from './fake-world.ts';
 
 const upTo = (length: number): number[] => Array.from({ length }, (_, at) => at);

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
 import type { Queue, QueueItem } from '../../src/recipes.ts';
-import { deleting, putting } from '../../src/recipes/store.ts';
+import { deleting, putting } from '../../src/recipes/store/store.ts';
 import { FakeWorld, settled, TTL_MS } from './fake-world.ts';
 
 const SECOND = 1_000;

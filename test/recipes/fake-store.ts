@@ -18,7 +18,7 @@ import type {
 } from '../../src/model/kv.ts';
 import type { WatchRequest } from '../../src/model/store-request.ts';
 import { StoreRefusedError } from '../../src/recipes/errors.ts';
-import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../../src/recipes/store.ts';
+import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../../src/recipes/store/store.ts';
 import { validateStoreRequest } from '../../src/wire/kv/store-checks.ts';
 
 const RETRY_DELAY_MS = 100;

@@ -1,7 +1,7 @@
 /** Gives benchmarks access to the store client that the recipes use. */
-import { EtcdCalls } from '../../src/recipes/etcd-calls.ts';
-import { EtcdStore } from '../../src/recipes/etcd-store.ts';
-import { resolveSource, type StoreSource } from '../../src/recipes/source.ts';
+import { EtcdCalls } from '../../src/recipes/store/etcd-calls.ts';
+import { EtcdStore } from '../../src/recipes/store/etcd-store.ts';
+import { resolveSource, type StoreSource } from '../../src/recipes/store/source.ts';
 
 /** Returns a function that reports how many requests and watches the recipes in this process have started. */
 export function countStoreRequests(): () => number {

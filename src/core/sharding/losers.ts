@@ -5,7 +5,7 @@
 import type { LogIndex } from '../../model/ids.ts';
 import { endsResize, type Owner } from '../../model/shard-map.ts';
 import { indexOfOwner } from './map-state.ts';
-import type { Plan } from './planner.ts';
+import type { Plan } from './placement/planner.ts';
 import type { Numbering } from './resizing.ts';
 
 /**

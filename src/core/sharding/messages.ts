@@ -5,15 +5,15 @@ import type { FormerOwner, OwnerPair, ReleaseEnd, ShardLayout, ShardMap, SharedS
 import type { LeaseMessage, LeaseRefusalReason } from '../../wire/sharding/lease.ts';
 import type { ShardCommand, WrittenShardCommand } from '../../wire/sharding/map-entry.ts';
 import type { ShardingTiming } from './config.ts';
-import type { FailingApplications } from './failing-applications.ts';
-import type { NodeTraits } from './targets.ts';
-import type { Hold } from './flapping.ts';
+import type { FailingApplications } from './placement/failing-applications.ts';
+import type { NodeTraits } from './placement/targets.ts';
+import type { Hold } from './leases/flapping.ts';
 
 export type { LeaseMessage, LeaseRefusalReason, LeaseRenew } from '../../wire/sharding/lease.ts';
 export type { ShardCommand, ShardCommit, WrittenShardCommand } from '../../wire/sharding/map-entry.ts';
 
-export type { FailingApplications } from './failing-applications.ts';
-export type { Deployment, NodeTraits } from './targets.ts';
+export type { FailingApplications } from './placement/failing-applications.ts';
+export type { Deployment, NodeTraits } from './placement/targets.ts';
 
 export interface PriorLeaseHolder {
   readonly node: NodeId;

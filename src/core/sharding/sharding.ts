@@ -13,7 +13,7 @@
  * - map-state.ts holds the replicated maps.
  * - planner.ts computes the next map from the current one.
  *
- * Start reading at `map-state.ts` and `own-shards.ts`.
+ * Start reading at `map-state.ts` and `served-shards.ts`.
  *
  * The core guarantees that two processes never serve the same shard at the same time (SO-1). `owns(shard)` equals
  * `serving(shard)` as long as `now + max(0, jump - 5 ms) < leaseUntil`, where both clocks are read at the time of the
@@ -37,8 +37,8 @@ import {
   withClusterTiming,
 } from './config.ts';
 import { Coordinator } from './coordinator.ts';
-import { Grants, type HolderReport } from './grants.ts';
-import { HolderLease } from './lease.ts';
+import { Grants, type HolderReport } from './leases/grants.ts';
+import { HolderLease } from './leases/lease.ts';
 import { type MapChange, MapState } from './map-state.ts';
 import type {
   LeaseMessage,
@@ -48,17 +48,17 @@ import type {
   ShardingInput,
   WrittenShardCommand,
 } from './messages.ts';
-import { OwnShards } from './own-shards.ts';
+import { OwnShards } from './served-shards.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from './rules.ts';
 import { changedSettings, type SettingsProblem } from './settings-change.ts';
-import type { Sliced } from './slices.ts';
+import type { Sliced } from './placement/slices.ts';
 import { emptyStats } from './stats.ts';
-import { Strain, type StrainEvidence } from './strain.ts';
+import { Strain, type StrainEvidence } from './leases/strain.ts';
 
-export { countLoads, type Plan, planShards } from './planner.ts';
-export { scatteredOrder } from './shard-order.ts';
+export { countLoads, type Plan, planShards } from './placement/planner.ts';
+export { scatteredOrder } from './placement/shard-order.ts';
 export type { SettingsProblem } from './settings-change.ts';
-export { runSlice, SLICE_PAUSE_MS, type Sliced } from './slices.ts';
+export { runSlice, SLICE_PAUSE_MS, type Sliced } from './placement/slices.ts';
 
 export interface ShardingSelf {
   readonly node: NodeId;

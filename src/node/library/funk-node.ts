@@ -47,7 +47,7 @@ import { OperatorWarnings, processWarningLogger } from './operator-warnings.ts';
 import { hookCalls } from './shard-hooks.ts';
 import { ownerOfKey, checkOwnership, shardOnNode, type ShardReadings, shardReadings } from './shard-api.ts';
 import type { RunnerConfig } from '../own-tags.ts';
-import { Ownerships } from '../ownerships.ts';
+import { Ownerships } from '../ownership/ownerships.ts';
 import { ThreadNode } from '../thread/thread-node.ts';
 
 /** The timeout for closing the key-value store's sessions. Sessions that stay open expire after an hour. */

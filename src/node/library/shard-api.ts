@@ -4,7 +4,7 @@ import type { NodeId, ShardId } from '../../model/ids.ts';
 import { DEFAULT_SHARD_HASH, type ShardKey, type ShardNumbering, shardOfKey } from '../../model/shard-hash.ts';
 import { type Ownership, type ShardHash, type ShardMap, slotOf, standbysOf } from '../../model/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import type { Ownerships } from '../ownerships.ts';
+import type { Ownerships } from '../ownership/ownerships.ts';
 import { NO_MAP_YET, yieldedText } from '../../model/text/no-map-text.ts';
 
 export interface ShardReadings {

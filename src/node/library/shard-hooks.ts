@@ -14,7 +14,7 @@ import {
   type ShardHooks,
   splitBySet,
 } from '../../model/ports/shard-hooks.ts';
-import type { Ownerships } from '../ownerships.ts';
+import type { Ownerships } from '../ownership/ownerships.ts';
 
 /** Returns the reason why a call's signal was aborted. */
 export function hookEndOf(signal: AbortSignal): HookEnd {

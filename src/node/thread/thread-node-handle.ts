@@ -23,7 +23,7 @@ import { checkedInput, type RequestAnswer, type RequestInput, type RequestName }
 import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { SYSTEM_TIMERS } from '../../io/system-timers.ts';
 import type { Timer } from '../../model/ports/timers.ts';
-import { Ownerships, RESUME_CHECK_MS } from '../ownerships.ts';
+import { Ownerships, RESUME_CHECK_MS } from '../ownership/ownerships.ts';
 import { AnswerAssembler } from '../../wire/kv/answer-chunks.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';

@@ -1,7 +1,7 @@
 /** Judges placement by what the user gets: the true demand on each node, compared with the best that is possible. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planShards } from '../../../src/core/sharding/planner.ts';
+import { planShards } from '../../../src/core/sharding/placement/planner.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { selectorId } from '../../../src/model/node-selector.ts';
 import { budget, TEST_SEED } from '../../budget.ts';

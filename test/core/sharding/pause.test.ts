@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Boot } from '../../../src/model/ids.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
-import { planShards } from '../../../src/core/sharding/planner.ts';
+import { planShards } from '../../../src/core/sharding/placement/planner.ts';
 import { node, Rig } from './rig.ts';
 
 const ABC = ['a', 'b', 'c'].map((name): [string, number] => [name, 1]);

@@ -18,7 +18,7 @@ interface Break {
 }
 
 const STEP_TESTS: readonly string[] = [
-  'core/sharding/holder',
+  'core/sharding/leases/holder',
   'core/sharding/leader',
   'core/sharding/moving',
   'core/sharding/cases',
@@ -38,7 +38,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-2',
     mistake: 'a grant of an unknown request counts from its receipt',
     change: {
-      file: 'src/core/sharding/lease.js',
+      file: 'src/core/sharding/leases/lease.js',
       rule: 'this.#open.get(grant.seq);',
       broken: 'this.#open.get(grant.seq) ?? now;',
     },
@@ -56,7 +56,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-3',
     mistake: 'open requests outlive readiness',
     change: {
-      file: 'src/core/sharding/lease.js',
+      file: 'src/core/sharding/leases/lease.js',
       rule: "if (!this.#rules.keepsAtReadiness('openRequests'))",
       broken: 'if (false)',
     },
@@ -65,7 +65,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-4',
     mistake: 'the leader lease goes on when TimeoutNow leaves',
     change: {
-      file: 'src/core/sharding/lease.js',
+      file: 'src/core/sharding/leases/lease.js',
       rule: 'this.#leaderUntil = until;',
       broken: 'this.#leaderUntil = Math.max(this.#leaderUntil, until);',
     },
@@ -73,7 +73,7 @@ const BREAKS: readonly Break[] = [
   {
     id: 'O-5',
     mistake: 'a release after its deadline is acknowledged',
-    change: { file: 'src/core/sharding/own-shards.js', rule: 'if (now > releasing.deadline)', broken: 'if (false)' },
+    change: { file: 'src/core/sharding/served-shards.js', rule: 'if (now > releasing.deadline)', broken: 'if (false)' },
   },
   {
     id: 'O-6',
@@ -88,7 +88,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-7',
     mistake: 'a shard that went and came back counts as never gone',
     change: {
-      file: 'src/core/sharding/own-shards.js',
+      file: 'src/core/sharding/served-shards.js',
       rule: 'const isSame = this.#epochs[shard] === epoch;',
       broken: 'const isSame = this.#epochs[shard] !== 0;',
     },
@@ -97,7 +97,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-8',
     mistake: 'a new leader is asked at the next turn of the timer',
     change: {
-      file: 'src/core/sharding/lease.js',
+      file: 'src/core/sharding/leases/lease.js',
       rule: 'else if (isNew || this.#renewAt === Number.POSITIVE_INFINITY)',
       broken: 'else if (false)',
     },
@@ -111,7 +111,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-10',
     mistake: 'an old copy of a renewal prolongs the wait',
     change: {
-      file: 'src/core/sharding/holders.js',
+      file: 'src/core/sharding/leases/holders.js',
       rule: 'else if (renew.seq <= holder.seq)',
       broken: 'else if (false)',
     },
@@ -119,18 +119,22 @@ const BREAKS: readonly Break[] = [
   {
     id: 'O-11',
     mistake: 'the floor rises when the commit is applied',
-    change: { file: 'src/core/sharding/grants.js', rule: 'if (version > this.#appendedVersion)', broken: 'if (false)' },
+    change: {
+      file: 'src/core/sharding/leases/grants.js',
+      rule: 'if (version > this.#appendedVersion)',
+      broken: 'if (false)',
+    },
   },
   {
     id: 'O-12',
     mistake: 'a loser that is overdue goes on being granted',
-    change: { file: 'src/core/sharding/grants.js', rule: 'this.#leftOut.set(keyOf(pair), pair);', broken: ';' },
+    change: { file: 'src/core/sharding/leases/grants.js', rule: 'this.#leftOut.set(keyOf(pair), pair);', broken: ';' },
   },
   {
     id: 'O-13',
     mistake: 'the newest boot of a name is its holder',
     change: {
-      file: 'src/core/sharding/holders.js',
+      file: 'src/core/sharding/leases/holders.js',
       rule: 'accepted === undefined || accepted.boot === renew.boot;',
       broken: 'true;',
     },
@@ -147,13 +151,13 @@ const BREAKS: readonly Break[] = [
   {
     id: 'O-14',
     mistake: 'the last word of an orderly stop is not heard',
-    change: { file: 'src/core/sharding/grants.js', rule: 'this.#holders.end(release);', broken: ';' },
+    change: { file: 'src/core/sharding/leases/grants.js', rule: 'this.#holders.end(release);', broken: ';' },
   },
   {
     id: 'O-15',
     mistake: 'a predecessor is not waited for although this leader has granted it something',
     change: {
-      file: 'src/core/sharding/grants.js',
+      file: 'src/core/sharding/leases/grants.js',
       rule: ' || this.#holders.find(pair)?.grantedAt !== undefined',
       broken: '',
     },
@@ -162,7 +166,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-15',
     mistake: 'any past leader is not waited for',
     change: {
-      file: 'src/core/sharding/grants.js',
+      file: 'src/core/sharding/leases/grants.js',
       rule: 'const prior = this.#election.priorLeaseHolder',
       broken: 'const prior = { node: this.#election.predecessor, ledAt: 0 }',
     },
@@ -186,7 +190,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-17',
     mistake: 'an acknowledgement counts for every boot of its node',
     change: {
-      file: 'src/core/sharding/holders.js',
+      file: 'src/core/sharding/leases/holders.js',
       rule: 'return holder?.boot === pair.boot ? holder : undefined;',
       broken: 'return holder;',
     },
@@ -195,7 +199,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-18',
     mistake: 'shards of a silent owner are proposed to others',
     change: {
-      file: 'src/core/sharding/grants.js',
+      file: 'src/core/sharding/leases/grants.js',
       rule: "return now > this.#exemptAt(owner) ? 'gone' : 'pinned';",
       broken: "return 'gone';",
     },
@@ -204,7 +208,7 @@ const BREAKS: readonly Break[] = [
     id: 'O-19',
     mistake: 'a predecessor is given no less time than anybody',
     change: {
-      file: 'src/core/sharding/grants.js',
+      file: 'src/core/sharding/leases/grants.js',
       rule: '+ this.#config.predecessorGraceMs',
       broken: '+ this.#config.silentAfterMs',
     },
@@ -256,7 +260,7 @@ const BREAKS: readonly Break[] = [
   {
     id: 'O-32',
     mistake: 'a release is acknowledged for shards that it does not cover',
-    change: { file: 'src/core/sharding/own-shards.js', rule: '&& !isWider', broken: '' },
+    change: { file: 'src/core/sharding/served-shards.js', rule: '&& !isWider', broken: '' },
     tests: ['core/sharding/slow-release'],
   },
 ];

@@ -7,7 +7,7 @@ import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Entity } from '../../../src/entities.ts';
 import { EntityRuntime } from '../../../src/entities/runtime.ts';
-import type { EntityStore } from '../../../src/entities/store.ts';
+import type { EntityStore } from '../../../src/entities/store/store.ts';
 import { decodeValue } from '../../../src/entities/values.ts';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 import { type Entry, impatientOptions, type Operation } from '../entity-history.ts';

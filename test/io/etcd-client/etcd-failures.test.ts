@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { status } from '@grpc/grpc-js';
 import { classifyError } from '../../../src/io/etcd-client/etcd-failures.ts';
-import { EtcdStore } from '../../../src/recipes/etcd-store.ts';
-import { reading } from '../../../src/recipes/store.ts';
+import { EtcdStore } from '../../../src/recipes/store/etcd-store.ts';
+import { reading } from '../../../src/recipes/store/store.ts';
 import { FakeEtcdMember } from '../transport/fake-etcd-member.ts';
 
 const UNIMPLEMENTED = { code: status.UNIMPLEMENTED, details: 'unknown service etcdserverpb.KV' };

@@ -25,7 +25,7 @@ import { placeLog } from '../../../src/io/storage/log-folder.ts';
 import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
 import { readCredentials } from '../../../src/io/tls/credential-file.ts';
 import { bindAny } from '../../../src/io/transport/bind.ts';
-import { createProbe } from '../../../src/node/application-check.ts';
+import { createProbe } from '../../../src/node/ownership/application-check.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
 const root: string = tempDir('systems');

@@ -1,0 +1,138 @@
+/** Carries lines between nodes over TCP. In a secured cluster, it uses TLS with the nodes' certificates. */
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { connect as connectTls, TLSSocket } from 'node:tls';
+import { identityOf } from '../../api/entity-services.ts';
+import { SecureAccept } from '../../io/tls/secure-accept.ts';
+import { SecureConnect } from '../../io/tls/secure-connect.ts';
+import { peerOf } from '../../io/tls/secure-names.ts';
+import { bindAny } from '../../io/transport/bind.ts';
+import type { Endpoint, ServiceEndpoint } from '../../model/endpoint.ts';
+import type { FunkNode } from '../../node/library/funk-node.ts';
+import type { Channel, ChannelListener, EntityNetwork } from '../environment.ts';
+
+const DEFAULT_PORT = 7951;
+const LINE_LENGTH_MAX = 2 * 1024 * 1024;
+/** A caller that leaves this much unread is disconnected. */
+const UNREAD_LENGTH_MAX = 256 * 1024 * 1024;
+const CONNECTIONS_MAX = 8_192;
+const CONNECT_MS = 3_000;
+const HANDSHAKE_MS = 5_000;
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 5_000 } as const;
+
+export class TcpNetwork implements EntityNetwork {
+  readonly #node: FunkNode;
+  readonly #port: number | undefined;
+  readonly #sockets: Set<Socket> = new Set();
+  #server: Server | undefined;
+  #accept: SecureAccept | undefined;
+  #connect: SecureConnect | undefined;
+
+  constructor(node: FunkNode, port: number | undefined) {
+    this.#node = node;
+    this.#port = port;
+  }
+
+  async listen(accept: (channel: Channel) => ChannelListener): Promise<ServiceEndpoint> {
+    const identity = identityOf(this.#node);
+    const serve = (socket: Socket): void => {
+      const { identity: peer, lostAccess } = peerOf(socket, identity);
+      // Plaintext connections get here only while the node allows them.
+      if (socket instanceof TLSSocket && peer?.kind !== 'node') return void this.#track(socket).destroy();
+      // This listener runs before the one that reads the lines.
+      socket.on('data', () => lostAccess?.() !== undefined && socket.destroy());
+      const isLimited = peer?.kind === 'node' && peer.role === 'non-member';
+      this.#read(socket, accept({ ...writer(socket, UNREAD_LENGTH_MAX), isLimited }), () => true);
+      socket.resume();
+    };
+    const acceptPlain = (socket: Socket): void => {
+      socket.setTimeout(HANDSHAKE_MS, () => socket.destroy()).once('data', () => socket.setTimeout(0));
+      serve(socket);
+    };
+    const secure = new SecureAccept({ identity, protocols: [], accept: serve, acceptPlain });
+    const server = createServer(SOCKET_OPTIONS, (socket) => secure.take(this.#track(socket)));
+    this.#accept?.[Symbol.dispose]();
+    this.#accept = secure;
+    this.#server?.close();
+    this.#server = server;
+    server.maxConnections = CONNECTIONS_MAX;
+    // A failure to accept one connection does not affect the others, and its caller retries.
+    server.on('error', () => undefined);
+    // Like Raft, this port is only for other nodes, so it belongs on the same network.
+    const bind = { host: this.#node.config.endpoints.raft.bind.host, port: this.#port ?? DEFAULT_PORT };
+    await bindAny('entities', { bind, isPortSet: this.#port !== undefined }, (at) =>
+      once(server.listen({ ...at, exclusive: true }), 'listening'),
+    );
+    if (this.#server !== server) server.close();
+    return { port: (server.address() as AddressInfo | null)?.port ?? 0 };
+  }
+
+  connect(to: Endpoint, listener: ChannelListener): Channel {
+    this.#connect ??= new SecureConnect(identityOf(this.#node));
+    const tls = this.#connect.options();
+    const socket = tls === undefined ? connect(to) : connectTls({ ...tls, ...to });
+    socket.setNoDelay().setKeepAlive(true, SOCKET_OPTIONS.keepAliveInitialDelay);
+    let isOpen = false;
+    const timer = setTimeout(() => socket.destroy(new Error('the connection timed out')), CONNECT_MS);
+    socket.once('close', () => clearTimeout(timer));
+    socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
+      clearTimeout(timer);
+      isOpen = true;
+    });
+    this.#read(socket, listener, () => isOpen);
+    return writer(socket, Number.POSITIVE_INFINITY);
+  }
+
+  close(): void {
+    this.#server?.close();
+    this.#server = undefined;
+    this.#accept?.[Symbol.dispose]();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #track(socket: Socket): Socket {
+    this.#sockets.add(socket);
+    return socket.on('error', () => undefined).once('close', () => this.#sockets.delete(socket));
+  }
+
+  #read(socket: Socket, listener: ChannelListener, wasOpen: () => boolean): void {
+    let reason = 'the connection was closed';
+    let partial = '';
+    this.#track(socket)
+      .on('error', (error) => {
+        reason = error.message;
+      })
+      .once('close', () => listener.onClose(reason, wasOpen()))
+      .setEncoding('utf8')
+      .on('data', (chunk: string) => {
+        try {
+          const lines = chunk.split('\n');
+          lines[0] = partial + lines[0];
+          partial = lines.pop() as string;
+          if (partial.length > LINE_LENGTH_MAX) throw new Error('a message is too long');
+          for (const line of lines) if (!socket.destroyed) listener.onLine(line);
+        } catch (error) {
+          socket.destroy(error as Error);
+        }
+      });
+  }
+}
+
+/** Returns a channel that sends the lines from one tick in one write. */
+function writer(socket: Socket, unreadLengthMax: number): Channel {
+  let unsent = '';
+  const flush = (): void => {
+    if (socket.writableLength > unreadLengthMax) socket.destroy();
+    if (!socket.destroyed && unsent !== '') socket.write(unsent);
+    unsent = '';
+  };
+  return {
+    send: (line) => {
+      if (unsent === '') process.nextTick(flush);
+      unsent += `${line}\n`;
+      if (unsent.length > LINE_LENGTH_MAX) flush();
+    },
+    flush,
+    close: () => void socket.destroy(),
+  };
+}

@@ -1,0 +1,357 @@
+/** One live entity: it takes calls from its mailbox one at a time, runs them, and saves their changes. */
+import { withoutContext } from '../../io/no-context.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
+import { afterFailure, afterInterruption, NO_ATTEMPTS, nextAttemptAt } from '../alarms/alarm-attempts.ts';
+import { AlarmIds } from '../alarms/alarm-ids.ts';
+import { fingerprint } from '../digest.ts';
+import { type Entity, type EntityClass, invoke } from '../entity.ts';
+import { EntityError } from '../errors.ts';
+import type { Job } from './job.ts';
+import { Mailbox } from './mailbox.ts';
+import {
+  type CallId,
+  classOf,
+  EXPIRED,
+  MOVED,
+  OUT_OF_ORDER,
+  PAYLOAD_BYTES_MAX,
+  type Reply,
+} from '../calls/messages.ts';
+import { MethodRun } from './method-run.ts';
+import { OutputGate } from './output-gate.ts';
+import type { ShardTenure } from '../placement.ts';
+import { findResult, type Receipts, wasBusy, withReceipt } from '../store/receipts.ts';
+import type { EntityRuntime } from '../runtime.ts';
+import { decodeError, encodeError } from '../calls/sent-errors.ts';
+import { checkState, decodeState, encodeState } from '../store/state.ts';
+import { isRefusal } from '../store/store.ts';
+import { FencedError, StoredEntity } from '../store/stored-entity.ts';
+import { encodeValue } from '../values.ts';
+import { findMissingFields } from '../warnings.ts';
+
+type Step = 'activate' | 'call' | 'alarm';
+
+/** An alarm that is set again for the same time, but as a delay, moves by the time that the calculation takes. */
+const ALARM_DRIFT_MS = 10;
+const NO_RESULT: Reply = { kind: 'result', payload: 'null' };
+const DESTROYED: Reply = { kind: 'retry', payload: 'onActivate has destroyed the entity' };
+
+export class Activation {
+  readonly entity: string;
+  /** When the last call ended, on the monotonic clock. */
+  idleSince = 0;
+  /** The mailbox and the gate exist only while there are calls, because most entities are idle. */
+  mailbox: Mailbox | undefined;
+  #gate: OutputGate | undefined;
+  readonly #runtime: EntityRuntime;
+  #stored: StoredEntity | undefined;
+  #instance: Entity | undefined;
+  /** The digest of the state after the last successful method. A copy would double the entity's memory. */
+  #stateDigest = '';
+
+  constructor(runtime: EntityRuntime, entity: string) {
+    this.#runtime = runtime;
+    this.entity = entity;
+  }
+
+  /** The tenure under which the entity was loaded, or undefined if it is not loaded. */
+  get tenure(): ShardTenure | undefined {
+    return this.#stored?.tenure;
+  }
+
+  enqueue(job: Job): void {
+    const onEmpty = (): void => {
+      if (this.#gate?.failure !== undefined) this.unload();
+      this.mailbox = this.#gate = undefined;
+      this.#runtime.host.onIdle(this);
+    };
+    this.mailbox ??= new Mailbox(this.entity, this.#runtime.timers, (next) => this.#handle(next), onEmpty);
+    this.mailbox.add(job);
+  }
+
+  /** The next call loads the entity again. No save may be in flight. */
+  unload(): void {
+    this.#stored = this.#gate = undefined;
+    this.#discardInstance();
+  }
+
+  #discardInstance(): void {
+    const instance = this.#instance;
+    this.#instance = undefined;
+    if (instance === undefined) return;
+    withoutContext(async () => await invoke(instance, 'onDeactivate')).catch((error: unknown) =>
+      this.#runtime.report(error, `onDeactivate of ${this.entity}`),
+    );
+  }
+
+  /** Resolves when the next job may run, which is usually before this one has been saved. It never rejects. */
+  async #handle(job: Job): Promise<void> {
+    const { request } = job;
+    const tenure = job.isOrphan && this.tenure?.mayFinish() ? this.tenure : this.#runtime.placement.tenureFor(request);
+    if ('kind' in tenure) return job.reply(tenure);
+    const { endHold } = job;
+    job.endHold = tenure.ownership.hold();
+    endHold?.();
+    try {
+      const earlier = this.#gate;
+      if (earlier !== undefined && (earlier.isFull || this.tenure !== tenure)) await earlier.settled();
+      if (this.tenure !== tenure || earlier?.failure !== undefined) this.unload();
+      if (job.isOutOfOrder) return job.reply(OUT_OF_ORDER);
+      this.#gate ??= this.#stored === undefined ? await this.#load(job, tenure) : this.#openGate(this.#stored);
+      await (request.kind === 'alarm' ? this.#runAlarm(job, this.#gate) : this.#call(job, this.#gate));
+    } catch (error) {
+      // Errors of the method itself do not get here, and the method has not run.
+      await this.#gate?.settled();
+      if (this.#gate?.failure === undefined) this.#countFailure(error);
+      this.unload();
+      job.reply(isRefusal(error) ? { kind: 'refused', payload: encodeError(error) } : storeFailure(error, 'retry'));
+    }
+  }
+
+  async #load({ request }: Job, tenure: ShardTenure): Promise<OutputGate> {
+    const stored = new StoredEntity(this.#runtime, this.entity, tenure);
+    const state = await stored.load(request.kind === 'delete');
+    // A method whose save has failed does not run again until the store accepts writes.
+    if (request.lastFailure === 'save') await stored.create();
+    this.#stored = stored;
+    this.#runtime.counts.activations += 1;
+    return Object.assign(this.#openGate(stored), { state });
+  }
+
+  #openGate(stored: StoredEntity): OutputGate {
+    return new OutputGate(this.#runtime, stored, this.mailbox as Mailbox, (error) => this.#countFailure(error));
+  }
+
+  #countFailure(error: unknown): void {
+    this.#runtime.counts[error instanceof FencedError ? 'fenced' : 'storeErrors'] += 1;
+  }
+
+  #call(job: Job, gate: OutputGate): Promise<unknown> | undefined {
+    const known = findReply(gate.receipts, job.request);
+    if (known === undefined)
+      return job.request.kind === 'delete' ? this.#delete(job, gate) : this.#run('call', job, gate);
+    this.#runtime.counts.duplicates += 1;
+    // The caller may have missed that nested calls are using the ID.
+    if (wasBusy(gate.receipts, job.request)) job.onNestedCall();
+    this.#reply(job, gate, known);
+    return undefined;
+  }
+
+  /** Runs no application code except `onDeactivate`, so that it works for an entity that cannot activate. */
+  async #delete(job: Job, gate: OutputGate): Promise<void> {
+    if ((await gate.readState()) === '') return this.#reply(job, gate, { kind: 'result', payload: 'false' });
+    gate.receipts = withReceipt(gate.receipts, job.request, 'true', this.#runtime.wall());
+    gate.commit('', undefined);
+    this.#discardInstance();
+    this.#reply(job, gate, { kind: 'result', payload: 'true', isSaved: true });
+  }
+
+  async #runAlarm(job: Job, gate: OutputGate): Promise<void> {
+    const runtime = this.#runtime;
+    await gate.saved();
+    if (!(await this.#isAlarmDue(gate.stored))) return job.reply(NO_RESULT);
+    const { runner } = gate.attempts ?? NO_ATTEMPTS;
+    if (runner !== undefined && runner !== runtime.caller.id) {
+      gate.attempts = afterInterruption(gate.attempts, runtime.wall());
+      gate.save();
+      await gate.saved();
+      runtime.report(new EntityError('FUNK_OUTCOME_UNKNOWN', gate.attempts.error), `the alarm of ${this.entity}`);
+    }
+    const retryAt = nextAttemptAt(runtime, gate.attempts);
+    if (retryAt !== undefined) {
+      runtime.alarms.schedule(this.entity, retryAt);
+      return job.reply(NO_RESULT);
+    }
+    if (runtime.classes.find(classOf(this.entity)) === undefined)
+      return this.#fail(job, gate, this.#cannotRing(`class ${classOf(this.entity)}`));
+    await gate.markAlarm({ ...NO_ATTEMPTS, ...gate.attempts, runner: runtime.caller.id, node: runtime.placement.self });
+    job.round = gate.attempts?.round ?? 0;
+    await this.#run('alarm', job, gate);
+  }
+
+  #cannotRing(missing: string): EntityError {
+    const message = `node ${this.#runtime.placement.self} has no ${missing}, so the alarm is kept until it can run`;
+    return new EntityError('FUNK_UNKNOWN_METHOD', message);
+  }
+
+  /** Also removes the row of a destroyed entity once its receipts have expired. */
+  async #isAlarmDue(stored: StoredEntity): Promise<boolean> {
+    const isDue = stored.dueAt !== undefined && stored.dueAt <= this.#runtime.wall();
+    if (isDue && stored.alarm !== undefined) return true;
+    if (isDue) await stored.remove();
+    else stored.reportDue();
+    // A previous owner can leave an empty row behind after this one has found none. The next load finds it.
+    if (stored.version === 0 || isDue) this.unload();
+    return false;
+  }
+
+  #run(step: Step, job: Job, gate: OutputGate): Promise<unknown> {
+    const Class = this.#runtime.classes.find(classOf(this.entity))?.Class as EntityClass;
+    return this.#instance?.constructor === Class
+      ? this.#step(step, job, gate, Class)
+      : this.#start(step, job, gate, Class);
+  }
+
+  /** Runs a step on a new object. An existing one belongs to a class that a hot reload has replaced. */
+  async #start(step: Step, job: Job, gate: OutputGate, Class: EntityClass): Promise<void> {
+    this.#discardInstance();
+    await gate.readState();
+    if ('onActivate' in Class.prototype) {
+      // The hook is a separate step, so that its changes do not depend on the outcome of the first call.
+      const { alarm } = gate;
+      if (!(await this.#step('activate', job, gate, Class))) return;
+      if (step === 'alarm' && gate.alarm !== alarm) return this.#reply(job, gate, NO_RESULT);
+      if (this.#instance === undefined) return job.reply(DESTROYED);
+    }
+    await this.#step(step, job, gate, Class);
+  }
+
+  /** Runs one method or hook, and passes its changes and its reply to the gate. Resolves with true if it succeeded. */
+  async #step(step: Step, job: Job, gate: OutputGate, Class: EntityClass): Promise<boolean> {
+    // Loading the entity can take long. An alarm is already marked as running, so it ignores its deadline.
+    if (this.#runtime.isClosed || (job.isExpired && job.request.kind === 'call')) {
+      job.reply(this.#runtime.isClosed ? MOVED : EXPIRED);
+      return false;
+    }
+    job.hasRun ||= step === 'call';
+    const callId = step === 'activate' ? undefined : step === 'call' ? job.request : this.#alarmId(job, gate);
+    const run = new MethodRun(this.#runtime, job, gate, callId);
+    const mailbox = this.mailbox as Mailbox;
+    const lateMs = step === 'alarm' ? this.#runtime.wall() - (gate.alarm?.[0] ?? 0) : 0;
+    run.alarmAt = step === 'alarm' ? gate.stored.nextAlarmAt : gate.alarm?.[0];
+    mailbox.current = run;
+    try {
+      const method = step === 'activate' ? 'onActivate' : job.request.method;
+      const outcome = run.execute(method, () => this.#instance ?? this.#instantiate(Class, run));
+      const value = outcome instanceof Promise ? await outcome : outcome;
+      if (step === 'alarm' && !('onAlarm' in (run.instance as Entity))) {
+        this.#fail(job, gate, this.#cannotRing(`method ${classOf(this.entity)}.onAlarm`));
+        return false;
+      }
+      if (run.isPostponed) throw new Error('the method has caught the error of waitFor');
+      const payload = step === 'call' ? encodeValue(value, 'the result', PAYLOAD_BYTES_MAX) : 'null';
+      if (step === 'activate') this.#afterActivate(run);
+      const isSaved = this.#commit(step, run, payload);
+      if (step === 'alarm') gate.afterSave(0, (failure) => failure ?? this.#countAlarm(lateMs));
+      if (step !== 'activate') this.#reply(job, gate, { kind: 'result', payload, isSaved });
+      return true;
+    } catch (error) {
+      if (step === 'activate' || run.isAbandoned || this.#hasChanged()) this.#discardInstance();
+      // The method may have failed because its signal was aborted, which is no reason to fail the call.
+      if (run.isPostponed ? this.#runtime.isClosed : !run.tenure.mayFinish()) job.reply(MOVED);
+      else if (run.isPostponed && gate.failure === undefined) this.#postpone(run);
+      else this.#fail(job, gate, error, job.round + 1, run.isAbandoned);
+      return false;
+    } finally {
+      run.end();
+      mailbox.current = undefined;
+    }
+  }
+
+  #postpone({ job, tenure }: MethodRun): void {
+    // A method with effects keeps its hold, so that it can finish before a move if its caller is gone by then.
+    if (!job.hasEffects || !tenure.isValid()) job.endHold?.();
+    this.mailbox?.postpone(job);
+  }
+
+  #alarmId(job: Job, { stored, alarm }: OutputGate): CallId {
+    stored.alarmIds ??= new AlarmIds(this.#runtime.wall);
+    return stored.alarmIds.take(job, alarm?.[1] ?? 0);
+  }
+
+  /** Loading an entity must not cost it a due alarm, so a later time from `onActivate` applies after that alarm. */
+  #afterActivate(run: MethodRun): void {
+    const [{ gate, isDestroyed }, { warnings, wall }] = [run, this.#runtime];
+    if (!isDestroyed) warnings.checkFields(this.entity, run.instance as Entity, run.missingFields);
+    const [savedAt, wantedAt, now] = [gate.alarm?.[0], isDestroyed ? undefined : run.alarmAt, wall()];
+    if (savedAt === undefined) return;
+    if (savedAt > now) {
+      if (wantedAt !== undefined && wantedAt > savedAt + ALARM_DRIFT_MS)
+        warnings.onAlarmReplaced(this.entity, 'postponed the');
+    } else if (wantedAt === undefined) warnings.onAlarmReplaced(this.entity, 'canceled the due');
+    else {
+      if (wantedAt > Math.ceil(now)) gate.stored.nextAlarmAt = wantedAt;
+      run.alarmAt = savedAt;
+    }
+  }
+
+  #instantiate(Class: EntityClass, run: MethodRun): Entity {
+    const instance = new Class();
+    if (run.gate.state !== '') {
+      const saved = decodeState(run.gate.state as string);
+      run.missingFields = findMissingFields(Reflect.get(instance, 'state'), saved);
+      Reflect.set(instance, 'state', saved);
+      if (!('onActivate' in Class.prototype))
+        this.#runtime.warnings.checkFields(this.entity, instance, run.missingFields);
+    }
+    this.#stateDigest = fingerprint(encodeState(instance));
+    this.#instance = instance;
+    return instance;
+  }
+
+  /** Passes the changes of a successful run to the gate. Returns false if there are none. */
+  #commit(step: Step, run: MethodRun, result: string): boolean {
+    const [{ gate, isDestroyed }, { settings, wall, counts }] = [run, this.#runtime];
+    const state = isDestroyed ? '' : encodeState(run.instance as Entity);
+    const stateDigest = fingerprint(state);
+    const alarmAt = isDestroyed ? undefined : run.alarmAt;
+    const isSameAlarm = step !== 'alarm' && alarmAt === gate.alarm?.[0];
+    if (stateDigest === this.#stateDigest && isSameAlarm) return false;
+    if (!isDestroyed) checkState(run.instance as Entity, state, settings.stateBytesMax);
+    if (step === 'call') gate.receipts = withReceipt(gate.receipts, run.job.receiptId, result, wall());
+    // The clock matters only for a row that has been removed, or that version 0.4.0 has saved.
+    const number = Math.max(gate.stored.alarmNumber + 1, Math.floor(wall()));
+    gate.commit(state, isSameAlarm ? gate.alarm : alarmAt === undefined ? undefined : [alarmAt, number]);
+    gate.afterSave(result.length, (failure) => failure ?? counts.saves++);
+    this.#stateDigest = stateDigest;
+    if (isDestroyed) this.#discardInstance();
+    return true;
+  }
+
+  #hasChanged(): boolean {
+    try {
+      return this.#instance !== undefined && fingerprint(encodeState(this.#instance)) !== this.#stateDigest;
+    } catch {
+      return true; // State that cannot be encoded has certainly changed.
+    }
+  }
+
+  #countAlarm(lateMs: number): void {
+    this.#runtime.counts.alarms += 1;
+    this.#runtime.classes.find(classOf(this.entity))?.alarmLateness.observe(Math.max(0, lateMs) / 1_000);
+  }
+
+  #fail(job: Job, gate: OutputGate, error: unknown, nextRound?: number, isReported = false): void {
+    const payload = encodeError(error);
+    if (job.request.kind === 'alarm') {
+      gate.attempts = afterFailure(gate.attempts, decodeError(payload), nextRound);
+      gate.save();
+    }
+    this.#reply(job, gate, { kind: 'error', payload }, isReported);
+  }
+
+  /** Even a result that changes nothing, or an error, may depend on state that earlier calls have not saved yet. */
+  #reply(job: Job, gate: OutputGate, reply: Reply, isReported = false): void {
+    const hasWritten = reply.isSaved === true || job.hasJournal || job.request.kind === 'alarm';
+    gate.afterSave(0, (failure) => {
+      if (failure === undefined) return job.reply(reply, isReported);
+      const { error } = failure;
+      if (hasWritten && isRefusal(error)) return job.reply({ kind: 'refused', payload: encodeError(error) });
+      job.reply(storeFailure(error, hasWritten ? 'unknown' : 'retry'));
+    });
+  }
+}
+
+function storeFailure(error: unknown, kind: 'retry' | 'unknown'): Reply {
+  if (error instanceof FencedError) return { kind: 'retry', payload: error.message };
+  return { kind, payload: `the store failed: ${errorMessage(error)}` };
+}
+
+function findReply(receipts: Receipts, call: CallId): Reply | undefined {
+  try {
+    const payload = findResult(receipts, call);
+    return payload === undefined ? undefined : { kind: 'result', payload, isSaved: true };
+  } catch (error) {
+    return { kind: 'error', payload: encodeError(error) };
+  }
+}

@@ -1,0 +1,61 @@
+/** Keeps a mistake in one method from killing its process, and a retry from carrying the mistake to the next owner. */
+import { RUNS } from '../entity.ts';
+import { EntityError } from '../errors.ts';
+import type { MethodRun } from './method-run.ts';
+import { encodeError } from '../calls/sent-errors.ts';
+
+/** A promise whose rejection is reported if the method has not handled it by its end. */
+class WatchedPromise<Value> extends Promise<Value> {
+  static override readonly [Symbol.species]: PromiseConstructor = Promise;
+  readonly #run: MethodRun;
+  #isHandled = false;
+
+  constructor(source: Promise<Value>, run: MethodRun) {
+    super((resolve, reject) => void source.then(resolve, reject));
+    this.#run = run;
+    void super.then(undefined, (error: unknown) =>
+      run.afterEnd(() => this.#isHandled || run.runtime.report(error, `a call that ${run.name} did not await`)),
+    );
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: this class is a promise.
+  override then<Fulfilled = Value, Rejected = never>(
+    onFulfilled?: ((value: Value) => Fulfilled | PromiseLike<Fulfilled>) | null,
+    onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
+  ): Promise<Fulfilled | Rejected> {
+    this.#isHandled = true;
+    return new WatchedPromise(super.then(onFulfilled, onRejected), this.#run);
+  }
+}
+
+/** Watches the result of a call if a method has made it. */
+export function watchIfNested<Value>(result: Promise<Value>): Promise<Value> {
+  const run = RUNS.getStore();
+  return run === undefined ? result : new WatchedPromise(result, run);
+}
+
+/** Installs the process-wide listeners, which act only on code that a method has started. */
+export function containCrashes(): void {
+  if (process.listeners('exit').includes(onExit)) return;
+  process.on('uncaughtExceptionMonitor', onUncaught).on('exit', onExit);
+}
+
+/** A monitor runs before the handlers, so it can add one for this error alone. Other errors stay fatal. */
+function onUncaught(error: unknown): void {
+  const run = RUNS.getStore();
+  if (run === undefined || process.listenerCount('uncaughtException') > 0) return;
+  process.once('uncaughtException', () => run.runtime.report(error, `code that ${run.name} started`));
+}
+
+/** Fails the call whose method ends the process, and the calls here that wait for it, so that none is retried. */
+function onExit(code: number): void {
+  const run = RUNS.getStore();
+  if (run === undefined || run.hasEnded) return;
+  const { host, links, placement } = run.runtime;
+  const message = `${run.name} made node ${placement.self} exit with code ${code}, so the call is not retried`;
+  const payload = encodeError(new EntityError('FUNK_OUTCOME_UNKNOWN', message));
+  for (const { current } of host.mailboxes())
+    if (current !== undefined && (current === run || run.job.request.chain.includes(current.id)))
+      current.job.reply({ kind: 'error', payload });
+  links.flushReplies();
+}

@@ -1,0 +1,94 @@
+/**
+ * Encodes an entity's state so that a reload restores it exactly. An object that appears in several places is written
+ * in each of them, which is all that version 0.3.0 reads. A second line then lists the places that share an object.
+ */
+import { isDeepStrictEqual, types } from 'node:util';
+import type { Entity } from '../entity.ts';
+import { EntityError } from '../errors.ts';
+import { PAYLOAD_BYTES_MAX } from '../calls/messages.ts';
+import { decodeValue, encodeValue } from '../values.ts';
+
+export function encodeState(instance: Entity): string {
+  const state: unknown = Reflect.get(instance, 'state');
+  const json = encodeValue(state, 'state', PAYLOAD_BYTES_MAX);
+  const isFlat = !json.includes('{', 1) && !json.includes('[', 1);
+  if (isFlat) return json;
+  const firstPlaces = new Map<object, number>();
+  const shared: [place: number, first: number][] = [];
+  let place = 0;
+  walk(state, (value) => {
+    const first = firstPlaces.get(value);
+    if (first === undefined) firstPlaces.set(value, place++);
+    else shared.push([place++, first]);
+    return first === undefined;
+  });
+  return shared.length === 0 ? json : `${json}\n${JSON.stringify(shared)}`;
+}
+
+export function decodeState(text: string): unknown {
+  const [json, shared] = splitState(text);
+  const state = decodeValue(json);
+  if (shared === undefined) return state;
+  const firstPlaces = new Map(JSON.parse(shared) as [number, number][]);
+  const places: object[] = [];
+  const originals = new Map<unknown, object>();
+  walk(state, (value) => {
+    const original = places[firstPlaces.get(places.length) ?? -1];
+    // They differ if an operator has edited the row.
+    if (original !== undefined && isDeepStrictEqual(value, original)) originals.set(value, original);
+    places.push(value);
+    return original === undefined;
+  });
+  for (const value of places) replaceMembers(value, (member) => originals.get(member) ?? member);
+  return state;
+}
+
+export function splitState(text: string): [json: string, shared: string | undefined] {
+  const at = text.indexOf('\n');
+  return at < 0 ? [text, undefined] : [text.slice(0, at), text.slice(at + 1)];
+}
+
+/** Throws if a changed state is too large, or has properties that its `text` has lost. */
+export function checkState(instance: Entity, text: string, bytesMax: number): void {
+  if (Buffer.byteLength(splitState(text)[0]) > bytesMax)
+    throw new EntityError('FUNK_TOO_LARGE', `the state is larger than stateBytesMax (${bytesMax} bytes)`);
+  walk(Reflect.get(instance, 'state'), (value) => {
+    const lost = findLostProperty(value);
+    if (lost === undefined) return true;
+    const kinds = 'a getter, a symbol key, or an extra property of an array, Map, Set or Date';
+    throw new EntityError(
+      'FUNK_UNSUPPORTED_VALUE',
+      `the state's property ${String(lost)} cannot be saved: it is ${kinds}`,
+    );
+  });
+}
+
+function findLostProperty(value: object): string | symbol | undefined {
+  if (ArrayBuffer.isView(value)) return undefined;
+  if (Array.isArray(value)) return Object.values(value).length > value.length ? Object.keys(value).at(-1) : undefined;
+  if (Symbol.toStringTag in value || 'getTime' in (Object.getPrototypeOf(value) ?? {})) return Object.keys(value)[0];
+  return Reflect.ownKeys(value).find((key) => {
+    const { enumerable, writable } = Object.getOwnPropertyDescriptor(value, key) as PropertyDescriptor;
+    return enumerable === true && (typeof key === 'symbol' || writable === undefined);
+  });
+}
+
+/** Visits the objects in a value in a fixed order. It skips an object's members if `visit` returns false. */
+function walk(value: unknown, visit: (value: object) => boolean): void {
+  if (typeof value !== 'object' || value === null || !visit(value) || ArrayBuffer.isView(value)) return;
+  if (Array.isArray(value)) for (const member of value) walk(member, visit);
+  else if (!(Symbol.iterator in value)) for (const member of Object.values(value)) walk(member, visit);
+  else if (types.isMap(value)) for (const entry of value) for (const member of entry) walk(member, visit);
+  else if (types.isSet(value)) for (const member of value) walk(member, visit);
+}
+
+function replaceMembers(value: object, replace: (member: unknown) => unknown): void {
+  if (value instanceof Map || value instanceof Set) {
+    const entries = [...value.entries()];
+    value.clear();
+    for (const [key, member] of entries)
+      if (value instanceof Map) value.set(replace(key), replace(member));
+      else value.add(replace(member));
+  } else if (!ArrayBuffer.isView(value))
+    for (const [key, member] of Object.entries(value)) Reflect.set(value, key, replace(member));
+}

@@ -1,0 +1,206 @@
+/**
+ * An entity's row in the store, as seen by its owner. This is where fencing happens.
+ *
+ * Every write requires the row to have the version that the writer last saw. An owner *claims* the row before it uses
+ * the state, by rewriting it with its own fencing token. That changes the version, so a write that an earlier owner
+ * still has in flight either precedes the claim or fails. A row with a higher token is claimed only if that token
+ * comes from another cluster, or from a history that a restore has discarded.
+ *
+ * A missing row is claimed only when there is something to save, so reading an unknown key writes nothing.
+ */
+import type { AlarmAttempts } from '../alarms/alarm-attempts.ts';
+import { AlarmIds, type BusyAlarm } from '../alarms/alarm-ids.ts';
+import { EntityError } from '../errors.ts';
+import type { ShardTenure } from '../placement.ts';
+import { CLOCK_SKEW_MS, lastExpiry, type Receipts } from './receipts.ts';
+import type { EntityRuntime } from '../runtime.ts';
+import { splitState } from './state.ts';
+import type { Change, Row } from './store.ts';
+
+/** The number exceeds those of the entity's earlier alarms, because it is the `seq` of the alarm's nested calls. */
+export type Alarm = readonly [at: number, number: number];
+
+export interface Contents {
+  /** The encoded state, or an empty string if the entity has been destroyed or never saved. */
+  readonly state: string;
+  readonly alarm: Alarm | undefined;
+  readonly attempts?: AlarmAttempts | undefined;
+  readonly receipts: Receipts;
+}
+
+/** The part of a row's `meta` that version 0.3.0 ignores, and drops when it saves the row. */
+interface Extras {
+  readonly attempts?: AlarmAttempts | undefined;
+  /** The second line of the encoded state. */
+  readonly shared?: string | undefined;
+  /** The difference between the fencing token that methods see and the row's token. */
+  readonly tokenBase?: number | undefined;
+  /** The number of the last alarm, if none is set. Version 0.4.0 drops this and the following field too. */
+  readonly alarmNumber?: number | undefined;
+  readonly busyAlarms?: readonly BusyAlarm[] | undefined;
+  /** See `StoredEntity.nextAlarmAt`. Versions before 0.6.0 drop it. */
+  readonly nextAlarmAt?: number | undefined;
+}
+
+/** Returns undefined if the row is damaged. */
+export function readMeta(row: Row): (Contents & Extras & { readonly cluster: string }) | undefined {
+  try {
+    const [cluster, alarm, receipts, extras] = JSON.parse(row.meta) as [string, Alarm | null, Receipts, Extras?];
+    // An operator's edit can leave line breaks in the JSON.
+    const json = row.state.replaceAll('\n', ' ');
+    const state = extras?.shared === undefined ? json : `${json}\n${extras.shared}`;
+    return Array.isArray(receipts) ? { ...extras, cluster, alarm: alarm ?? undefined, receipts, state } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Another process has claimed the row, or may do so at any moment. Nothing was saved. */
+export class FencedError extends Error {}
+
+const NO_RECEIPTS: Receipts = [];
+const EMPTY: Contents = { state: '', alarm: undefined, receipts: NO_RECEIPTS };
+
+export class StoredEntity {
+  version = 0;
+  dueAt: number | undefined;
+  alarm: Alarm | undefined;
+  /** The number of the latest alarm, which may have ended or may not be saved yet. */
+  alarmNumber = 0;
+  /** The time that `onActivate` has set while the alarm was due. It takes effect when that alarm runs. */
+  nextAlarmAt: number | undefined;
+  /** This is created on first use, because most entities have no alarm. */
+  alarmIds: AlarmIds | undefined;
+  attempts: AlarmAttempts | undefined;
+  readonly tenure: ShardTenure;
+  readonly #runtime: EntityRuntime;
+  readonly #entity: string;
+  #tokenBase: number;
+  /** Receipts are kept as text, which takes a fraction of the memory. */
+  #receipts = '';
+
+  constructor(runtime: EntityRuntime, entity: string, tenure: ShardTenure) {
+    this.#runtime = runtime;
+    this.#entity = entity;
+    this.tenure = tenure;
+    this.#tokenBase = runtime.admission.tokenBase;
+  }
+
+  get fencingToken(): number {
+    return this.#tokenBase + this.tenure.token;
+  }
+
+  get receipts(): Receipts {
+    return this.#receipts === '' ? NO_RECEIPTS : (JSON.parse(this.#receipts) as Receipts);
+  }
+
+  /** Reads and claims the row. Resolves with the encoded state. */
+  async load(mayBeDamaged: boolean): Promise<string> {
+    const row = await this.#runtime.store.read(this.#entity);
+    this.#checkTenure();
+    if (row === undefined) return '';
+    const meta = readMeta(row);
+    if (meta === undefined && !mayBeDamaged)
+      throw new EntityError('FUNK_STORE_REFUSED', `the row of ${this.#entity} is damaged: repair or delete the entity`);
+    const { token, cluster } = this.tenure;
+    const isAhead = meta?.cluster === cluster ? row.token > token : row.token >= token;
+    if (isAhead && meta?.cluster === cluster) await this.#confirmTenure();
+    this.#tokenBase = Math.max(this.#tokenBase, (meta?.tokenBase ?? 0) + (isAhead ? row.token : 0));
+    this.version = row.version;
+    this.dueAt = row.dueAt;
+    this.alarmNumber = meta?.alarm?.[1] ?? meta?.alarmNumber ?? 0;
+    this.nextAlarmAt = meta?.nextAlarmAt;
+    const isInterrupted = meta?.attempts?.runner !== undefined;
+    if (isInterrupted || meta?.busyAlarms !== undefined)
+      this.alarmIds = new AlarmIds(this.#runtime.wall, meta?.busyAlarms);
+    if (isInterrupted) this.alarmIds?.addInterrupted(this.alarmNumber);
+    const contents = meta ?? { ...EMPTY, state: 'null' };
+    await this.#write(contents);
+    return contents.state;
+  }
+
+  /** Reads the state again, because an idle entity does not keep its text. */
+  async readState(): Promise<string> {
+    const { version } = this;
+    if (version === 0) return '';
+    const row = await this.#runtime.store.read(this.#entity);
+    const meta = row?.version === version ? readMeta(row) : undefined;
+    if (meta === undefined) throw new FencedError('the entity has been written in the meantime');
+    return meta.state;
+  }
+
+  /** Claims a missing row. */
+  async create(): Promise<void> {
+    if (this.version !== 0) return;
+    await this.#write(EMPTY);
+    // The claim preceded the end of the tenure, so the next owner will find the row and claim it in turn.
+    this.#checkTenure();
+  }
+
+  async save(contents: Contents): Promise<void> {
+    if (this.version === 0) await this.create();
+    await this.#write(contents);
+  }
+
+  reportDue(): void {
+    if (this.dueAt !== undefined) this.#runtime.alarms.schedule(this.#entity, this.dueAt);
+  }
+
+  /** Checks the tenure without relying on clocks. A linearizable read makes the node catch up with any newer map. */
+  async #confirmTenure(): Promise<void> {
+    await this.#runtime.clusterStore.read(this.#entity);
+    this.#checkTenure();
+  }
+
+  async remove(): Promise<void> {
+    await this.#change(undefined);
+  }
+
+  async #write({ state: encoded, alarm, attempts, receipts }: Contents): Promise<void> {
+    const [state, shared] = splitState(encoded);
+    const alarmNumber = alarm === undefined ? this.alarmNumber || undefined : undefined;
+    const tokenBase = this.#tokenBase || undefined;
+    const busy = this.alarmIds?.busy() ?? [];
+    const busyAlarms = busy.length > 0 ? busy : undefined;
+    const { nextAlarmAt } = this;
+    const extras = JSON.stringify({
+      attempts,
+      shared,
+      tokenBase,
+      alarmNumber,
+      busyAlarms,
+      nextAlarmAt,
+    } satisfies Extras);
+    const { token, cluster } = this.tenure;
+    const text = JSON.stringify(receipts);
+    const dueAt = alarm?.[0] ?? (state === '' ? this.#removeAt(receipts, busy) : undefined);
+    await this.#change({
+      token,
+      dueAt,
+      state,
+      meta: `["${cluster}",${JSON.stringify(alarm ?? null)},${text},${extras}]`,
+    });
+    this.alarm = alarm;
+    this.attempts = attempts;
+    this.#receipts = text;
+    this.reportDue();
+  }
+
+  /** A row without state is needed until its receipts and alarms expire, and every clock is past its alarm number. */
+  #removeAt(receipts: Receipts, busy: readonly BusyAlarm[]): number {
+    const expiresAt = lastExpiry(receipts) || this.#runtime.wall() + CLOCK_SKEW_MS;
+    return Math.ceil(Math.max(expiresAt, this.alarmNumber + CLOCK_SKEW_MS, ...busy.map(([, until]) => until)));
+  }
+
+  async #change(to: Change['to']): Promise<void> {
+    const from = { version: this.version, dueAt: this.dueAt };
+    const version = await this.#runtime.batcher.write({ entity: this.#entity, from, to });
+    if (version === undefined) throw new FencedError('another process has written the entity');
+    this.version = version;
+    this.dueAt = to?.dueAt;
+  }
+
+  #checkTenure(): void {
+    if (!this.tenure.mayFinish()) throw new FencedError('the shard is moving to another node');
+  }
+}

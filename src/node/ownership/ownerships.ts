@@ -1,0 +1,375 @@
+/**
+ * Tracks the ownerships that the application holds, and notifies it when they end (ownership.md section 9). It
+ * runs in the application's thread. If the node has its own thread, events arrive later than the results of `owns`, so
+ * a signal may be aborted although the shard is served again. The next call to `owns` then returns a new ownership.
+ */
+import { setMaxListeners } from 'node:events';
+import { applicationErrorReporter, callHook } from '../../api/application-errors.ts';
+import type { NodeHandle } from '../../api/node-handle.ts';
+import { timersOf } from '../../api/timers-of.ts';
+import type { LogIndex, ShardId } from '../../model/ids.ts';
+import type { NodeEvent } from '../../model/node-event.ts';
+import {
+  type AcquireCall,
+  HookOverError,
+  OwnershipEndedError,
+  type ReleaseCall,
+  type ShardHooks,
+  type ShardLoss,
+  splitBySet,
+} from '../../model/ports/shard-hooks.ts';
+import type { Timer } from '../../model/ports/timers.ts';
+import {
+  endsResize,
+  holdTimeMs,
+  layoutOf,
+  type Ownership,
+  type ShardLayout,
+  slotCount,
+} from '../../model/shard-map.ts';
+import type { ReportFailure } from '../../model/contained-failures.ts';
+
+/** How long free shards wait for held ones. Each part of a release costs the cluster another shard map. */
+export const PART_INTERVAL_MS = 100;
+/** The interval for checking whether lost shards are served again, where no event reports that. */
+export const RESUME_CHECK_MS = 100;
+
+interface OwnedSlot {
+  readonly shard: ShardId;
+  readonly epoch: LogIndex;
+}
+
+/** The node that serves the shards. */
+export interface OwnershipHost {
+  readonly node: Pick<NodeHandle, 'now' | 'timers'>;
+  /** Returns the epoch under which the node is serving the shard at this moment, if it is. */
+  servedEpoch(slot: ShardId): LogIndex | undefined;
+  isStopping(): boolean;
+  /** Returns the current layout, if the events that report it can be dropped. */
+  layout?(): ShardLayout | undefined;
+  /** Called when the application starts to depend on notifications, by using a signal, a hold or `onLost`. */
+  onWatched?(): void;
+}
+
+/** One ownership. Its signal is created on first use, because most callers only need the epoch. */
+class Tenure {
+  readonly ownership: Ownership;
+  #controller: AbortController | undefined;
+  #ended: OwnershipEndedError | undefined;
+  #holds = 0;
+  #onFree: (() => void) | undefined;
+
+  constructor(shard: ShardId, epoch: LogIndex, onWatched: () => void) {
+    const get = (): AbortSignal => {
+      if (this.#controller === undefined) {
+        this.#controller = new AbortController();
+        // All requests for the shard share this signal.
+        setMaxListeners(0, this.#controller.signal);
+        if (this.#ended === undefined) onWatched();
+        else this.#controller.abort(this.#ended);
+      }
+      return this.#controller.signal;
+    };
+    const hold = (): (() => void) => {
+      onWatched();
+      let isHeld = true;
+      this.#holds += 1;
+      return () => {
+        if (isHeld && --this.#holds === 0) this.#onFree?.();
+        isHeld = false;
+      };
+    };
+    // These are not enumerable, so an ownership can still be compared, logged and cloned as plain data.
+    this.ownership = Object.defineProperties({ shard, epoch }, { signal: { get }, hold: { value: hold } }) as Ownership;
+  }
+
+  get isHeld(): boolean {
+    return this.#ended === undefined && this.#holds > 0;
+  }
+
+  /** Resolves when the last hold or the ownership has ended. Only the latest caller is notified. */
+  async whenFree(): Promise<void> {
+    if (this.#holds > 0 && this.#ended === undefined) {
+      await new Promise<void>((resolve) => {
+        this.#onFree = resolve;
+      });
+    }
+  }
+
+  end(error: OwnershipEndedError): void {
+    this.#ended ??= error;
+    this.#controller?.abort(error);
+    this.#onFree?.();
+  }
+}
+
+/** A call to `onAcquire`, with the number of its shards that the node still has. */
+interface Acquisition {
+  readonly controller: AbortController;
+  left: number;
+  isResolved: boolean;
+}
+
+export class Ownerships {
+  readonly #hooks: ShardHooks;
+  readonly #tenures: Map<ShardId, Tenure> = new Map();
+  /** The tenures in the new numbering during a resize, keyed by their number in it. */
+  readonly #nextTenures: Map<ShardId, Tenure> = new Map();
+  /** The epoch of each slot that has started and has not been released. It is kept only for `onLost` and `onResume`. */
+  readonly #assigned: Map<ShardId, LogIndex> = new Map();
+  /** The lost slots that `onResume` reports if they are served again under the same epoch. */
+  readonly #lost: Map<ShardId, LogIndex> = new Map();
+  readonly #acquisitions: Map<ShardId, Acquisition> = new Map();
+  #layout: ShardLayout = { shardCount: 0 };
+  #resumeCheck: Timer | undefined;
+  readonly #report: ReportFailure = applicationErrorReporter('FunkNode', undefined);
+  #host: OwnershipHost | undefined;
+  #hasLease = false;
+  readonly #onWatched = (): void => this.#host?.onWatched?.();
+
+  constructor(hooks: ShardHooks = {}) {
+    this.#hooks = hooks;
+  }
+
+  attach(host: OwnershipHost): void {
+    this.#host = host;
+    if (this.#reportsLosses) this.#onWatched();
+  }
+
+  get #reportsLosses(): boolean {
+    return (this.#hooks.onLost ?? this.#hooks.onResume) !== undefined;
+  }
+
+  /** Returns true if a resize is in progress, and the slot belongs to the new set. */
+  isInNextSet(slot: number): boolean {
+    return this.#layout.nextShardCount !== undefined && slot >= this.#layout.shardCount;
+  }
+
+  /** Returns the ownership of a shard that the node is serving under `epoch`. */
+  of(shard: ShardId, epoch: LogIndex): Ownership {
+    return this.#findOrStart(this.#tenures, shard, epoch);
+  }
+
+  /** Works like `of`, for a shard in the new numbering during a resize. */
+  ofNext(shard: ShardId, epoch: LogIndex): Ownership {
+    return this.#findOrStart(this.#nextTenures, shard, epoch);
+  }
+
+  onEvent(event: NodeEvent): void {
+    if (event.kind === 'shardsStarted') this.renumber(event.layout);
+    if (event.kind === 'leaseGained') this.onLeaseValid();
+    else if (event.kind === 'leaseLost') this.onLeaseEnded();
+    else if (event.kind === 'shardsStarted') this.#onStarted(event.shards, event.epoch);
+    else if (event.kind === 'shardsReleasing') this.#onReleasing(event.shards, event.epochs);
+    else if (event.kind === 'shardMapChanged') this.renumber(event.map);
+    else if (event.kind === 'eventsForgotten') this.#revalidate();
+    else if (event.kind === 'stopped') this.#onStopped();
+  }
+
+  /** Called when the lease is known to be valid, which the events do not report if it was renewed just in time. */
+  onLeaseValid(): void {
+    this.#hasLease = true;
+    this.#resume();
+  }
+
+  #resume(): void {
+    this.#resumeCheck?.cancel();
+    if (this.#lost.size === 0 || !this.#hasLease) return;
+    const served = listShards(this.#lost).filter(
+      ({ shard, epoch }) =>
+        this.#acquisitions.get(shard)?.isResolved !== false && this.#host?.servedEpoch(shard) === epoch,
+    );
+    for (const { shard, epoch } of served) {
+      this.#lost.delete(shard);
+      this.#assigned.set(shard, epoch);
+    }
+    for (const set of splitBySet(served, this.#layout))
+      callHook(this.#report, 'onResume', () => this.#hooks.onResume?.(set));
+    this.#resumeLater();
+  }
+
+  #resumeLater(): void {
+    this.#resumeCheck?.cancel();
+    if (this.#lost.size === 0) return;
+    this.#resumeCheck = timersOf(this.#host?.node).after(RESUME_CHECK_MS, () => this.#resume());
+    this.#resumeCheck.keepAlive(false);
+  }
+
+  #isIdle(): boolean {
+    return this.#tenures.size + this.#nextTenures.size + this.#assigned.size + this.#lost.size === 0;
+  }
+
+  onLeaseEnded(): void {
+    if (this.#isIdle()) this.#hasLease = false;
+    else this.#endAll(this.#host?.isStopping() === true ? 'stopped' : 'leaseLost');
+  }
+
+  /**
+   * Waits until the holds on a release's shards have ended, or the release is canceled or almost overdue. Meanwhile, it
+   * releases the shards that are free, except those `withState` to hand over (O-33). Resolves with the remaining ones.
+   */
+  async whenFree(call: ReleaseCall, withState: ReadonlySet<ShardId>): Promise<readonly OwnedSlot[]> {
+    const { deadlineMs, signal } = call;
+    const node = this.#host?.node;
+    let rest = call.shards;
+    if (node === undefined || this.#isIdle()) return rest;
+    const giveUpAt = node.now() + holdTimeMs(deadlineMs - node.now());
+    const listHeld = (): Tenure[] => rest.flatMap(({ shard }) => this.#listHeld(shard));
+    const mustWait = (): boolean => !signal.aborted && node.now() < giveUpAt && listHeld().length > 0;
+    const mustStay = ({ shard }: OwnedSlot): boolean => withState.has(shard) || this.#listHeld(shard).length > 0;
+    for (let isFirst = true; mustWait(); isFirst = false) {
+      await new Promise<void>((resolve) => {
+        const finish = (): void => {
+          timer.cancel();
+          signal.removeEventListener('abort', finish);
+          resolve();
+        };
+        const timer = timersOf(node).after(Math.max(1, Math.min(PART_INTERVAL_MS, giveUpAt - node.now())), finish);
+        signal.addEventListener('abort', finish);
+        void Promise.all(listHeld().map((tenure) => tenure.whenFree())).then(finish);
+      });
+      if (!mustWait()) break;
+      const free = rest.filter((shard) => !mustStay(shard));
+      rest = rest.filter(mustStay);
+      this.onReleased(free);
+      if (isFirst || free.length > 0) call.releaseExcept?.(rest.map(({ shard }) => shard));
+    }
+    return rest;
+  }
+
+  #listHeld(slot: ShardId): Tenure[] {
+    const next = this.#nextTenures.get((slot - this.#layout.shardCount) as ShardId);
+    return [this.#tenures.get(slot), next].filter((tenure): tenure is Tenure => tenure?.isHeld === true);
+  }
+
+  /** Ends the ownership of shards that the application has finished releasing. */
+  onReleased(shards: readonly OwnedSlot[]): void {
+    if (!this.#isIdle()) this.#end(shards, new OwnershipEndedError('released'));
+  }
+
+  /** Calls `onAcquire` with a signal that, unlike the call's own, remains in effect after the hook resolves. */
+  async acquire({ shards, epoch, signal }: AcquireCall, hook: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    const acquisition = { controller: new AbortController(), left: shards.length, isResolved: false };
+    for (const { shard } of shards) {
+      this.#acquisitions.set(shard, acquisition);
+      this.#lost.delete(shard);
+      if (this.#reportsLosses) this.#assigned.set(shard, epoch);
+    }
+    const abort = (): void => acquisition.controller.abort(signal.reason);
+    if (signal.aborted) abort();
+    else signal.addEventListener('abort', abort, { once: true });
+    await hook(acquisition.controller.signal);
+    acquisition.isResolved = true;
+    if (this.#hooks.onResume === undefined) return;
+    // Stop the work that the hook has started after the lease was lost, so that `onResume` can start all of it.
+    const lost = shards.filter(({ shard }) => (this.#hasLease ? this.#lost : this.#assigned).get(shard) === epoch);
+    this.#reportLoss(
+      lost.map(({ shard }) => ({ shard, epoch })),
+      'leaseLost',
+    );
+  }
+
+  #findOrStart(tenures: Map<ShardId, Tenure>, shard: ShardId, epoch: LogIndex): Ownership {
+    const known = tenures.get(shard);
+    if (known?.ownership.epoch === epoch) return known.ownership;
+    const tenure = new Tenure(shard, epoch, this.#onWatched);
+    tenures.set(shard, tenure);
+    known?.end(new OwnershipEndedError('moved'));
+    return tenure.ownership;
+  }
+
+  #onStarted(slots: readonly ShardId[], epoch: LogIndex): void {
+    if (this.#reportsLosses) for (const slot of slots) this.#assigned.set(slot, epoch);
+  }
+
+  #onReleasing(slots: readonly ShardId[], epochs: readonly LogIndex[]): void {
+    for (const slot of slots) {
+      const acquisition = this.#acquisitions.get(slot);
+      if (acquisition === undefined) continue;
+      this.#acquisitions.delete(slot);
+      acquisition.left -= 1;
+      if (acquisition.left === 0) acquisition.controller.abort(new HookOverError('lost'));
+    }
+    if (this.#hooks.onRelease !== undefined || this.#isIdle()) return;
+    const shards = slots.map((shard, i) => ({ shard, epoch: epochs[i] as LogIndex }));
+    this.onReleased(shards.filter(({ shard }) => this.#listHeld(shard).length === 0));
+  }
+
+  #end(shards: readonly OwnedSlot[], error: OwnershipEndedError): void {
+    const { shardCount, nextShardCount } = this.#layout;
+    for (const { shard: slot, epoch } of shards) {
+      if (this.#assigned.get(slot) === epoch) this.#assigned.delete(slot);
+      if (this.#lost.get(slot) === epoch) this.#lost.delete(slot);
+      endTenure(this.#tenures, { shard: slot, epoch }, error);
+      if (nextShardCount !== undefined && slot >= shardCount)
+        endTenure(this.#nextTenures, { shard: (slot - shardCount) as ShardId, epoch }, error);
+    }
+  }
+
+  #endAll(reason: ShardLoss['reason']): void {
+    const tenures = [...this.#tenures.values(), ...this.#nextTenures.values()];
+    const hadLease = this.#hasLease;
+    this.#hasLease = false;
+    this.#tenures.clear();
+    this.#nextTenures.clear();
+    const error = new OwnershipEndedError(reason);
+    for (const tenure of tenures) tenure.end(error);
+    if (hadLease) this.#reportLoss(listShards(this.#assigned), reason);
+  }
+
+  #onStopped(): void {
+    this.#endAll('stopped');
+    this.#assigned.clear();
+    this.#lost.clear();
+    this.#resumeCheck?.cancel();
+    const over = new HookOverError('stopped');
+    for (const { controller } of new Set(this.#acquisitions.values())) controller.abort(over);
+    this.#acquisitions.clear();
+  }
+
+  /** Catches up after events were dropped, by comparing what is tracked with what the node is serving. */
+  #revalidate(): void {
+    const tracked = new Map(this.#assigned);
+    for (const [slot, { ownership }] of this.#tenures) tracked.set(slot, ownership.epoch);
+    const lost = listShards(tracked).filter(({ shard, epoch }) => this.#host?.servedEpoch(shard) !== epoch);
+    this.#end(lost, new OwnershipEndedError('moved'));
+    this.#reportLoss(lost, 'moved');
+    this.renumber(this.#host?.layout?.() ?? this.#layout);
+    for (let slot = 0 as ShardId; slot < slotCount(this.#layout); slot++) {
+      const epoch = this.#host?.servedEpoch(slot);
+      if (epoch === undefined) continue;
+      this.#hasLease = true;
+      this.#onStarted([slot], epoch);
+    }
+  }
+
+  #reportLoss(shards: readonly OwnedSlot[], reason: ShardLoss['reason']): void {
+    if (this.#hooks.onResume !== undefined) for (const { shard, epoch } of shards) this.#lost.set(shard, epoch);
+    for (const set of splitBySet(shards, this.#layout))
+      callHook(this.#report, 'onLost', () => this.#hooks.onLost?.({ ...set, reason }));
+    this.#resumeLater();
+  }
+
+  /** Follows a resize. When it ends, the shards have been released or lost, and their slots are used again (O-40). */
+  renumber(layout: ShardLayout): void {
+    const before = this.#layout;
+    this.#layout = layoutOf(layout);
+    if (!endsResize(before, layout)) return;
+    const firstReused = before.shardCount === layout.shardCount ? layout.shardCount : 0;
+    for (const slots of [this.#assigned, this.#lost])
+      for (const slot of slots.keys()) if (slot >= firstReused) slots.delete(slot);
+    for (const tenure of this.#nextTenures.values()) tenure.end(new OwnershipEndedError('moved'));
+    this.#nextTenures.clear();
+  }
+}
+
+function endTenure(tenures: Map<ShardId, Tenure>, { shard, epoch }: OwnedSlot, error: OwnershipEndedError): void {
+  const tenure = tenures.get(shard);
+  if (tenure === undefined || tenure.ownership.epoch > epoch) return;
+  tenures.delete(shard);
+  tenure.end(error);
+}
+
+function listShards(epochs: ReadonlyMap<ShardId, LogIndex>): OwnedSlot[] {
+  return Array.from(epochs, ([shard, epoch]) => ({ shard, epoch }));
+}

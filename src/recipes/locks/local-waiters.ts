@@ -1,0 +1,166 @@
+/**
+ * Decides when it is the turn of each of this process's waiters for one resource. They share one list of the resource's
+ * keys and one watch, so passing the resource on takes no request other than the release.
+ */
+import type { KvEvent, Revision } from '../../model/kv.ts';
+import { LostError, StoreRefusedError } from '../errors.ts';
+import { decodeText, reading, type Store, type StoreWatchOutcome } from '../store/store.ts';
+
+/**
+ * A process whose first waiter is further back than this watches only one key shortly ahead of that waiter. This limits
+ * the number of processes that a release notifies.
+ */
+const NEAR = 8;
+
+export interface LocalWaiter {
+  readonly key: string;
+  readonly token: Revision;
+  /** The prefix of the keys to wait for. */
+  readonly before: string;
+  readonly permits: number;
+  readonly resolve: () => void;
+  readonly reject: (error: unknown) => void;
+  readonly onOutage: ((error: unknown) => void) | undefined;
+}
+
+export class LocalWaiters {
+  readonly #store: Store;
+  readonly #prefix: string;
+  readonly #onEmpty: () => void;
+  /** The waiters, oldest first. */
+  readonly #waiters: LocalWaiter[] = [];
+  /** The create revisions of the keys that were listed and are not known to be deleted, oldest first. */
+  #keys: Map<string, Revision> = new Map();
+  #listedAt: Revision = 0;
+  /** The revision up to which all deletions have been applied to `#keys`. */
+  #revision: Revision = 0;
+  /** The deletions that have arrived while the keys are being listed. */
+  #deletedMeanwhile: KvEvent[] | undefined;
+  #watch: { readonly key: string | undefined; readonly cancel: () => void } | undefined;
+
+  /** The instance must not be used after it has called `onEmpty`. */
+  constructor(store: Store, prefix: string, onEmpty: () => void) {
+    this.#store = store;
+    this.#prefix = prefix;
+    this.#onEmpty = onEmpty;
+  }
+
+  /** Returns a function that removes the waiter. The waiter is never settled synchronously. */
+  add(waiter: LocalWaiter): () => void {
+    this.#waiters.splice(this.#waiters.findLastIndex(({ token }) => token < waiter.token) + 1, 0, waiter);
+    if (this.#waiters[0] === waiter) queueMicrotask(() => this.#advance());
+    return () => {
+      if (this.#remove(waiter)) queueMicrotask(() => this.#advance());
+    };
+  }
+
+  #remove(waiter: LocalWaiter): boolean {
+    const at = this.#waiters.indexOf(waiter);
+    if (at === -1) return false;
+    this.#waiters.splice(at, 1);
+    if (this.#waiters.length === 0) {
+      this.#stopWatching();
+      this.#onEmpty();
+    }
+    return true;
+  }
+
+  #advance(): void {
+    let scan: KeyScan | undefined;
+    for (let first = this.#waiters[0]; first !== undefined; first = this.#waiters[0]) {
+      if (first.token > this.#listedAt) return void this.#list();
+      const exists = this.#keys.get(first.key) === first.token;
+      if (scan?.prefix !== first.before) scan = new KeyScan(this.#keys, first.before);
+      const ahead = scan.olderThan(first.token);
+      // With several permits, any of the keys ahead may be the next to go.
+      if (exists && ahead.length >= first.permits)
+        return this.#watchFor(first.permits === 1 && ahead.length > NEAR ? ahead.at(-NEAR / 2) : undefined);
+      this.#remove(first);
+      if (exists) first.resolve();
+      else first.reject(new LostError('its key was deleted'));
+    }
+  }
+
+  async #list(): Promise<void> {
+    if (this.#deletedMeanwhile !== undefined) return;
+    this.#deletedMeanwhile = [];
+    const newest = this.#waiters.at(-1)?.token ?? 0;
+    try {
+      const oldestFirst = { keysOnly: true, target: 'createRevision', order: 'ascend' } as const;
+      const { kvs, revision } = await this.#store.read(reading({ prefix: this.#prefix }, oldestFirst));
+      if (revision < newest) throw new LostError('the store was restored from a backup');
+      this.#keys = new Map(kvs.map(({ key, createRevision }) => [decodeText(key), createRevision]));
+      this.#listedAt = revision;
+      this.#revision = revision;
+      this.#apply(this.#deletedMeanwhile);
+    } catch (error) {
+      this.#rejectAll(error);
+    }
+    this.#deletedMeanwhile = undefined;
+    this.#advance();
+  }
+
+  /** Watches for the deletion of one key, or of any key. */
+  #watchFor(only: string | undefined): void {
+    if (this.#watch !== undefined && this.#watch.key === only) return;
+    this.#stopWatching();
+    const { key, rangeEnd } = reading(only ?? { prefix: this.#prefix });
+    const request = { key, rangeEnd, startRevision: this.#revision + 1, prevKv: false, without: ['put' as const] };
+    const onOutage = (error: unknown): void => {
+      for (const waiter of this.#waiters) waiter.onOutage?.(error);
+    };
+    const cancel = this.#store.watch(request, (outcome) => this.#onOutcome(outcome, only), onOutage);
+    this.#watch = { key: only, cancel };
+  }
+
+  #onOutcome(outcome: StoreWatchOutcome, only: string | undefined): void {
+    if (outcome.kind === 'ended') this.#rejectAll(new StoreRefusedError(outcome.reason));
+    else if (outcome.kind === 'events' && only === undefined) {
+      for (const event of outcome.events) this.#deletedMeanwhile?.push(event);
+      this.#apply(outcome.events);
+    } else {
+      this.#stopWatching();
+      this.#listedAt = 0;
+    }
+    this.#advance();
+  }
+
+  #apply(deletions: readonly KvEvent[]): void {
+    for (const { kv } of deletions) {
+      // Keys are reused, so an earlier deletion does not refer to the key that was listed.
+      if (kv.modRevision <= this.#listedAt) continue;
+      this.#keys.delete(decodeText(kv.key));
+      this.#revision = kv.modRevision;
+    }
+  }
+
+  #rejectAll(error: unknown): void {
+    for (const waiter of [...this.#waiters]) if (this.#remove(waiter)) waiter.reject(error);
+  }
+
+  #stopWatching(): void {
+    this.#watch?.cancel();
+    this.#watch = undefined;
+  }
+}
+
+/** Collects the keys with a prefix, oldest first. Thousands of waiters that proceed together need only one pass. */
+class KeyScan {
+  readonly prefix: string;
+  readonly #entries: Iterator<[string, Revision], undefined>;
+  readonly #found: string[] = [];
+  #next: [string, Revision] | undefined;
+
+  constructor(keys: ReadonlyMap<string, Revision>, prefix: string) {
+    this.prefix = prefix;
+    this.#entries = keys.entries();
+    this.#next = this.#entries.next().value;
+  }
+
+  /** The token must not be lower than in the previous call. */
+  olderThan(token: Revision): readonly string[] {
+    for (; this.#next !== undefined && this.#next[1] < token; this.#next = this.#entries.next().value)
+      if (this.#next[0].startsWith(this.prefix)) this.#found.push(this.#next[0]);
+    return this.#found;
+  }
+}

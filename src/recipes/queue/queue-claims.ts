@@ -1,0 +1,133 @@
+/** Claims several queue items with one write, and undoes the claims whose items never reach the application. */
+import { compareBytes } from '../../base/bytes.ts';
+import { OutcomeUnknownError } from '../../api/handle-errors.ts';
+import type { KeyValue, Revision, StoreCompare, StoreOperation } from '../../model/kv.ts';
+import type { Context } from '../context.ts';
+import { retryDuringOutage } from '../store/outage-retry.ts';
+import type { Claim } from './queue-delivery.ts';
+import type { Seat } from './queue-isolation.ts';
+import { isLatestClaim, type QueueKeys } from './queue-keys.ts';
+import { claimedLog, finalErrorOf, formatLog, NO_LOG, parseLog, type StoredLog } from './queue-log.ts';
+import type { ListedItem } from './queue-view.ts';
+import type { Session } from '../session.ts';
+import { created, deleting, encodeText, firstIn, getting, putting, unchanged } from '../store/store.ts';
+
+export interface ClaimedItem {
+  readonly item: ListedItem;
+  /** The attempt log that the item is expected to have. */
+  readonly previous: StoredLog;
+  readonly maxAttempts: number;
+  readonly seat: Seat;
+}
+
+export interface ClaimRequest {
+  readonly session: Session;
+  readonly keys: QueueKeys;
+  readonly chosen: readonly ClaimedItem[];
+  /** Further operations to perform in the same write. */
+  readonly also: readonly StoreOperation[];
+  /** Called for each claim that is being undone in the background. */
+  readonly onUndo: (id: string, undoing: Promise<unknown>) => void;
+}
+
+type PlannedClaim = Omit<Claim, 'value' | 'token'>;
+
+/** Reads the items' attempt logs, and stores them in the items. */
+export async function readLogs(context: Context, keys: QueueKeys, items: readonly ListedItem[]): Promise<void> {
+  const logs = await readEach(
+    context,
+    items.map(({ id }) => keys.attempts + id),
+  );
+  for (const [at, item] of items.entries()) {
+    const kv = logs[at];
+    item.log = kv === undefined ? NO_LOG : { kv, log: parseLog(kv) };
+  }
+}
+
+/**
+ * Claims all of the items or none. The attempts are counted immediately, so that an item that crashes its consumers
+ * also reaches the attempt limit. A claim is undefined if its item has been deleted since. The seats of the items that
+ * are not returned are released.
+ */
+export async function claimItems(
+  context: Context,
+  { session, keys, chosen, also, onUndo }: ClaimRequest,
+): Promise<{ readonly revision: Revision; readonly claims: readonly (Claim | undefined)[] } | undefined> {
+  const me = encodeText(context.me);
+  const compares: StoreCompare[] = [];
+  const reads: StoreOperation[] = [];
+  const writes: StoreOperation[] = [];
+  const planned = chosen.map(({ item: { id, createRevision }, previous, maxAttempts, seat }): PlannedClaim => {
+    const [item, taken, logKey] = [
+      encodeText(keys.items + id),
+      encodeText(keys.taken + id),
+      encodeText(keys.attempts + id),
+    ];
+    const finalError = finalErrorOf(previous.log, maxAttempts);
+    const log = finalError === undefined ? claimedLog(previous.log) : previous.log;
+    compares.push(created(taken, 0), created(item, createRevision), unchanged(logKey, previous.kv?.modRevision ?? 0));
+    reads.push(getting(item));
+    writes.push(putting(taken, me, session.lease), putting(logKey, formatLog(log)));
+    return { id, attempt: log.attempts, finalError, log, previous, seat, session };
+  });
+  let claims: readonly (Claim | undefined)[] = [];
+  let token: Revision | undefined;
+  try {
+    const write = { compares, operations: [...reads, ...writes, ...also], subject: keys.all };
+    const { succeeded, revision, results } = await session.write(write);
+    if (!succeeded) return undefined;
+    token = revision;
+    const itemKeys = (): string[] => planned.map(({ id }) => keys.items + id);
+    const stored = results.length > 0 ? results.map(firstIn) : await readEach(context, itemKeys());
+    claims = planned.map((claim, at) => {
+      const value = stored[at]?.value;
+      if (value !== undefined) return { ...claim, value, token: revision };
+      return void session.remove(keys.taken + claim.id, revision);
+    });
+    return { revision, claims };
+  } catch (error) {
+    for (const claim of planned) {
+      if (token !== undefined) onUndo(claim.id, undoClaim(context, keys, { ...claim, token }));
+      else if (error instanceof OutcomeUnknownError) onUndo(claim.id, undoDoubtfulClaim(context, keys, claim));
+    }
+    throw error;
+  } finally {
+    for (const [at, { seat }] of planned.entries()) if (claims[at] === undefined) seat.leave();
+  }
+}
+
+/**
+ * Returns an item to the queue with its previous log, even if the lease has expired, unless another consumer has
+ * claimed it since. Resolves with the revision of the write, or with 0. Never rejects.
+ */
+export async function undoClaim(
+  context: Context,
+  keys: QueueKeys,
+  { id, token, session, previous: { kv } }: Pick<Claim, 'id' | 'token' | 'session' | 'previous'>,
+): Promise<Revision> {
+  const [taken, log] = [keys.taken + id, keys.attempts + id];
+  const operations = [deleting(taken), kv === undefined ? deleting(log) : putting(log, kv.value)];
+  const write = { compares: isLatestClaim(keys, id, token), operations, subject: taken };
+  // If the store rejects the write, the attempt remains counted.
+  const committed = await retryDuringOutage(context, () => context.commit(write)).catch(() => undefined);
+  // The watch reports only the deletion of the claim, which may have expired already.
+  if (committed?.succeeded === true) return session.held() ? committed.revision : 0;
+  await session.remove(taken, token);
+  return 0;
+}
+
+/** Undoes a claim whose response never arrived, if it has taken effect. Never rejects. */
+async function undoDoubtfulClaim(context: Context, keys: QueueKeys, claim: PlannedClaim): Promise<void> {
+  const { id, session, previous } = claim;
+  const read = () => readEach(context, [keys.attempts + id, keys.taken + id]);
+  // If the store rejects the read, the attempt remains counted.
+  const [log, taken] = (await retryDuringOutage(context, read).catch(() => undefined)) ?? [];
+  if (log?.version !== (previous.kv?.version ?? 0) + 1 || compareBytes(log.value, formatLog(claim.log)) !== 0) return;
+  if (taken === undefined || taken.lease === session.lease)
+    await undoClaim(context, keys, { ...claim, token: log.modRevision });
+}
+
+async function readEach({ store }: Context, keys: readonly string[]): Promise<(KeyValue | undefined)[]> {
+  const success = keys.map((key) => getting(key));
+  return (await store.txn({ kind: 'txn', compares: [], success, failure: [] })).results.map(firstIn);
+}

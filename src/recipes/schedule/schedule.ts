@@ -1,0 +1,402 @@
+/** Runs a job on a schedule. Each run takes place in one of the participating processes. */
+import { InvalidArgumentError } from '../../base/arguments.ts';
+import { abortable } from '../../api/abortable.ts';
+import type { Revision } from '../../model/kv.ts';
+import type { Context } from '../context.ts';
+import { CronExpression, type CronTimes } from './cron.ts';
+import { StoreRefusedError, WorkFailedError } from '../errors.ts';
+import { describeError, type ErrorListener, errorReporter } from '../failure-reports.ts';
+import type { Hold, Term } from '../hold.ts';
+import { isNodeStarting, isOutage, pause } from '../store/outage-retry.ts';
+import { delayAfterFailuresMs, type RetryOptions } from '../retry-policy.ts';
+import { formatTime, RunArbiter } from './run-arbiter.ts';
+import { type RunRecord, spanBefore } from './run-record.ts';
+import { type Attempt, type FailedRun, type Outcome, ScheduleKeys, type ScheduleState } from './schedule-keys.ts';
+import { stallReporter } from '../stall-reports.ts';
+import { StopSignal } from '../stop-signal.ts';
+import { reading, type StoreWatchOutcome } from '../store/store.ts';
+import { Timetable } from './timetable.ts';
+import { formatDuration } from '../../model/text/durations.ts';
+
+const STORE_RETRY_MS = 500;
+/** The interval at which a waiting process checks whether its clock has been changed. */
+const CLOCK_CHECK_MS = 1_000;
+/**
+ * Without `catchUp`, a run that cannot start within this time is skipped. Time spent waiting for the previous run does
+ * not count.
+ */
+const LATE_MS_MAX = 3_600_000;
+const MISSED_MAX = 1_000;
+const EARLIER_TERMS_MAX = 100;
+const CATCH_UP_ATTEMPTS = 5;
+
+export interface Run extends Term {
+  /** The scheduled time. The run may start later. */
+  readonly at: Date;
+  /**
+   * The scheduled times since the last completed run that were skipped, failed or were aborted. At most the first 1,000
+   * are listed.
+   */
+  readonly missed: readonly Date[];
+  /** The attempt number, which is 1 for the first attempt at this scheduled time. */
+  readonly attempt: number;
+}
+
+export type ScheduledJob = (run: Run) => Promise<void> | void;
+
+/**
+ * Options for a schedule. `maxAttempts` defaults to 5 with `catchUp`, and to 1 without it. Retries stop when the next
+ * scheduled time arrives.
+ */
+export interface ScheduleOptions extends RetryOptions {
+  /**
+   * If true, the most recently missed run is started immediately, and a run that failed or was aborted is retried.
+   * Default: false.
+   */
+  readonly catchUp?: boolean;
+  /** The IANA time zone for a cron expression, such as `Europe/Berlin`. Default: UTC. */
+  readonly timezone?: string;
+  /**
+   * Receives errors that the job throws, any `WorkFailedError` or `ClockSkewError`, and the reason why the store is
+   * unreachable or rejects requests, at most once a minute. Default: errors are emitted as process warnings.
+   */
+  readonly onError?: (error: unknown) => void;
+}
+
+export interface ScheduleDefinition {
+  readonly name: string;
+  readonly times: string | CronTimes;
+  readonly job: ScheduledJob;
+}
+
+export class Schedule implements AsyncDisposable {
+  readonly name: string;
+  readonly #context: Context;
+  readonly #keys: ScheduleKeys;
+  readonly #times: Timetable;
+  readonly #job: ScheduledJob;
+  readonly #options: ScheduleOptions;
+  readonly #maxAttempts: number;
+  readonly #report: ErrorListener;
+  readonly #reportStall: ErrorListener;
+  readonly #arbiter: RunArbiter;
+  readonly #stopped: AbortController = new AbortController();
+  readonly #done: Promise<void>;
+  /**
+   * Scheduled times up to this one are not due in this process, because they passed before the schedule started or have
+   * already been handled.
+   */
+  #handledUpTo: number;
+  /** The time at which this process started the schedule or last detected a clock jump. */
+  #steadySince: number;
+  /** The time at which this process last finished waiting for a run to end. */
+  #busyUntil = Number.NEGATIVE_INFINITY;
+  /** The latest run's term, and earlier ones that have left work behind which listens to their signal. */
+  #terms: JobTerm[] = [];
+
+  constructor(context: Context, { name, times, job }: ScheduleDefinition, options: ScheduleOptions = {}) {
+    if ('timeZone' in options)
+      throw new InvalidArgumentError('options.timeZone is not an option: use options.timezone');
+    if (typeof times !== 'string' && options.timezone !== undefined)
+      throw new InvalidArgumentError('options.timezone requires a cron expression string');
+    this.name = name;
+    this.#context = context;
+    this.#keys = new ScheduleKeys(context, name);
+    this.#times = new Timetable(typeof times === 'string' ? new CronExpression(times, options.timezone) : times);
+    this.#job = job;
+    this.#options = options;
+    this.#maxAttempts = options.maxAttempts ?? (options.catchUp === true ? CATCH_UP_ATTEMPTS : 1);
+    this.#report = errorReporter(`schedule ${name}`, options.onError);
+    this.#reportStall = stallReporter(context, `schedule ${name}`, options.onError);
+    this.#arbiter = new RunArbiter(context, this.#report);
+    this.#handledUpTo = context.clocks.wall();
+    this.#steadySince = this.#handledUpTo;
+    this.#done = this.#run();
+  }
+
+  /**
+   * Returns the scheduled runs whose latest attempt failed or was aborted, in any process. It returns at most the 100
+   * most recent ones, oldest first.
+   */
+  failed(): Promise<FailedRun[]> {
+    return this.#keys.failed();
+  }
+
+  /**
+   * Stops scheduling runs in this process. If a run is in progress, this aborts its `signal` and resolves when the run
+   * has finished.
+   */
+  async stop(): Promise<void> {
+    this.#stopped.abort();
+    await this.#done;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+
+  get #isOver(): boolean {
+    return this.#stopped.signal.aborted || this.#context.closed.aborted;
+  }
+
+  async #run(): Promise<void> {
+    for (let errors = 0; !this.#isOver; ) {
+      try {
+        // Make the read abortable, so that `stop` does not wait for an unreachable store.
+        const state = await abortable<ScheduleState>(this.#stopped.signal, (resolve, reject) => {
+          this.#keys.read().then(resolve, reject);
+          return () => undefined;
+        });
+        if ((await this.#advance(state)) === 'exhausted') return;
+        errors = 0;
+      } catch (error) {
+        if (this.#isOver) return;
+        if (!isOutage(error)) errors += 1;
+        if (!isNodeStarting(error, errors)) this.#reportStall(error);
+        await this.#sleep(Math.max(STORE_RETRY_MS, delayAfterFailuresMs(errors, { retryDelayMs: STORE_RETRY_MS })));
+      }
+    }
+  }
+
+  /** Performs the next action that the state requires, or waits until an action may be due. */
+  async #advance(state: ScheduleState): Promise<'exhausted' | void> {
+    const { record, requested } = state;
+    const { clocks, processes } = this.#context;
+    this.#handleClockJump();
+    const now = clocks.wall();
+    this.#arbiter.observe(record, state.recordRevision, now);
+    // If the run's process was on this machine and has exited, there is no need to wait for its lease to expire.
+    const isOrphaned = (): boolean => record?.state === 'begun' && processes?.hasEnded(record.process) === true;
+    if (state.runningToken !== 0 && !isOrphaned()) {
+      await this.#wait(state.revision, Number.POSITIVE_INFINITY, isOrphaned);
+      this.#busyUntil = clocks.wall();
+      return;
+    }
+    if (record?.state === 'begun') {
+      const why = `${record.by || 'its process'} died or lost its lease`;
+      if (await this.#keys.markAborted(state, record, why)) this.#reportFailure(record, why);
+      return;
+    }
+    if (record === undefined && state.since === undefined && this.#options.catchUp === true)
+      return await this.#keys.register(state, this.#handledUpTo);
+    const due = await this.#findDue(state, now);
+    if (due !== undefined) return await this.#start(state, due);
+    const retryInMs = record === undefined ? Number.POSITIVE_INFINITY : this.#untilRetry(record, now);
+    if (record !== undefined && retryInMs <= 0) return await this.#work(await this.#keys.claimAgain(state, record));
+    if (requested !== undefined) return await this.#work(await this.#keys.claimRequested(state, requested));
+    const until = Math.min(this.#times.next(Math.max(now, this.#handledUpTo)), now + retryInMs);
+    if (until === Number.POSITIVE_INFINITY) return 'exhausted';
+    const abandonedInMs = record === undefined ? 0 : this.#arbiter.untilAbandonedMs(this.#periodAfter(record));
+    await this.#wait(state.revision, abandonedInMs > 0 ? Math.min(until, now + abandonedInMs) : until);
+  }
+
+  /** Returns the scheduled time that this process should run now, if there is one. */
+  async #findDue({ record, since }: ScheduleState, now: number): Promise<number | undefined> {
+    const awaited = this.#times.newest(this.#handledUpTo, now);
+    if (record === undefined)
+      return awaited ?? (this.#options.catchUp === true ? this.#times.newest(since ?? now, now) : undefined);
+    const ranUpTo = this.#options.catchUp === true ? spanBefore(record.history, now)?.[1] : undefined;
+    const at = awaited ?? (ranUpTo === undefined ? undefined : this.#times.newest(ranUpTo, now));
+    if (at === undefined) return undefined;
+    const periodMs = this.#periodAfter(record);
+    const isSuccessor = at === awaited && at === record.at + periodMs;
+    return (await this.#arbiter.mayStart(record, { at, now, isSuccessor, periodMs })) ? at : undefined;
+  }
+
+  #periodAfter({ at }: RunRecord): number {
+    return this.#times.next(at) - at;
+  }
+
+  /** Returns the time until the record's run is retried, or Infinity if it will not be. */
+  #untilRetry({ at, state, failures }: RunRecord, now: number): number {
+    const mayRepeat = (this.#options.catchUp === true || this.#maxAttempts > 1) && failures < this.#maxAttempts;
+    const isCurrent = at <= now && this.#times.next(at) > now;
+    if (state === 'done' || !mayRepeat || !isCurrent) return Number.POSITIVE_INFINITY;
+    return delayAfterFailuresMs(failures, this.#options) - this.#arbiter.unchangedMs;
+  }
+
+  async #start(state: ScheduleState, at: number): Promise<void> {
+    const lateMs = this.#context.clocks.wall() - Math.max(at, this.#busyUntil);
+    if (this.#options.catchUp !== true && lateMs > LATE_MS_MAX) {
+      this.#handledUpTo = at;
+      const late = `it would have started ${formatDuration(lateMs)} late`;
+      return this.#report(new WorkFailedError(`${this.#describe(at)} was skipped: ${late}`));
+    }
+    const before = spanBefore(state.record?.history ?? [], at)?.[1];
+    const joinsFrom = before !== undefined && this.#times.next(before) === at ? before : this.#steadySince;
+    const attempt = await this.#keys.claim(state, at, joinsFrom);
+    if (attempt !== undefined) this.#handledUpTo = Math.max(this.#handledUpTo, at);
+    await this.#work(attempt);
+  }
+
+  async #work(attempt: Attempt | undefined): Promise<void> {
+    if (attempt === undefined) return;
+    const calling = this.#callJob(attempt);
+    try {
+      // Without a recorded outcome, other processes would conclude that this one died.
+      await this.#context.delayClose(this.#awaitOutcome(attempt, calling).then((one) => this.#finish(attempt, one)));
+    } finally {
+      await calling;
+      await attempt.hold.release();
+      this.#busyUntil = this.#context.clocks.wall();
+    }
+  }
+
+  /**
+   * Waits for the job's outcome. Closing the `Coordination` does not wait for the job, but it allows one round trip to
+   * the store, so that a job that is about to return can finish.
+   */
+  async #awaitOutcome({ record }: Attempt, calling: Promise<Outcome>): Promise<Outcome> {
+    const { closed } = this.#context;
+    try {
+      return await abortable<Outcome>(closed, (resolve, reject) => {
+        calling.then(resolve, reject);
+        return () => undefined;
+      });
+    } catch (error) {
+      if (!closed.aborted) throw error;
+      await this.#keys.read();
+      return await Promise.race([calling, Promise.resolve(stoppedBy(record))]);
+    }
+  }
+
+  async #callJob({ hold, record, isRequested }: Attempt): Promise<Outcome> {
+    const kept = this.#terms.filter(({ hasListeners }) => hasListeners).slice(-EARLIER_TERMS_MAX);
+    for (const earlier of this.#terms) if (!kept.includes(earlier)) earlier.detach();
+    const term = new JobTerm(hold, this.#stopped.signal);
+    this.#terms = [...kept, term];
+    try {
+      const missed = this.#times.between(record.missedAfter, record.at, MISSED_MAX);
+      await this.#job(term.addTo({ at: new Date(record.at), missed, attempt: record.attempt }));
+      if (!term.mayHaveEndedEarly) return { state: 'done' };
+    } catch (error) {
+      // Once its signal has been aborted, a job may throw anything.
+      if (!term.isAborted) {
+        this.#report(error);
+        const isLast = !isRequested && this.#maxAttempts > 1 && record.failures + 1 >= this.#maxAttempts;
+        if (isLast) this.#reportFailure(record, describeError(error));
+        return { state: 'failed', error: describeError(error), isFailure: true };
+      }
+    }
+    if (this.#isOver) return stoppedBy(record);
+    const error = describeError(hold.signal.reason);
+    this.#reportFailure(record, error);
+    return { state: 'aborted', error, isFailure: true };
+  }
+
+  /** Records the outcome, retrying during an outage so that a completed run is not mistaken for an aborted one. */
+  async #finish(attempt: Attempt, outcome: Outcome): Promise<void> {
+    while (!this.#context.isDisconnected) {
+      try {
+        return await this.#keys.finish(attempt, outcome);
+      } catch (error) {
+        if (!isOutage(error) || this.#isOver) throw error;
+        this.#reportStall(error);
+        await this.#sleep(STORE_RETRY_MS);
+      }
+    }
+  }
+
+  #reportFailure({ at, attempt, failures }: RunRecord, why: string): void {
+    const verdict = failures + 1 >= this.#maxAttempts ? 'was abandoned after' : 'was aborted during';
+    this.#report(new WorkFailedError(`${this.#describe(at)} ${verdict} attempt ${attempt}: ${why}`));
+  }
+
+  #describe(at: number): string {
+    return `the run of ${this.name} at ${formatTime(at)}`;
+  }
+
+  #handleClockJump(): boolean {
+    if (!this.#arbiter.detectClockJump()) return false;
+    this.#steadySince = this.#context.clocks.wall();
+    this.#handledUpTo = Math.min(this.#handledUpTo, this.#steadySince);
+    return true;
+  }
+
+  /**
+   * Waits until the time `until`, a change to the schedule's keys after `revision`, or a clock jump. It also polls
+   * `isDone`, and stops waiting when that returns true.
+   */
+  async #wait(revision: Revision, until: number, isDone?: () => boolean): Promise<void> {
+    const { store, clocks, closed } = this.#context;
+    const woken = new AbortController();
+    const wake = (): void => woken.abort();
+    let refusal: string | undefined;
+    const { key, rangeEnd } = reading({ prefix: this.#keys.prefix });
+    const onOutcome = (outcome: StoreWatchOutcome): void => {
+      if (outcome.kind === 'ended') refusal = outcome.reason;
+      wake();
+    };
+    const request = { key, rangeEnd, startRevision: revision + 1, prevKv: false };
+    const unwatch = store.watch(request, onOutcome, this.#reportStall);
+    this.#stopped.signal.addEventListener('abort', wake);
+    while (
+      !woken.signal.aborted &&
+      !this.#isOver &&
+      !this.#handleClockJump() &&
+      clocks.wall() < until &&
+      isDone?.() !== true
+    )
+      await this.#sleep(Math.min(until - clocks.wall(), CLOCK_CHECK_MS), woken.signal);
+    this.#stopped.signal.removeEventListener('abort', wake);
+    unwatch();
+    if (refusal !== undefined && !closed.aborted) throw new StoreRefusedError(refusal);
+  }
+
+  async #sleep(ms: number, signal: AbortSignal = this.#stopped.signal): Promise<void> {
+    // An abort only ends the sleep early, and is not an error.
+    await pause(this.#context, ms, signal).catch(() => undefined);
+  }
+}
+
+function stoppedBy({ by }: RunRecord): Outcome {
+  return { state: 'aborted', error: `${by} stopped the schedule`, isFailure: false };
+}
+
+/** Tracks a job's `Term`, and whether the job was interrupted. */
+class JobTerm {
+  /** Keeps the signal from being aborted later, so that it can be garbage collected. */
+  readonly detach: () => void;
+  readonly #hold: Hold;
+  readonly #stop: StopSignal = new StopSignal({ detectsUse: true });
+  #hasCalledHeld = false;
+
+  /** The job's signal is aborted when the hold is lost, or when `stopped` is aborted. */
+  constructor(hold: Hold, stopped: AbortSignal) {
+    this.#hold = hold;
+    this.detach = this.#stop.follow([hold.signal, stopped]);
+  }
+
+  get hasListeners(): boolean {
+    return this.#stop.hasListeners;
+  }
+
+  get isAborted(): boolean {
+    return this.#stop.reason !== undefined;
+  }
+
+  /**
+   * Whether the job may have returned early because it was aborted. A job that honors its signal may return normally
+   * with its work half done, so its result is discarded after an abort. This does not apply to a job that has never
+   * used `signal` or `held`.
+   */
+  get mayHaveEndedEarly(): boolean {
+    return (this.#hasCalledHeld || this.#stop.isUsed) && this.isAborted;
+  }
+
+  /** Adds the properties of a {@link Term} to the job's argument. */
+  addTo<Fields extends object>(fields: Fields): Fields & Term {
+    const stop = this.#stop;
+    return {
+      ...fields,
+      token: this.#hold.token,
+      get signal(): AbortSignal {
+        return stop.signal;
+      },
+      held: () => {
+        this.#hasCalledHeld = true;
+        return !this.isAborted && this.#hold.held();
+      },
+    };
+  }
+}

@@ -1,0 +1,398 @@
+/**
+ * Sends requests to the endpoints of an etcd-compatible store. It fails over when an endpoint does not respond, retries
+ * when all of them fail, and authenticates with a user name and password if necessary.
+ */
+import type * as grpc from '@grpc/grpc-js';
+import { backoffMs } from '../../base/backoff.ts';
+import { UnreachableError } from '../../client/client-errors.ts';
+import { OutcomeUnknownError } from '../../api/handle-errors.ts';
+import { fetchPresentedNode } from '../../io/tls/presented-authority.ts';
+import { PORT_NAMES, portKindAt } from '../../io/transport/port-kind.ts';
+import { authorityOf, type EtcdConnection } from '../../io/etcd-client/etcd-connection.ts';
+import { type EtcdMember, EtcdMembers } from '../../io/etcd-client/etcd-members.ts';
+import { type EtcdFailure, OLD_TOKEN } from '../../io/etcd-client/etcd-failures.ts';
+import { identifyEtcd } from '../../io/etcd-client/etcd-identity.ts';
+import {
+  type CallResult,
+  callEtcd,
+  type EtcdPath,
+  type RequestFor,
+  type ResponseFor,
+  RPC,
+} from '../../io/etcd-client/etcd-rpc.ts';
+import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
+import { StoreRefusedError } from '../errors.ts';
+import { type Attempt, EtcdProgress, type TimedCall } from './etcd-progress.ts';
+import type { ResolvedSource } from './source.ts';
+import { encodeText, type Silence } from './store.ts';
+import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
+
+/** Another endpoint is tried when an attempt has made no progress for this long. */
+const HEDGE_MS = 500;
+/** An attempt is canceled after this long without progress. The next one gets twice as long. */
+const STALL_MS = 3_000;
+const HEDGES_BURST = 16;
+/** Beyond the budget, a retry waits for the longest back-off. */
+const RETRIES_BURST = 256;
+const TIMED_OUT: EtcdFailure = { kind: 'failed', reason: 'the attempt timed out', isRefused: false, isDoubtful: true };
+const BACKOFF_MS = 50;
+const BACKOFF_MS_MAX = 1_000;
+const TLS_PROBE_MS = 2_000;
+const TLS_PROBE_EVERY_MS = 10_000;
+
+export interface EtcdCallOptions {
+  /** How long the request is retried while it makes no progress. */
+  readonly limitMs: number;
+  /** The size of the request, unless it is negligible. */
+  readonly bytes?: number;
+  /** One of the request's keys. It is read to check the endpoint during a long upload. */
+  readonly key?: string;
+  /** An `urgent` request is always hedged, and never waits behind others. An `upload` must not delay others. */
+  readonly traffic?: 'urgent' | 'upload' | undefined;
+  /**
+   * Whether the request is a write. If an attempt goes unanswered, a later rejection does not prove that the write had
+   * no effect.
+   */
+  readonly isWrite?: boolean;
+}
+
+export interface Answered<Response> {
+  readonly response: Response;
+  /** Whether an earlier attempt went unanswered. */
+  readonly isRepeated: boolean;
+  /** Whether the request was delayed because all endpoints were temporarily unresponsive. */
+  readonly wasDelayed: boolean;
+}
+
+interface PendingCall<Path extends EtcdPath> extends TimedCall {
+  readonly path: Path;
+  readonly request: RequestFor<Path>;
+  readonly traffic: EtcdCallOptions['traffic'];
+  /** The number of attempts that took effect or may have taken effect. */
+  doubtful: number;
+}
+
+interface OpenConnection {
+  members: EtcdMembers;
+  readonly tls: StoreTls;
+  /** The credentials that `members` use to connect. */
+  credentials: grpc.ChannelCredentials;
+  address: ResolvedSource;
+}
+
+export class EtcdCalls {
+  readonly #find: () => ResolvedSource;
+  readonly #onMoved: () => void;
+  readonly #onReplaced: () => void;
+  readonly #progress: EtcdProgress = new EtcdProgress();
+  readonly #hedges: RetryBudget = new RetryBudget(HEDGES_BURST);
+  readonly #retries: RetryBudget = new RetryBudget(RETRIES_BURST);
+  #opening: Promise<OpenConnection> | undefined;
+  #loggingIn: Promise<EtcdFailure | undefined> | undefined;
+  /** The latest check for an endpoint that requires TLS, which all failing calls share. */
+  #advice: { readonly text: Promise<string>; readonly at: number } | undefined;
+  #adviceText = '';
+  /** What the endpoints are, if they do not serve the etcd API. */
+  #portAdvice: Promise<string> | undefined;
+  #isProbing = false;
+  #token: string | undefined;
+  #hasResponded = false;
+  #isClosed = false;
+
+  /**
+   * `find` resolves the store's address. It is called on the first request, and again on the next request if it throws.
+   * `onMoved` is called when the client switches to a different endpoint, and `onReplaced` when it follows its
+   * endpoints to another cluster.
+   */
+  constructor(find: () => ResolvedSource, onMoved: () => void, onReplaced: () => void) {
+    this.#onReplaced = onReplaced;
+    this.#find = find;
+    this.#onMoved = onMoved;
+  }
+
+  async ask<Path extends EtcdPath>(
+    path: Path,
+    request: RequestFor<Path>,
+    { limitMs, bytes = 0, key, traffic, isWrite = false }: EtcdCallOptions,
+  ): Promise<Answered<ResponseFor<Path>>> {
+    const until = performance.now() + limitMs;
+    this.#progress.startCall();
+    try {
+      // Only the first attempt is checked, so that probes that a congested link loses cannot keep restarting an upload.
+      const onSilentUpload = (): void => {
+        if (key !== undefined && call.doubtful === 1) void this.#probe(key);
+      };
+      const call = { path, request, traffic, bytes, limitMs, until, stallMsMax: STALL_MS, doubtful: 0, onSilentUpload };
+      return await this.#retry(call, isWrite);
+    } finally {
+      this.#progress.endCall();
+    }
+  }
+
+  get silence(): Silence {
+    const { ms, reason } = this.#progress.silence;
+    return { ms, reason: reason === undefined || this.#hasResponded ? reason : reason + this.#adviceText };
+  }
+
+  /** Returns the endpoint that is currently in use. */
+  async member(): Promise<EtcdMember> {
+    return (await this.#open()).members.current;
+  }
+
+  get token(): string | undefined {
+    return this.#token;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    const close = ({ members, tls }: OpenConnection): void => {
+      members[Symbol.dispose]();
+      tls.close();
+    };
+    // If opening failed, there is nothing to close.
+    this.#opening?.then(close, () => undefined);
+  }
+
+  async #retry<Path extends EtcdPath>(call: PendingCall<Path>, isWrite: boolean): Promise<Answered<ResponseFor<Path>>> {
+    for (let retries = 0; ; retries++) {
+      const { address } = await this.#open();
+      const answer = (await this.#logIn(address, call)) ?? (await this.#attemptOnce(call));
+      if (answer.kind === 'answer')
+        return { response: answer.response, isRepeated: call.doubtful > 1, wasDelayed: retries > 0 };
+      if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
+      else if (answer.isRefused && isWrite && call.doubtful > 0)
+        throw new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${answer.reason}`);
+      else if (answer.isRefused && answer.isUnsupported) {
+        this.#portAdvice ??= advisePort(address);
+        throw new StoreRefusedError((await this.#portAdvice) + answer.reason);
+      } else if (answer.isRefused) throw new StoreRefusedError(answer.reason);
+      await this.#followNode();
+      if (answer.reason.includes(TIMED_OUT.reason)) call.stallMsMax *= 2;
+      const isInBudget = call.traffic === 'urgent' || this.#retries.spend();
+      const pauseMs = isInBudget ? backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX) : BACKOFF_MS_MAX;
+      const advice = !this.#hasResponded && !this.#isClosed ? this.#adviseTls(address, answer.reason) : '';
+      if (this.#isClosed || performance.now() + pauseMs >= call.until) {
+        const why = `no response: ${answer.reason}${await advice}`;
+        throw isWrite && call.doubtful > 0 ? new OutcomeUnknownError(why) : new UnreachableError(why);
+      }
+      await new Promise((resolve) => {
+        setTimeout(resolve, pauseMs);
+      });
+    }
+  }
+
+  /**
+   * Distinguishes a frozen endpoint from a slow link, which delays all endpoints. If another endpoint responds to this
+   * read first, the client switches to it, and the uploads follow.
+   */
+  async #probe(key: string): Promise<void> {
+    if (this.#isProbing) return;
+    this.#isProbing = true;
+    try {
+      if ((await this.#open()).members.all.length === 1) return;
+      await this.ask(RPC.range, { key: encodeText(key), countOnly: true }, { limitMs: STALL_MS, traffic: 'urgent' });
+    } catch {
+      // The upload reports its own failure.
+    } finally {
+      this.#isProbing = false;
+    }
+  }
+
+  #adviseTls(address: ResolvedSource, reason: string): Promise<string> | string {
+    if (/ECONNREFUSED|ENOTFOUND|the attempt timed out/.test(reason)) return '';
+    const at = performance.now();
+    if (this.#advice === undefined || at - this.#advice.at >= TLS_PROBE_EVERY_MS) {
+      this.#advice = { text: adviseTls(address), at };
+      void this.#advice.text.then((text) => {
+        this.#adviceText = text;
+      });
+    }
+    return this.#advice.text;
+  }
+
+  async #open(): Promise<OpenConnection> {
+    this.#opening ??= this.#connect().catch((error: unknown) => {
+      this.#opening = undefined;
+      throw error;
+    });
+    const opened = await this.#opening;
+    const credentials = opened.tls.credentials();
+    if (credentials !== opened.credentials) {
+      opened.credentials = credentials;
+      opened.members.reconnect(credentials);
+    }
+    return opened;
+  }
+
+  /** Connects again if an embedded node has moved to another address. */
+  async #followNode(): Promise<void> {
+    const opened = await this.#open();
+    const address = this.#isClosed ? opened.address : this.#find();
+    if (address.endpoints[0] === opened.address.endpoints[0]) return;
+    const { id } = opened.members.home;
+    opened.members[Symbol.dispose]();
+    opened.members = this.#membersOf(address, opened.credentials);
+    opened.members.home.id = id;
+    opened.address = address;
+    this.#onMoved();
+  }
+
+  async #connect(): Promise<OpenConnection> {
+    if (this.#isClosed) throw new UnreachableError('no response: the client is closed');
+    const address = this.#find();
+    const tls = await openStoreTls(address);
+    const credentials = tls.credentials();
+    const members = this.#membersOf(address, credentials);
+    await members.open();
+    this.#token = address.credentials?.token;
+    return { members, tls, credentials, address };
+  }
+
+  #membersOf({ endpoints, user, password }: ResolvedSource, credentials: grpc.ChannelCredentials): EtcdMembers {
+    const onMoved = (): void => {
+      this.#progress.onMoved(members.current);
+      this.#onMoved();
+    };
+    const members: EtcdMembers = new EtcdMembers(endpoints, credentials, {
+      logger: NO_LOG,
+      onMoved,
+      onReplaced: this.#onReplaced,
+      identify: (...probe) => identifyEtcd(...probe, { token: this.#token, user, password }),
+    });
+    return members;
+  }
+
+  /**
+   * Exchanges the user name and password for a token, which the store may later invalidate. Resolves with the failure,
+   * if there is one.
+   */
+  #logIn({ user, password = '' }: ResolvedSource, call: TimedCall): Promise<EtcdFailure | undefined> | undefined {
+    if (user === undefined || this.#token !== undefined) return undefined;
+    // Concurrent calls share one login, because checking a password is deliberately slow.
+    const login = { ...call, path: RPC.authenticate, request: { name: user, password }, bytes: 0, doubtful: 0 };
+    this.#loggingIn ??= this.#attemptOnce({ ...login, traffic: 'urgent' })
+      .then((answer) => {
+        if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
+        this.#token = answer.response.token;
+        return undefined;
+      })
+      .finally(() => {
+        this.#loggingIn = undefined;
+      });
+    return this.#loggingIn;
+  }
+
+  /** Tries the endpoints in turn until one responds. */
+  async #attemptOnce<Path extends EtcdPath>(call: PendingCall<Path>): Promise<CallResult<Path>> {
+    const { members } = await this.#open();
+    const unsupported: EtcdFailure[] = [];
+    let latest: Attempt | undefined;
+    const mayHedge = (): boolean =>
+      call.traffic === 'urgent' ||
+      ((latest === undefined || this.#progress.isStalled(latest, HEDGE_MS)) && this.#hedges.spend());
+    const answer = await new Promise<CallResult<Path>>((resolve) => {
+      members.ask<CallResult<Path>>(
+        {
+          hedgeMs: HEDGE_MS,
+          limitMs: Math.max(1, Math.min(call.stallMsMax, call.until - performance.now())),
+          mayHedge,
+        },
+        (member, _deadline, onEnd) => {
+          latest = this.#send(call, member, (received) => {
+            const result = members.checkCluster(member, received);
+            this.#hasResponded ||= result.kind === 'answer';
+            if (result.kind === 'failed' && !result.isDoubtful) call.doubtful -= 1;
+            if (result.kind === 'failed' && result.isUnsupported) unsupported.push(result);
+            onEnd(result);
+          });
+          call.doubtful += 1;
+        },
+        resolve,
+      );
+    });
+    // If none of the endpoints is an etcd server, retrying cannot help.
+    const last = unsupported[members.all.length - 1];
+    return last === undefined ? answer : { ...last, isRefused: true };
+  }
+
+  /** Sends the request to one endpoint. */
+  #send<Path extends EtcdPath>(
+    call: PendingCall<Path>,
+    member: EtcdMember,
+    onEnd: (result: CallResult<Path>) => void,
+  ): Attempt {
+    const connection = this.#connectionFor(call, member);
+    const options = { deadline: Number.POSITIVE_INFINITY, token: this.#token };
+    const sent = callEtcd(connection, call.path, call.request, options, (received) => {
+      const result = received.kind === 'failed' && attempt.hasTimedOut ? TIMED_OUT : received;
+      const hasResponded = result.kind === 'answer' || result.isRefused;
+      this.#progress.end(attempt, hasResponded ? undefined : `${member.url}: ${result.reason}`);
+      if (hasResponded) {
+        this.#hedges.onResponse();
+        this.#retries.onResponse();
+      }
+      onEnd(result);
+    });
+    const attempt = this.#progress.start(call, member, connection, sent);
+    return attempt;
+  }
+
+  /** The connection for urgent requests is opened only in a busy process, and no request waits for it to open. */
+  #connectionFor({ traffic }: Pick<EtcdCallOptions, 'traffic'>, member: EtcdMember): EtcdConnection {
+    if (traffic === 'upload') return member.upload;
+    return traffic === 'urgent' && this.#progress.isBusy && member.urgent.open() ? member.urgent : member.brief;
+  }
+}
+
+/**
+ * Returns advice if the endpoint requires TLS. Such a port simply closes a plaintext connection, which gives no hint of
+ * the cause.
+ */
+async function adviseTls({ endpoints }: ResolvedSource): Promise<string> {
+  const plain = endpoints.find((url) => url.startsWith('http:'));
+  const at = plain === undefined ? undefined : parseEndpoint(plain.slice('http://'.length));
+  if (at === undefined) return '';
+  const isSecured = await fetchPresentedNode(at, AbortSignal.timeout(TLS_PROBE_MS)).then(
+    () => true,
+    () => false,
+  );
+  return isSecured ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile` : '';
+}
+
+/** Returns the start of the error message for endpoints that do not serve the etcd API. */
+async function advisePort({ endpoints: [url = ''] }: ResolvedSource): Promise<string> {
+  const at = parseEndpoint(authorityOf(url));
+  const kind = at && (await portKindAt(at));
+  if (kind === undefined || kind === 'etcd') return '';
+  return `${authorityOf(url)} is ${PORT_NAMES[kind]}, but the recipes need a client port (2379 by default): `;
+}
+
+const EARNED_PER_RESPONSE = 0.1;
+/** The budget also grows with time, so that a client recovers although none of its requests succeeds. */
+const EARNED_PER_MS = 0.01;
+
+/** Limits hedges or retries to a share of the successful requests, so that they cannot overload a slow store. */
+class RetryBudget {
+  readonly #burst: number;
+  #left: number;
+  #earnedAt: number = performance.now();
+
+  constructor(burst: number) {
+    this.#burst = burst;
+    this.#left = burst;
+  }
+
+  onResponse(): void {
+    this.#left += EARNED_PER_RESPONSE;
+  }
+
+  /** Returns false if the budget is exhausted. */
+  spend(): boolean {
+    const now = performance.now();
+    this.#left = Math.min(this.#burst, this.#left + (now - this.#earnedAt) * EARNED_PER_MS);
+    this.#earnedAt = now;
+    if (this.#left < 1) return false;
+    this.#left -= 1;
+    return true;
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * A single watch on a single connection. If the connection is lost or the endpoint changes, the watch waits until the
+ * store is reachable, and then ends with the outcome `reconnected`.
+ */
+import { backoffMs } from '../../base/backoff.ts';
+import type { EtcdMember } from '../../io/etcd-client/etcd-members.ts';
+import { type WatchEnd, watchEtcd } from '../../io/etcd-client/etcd-rpc.ts';
+import type { WatchRequest } from '../../model/store-request.ts';
+import { StoreRefusedError } from '../errors.ts';
+import { toKvEvent } from './etcd-messages.ts';
+import type { Caller, StoreWatchOutcome } from './store.ts';
+
+const RETRY_MS = 100;
+const RETRY_MS_MAX = 2_000;
+
+export interface WatchDependencies {
+  /**
+   * Resolves with the first endpoint that responds. Rejects if the endpoint rejects the request, or if none responds in
+   * time.
+   */
+  readonly member: (caller: Caller) => Promise<{ readonly member: EtcdMember; readonly mayBeRestored: boolean }>;
+  readonly token: () => string | undefined;
+  readonly onOutage: ((error: unknown) => void) | undefined;
+  readonly onOutcome: (outcome: StoreWatchOutcome) => void;
+}
+
+export class EtcdWatch implements Caller {
+  readonly #request: WatchRequest;
+  readonly #deps: WatchDependencies;
+  #cancel: (() => void) | undefined;
+  #retryTimer: NodeJS.Timeout | undefined;
+  #retries = 0;
+  #wasInterrupted = false;
+  #isOver = false;
+
+  constructor(request: WatchRequest, parts: WatchDependencies) {
+    this.#request = request;
+    this.#deps = parts;
+    void this.#open();
+  }
+
+  isOver(): boolean {
+    return this.#isOver;
+  }
+
+  giveUp(): Error {
+    return new Error('the watch was canceled');
+  }
+
+  /** Moves the watch off an endpoint that is no longer in use. */
+  move(): void {
+    if (this.#cancel === undefined) return;
+    this.#cancel();
+    this.#cancel = undefined;
+    this.#openLater();
+  }
+
+  close(): void {
+    this.#isOver = true;
+    clearTimeout(this.#retryTimer);
+    this.#cancel?.();
+  }
+
+  async #open(): Promise<void> {
+    try {
+      const found = await this.#deps.member(this);
+      if (this.#wasInterrupted || found.mayBeRestored) return this.#end({ kind: 'reconnected' });
+      if (!this.#isOver) this.#startStream(found.member);
+    } catch (error) {
+      if (error instanceof StoreRefusedError) return this.#end({ kind: 'ended', reason: error.message });
+      if (!this.#isOver) this.#deps.onOutage?.(error);
+      this.#openLater();
+    }
+  }
+
+  #startStream(member: EtcdMember): void {
+    const { key, rangeEnd, prevKv, startRevision, without = [] } = this.#request;
+    const filters = without.map((kind) => (kind === 'put' ? ('NOPUT' as const) : ('NODELETE' as const)));
+    const request = { key, rangeEnd, prevKv, filters, startRevision };
+    this.#cancel = watchEtcd(member.bulk, request, {
+      token: this.#deps.token(),
+      // This makes the endpoint cancel the watch if it is partitioned from the other members.
+      requiresLeader: true,
+      onEvents: (events, revision) => this.#deps.onOutcome({ kind: 'events', revision, events: events.map(toKvEvent) }),
+      onEnd: (end) => this.#onStreamEnd(end),
+    });
+  }
+
+  #onStreamEnd(end: WatchEnd): void {
+    this.#cancel = undefined;
+    if (end.kind === 'compacted') this.#end({ kind: 'compacted', compacted: end.revision });
+    else if (end.kind === 'refused') this.#end({ kind: 'ended', reason: end.reason });
+    else if (end.failure.isUnsupported) this.#end({ kind: 'ended', reason: end.failure.reason });
+    else this.#openLater();
+  }
+
+  #openLater(): void {
+    if (this.#isOver) return;
+    this.#wasInterrupted = true;
+    this.#retryTimer = setTimeout(() => void this.#open(), backoffMs(this.#retries++, RETRY_MS, RETRY_MS_MAX));
+  }
+
+  #end(outcome: StoreWatchOutcome): void {
+    if (this.#isOver) return;
+    this.close();
+    this.#deps.onOutcome(outcome);
+  }
+}

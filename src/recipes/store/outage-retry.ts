@@ -1,0 +1,62 @@
+/** Helpers for operations that must survive a store outage. */
+import { abortable, onAbort } from '../../api/abortable.ts';
+import { OutcomeUnknownError } from '../../api/handle-errors.ts';
+import { UnreachableError } from '../../client/client-errors.ts';
+import type { Context } from '../context.ts';
+import { LostError } from '../errors.ts';
+
+const RETRY_MS = 500;
+
+/**
+ * Retries `work` until the store responds. Resolves with undefined if the `Coordination` is closed. Rejections by the
+ * store and other errors are rethrown. `onOutage` receives the error of each attempt that is retried.
+ */
+export async function retryDuringOutage<T>(
+  context: Context,
+  work: () => Promise<T>,
+  signal?: AbortSignal,
+  onOutage?: (error: unknown) => void,
+): Promise<T | undefined> {
+  while (!context.closed.aborted) {
+    signal?.throwIfAborted();
+    try {
+      return await work();
+    } catch (error) {
+      if (context.closed.aborted) return undefined;
+      if (!isOutage(error) || error === signal?.reason) throw error;
+      onOutage?.(error);
+      await pause(context, RETRY_MS, signal);
+    }
+  }
+  return undefined;
+}
+
+/** Returns true if the store did not respond or the lease was lost, in which case a retry may succeed. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof UnreachableError || error instanceof OutcomeUnknownError || error instanceof LostError;
+}
+
+/** Resolves after `ms`, or earlier if the `Coordination` is closed. */
+export function pause({ closed, timers }: Context, ms: number, signal?: AbortSignal): Promise<void> {
+  return abortable<void>(signal, (resolve) => {
+    const end = (): void => {
+      timer.cancel();
+      stopListening();
+    };
+    const onClosed = (): void => {
+      end();
+      resolve();
+    };
+    const timer = timers.after(closed.aborted ? 0 : ms, onClosed);
+    const stopListening = onAbort(closed, onClosed);
+    return end;
+  });
+}
+
+/**
+ * Returns true if an error should be ignored because the embedded node has not started yet. A schedule or worker may be
+ * created before its node starts, so the error is reported only if it persists for several seconds.
+ */
+export function isNodeStarting(error: unknown, errors: number): boolean {
+  return errors < 8 && error instanceof Error && 'code' in error && error.code === 'FUNK_NOT_RUNNING';
+}

@@ -1,0 +1,152 @@
+/** Specifies where the store is and how to connect to it. */
+import {
+  callback,
+  type Check,
+  either,
+  InvalidArgumentError,
+  isObject,
+  isText,
+  listOf,
+  optional,
+  text,
+} from '../../base/arguments.ts';
+import { FunkError } from '../../base/errors.ts';
+import { CREDENTIALS } from '../../client/client-arguments.ts';
+import type { ClusterCredentials } from '../../client/client-options.ts';
+import { optionFields } from '../../io/option-fields.ts';
+import { type LocalProcesses, localProcesses } from '../../io/platform/local-processes.ts';
+import type { ClusterTls } from '../../io/tls/secure-options.ts';
+import type { EtcdCertificateFiles } from '../../io/etcd-client/etcd-certificates.ts';
+import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../../model/endpoint.ts';
+import { type ListenSettings, localEndpoint } from '../../model/local-endpoint.ts';
+import { TAG_EP_CLIENT, TAG_EP_SERF } from '../../model/tags.ts';
+
+export interface StoreAddress extends EtcdCertificateFiles {
+  /**
+   * The store's addresses, each written as `host:port`. The port defaults to 2379. Add the prefix `https://` to use
+   * TLS.
+   */
+  readonly endpoints: readonly string[];
+  /** The user name, for a store that has authentication enabled. Default: none. */
+  readonly user?: string;
+  /** The password for `user`. Default: empty. */
+  readonly password?: string;
+  /**
+   * Credentials for a secured funknode cluster, as returned by `readCredential` in `funknode/client`. Use them instead
+   * of certificate files. Default: none.
+   */
+  readonly credentials?: ClusterCredentials;
+}
+
+/** A source whose endpoints have been converted to URLs. */
+export interface ResolvedSource extends StoreAddress {
+  /** Returns the embedded node's current TLS settings, if the node is secured. */
+  readonly nodeTls?: () => ClusterTls | undefined;
+}
+
+/** A node that is embedded in this process. */
+export interface NodeWithClients {
+  view(): { readonly endpoints: ReadonlyMap<string, Endpoint> };
+  readonly config?: ListenSettings<'client'>;
+  /** The node's TLS settings, if it is secured. */
+  readonly tls?: ClusterTls | undefined;
+}
+
+export type StoreSource = NodeWithClients | string | readonly string[] | StoreAddress;
+
+/** The node is not serving etcd clients, because it has not started, has stopped, or has no `clientEndpoint`. */
+export class NoClientEndpointError extends FunkError {
+  readonly code = 'FUNK_NO_CLIENT_ENDPOINT';
+}
+
+const CLIENT_PORT = 2379;
+/** Reading a node's view blocks until its thread responds, which is too slow for thousands of scheduled runs. */
+const HOST_VALID_MS = 1_000;
+
+const address: Check = optionFields({
+  endpoints: listOf(text),
+  caFile: optional(text),
+  certFile: optional(text),
+  keyFile: optional(text),
+  onReloadFailed: optional(callback),
+  user: optional(text),
+  password: optional(text),
+  credentials: optional(CREDENTIALS),
+});
+const isNode = (value: unknown): value is NodeWithClients => isObject(value) && typeof value['view'] === 'function';
+
+export const SOURCE: Check = either(
+  'a FunkNode, an address (host:port), a list of them, or { endpoints }',
+  [isText, text],
+  [Array.isArray, listOf(text)],
+  [isNode, () => undefined],
+  [isObject, address],
+);
+
+/**
+ * Throws immediately if the source is invalid. For an embedded node, the returned function looks up the node's current
+ * address.
+ */
+export function resolveSource(source: StoreSource, credentials?: ClusterCredentials): () => ResolvedSource {
+  if (isNode(source)) {
+    if (credentials === undefined) return () => resolveNode(source);
+    throw new InvalidArgumentError(
+      'options.credentials is for remote stores: an embedded node uses its own certificate',
+    );
+  }
+  const given: StoreAddress =
+    typeof source === 'string' ? { endpoints: [source] } : 'endpoints' in source ? source : { endpoints: source };
+  if (credentials !== undefined && given.credentials !== undefined)
+    throw new InvalidArgumentError('pass source.credentials or options.credentials, not both');
+  const resolved = resolveAddress({ ...given, ...(credentials && { credentials }) });
+  return () => resolved;
+}
+
+/**
+ * Returns undefined for a remote store, because its clients may run on different machines that cannot be told apart.
+ */
+export function localProcessesFor(source: StoreSource): LocalProcesses | undefined {
+  if (!isNode(source)) return undefined;
+  let host: string | undefined;
+  let readAt = 0;
+  return localProcesses(() => {
+    if (host === undefined || performance.now() - readAt >= HOST_VALID_MS) {
+      host = source.view().endpoints.get(TAG_EP_SERF)?.host;
+      readAt = performance.now();
+    }
+    return host;
+  });
+}
+
+function resolveAddress(given: StoreAddress): ResolvedSource {
+  if ('authorities' in given)
+    throw new InvalidArgumentError(
+      'a credential cannot be used as the source, because it contains management addresses: pass { endpoints, credentials } with the client addresses (port 2379)',
+    );
+  if (given.endpoints.length === 0) throw new InvalidArgumentError('at least one endpoint is required');
+  const { credentials, caFile, certFile } = given;
+  const hasFiles = caFile !== undefined || certFile !== undefined;
+  const hasAuthorities = credentials !== undefined && credentials.authorities.length > 0;
+  if (hasFiles && hasAuthorities) throw new InvalidArgumentError('pass credentials or certificate files, not both');
+  const endpoints = given.endpoints.map((endpoint) => toEndpointUrl(endpoint, hasFiles || hasAuthorities));
+  const plain = endpoints.find((endpoint) => endpoint.startsWith('http:'));
+  if (hasAuthorities && plain !== undefined)
+    throw new InvalidArgumentError(`${plain} does not use TLS, which the credentials require: remove "http://"`);
+  return { ...credentials?.login, ...given, endpoints };
+}
+
+function resolveNode(node: NodeWithClients): ResolvedSource {
+  const published = node.view().endpoints.get(TAG_EP_CLIENT);
+  if (published === undefined)
+    throw new NoClientEndpointError('the node is not serving clients: it must be started and have a client endpoint');
+  const endpoint = node.config === undefined ? published : localEndpoint(node.config, 'client', published);
+  if (node.tls === undefined) return { endpoints: [`http://${formatEndpoint(endpoint)}`] };
+  return { endpoints: [`https://${formatEndpoint(endpoint)}`], nodeTls: () => node.tls };
+}
+
+function toEndpointUrl(endpoint: string, isSecure: boolean): string {
+  const [, scheme, rest = ''] = /^(https?:\/\/)?(.*?)\/?$/.exec(endpoint) ?? [];
+  const parsed = parseEndpoint(rest, CLIENT_PORT);
+  if (parsed === undefined || parsed.port === 0) throw new InvalidArgumentError(invalidEndpointMessage(rest));
+  return `${scheme ?? (isSecure ? 'https://' : 'http://')}${formatEndpoint(parsed)}`;
+}

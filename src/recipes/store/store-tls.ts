@@ -1,0 +1,100 @@
+/**
+ * Sets up TLS for connections to the store, using certificate files, a credential, or an embedded node's certificate.
+ */
+import { randomInt } from 'node:crypto';
+import { createSecureContext } from 'node:tls';
+import * as grpc from '@grpc/grpc-js';
+import { InvalidArgumentError } from '../../base/arguments.ts';
+import type { ClusterCredentials } from '../../client/client-options.ts';
+import { CurrentCredentials } from '../../client/current-credentials.ts';
+import type { Credential } from '../../io/tls/credential-file.ts';
+import { type ClusterTls, clusterTls } from '../../io/tls/secure-options.ts';
+import { EtcdCertificates } from '../../io/etcd-client/etcd-certificates.ts';
+import { parseEndpoint } from '../../model/endpoint.ts';
+import type { Logger } from '../../model/ports/logger.ts';
+import { errorMessage } from '../../model/text/error-text.ts';
+import type { ResolvedSource } from './source.ts';
+import { callGuarded } from '../failure-reports.ts';
+
+/**
+ * How often to check whether the credential or the node's certificate has been renewed. The check runs only while
+ * requests are being sent.
+ */
+const CHECK_EVERY_MS = 100;
+
+export const NO_LOG: Logger = { log: () => undefined, child: () => NO_LOG };
+
+export interface StoreTls {
+  /** Returns the credentials for new connections. The same object is returned until the certificates change. */
+  credentials(): grpc.ChannelCredentials;
+  close(): void;
+}
+
+/** Rejects with an `InvalidArgumentError` if the certificates cannot be used. */
+export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
+  const { endpoints, credentials, nodeTls } = source;
+  if (!endpoints.some((endpoint) => endpoint.startsWith('https:'))) {
+    const insecure = grpc.credentials.createInsecure();
+    return { credentials: () => insecure, close: () => undefined };
+  }
+  try {
+    if (nodeTls !== undefined) return createPolledTls(nodeTls);
+    if (credentials !== undefined && credentials.authorities.length > 0)
+      return createPolledTls(createRenewingTls(credentials));
+    return await fromFiles(source);
+  } catch (error) {
+    const what = credentials === undefined ? 'certificate files' : 'credentials';
+    const why = errorMessage(error);
+    throw new InvalidArgumentError(`the ${what} cannot be used: ${why}`, { cause: error });
+  }
+}
+
+async function fromFiles(source: ResolvedSource): Promise<StoreTls> {
+  const onReloadFailed = (): void => callGuarded('onReloadFailed', () => source.onReloadFailed?.());
+  const certificates = await EtcdCertificates.open({ ...source, onReloadFailed }, NO_LOG);
+  let { credentials } = certificates;
+  certificates.onChange = (changed) => {
+    credentials = changed;
+  };
+  return { credentials: () => credentials, close: () => certificates[Symbol.dispose]() };
+}
+
+/**
+ * Returns a function that provides the current TLS settings. A credential from `funkctl login` is reloaded when its
+ * file changes, and is renewed through the management addresses that it lists.
+ */
+function createRenewingTls(given: ClusterCredentials & Partial<Pick<Credential, 'endpoints'>>): () => ClusterTls {
+  const current = new CurrentCredentials(given);
+  const management = (given.endpoints ?? []).map((endpoint) => parseEndpoint(endpoint));
+  return () => {
+    const at = management.length === 0 ? undefined : management[randomInt(management.length)];
+    if (at !== undefined) current.onUse(at);
+    return clusterTls(current.value ?? given);
+  };
+}
+
+/**
+ * Polls `read` for new TLS settings. If it returns undefined, for example because the node has stopped, the previous
+ * settings remain in use.
+ */
+function createPolledTls(read: () => ClusterTls | undefined): StoreTls {
+  let channel = grpc.credentials.createInsecure();
+  let loaded = '';
+  let checkAt = 0;
+  const credentials = (): grpc.ChannelCredentials => {
+    if (performance.now() < checkAt) return channel;
+    checkAt = performance.now() + CHECK_EVERY_MS;
+    const tls = read();
+    if (tls === undefined) return channel;
+    const { servername: _, checkServerIdentity, ...context } = tls;
+    const content = JSON.stringify(context);
+    if (content === loaded) return channel;
+    channel = grpc.credentials.createFromSecureContext(createSecureContext(context), {
+      ...(checkServerIdentity && { checkServerIdentity }),
+    });
+    loaded = content;
+    return channel;
+  };
+  credentials();
+  return { credentials, close: () => undefined };
+}
