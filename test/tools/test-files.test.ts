@@ -29,7 +29,8 @@ describe('the gate and the soak', () => {
     const withTests = pathsMatching(/^(?:describe|it|test)\(/m);
     assert.deepEqual(
       withTests.filter((path) => !path.endsWith('.test.ts')),
-      [],
+      // table.test.ts runs this one.
+      ['test/habits/programs/run-cases.ts'],
     );
   });
 

@@ -1,7 +1,7 @@
 /**
  * Checks the health of the application that runs alongside this node, and publishes failures in a tag. The leader then
- * moves the node's shards to other nodes (core/sharding/placement/failing-applications.ts). The application is considered to be
- * starting until the first check succeeds.
+ * moves the node's shards to other nodes (core/sharding/placement/failing-applications.ts). The application is
+ * considered to be starting until the first check succeeds.
  */
 import { get } from 'node:http';
 import { get as getSecurely } from 'node:https';
