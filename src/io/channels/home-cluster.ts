@@ -20,8 +20,8 @@ const SURVEY_INTERVAL_MS = 1_000;
 const SURVEY_TIMEOUT_MS = 5_000;
 /** The first request waits for the first survey, which is therefore smaller and shorter. */
 const FIRST_SURVEY = { timeoutMs: 700, addressesMax: 5 };
-/** The first survey of a client that cannot correct its choice. */
-const FINAL_SURVEY = { ...FIRST_SURVEY, timeoutMs: 3_000 };
+/** The first survey of a client that cannot correct its choice. It ends before its first request times out. */
+const FINAL_SURVEY = { ...FIRST_SURVEY, timeoutMs: 1_400 };
 const SURVEY = { timeoutMs: SURVEY_TIMEOUT_MS, addressesMax: 64 };
 /** How long a connection waits for a survey that may admit it. */
 const VERDICT_WAIT_MS = 1_000;
