@@ -209,10 +209,8 @@ const STORIES: Readonly<Record<string, Story>> = {
   },
   'it swaps addresses after a long outage, and DNS is stale for 20 s': {
     run: async (site, poke) => {
-      await sleep(31_000);
-      await Promise.all([site.start('home', 2), site.start('other', 1)]);
-      await Promise.all([poke(), sleep(20_000)]);
-      site.list([2]);
+      await Promise.all([sleep(31_000), site.start('home', 2)]);
+      await Promise.all([site.start('other', 1).then(poke), sleep(20_000).then(() => site.list([2]))]);
     },
   },
   'it swaps addresses while DNS fails': {

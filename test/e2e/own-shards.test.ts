@@ -181,7 +181,15 @@ describe('an application beside the program', () => {
 
   it('is detached with the reason if it hangs, misses a release, or breaks the protocol', async () => {
     await using site = new Site();
-    const n1 = site.start('n1', '--bootstrap', '--wait-for-app', '--release-timeout', '1s', '--lease', '2s');
+    const n1 = site.start(
+      'n1',
+      '--bootstrap',
+      '--wait-for-app',
+      '--release-timeout',
+      '1s',
+      '--lease',
+      IS_SOAK ? '8s' : '2s',
+    );
     const address = await addressOf(n1);
     const cases: readonly (readonly [
       status,
