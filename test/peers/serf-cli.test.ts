@@ -149,7 +149,8 @@ describe('the serf CLI against a funknode', { skip: skipWithout('serf'), timeout
     );
   });
 
-  it('matches an agent for monitor', async (t) => {
+  /** Returns what the agent and the node print for the same events. */
+  async function monitor(attempt = 1): Promise<[CliResult, CliResult]> {
     const watching = [serfCli(rpcs[0], ['monitor', '-log-level=debug'], 5_000)];
     watching.push(serfCli(rpcs[1], ['monitor', '-log-level=debug'], 5_000));
     await pause(1_500);
@@ -157,15 +158,23 @@ describe('the serf CLI against a funknode', { skip: skipWithout('serf'), timeout
     await Promise.all([s2.cli('event', 'first', 'data'), s2.cli('event', 'first', 'data')]);
     await s2.cli('event', '-coalesce=false', 'second');
     await s2.cli('query', '-timeout=1s', 'third', 'question');
-    await s2.cli('tags', '-set', 'seen=1');
-    const [agent, funknode] = (await Promise.all(watching)) as [CliResult, CliResult];
+    await s2.cli('tags', '-set', `seen=${attempt}`);
+    const results = (await Promise.all(watching)) as [CliResult, CliResult];
+    // A push/pull exchange can overtake gossip, and it does not carry an event's coalesce flag.
+    const events = results.flatMap(({ text }) => monitoredEvents(text));
+    const isOvertaken = events.some((event) => /Coalesce: false.*"first"/s.test(event));
+    return isOvertaken && attempt < 3 ? await monitor(attempt + 1) : results;
+  }
+
+  it('matches an agent for monitor', async (t) => {
+    const [agent, funknode] = await monitor();
     const events = monitoredEvents(agent.text);
     assert.deepEqual(monitoredEvents(funknode.text), events);
     assert.equal(events.length, 3, agent.text);
     const versions =
       '"DelegateCur":5, "DelegateMax":5, "DelegateMin":2, "Name":"s2", "Port":0x[0-9a-f]+, ' +
       '"ProtocolCur":2, "ProtocolMax":5, "ProtocolMin":1, "Status":"alive"';
-    const updated = new RegExp(`"Addr":\\[\\]uint8{0x7f, 0x0, 0x0, 0x1}, ${versions}, .*"seen":"1"`);
+    const updated = new RegExp(`"Addr":\\[\\]uint8{0x7f, 0x0, 0x0, 0x1}, ${versions}, .*"seen":"[1-3]"`);
     for (const { text } of [agent, funknode]) {
       assert.match(text, /^\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d \[INFO\] serf: EventMemberJoin: s2 127\.0\.0\.1$/m);
       assert.match(text, /\[INFO\] agent: Received event: user-event: first$/m);
