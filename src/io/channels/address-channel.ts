@@ -18,6 +18,8 @@ export function openAddressChannel(
 ): grpc.Channel {
   const { Channel, experimental } = grpcForChannels();
   experimental.registerResolver(SCHEME, AddressResolver);
+  // TLS credentials look the scheme up in the application's copy of grpc-js, which under a test runner is another one.
+  grpc.experimental.registerResolver(SCHEME, AddressResolver);
   let attempts = new AbortController();
   const address = { host: at.host, port: at.port, signal: attempts.signal };
   const own = { 'grpc.use_local_subchannel_pool': 1, [ADDRESS_OPTION]: address };
