@@ -133,8 +133,8 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /**
-   * Calls `listener` after changes. The listener must return quickly. To receive the changes themselves, use the
-   * streams. Returns a function that unsubscribes.
+   * Calls `listener` after changes. The listener must return quickly and must not throw. To receive the changes
+   * themselves, use the streams. Returns a function that unsubscribes.
    */
   subscribe(listener: () => void): () => void {
     return this.#listeners.add(guardListener('subscribe', listener));
@@ -242,7 +242,8 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 
   /**
    * Like `endpointChanges`, but delivers the changes to a listener. The listener is never called synchronously. Returns
-   * a function that unsubscribes immediately, even when it is called from within the listener.
+   * a function that unsubscribes immediately, even when it is called from within the listener. An error thrown by the
+   * listener becomes an uncaught exception.
    */
   observeEndpoints(
     listener: (change: EndpointChange) => void,

@@ -27,7 +27,8 @@ const UNRESOLVED_ENDPOINT: Endpoint = { host: '0.0.0.0', port: 0 };
 
 /**
  * Probes peers with short UDP packets, several times per second. A peer is considered alive when it is added. `onDead`
- * reports when it stops responding, and `onAlive` reports when it responds again. You can add several listeners.
+ * reports when it stops responding, and `onAlive` reports when it responds again. You can add several listeners, and
+ * they must not throw.
  *
  * Peers can be funknode or clusterfunk liveness endpoints. Nodes in a secured cluster respond only to members of that
  * cluster.
