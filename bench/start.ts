@@ -8,7 +8,6 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { Program, scratch, type ResourceUsage } from './lib/program.ts';
@@ -17,16 +16,11 @@ import { parseOptions } from './lib/options.ts';
 
 const OWN = fileURLToPath(new URL('../cmd/funknode/start.js', import.meta.url));
 const NOTHING = 'console.log(0); setInterval(() => undefined, 1e6)';
-/** The program saves its code cache after 3 s. */
-const WARM_UP_MS = 4_000;
 
 const flags = parseOptions({ trials: { fallback: 9, least: 1, most: 1_000 } });
 
-/**
- * Returns the resources that the program has used when it prints a line containing `sign`, and kills it `lingerMs`
- * later.
- */
-async function measureUsageAt(sign: string, args: readonly string[], lingerMs = 0): Promise<ResourceUsage> {
+/** Returns the resources that the program has used when it prints a line containing `sign`, and kills it. */
+async function measureUsageAt(sign: string, args: readonly string[]): Promise<ResourceUsage> {
   let program: Program | undefined;
   const use = await new Promise<ResourceUsage>((resolve, reject) => {
     const started = new Program([process.execPath, ...args], (line) => {
@@ -35,7 +29,6 @@ async function measureUsageAt(sign: string, args: readonly string[], lingerMs = 
     program = started;
     void started.ended.then(() => reject(new Error(`it ended: ${args.join(' ')}`)));
   });
-  await sleep(lingerMs);
   await program?.kill();
   return use;
 }
@@ -52,12 +45,12 @@ await inOwnNetwork(async () => {
   ]);
   printHead(`node startup: ${flags.trials} trials, ${readFileSync('/proc/sys/kernel/osrelease', 'latin1').trim()}`);
   const uses = new Map<string, ResourceUsage[]>([...programs.keys(), 'node alone'].map((name) => [name, []]));
-  // Trial -1 populates the code cache and is not counted.
+  // Trial -1 populates the page cache and is not counted.
   for (let trial = -1; trial < flags.trials; trial++) {
     for (const [name, program] of programs) {
       const data = join(scratch, `${[...programs.keys()].indexOf(name)}-${trial}`);
       const cluster = ['--interface', '127.0.0.1', '--bootstrap', '--data-dir', data, '--log-format', 'json'];
-      const use = await measureUsageAt('"to":"Operational"', [...program, ...cluster], trial < 0 ? WARM_UP_MS : 0);
+      const use = await measureUsageAt('"to":"Operational"', [...program, ...cluster]);
       if (trial >= 0) uses.get(name)?.push(use);
     }
     if (trial >= 0) uses.get('node alone')?.push(await measureUsageAt('0', ['-e', NOTHING]));

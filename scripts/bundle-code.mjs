@@ -3,7 +3,6 @@
  * file, called a part, exports a table of functions that load its modules on first use. Each `src/` module that the
  * library uses is in exactly one part. docs/internals/decisions.md explains why.
  */
-import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -94,7 +93,7 @@ export async function bundleCode(esbuild, root, entries) {
     ...innerWorkers,
   };
   const files = await Promise.all(
-    Object.entries(pending).map(async ([name, code]) => [`${name}.cjs`, withDigest(await code)]),
+    Object.entries(pending).map(async ([name, code]) => [`${name}.cjs`, `'use strict';\n${await code}`]),
   );
   return {
     files: Object.fromEntries(files),
@@ -248,9 +247,4 @@ function withParts(code, parts) {
   );
   const own = `(path) => parts[path]?.({}) ?? require(path)`;
   return `const parts = {${entries.join(',\n')}};\n((require) => {${code}\n})(${own});`;
-}
-
-/** Prepends a digest, which `cmd/bundle.ts` reads from the first line. */
-function withDigest(code) {
-  return `// ${createHash('sha256').update(code).digest('hex')}\n'use strict';\n${code}`;
 }

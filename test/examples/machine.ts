@@ -59,7 +59,6 @@ export class Machine implements Disposable {
     this.env = {
       HOME: this.home,
       PATH: path.join(':'),
-      XDG_CACHE_HOME: join(project, 'cache'),
       // etcdctl logs in within its dial timeout, and hashing a password can take longer than the default 2 s on a busy
       // machine.
       ETCDCTL_DIAL_TIMEOUT: '30s',

@@ -25,20 +25,17 @@ interface Status {
 }
 
 export class InstalledPrograms {
-  readonly cacheHome: string;
   readonly #bin: string;
   readonly #scratch: Scratch;
   readonly #cluster: string = freshClusterName();
   readonly #env: Readonly<Record<string, string>>;
 
   constructor(project: string, scratch: Scratch, nodeOptions = '') {
-    this.cacheHome = join(scratch.folder, 'cache');
     this.#bin = join(project, 'node_modules', '.bin');
     this.#scratch = scratch;
     this.#env = {
       PATH: `${dirname(process.execPath)}:${process.env['PATH']}`,
       XDG_CONFIG_HOME: join(scratch.folder, 'config'),
-      XDG_CACHE_HOME: this.cacheHome,
       NODE_OPTIONS: nodeOptions,
     };
   }

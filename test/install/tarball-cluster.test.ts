@@ -1,6 +1,6 @@
 /** Tests the programs from the installed tarball. `package-install.test.ts` runs the same cluster from a git URL. */
 import assert from 'node:assert/strict';
-import { appendFileSync, readdirSync } from 'node:fs';
+import { appendFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
@@ -34,24 +34,20 @@ describe('three funknode --zeroconf from the tarball', () => {
 });
 
 describe('the installed funknode', () => {
-  it('runs patched dependencies, with and without a code cache', async () => {
+  it('runs patched dependencies', async () => {
     await using scratch = new Scratch();
     const programs = new InstalledPrograms(project, scratch);
     writeFiles(project, { 'node.yaml': 'shards: 8\n' });
     const { resolve } = createRequire(join(project, 'node_modules/funknode/package.json'));
-    for (const cache of ['cold', 'warm']) {
-      const patches = DEPENDENCIES.map((name) => `${name} was patched for the ${cache} start`);
-      for (const [at, name] of DEPENDENCIES.entries())
-        appendFileSync(resolve(name), `\nconsole.log('${patches[at]}');`);
-      const node = programs.funknode(cache, ['--config-file', join(project, 'node.yaml'), '--log-format', 'text']);
-      await until('the node is Operational', () => /Operational/.test(node.output) || node.output, 60_000);
-      node.signal('SIGTERM');
-      assert.equal((await node.ended).code, 0, node.output);
-      assert.deepEqual(
-        patches.filter((text) => !node.output.includes(text)),
-        [],
-      );
-      assert.ok(readdirSync(join(programs.cacheHome, 'funknode/code')).some((name) => /^node-.*\.cache$/.test(name)));
-    }
+    const patches = DEPENDENCIES.map((name) => `${name} was patched`);
+    for (const [at, name] of DEPENDENCIES.entries()) appendFileSync(resolve(name), `\nconsole.log('${patches[at]}');`);
+    const node = programs.funknode('patched', ['--config-file', join(project, 'node.yaml'), '--log-format', 'text']);
+    await until('the node is Operational', () => /Operational/.test(node.output) || node.output, 60_000);
+    node.signal('SIGTERM');
+    assert.equal((await node.ended).code, 0, node.output);
+    assert.deepEqual(
+      patches.filter((text) => !node.output.includes(text)),
+      [],
+    );
   });
 });
