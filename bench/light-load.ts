@@ -46,7 +46,7 @@ const flags = parseOptions({
 
 interface Target {
   readonly server: KvServer;
-  readonly via: 'leader' | 'follower';
+  readonly via: 'leader' | 'follower' | 'all';
   readonly caller: Caller;
   latencies: number[];
 }
@@ -59,6 +59,9 @@ async function connectAll(servers: readonly KvServer[], connect: Connect): Promi
       const node = via === 'leader' ? server.leader : (server.leader + 1) % server.programs.length;
       targets.push({ server, via, caller: await connect(server, node), latencies: [] });
     }
+  if (connect === connectLock)
+    for (const server of servers)
+      targets.push({ server, via: 'all', caller: await connectLock(server), latencies: [] });
   return targets;
 }
 

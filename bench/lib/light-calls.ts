@@ -70,17 +70,18 @@ export const connectWatch: Connect = async (server, node) => {
   };
 };
 
-/** Measures `lock()` of the recipes. The lock is released before the next call. */
-export const connectLock: Connect = async (server, node) => {
+/** Measures `lock()` of the recipes, by default with all endpoints. The lock is released before the next call. */
+export const connectLock = async (server: KvServer, node?: number): Promise<Caller> => {
+  const nodes = node === undefined ? [...server.programs.keys()] : [node];
   const { credentials } = server;
   const shared = coordination(
-    { endpoints: [server.address(node)], ...(credentials && { credentials }) },
+    { endpoints: nodes.map((at) => server.address(at)), ...(credentials && { credentials }) },
     { namespace: 'bench' },
   );
   return {
     call: async () => {
       const at = performance.now();
-      const lock = await shared.lock(`lock-${node}`);
+      const lock = await shared.lock(`lock-${node ?? 'all'}`);
       const ms = performance.now() - at;
       await lock.release();
       return ms;

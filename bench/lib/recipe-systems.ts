@@ -106,11 +106,10 @@ function connectRedis(): Connection {
   };
 }
 
-/** The first connection goes to the leader, and the others to the following nodes in turn. */
+/** Every connection gets the endpoints of all nodes. */
 export function connectRemote(name: string, server: KvServer): System {
-  const connections = Array.from({ length: CONNECTIONS }, (_, at) =>
-    connectRecipes(server.address((server.leader + at) % server.programs.length)),
-  );
+  const endpoints = server.programs.map((_, at) => server.address(at));
+  const connections = Array.from({ length: CONNECTIONS }, () => connectRecipes(endpoints));
   return { name, programs: server.programs, connections };
 }
 

@@ -42,8 +42,7 @@ export class EtcdMember {
   unansweredSince: number = Number.POSITIVE_INFINITY;
   readonly #target: EtcdTarget;
   #credentials: grpc.ChannelCredentials;
-  #connections: { brief?: EtcdConnection; bulk?: EtcdConnection; urgent?: EtcdConnection; upload?: EtcdConnection } =
-    {};
+  #connections: Partial<Record<'brief' | 'bulk' | 'urgent' | 'upload' | 'temporary', EtcdConnection>> = {};
   #isClosed = false;
 
   constructor(target: EtcdTarget, credentials: grpc.ChannelCredentials, url: string = target.url) {
@@ -76,6 +75,12 @@ export class EtcdMember {
     return this.#connections.upload;
   }
 
+  /** A connection that lasts until {@link closeTemporary}. */
+  get temporary(): EtcdConnection {
+    this.#connections.temporary ??= this.#connect();
+    return this.#connections.temporary;
+  }
+
   /** The number of bytes received on {@link brief}, or 0 if it is not connected. */
   get bytesRead(): number {
     return this.#connections.brief?.bytesRead ?? 0;
@@ -86,6 +91,11 @@ export class EtcdMember {
     for (const connection of Object.values(this.#connections)) connection.close();
     this.#connections = {};
     this.#credentials = credentials;
+  }
+
+  closeTemporary(): void {
+    this.#connections.temporary?.close();
+    delete this.#connections.temporary;
   }
 
   close(): void {
@@ -192,14 +202,15 @@ export class EtcdMembers {
 
   /**
    * Tries the members in turn until one responds, moving on when a member fails or is slow. A request may therefore be
-   * executed twice, and must be idempotent.
+   * executed twice, and must be idempotent. `shortcut` is tried first, but does not become the current member.
    */
   ask<Answer extends { readonly kind: string }>(
     { hedgeMs, limitMs, mayHedge }: HedgeTimeouts,
     askMember: AskMember<Answer>,
     onAnswer: (answer: Answer | EtcdFailure) => void,
+    shortcut?: EtcdMember,
   ): void {
-    const first = this.#first();
+    const first = shortcut ?? this.#first();
     const deadline = Date.now() + limitMs;
     const failures = new Map<EtcdMember, string>();
     const asked = new Set<EtcdMember>();
@@ -216,7 +227,7 @@ export class EtcdMembers {
         this.#onResponded(member);
         if (isOver) return;
         for (const [other, reason] of failures) this.#onFailed(other, reason);
-        this.#prefer(member);
+        if (member !== shortcut) this.#prefer(member);
         finish(answer);
         return;
       }

@@ -1,6 +1,6 @@
 /**
  * Sends requests to the endpoints of an etcd-compatible store. It fails over when an endpoint does not respond, retries
- * when all of them fail, and authenticates with a user name and password if necessary.
+ * when all of them fail, and authenticates with a user name and password if necessary. Small writes go to the leader.
  */
 import type * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../../base/backoff.ts';
@@ -22,6 +22,7 @@ import {
 } from '../../io/etcd-client/etcd-rpc.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { StoreRefusedError } from '../errors.ts';
+import { EtcdLeader } from './etcd-leader.ts';
 import { type Attempt, EtcdProgress, type TimedCall } from './etcd-progress.ts';
 import type { ResolvedSource } from './source.ts';
 import { encodeText, type Silence } from './store.ts';
@@ -37,6 +38,10 @@ const RETRIES_BURST = 256;
 const TIMED_OUT: EtcdFailure = { kind: 'failed', reason: 'the attempt timed out', isRefused: false, isDoubtful: true };
 const BACKOFF_MS = 50;
 const BACKOFF_MS_MAX = 1_000;
+/** A larger write gets time for its upload, which would delay its failover. */
+const LEADER_WRITE_BYTES_MAX = 8 * 1_024;
+/** If the watches' endpoint has had no request for this long, it gets the next write. */
+const CHECK_WATCHED_MS = 200;
 const TLS_PROBE_MS = 2_000;
 const TLS_PROBE_EVERY_MS = 10_000;
 
@@ -54,6 +59,8 @@ export interface EtcdCallOptions {
    * no effect.
    */
   readonly isWrite?: boolean;
+  /** Whether there are watches, which rely on requests to detect that the current endpoint has frozen. */
+  readonly isWatching?: boolean;
 }
 
 export interface Answered<Response> {
@@ -68,6 +75,7 @@ interface PendingCall<Path extends EtcdPath> extends TimedCall {
   readonly path: Path;
   readonly request: RequestFor<Path>;
   readonly traffic: EtcdCallOptions['traffic'];
+  readonly prefersLeader: boolean;
   /** The number of attempts that took effect or may have taken effect. */
   doubtful: number;
 }
@@ -85,6 +93,7 @@ export class EtcdCalls {
   readonly #onMoved: () => void;
   readonly #onReplaced: () => void;
   readonly #progress: EtcdProgress = new EtcdProgress();
+  readonly #leader: EtcdLeader = new EtcdLeader();
   readonly #hedges: RetryBudget = new RetryBudget(HEDGES_BURST);
   readonly #retries: RetryBudget = new RetryBudget(RETRIES_BURST);
   #opening: Promise<OpenConnection> | undefined;
@@ -95,6 +104,8 @@ export class EtcdCalls {
   /** What the endpoints are, if they do not serve the etcd API. */
   #portAdvice: Promise<string> | undefined;
   #isProbing = false;
+  /** When a request was last sent to the current endpoint. */
+  #currentAskedAt = 0;
   #token: string | undefined;
   #hasResponded = false;
   #isClosed = false;
@@ -113,7 +124,7 @@ export class EtcdCalls {
   async ask<Path extends EtcdPath>(
     path: Path,
     request: RequestFor<Path>,
-    { limitMs, bytes = 0, key, traffic, isWrite = false }: EtcdCallOptions,
+    { limitMs, bytes = 0, key, traffic, isWrite = false, isWatching = false }: EtcdCallOptions,
   ): Promise<Answered<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
     this.#progress.startCall();
@@ -122,7 +133,10 @@ export class EtcdCalls {
       const onSilentUpload = (): void => {
         if (key !== undefined && call.doubtful === 1) void this.#probe(key);
       };
-      const call = { path, request, traffic, bytes, limitMs, until, stallMsMax: STALL_MS, doubtful: 0, onSilentUpload };
+      const isCheckDue = isWatching && performance.now() - this.#currentAskedAt >= CHECK_WATCHED_MS;
+      const prefersLeader = isWrite && bytes <= LEADER_WRITE_BYTES_MAX && !isCheckDue;
+      const timed = { bytes, limitMs, until, stallMsMax: STALL_MS, onSilentUpload };
+      const call = { path, request, traffic, prefersLeader, doubtful: 0, ...timed };
       return await this.#retry(call, isWrite);
     } finally {
       this.#progress.endCall();
@@ -270,7 +284,7 @@ export class EtcdCalls {
     if (user === undefined || this.#token !== undefined) return undefined;
     // Concurrent calls share one login, because checking a password is deliberately slow.
     const login = { ...call, path: RPC.authenticate, request: { name: user, password }, bytes: 0, doubtful: 0 };
-    this.#loggingIn ??= this.#attemptOnce({ ...login, traffic: 'urgent' })
+    this.#loggingIn ??= this.#attemptOnce({ ...login, traffic: 'urgent', prefersLeader: false })
       .then((answer) => {
         if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
         this.#token = answer.response.token;
@@ -286,6 +300,9 @@ export class EtcdCalls {
   async #attemptOnce<Path extends EtcdPath>(call: PendingCall<Path>): Promise<CallResult<Path>> {
     const { members } = await this.#open();
     const unsupported: EtcdFailure[] = [];
+    const leader = call.prefersLeader ? this.#leader.among(members) : undefined;
+    if (leader === undefined || leader === members.current) this.#currentAskedAt = performance.now();
+    let hasLeaderResponded = false;
     let latest: Attempt | undefined;
     const mayHedge = (): boolean =>
       call.traffic === 'urgent' ||
@@ -301,6 +318,7 @@ export class EtcdCalls {
           latest = this.#send(call, member, (received) => {
             const result = members.checkCluster(member, received);
             this.#hasResponded ||= result.kind === 'answer';
+            hasLeaderResponded ||= member === leader && (result.kind === 'answer' || result.isRefused);
             if (result.kind === 'failed' && !result.isDoubtful) call.doubtful -= 1;
             if (result.kind === 'failed' && result.isUnsupported) unsupported.push(result);
             onEnd(result);
@@ -308,8 +326,13 @@ export class EtcdCalls {
           call.doubtful += 1;
         },
         resolve,
+        leader,
       );
     });
+    if (leader !== undefined && !hasLeaderResponded && this.#leader.forget(leader))
+      this.#progress.onMoved(members.current);
+    if (call.prefersLeader && answer.kind === 'answer')
+      this.#leader.onWritten(answer.response.header?.raftTerm ?? 0, members, this.#token);
     // If none of the endpoints is an etcd server, retrying cannot help.
     const last = unsupported[members.all.length - 1];
     return last === undefined ? answer : { ...last, isRefused: true };

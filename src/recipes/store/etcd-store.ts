@@ -85,7 +85,15 @@ export class EtcdStore implements Store {
     const key = firstKey(transaction.success);
     const send = async (leftMs: number): Promise<TxnAnswer> => {
       const traffic = bytes > UPLOAD_BYTES_MIN && hasLargeValue(transaction) ? 'upload' : undefined;
-      const callOptions = { limitMs: leftMs, key, bytes, traffic, isWrite: !isReadOnly(transaction) } as const;
+      const isWatching = this.#watches.size > 0;
+      const callOptions = {
+        limitMs: leftMs,
+        key,
+        bytes,
+        traffic,
+        isWrite: !isReadOnly(transaction),
+        isWatching,
+      } as const;
       const { response, isRepeated } = await this.#calls.ask(RPC.txn, txnRequest(transaction), callOptions);
       const { succeeded, responses, header } = response;
       return { revision: header?.revision ?? 0, succeeded, results: responses.map(toKvResult), isRepeated };
