@@ -1,6 +1,6 @@
 /**
- * Exposes the tuning parameters of memberlist and Serf as options, under their original names (serf-wire.md 11.4,
- * 19.3). The profile provides the default for each.
+ * Exposes the tuning parameters of memberlist and Serf as options, under their original names (serf-wire.md 11.4).
+ * The profile provides the default for each.
  */
 import { serfConfig, type SerfConfig } from '../../core/serf/config.ts';
 import type { SwimConfig, SwimProfile } from '../../core/swim/config.ts';
