@@ -95,7 +95,7 @@ export function applicationTime(): number {
 /**
  * Measures how far the wall clock is ahead of the monotonic clock. A forward jump means that time has passed that the
  * monotonic clock did not count, as in a suspended virtual machine. Leases and deadlines then expire earlier by that
- * amount (raft.md 7.4 rule 4).
+ * amount (ownership.md 1).
  */
 export class ClockWatch {
   readonly #clock: Clock;

@@ -1,6 +1,6 @@
 /**
  * `funknode wal`, `snap`, `recover`, `backup`, `restore` and `local`: commands that operate on the data directory of a
- * stopped node. Only `restore` and the commands that take `--yes` modify the directory. See raft.md 11.7 and 14.
+ * stopped node. Only `restore` and the commands that take `--yes` modify the directory. See raft.md 14.
  */
 import { existsSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';

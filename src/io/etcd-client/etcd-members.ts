@@ -42,7 +42,7 @@ export class EtcdMember {
   unansweredSince: number = Number.POSITIVE_INFINITY;
   readonly #target: EtcdTarget;
   #credentials: grpc.ChannelCredentials;
-  #connections: Partial<Record<'brief' | 'bulk' | 'urgent' | 'upload' | 'temporary', EtcdConnection>> = {};
+  #connections: Partial<Record<'brief' | 'bulk' | 'urgent' | 'upload' | 'direct', EtcdConnection>> = {};
   #isClosed = false;
 
   constructor(target: EtcdTarget, credentials: grpc.ChannelCredentials, url: string = target.url) {
@@ -75,10 +75,10 @@ export class EtcdMember {
     return this.#connections.upload;
   }
 
-  /** A connection that lasts until {@link closeTemporary}. */
-  get temporary(): EtcdConnection {
-    this.#connections.temporary ??= this.#connect();
-    return this.#connections.temporary;
+  /** The connection for writes to a leader that is not the current member. It lasts until {@link closeDirect}. */
+  get direct(): EtcdConnection {
+    this.#connections.direct ??= this.#connect();
+    return this.#connections.direct;
   }
 
   /** The number of bytes received on {@link brief}, or 0 if it is not connected. */
@@ -93,9 +93,9 @@ export class EtcdMember {
     this.#credentials = credentials;
   }
 
-  closeTemporary(): void {
-    this.#connections.temporary?.close();
-    delete this.#connections.temporary;
+  closeDirect(): void {
+    this.#connections.direct?.close();
+    delete this.#connections.direct;
   }
 
   close(): void {

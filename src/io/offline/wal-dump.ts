@@ -1,5 +1,5 @@
 /**
- * Reads a log batch by batch, and reports whether a node could start from it. The offline commands (raft.md 11.7) use
+ * Reads a log batch by batch, and reports whether a node could start from it. The offline commands use
  * this, and it never modifies the log.
  */
 import { checkCall, text } from '../../base/arguments.ts';

@@ -1,4 +1,4 @@
-/** Converts log entries to a human-readable form for the offline commands (raft.md 11.7). */
+/** Converts log entries to a human-readable form for the offline commands. */
 import { bytes, checkCall, fields, text } from '../../base/arguments.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { FEATURES } from '../../model/features.ts';

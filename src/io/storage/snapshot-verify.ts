@@ -1,5 +1,5 @@
 /**
- * Verifies the checksums of all snapshot files in a data directory. The offline commands (raft.md 11.7) use this, and
+ * Verifies the checksums of all snapshot files in a data directory. The offline commands use this, and
  * it modifies nothing.
  */
 import { checkCall, text } from '../../base/arguments.ts';

@@ -106,6 +106,8 @@ export class EtcdCalls {
   #isProbing = false;
   /** When a request was last sent to the current endpoint. */
   #currentAskedAt = 0;
+  /** While there are any, the leader is not preferred, because its responses would hide a frozen upload. */
+  #largeCalls = 0;
   #token: string | undefined;
   #hasResponded = false;
   #isClosed = false;
@@ -127,6 +129,8 @@ export class EtcdCalls {
     { limitMs, bytes = 0, key, traffic, isWrite = false, isWatching = false }: EtcdCallOptions,
   ): Promise<Answered<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
+    const isLarge = bytes > LEADER_WRITE_BYTES_MAX;
+    if (isLarge) this.#largeCalls += 1;
     this.#progress.startCall();
     try {
       // Only the first attempt is checked, so that probes that a congested link loses cannot keep restarting an upload.
@@ -134,11 +138,12 @@ export class EtcdCalls {
         if (key !== undefined && call.doubtful === 1) void this.#probe(key);
       };
       const isCheckDue = isWatching && performance.now() - this.#currentAskedAt >= CHECK_WATCHED_MS;
-      const prefersLeader = isWrite && bytes <= LEADER_WRITE_BYTES_MAX && !isCheckDue;
+      const prefersLeader = isWrite && this.#largeCalls === 0 && !isCheckDue;
       const timed = { bytes, limitMs, until, stallMsMax: STALL_MS, onSilentUpload };
       const call = { path, request, traffic, prefersLeader, doubtful: 0, ...timed };
       return await this.#retry(call, isWrite);
     } finally {
+      if (isLarge) this.#largeCalls -= 1;
       this.#progress.endCall();
     }
   }
@@ -315,7 +320,9 @@ export class EtcdCalls {
           mayHedge,
         },
         (member, _deadline, onEnd) => {
-          latest = this.#send(call, member, (received) => {
+          const isDirect = member === leader && member !== members.current;
+          const connection = isDirect ? member.direct : this.#connectionFor(call, member);
+          latest = this.#send(call, member, connection, (received) => {
             const result = members.checkCluster(member, received);
             this.#hasResponded ||= result.kind === 'answer';
             hasLeaderResponded ||= member === leader && (result.kind === 'answer' || result.isRefused);
@@ -329,10 +336,14 @@ export class EtcdCalls {
         leader,
       );
     });
-    if (leader !== undefined && !hasLeaderResponded && this.#leader.forget(leader))
-      this.#progress.onMoved(members.current);
-    if (call.prefersLeader && answer.kind === 'answer')
-      this.#leader.onWritten(answer.response.header?.raftTerm ?? 0, members, this.#token);
+    if (leader !== undefined && !hasLeaderResponded) {
+      this.#leader.forget(leader);
+      if (leader !== members.current) this.#progress.onLeft(leader);
+    }
+    if (answer.kind === 'answer') {
+      this.#leader.onResponse(answer.response.header?.raftTerm ?? 0);
+      if (call.prefersLeader) this.#leader.onWritten(members, this.#token);
+    }
     // If none of the endpoints is an etcd server, retrying cannot help.
     const last = unsupported[members.all.length - 1];
     return last === undefined ? answer : { ...last, isRefused: true };
@@ -342,9 +353,9 @@ export class EtcdCalls {
   #send<Path extends EtcdPath>(
     call: PendingCall<Path>,
     member: EtcdMember,
+    connection: EtcdConnection,
     onEnd: (result: CallResult<Path>) => void,
   ): Attempt {
-    const connection = this.#connectionFor(call, member);
     const options = { deadline: Number.POSITIVE_INFINITY, token: this.#token };
     const sent = callEtcd(connection, call.path, call.request, options, (received) => {
       const result = received.kind === 'failed' && attempt.hasTimedOut ? TIMED_OUT : received;

@@ -127,6 +127,11 @@ export class EtcdProgress {
     for (const attempt of this.#attempts) attempt.leftBehindMs = attempt.member === current ? undefined : 0;
   }
 
+  /** Reports that a member no longer gets requests, although the current member has not changed. */
+  onLeft(member: EtcdMember): void {
+    for (const attempt of this.#attempts) if (attempt.member === member) attempt.leftBehindMs ??= 0;
+  }
+
   /** Returns true if the attempt has shown no sign of progress for about `ms`, or since it started. */
   isStalled({ hasProgressed, stalledMs }: Attempt, ms: number): boolean {
     if (this.#wasBlocked && stalledMs < ms) return false;

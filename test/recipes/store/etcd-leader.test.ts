@@ -25,6 +25,15 @@ class ProxiedClient implements AsyncDisposable {
     return new ProxiedClient(await Promise.all(ports.map((port) => SlowLink.to(port, 1_000))), namespace);
   }
 
+  /** Returns a client whose small writes go to the leader, and whose other requests go to a follower. */
+  static async behindFollower(namespace: string): Promise<ProxiedClient> {
+    const client = await ProxiedClient.connect(namespace);
+    await client.put('large', 'x'.repeat(SYNCED_BYTES));
+    await demote(client.links.findIndex(({ bytes }) => bytes.up > SYNCED_BYTES));
+    await client.untilWritesGoToLeader();
+    return client;
+  }
+
   private constructor(links: readonly SlowLink[], namespace: string) {
     this.links = links;
     // With this lease, no renewal detects a failure.
@@ -82,14 +91,32 @@ describe('a client with the endpoints of all nodes', { timeout: 5 * WAIT_MS }, (
   });
 
   it('applies each write once when only its link to the leader freezes', async () => {
-    await using client = await ProxiedClient.connect('frozen-leader');
-    await client.put('large', 'x'.repeat(SYNCED_BYTES));
-    await demote(client.links.findIndex(({ bytes }) => bytes.up > SYNCED_BYTES));
-    await client.untilWritesGoToLeader();
+    await using client = await ProxiedClient.behindFollower('frozen-leader');
     (client.links[leaderIndex()] ?? assert.fail()).isFrozen = true;
     const counters = Array.from({ length: 200 }, (_, at) => client.shared.counter(`counter-${at}`));
     await Promise.all(counters.map((counter) => counter.add()));
     assert.deepEqual(new Set(await Promise.all(counters.map((counter) => counter.get()))), new Set([1]));
+  });
+
+  it('sends nothing to a former leader once a read has shown the new term', async () => {
+    await using client = await ProxiedClient.behindFollower('former-leader');
+    const former = leaderIndex();
+    await demote(former);
+    await client.shared.counter('unused').get();
+    const { bytes } = client.links[former] ?? assert.fail();
+    const before = bytes.up;
+    await client.put('key', VALUE);
+    assert.ok(bytes.up - before < VALUE.length);
+  });
+
+  it('moves a large write off a frozen follower, although small writes continue', async () => {
+    await using client = await ProxiedClient.behindFollower('frozen-upload');
+    (client.links.find(({ bytes }) => bytes.up > SYNCED_BYTES) ?? assert.fail()).isFrozen = true;
+    // The upload may take 22 s.
+    const options = { signal: AbortSignal.timeout(20_000) };
+    const upload = client.shared.transaction((tx) => tx.put('large', 'x'.repeat(1_400_000)), options).then(() => true);
+    for (let isDone = false; !isDone; ) isDone = await Promise.race([upload, client.put('key', '').then(() => false)]);
+    assert.equal(await client.shared.transaction(async (tx) => (await tx.get('large'))?.value.length), 1_400_000);
   });
 
   it('keeps its watches on a follower, and moves them when a write finds it frozen', async () => {
