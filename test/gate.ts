@@ -9,7 +9,7 @@ export const GATE_SLOW_TESTS: readonly string[] = [
   'core/sharding/outcome',
   'node/contract',
   'entities/failover',
-  'io/transport/etcd-link',
+  'io/etcd-client/etcd-link',
   'core/serf/cluster',
   'core/cluster/identity/abandoned-cluster',
   'core/cluster/identity/two-clusters',

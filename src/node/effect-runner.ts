@@ -12,7 +12,7 @@ import type { LogStore } from '../model/ports/log-store.ts';
 import type { GossipSockets } from '../io/transport/bind.ts';
 import { DiskFailedError, StorageFullError, StoreBrokenError, StoreClosedError } from '../io/storage/disk-errors.ts';
 import { writeDurably } from '../io/storage/durable-files.ts';
-import type { EtcdLink } from '../io/transport/etcd-link.ts';
+import type { EtcdLink } from '../io/etcd-client/etcd-link.ts';
 import { writeKeyringFile } from '../io/storage/keyring-file.ts';
 import type { IoEffect, Performer } from './node-loop.ts';
 import type { PeerLinks } from '../io/transport/peer-links.ts';

@@ -11,7 +11,7 @@ import type { EtcdInput } from '../core/etcd-backend/messages.ts';
 import { SecureDatagrams } from '../io/tls/secure-datagrams.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
 import { bindAny, bindGossip, type GossipSockets } from '../io/transport/bind.ts';
-import type { EtcdLink } from '../io/transport/etcd-link.ts';
+import type { EtcdLink } from '../io/etcd-client/etcd-link.ts';
 import { PeerLinks } from '../io/transport/peer-links.ts';
 import { UdpSocket } from '../io/transport/udp-socket.ts';
 import type { Endpoint } from '../model/endpoint.ts';
@@ -110,7 +110,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
 
 /** @throws {ConfigError} if a certificate file cannot be read. */
 async function openEtcd(config: EtcdConfig, post: (etcdInput: EtcdInput) => void, logger: Logger): Promise<EtcdLink> {
-  const { EtcdLink } = await import('../io/transport/etcd-link.ts');
+  const { EtcdLink } = await import('../io/etcd-client/etcd-link.ts');
   try {
     return await EtcdLink.open(config, post, logger);
   } catch (error) {

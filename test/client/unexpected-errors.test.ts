@@ -20,7 +20,7 @@ import { reading } from '../../src/recipes/store/store.ts';
 import { NO_LOG, openStoreTls } from '../../src/recipes/store/store-tls.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
-import { FakeEtcdMember } from '../io/transport/fake-etcd-member.ts';
+import { FakeEtcdMember } from '../io/etcd-client/fake-etcd-member.ts';
 import { serve } from '../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
 import { tempDir } from '../support/temp-dir.ts';

@@ -10,7 +10,7 @@ import { FunkError } from '../../src/base/errors.ts';
 import type { KeyValue } from '../../src/client.ts';
 import { codecFor, type EtcdPath, type RequestFor, type ResponseFor, RPC } from '../../src/io/etcd-client/etcd-rpc.ts';
 import type { KvEvent, StoreCompare, StoreOperation } from '../../src/model/kv.ts';
-import { toKeyValue, rangeRequest, toKvResult, txnRequest } from '../../src/recipes/store/etcd-messages.ts';
+import { toKeyValue, rangeRequest, toKvResult, txnRequest } from '../../src/io/etcd-client/etcd-messages.ts';
 import { EtcdStore } from '../../src/recipes/store/etcd-store.ts';
 import { putting, reading } from '../../src/recipes/store/store.ts';
 import type { LoadClient } from './kv-load.ts';

@@ -13,7 +13,7 @@ import { lookUpAddresses } from '../../src/io/host-names.ts';
 import { spawnShell } from '../../src/io/platform/shell.ts';
 import { resolveJoin } from '../../src/servers/discovery/resolve-join.ts';
 import { ROOT } from '../tools/source-tree.ts';
-import { FakeEtcdMember } from './transport/fake-etcd-member.ts';
+import { FakeEtcdMember } from './etcd-client/fake-etcd-member.ts';
 
 it('the range of grpc-js allows only the minor version whose private interfaces are tested', () => {
   const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));

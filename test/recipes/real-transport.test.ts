@@ -7,7 +7,7 @@ import type { Credential } from '../../src/client.ts';
 import { FunkNode } from '../../src/index.ts';
 import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import { coordination } from '../../src/recipes.ts';
-import { FakeEtcdMember } from '../io/transport/fake-etcd-member.ts';
+import { FakeEtcdMember } from '../io/etcd-client/fake-etcd-member.ts';
 import { freePort } from '../support/ports.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';

@@ -29,7 +29,7 @@ import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type RecoveredLog } from '../
 import type { Logger } from '../../model/ports/logger.ts';
 import { optionFields } from '../option-fields.ts';
 import { SystemRandom } from '../system-random.ts';
-import type { EtcdLink, EtcdLinkOptions } from '../transport/etcd-link.ts';
+import type { EtcdLink, EtcdLinkOptions } from '../etcd-client/etcd-link.ts';
 import { checkFloor, chooseFloor, VALID_DATE } from './floor-time.ts';
 
 /** Pages are small because an entry can be up to 1 MiB. */
@@ -170,7 +170,7 @@ class EtcdCalls implements Disposable {
 
   static async open(options: EtcdLinkOptions): Promise<EtcdCalls> {
     // The module is loaded lazily because the other offline tools do not need gRPC.
-    const { EtcdLink } = await import('../transport/etcd-link.ts');
+    const { EtcdLink } = await import('../etcd-client/etcd-link.ts');
     const waiting: ((answer: EtcdAnswer) => void)[] = [];
     const link = await EtcdLink.open(
       options,

@@ -10,7 +10,7 @@ import type { WatchRequest } from '../../model/store-request.ts';
 import { isReadOnly } from '../../wire/kv/store-checks.ts';
 import { StoreRefusedError } from '../errors.ts';
 import { EtcdCalls, type EtcdCallOptions } from './etcd-calls.ts';
-import { toKeyValue, rangeRequest, toKvResult, txnRequest } from './etcd-messages.ts';
+import { toKeyValue, rangeRequest, toKvResult, txnRequest } from '../../io/etcd-client/etcd-messages.ts';
 import { EtcdWatch } from './etcd-watch.ts';
 import { type Call, FlowControl, type Permit } from './flow-control.ts';
 import type { ResolvedSource } from './source.ts';

@@ -7,7 +7,7 @@ import type { EtcdMember } from '../../io/etcd-client/etcd-members.ts';
 import { type WatchEnd, watchEtcd } from '../../io/etcd-client/etcd-rpc.ts';
 import type { WatchRequest } from '../../model/store-request.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { toKvEvent } from './etcd-messages.ts';
+import { toKvEvent } from '../../io/etcd-client/etcd-messages.ts';
 import type { Caller, StoreWatchOutcome } from './store.ts';
 
 const RETRY_MS = 100;

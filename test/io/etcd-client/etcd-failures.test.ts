@@ -4,7 +4,7 @@ import { status } from '@grpc/grpc-js';
 import { classifyError } from '../../../src/io/etcd-client/etcd-failures.ts';
 import { EtcdStore } from '../../../src/recipes/store/etcd-store.ts';
 import { reading } from '../../../src/recipes/store/store.ts';
-import { FakeEtcdMember } from '../transport/fake-etcd-member.ts';
+import { FakeEtcdMember } from './fake-etcd-member.ts';
 
 const UNIMPLEMENTED = { code: status.UNIMPLEMENTED, details: 'unknown service etcdserverpb.KV' };
 

@@ -5,7 +5,7 @@ import type { EtcdAnswer } from '../../../src/core/etcd-backend/messages.ts';
 import { EtcdMembers } from '../../../src/io/etcd-client/etcd-members.ts';
 import { type CallResult, callEtcd, RPC } from '../../../src/io/etcd-client/etcd-rpc.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
-import { FakeEtcdMember } from '../transport/fake-etcd-member.ts';
+import { FakeEtcdMember } from './fake-etcd-member.ts';
 
 const URLS = ['http://127.0.0.1:1', 'http://127.0.0.1:2', 'http://127.0.0.1:3'];
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };

@@ -6,11 +6,18 @@ import * as grpc from '@grpc/grpc-js';
 import { assert, unreachable } from '../../base/assert.ts';
 import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd-backend/messages.ts';
 import type { Logger } from '../../model/ports/logger.ts';
-import { type EtcdCertificateFiles, EtcdCertificates } from '../etcd-client/etcd-certificates.ts';
-import { type EtcdMember, EtcdMembers, type HedgeTimeouts } from '../etcd-client/etcd-members.ts';
-import { LEASE_EXISTS, NO_PERMISSION } from '../etcd-client/etcd-failures.ts';
-import { callEtcd, type EtcdPath, type RequestFor, type ResponseFor, RPC, watchEtcd } from '../etcd-client/etcd-rpc.ts';
-import { encodeKeyRange, parseWatchEvents, leaseAnswer, rangeAnswer, txnAnswer, txnRequest } from './etcd-wire.ts';
+import { type EtcdCertificateFiles, EtcdCertificates } from './etcd-certificates.ts';
+import { type EtcdMember, EtcdMembers, type HedgeTimeouts } from './etcd-members.ts';
+import { LEASE_EXISTS, NO_PERMISSION } from './etcd-failures.ts';
+import { callEtcd, type EtcdPath, type RequestFor, type ResponseFor, RPC, watchEtcd } from './etcd-rpc.ts';
+import {
+  encodeKeyRange,
+  parseWatchEvents,
+  leaseAnswer,
+  rangeAnswer,
+  txnAnswer,
+  txnRequest,
+} from './backend-messages.ts';
 
 /** The timeouts for short requests. They allow several members to be tried within the shortest lease (2 s). */
 const BRIEF: HedgeTimeouts = { hedgeMs: 250, limitMs: 1_800 };

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { status } from '@grpc/grpc-js';
 import type { EtcdAnswer, EtcdInput } from '../../../src/core/etcd-backend/messages.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
-import { EtcdLink } from '../../../src/io/transport/etcd-link.ts';
+import { EtcdLink } from '../../../src/io/etcd-client/etcd-link.ts';
 import { until } from '../../support/until.ts';
 import { FakeEtcdMember } from './fake-etcd-member.ts';
 
