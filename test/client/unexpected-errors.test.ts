@@ -61,7 +61,7 @@ describe('a stream error that is not a gRPC status', () => {
   it('interrupts a watch, which can then be opened again', async (t) => {
     const opened = t.mock.method(client, 'makeBidiStreamRequest');
     const end = await new Promise<WatchEnd>((onEnd) => {
-      watchEtcd(client, { key: Buffer.from('a') }, { onEvents: () => undefined, onEnd });
+      watchEtcd(client, { ...reading('a'), startRevision: 0, prevKv: false }, { onEvents: () => undefined, onEnd });
       opened.mock.calls[0]?.result?.destroy(new Error('broken'));
     });
     assert.deepEqual(end, { kind: 'interrupted', failure: { ...FAILURE, reason: 'broken', isDoubtful: true } });

@@ -1,50 +1,41 @@
-/** Converts messages to and from etcd's v3 API. */
+/** Adapts the etcd backend's messages, which have string keys and numeric lease IDs, to the etcd client's types. */
 import type {
   EtcdAnswer,
   EtcdEvent,
   EtcdGuard,
   EtcdKeyValue,
+  EtcdPut,
   EtcdRequest,
   KeyRange,
 } from '../../core/etcd-backend/messages.ts';
-import type {
-  Compare,
-  Event,
-  KeyValue,
-  RangeResponse,
-  ResponseHeader,
-  TxnRequest,
-  TxnResponse,
-} from '../../gen/etcd-messages.ts';
-import type { MessageInit } from '../../wire/etcd/message-codec.ts';
+import type { RangeResponse, ResponseHeader, TxnResponse } from '../../gen/etcd-messages.ts';
+import type { KeyValue, KvEvent, StoreCompare, StoreOperation, StoreTransaction } from '../../model/kv.ts';
 
 export function encodeKeyRange({ from, to }: KeyRange): { readonly key: Buffer; readonly rangeEnd: Buffer } {
   return { key: Buffer.from(from), rangeEnd: Buffer.from(to) };
 }
 
-export function txnRequest({ guards, puts, deletes }: Extract<EtcdRequest, { kind: 'txn' }>): MessageInit<TxnRequest> {
-  return {
-    compare: guards.map(toCompare),
-    success: [
-      ...puts.map(({ key, value, lease }) => ({
-        requestPut: { key: Buffer.from(key), value, lease: String(lease ?? 0) },
-      })),
-      ...deletes.map((range) => ({
-        requestDeleteRange: encodeKeyRange(range),
-      })),
-    ],
-  };
+export function toTransaction({ guards, puts, deletes }: Extract<EtcdRequest, { kind: 'txn' }>): StoreTransaction {
+  const success = [...puts.map(toPut), ...deletes.map(toDeletion)];
+  return { kind: 'txn', compares: guards.map(toCompare), success, failure: [] };
 }
 
-function toCompare(guard: EtcdGuard): MessageInit<Compare> {
+function toPut({ key, value, lease = 0 }: EtcdPut): StoreOperation {
+  return { kind: 'put', key: Buffer.from(key), value, lease: String(lease), prevKv: false };
+}
+
+function toDeletion(range: KeyRange): StoreOperation {
+  return { kind: 'delete', ...encodeKeyRange(range), prevKv: false };
+}
+
+function toCompare(guard: EtcdGuard): StoreCompare {
   const key = Buffer.from(guard.key);
-  if ('value' in guard) return { result: 'EQUAL', target: 'VALUE', key, value: guard.value };
-  const { createRevision } = guard;
-  return { result: 'EQUAL', target: 'CREATE', key, createRevision };
+  if ('value' in guard) return { key, relation: 'equal', target: 'value', operand: guard.value };
+  return { key, relation: 'equal', target: 'createRevision', operand: guard.createRevision };
 }
 
 export function rangeAnswer({ header, kvs, more }: RangeResponse): EtcdAnswer {
-  return { kind: 'range', kvs: kvs.map(toKeyValue), more, ...parseHeader(header) };
+  return { kind: 'range', kvs: kvs.map(toBackendKeyValue), more, ...parseHeader(header) };
 }
 
 export function txnAnswer({ header, succeeded }: TxnResponse): EtcdAnswer {
@@ -60,20 +51,11 @@ function parseHeader(header: ResponseHeader | undefined): { readonly revision: n
   return { revision: header?.revision ?? 0, store: Number(header?.clusterId ?? 0) };
 }
 
-function toKeyValue({ key, value, createRevision, modRevision, lease }: KeyValue): EtcdKeyValue {
-  return { key: decodeKey(key), value, createRevision, modRevision, lease: Number(lease) };
+function toBackendKeyValue({ key, value, createRevision, modRevision, lease }: KeyValue): EtcdKeyValue {
+  return { key: Buffer.from(key).toString(), value, createRevision, modRevision, lease: Number(lease ?? 0) };
 }
 
-export function parseWatchEvents(received: readonly Event[]): EtcdEvent[] {
-  const events: EtcdEvent[] = [];
-  for (const { type, kv } of received) {
-    if (kv === undefined) continue;
-    if (type === 'PUT') events.push({ kind: 'put', kv: toKeyValue(kv) });
-    else events.push({ kind: 'delete', key: decodeKey(kv.key), modRevision: kv.modRevision });
-  }
-  return events;
-}
-
-function decodeKey(key: Uint8Array): string {
-  return Buffer.from(key).toString();
+export function toBackendEvent({ kind, kv }: KvEvent): EtcdEvent {
+  const converted = toBackendKeyValue(kv);
+  return kind === 'put' ? { kind, kv: converted } : { kind, key: converted.key, modRevision: kv.modRevision };
 }

@@ -6,18 +6,19 @@ import * as grpc from '@grpc/grpc-js';
 import { assert, unreachable } from '../../base/assert.ts';
 import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd-backend/messages.ts';
 import type { Logger } from '../../model/ports/logger.ts';
+import {
+  encodeKeyRange,
+  leaseAnswer,
+  rangeAnswer,
+  toBackendEvent,
+  toTransaction,
+  txnAnswer,
+} from './backend-messages.ts';
 import { type EtcdCertificateFiles, EtcdCertificates } from './etcd-certificates.ts';
 import { type EtcdMember, EtcdMembers, type HedgeTimeouts } from './etcd-members.ts';
 import { LEASE_EXISTS, NO_PERMISSION } from './etcd-failures.ts';
+import { txnRequest } from './etcd-messages.ts';
 import { callEtcd, type EtcdPath, type RequestFor, type ResponseFor, RPC, watchEtcd } from './etcd-rpc.ts';
-import {
-  encodeKeyRange,
-  parseWatchEvents,
-  leaseAnswer,
-  rangeAnswer,
-  txnAnswer,
-  txnRequest,
-} from './backend-messages.ts';
 
 /** The timeouts for short requests. They allow several members to be tried within the shortest lease (2 s). */
 const BRIEF: HedgeTimeouts = { hedgeMs: 250, limitMs: 1_800 };
@@ -161,7 +162,7 @@ export class EtcdLink {
         );
         return;
       case 'txn':
-        this.#call(bulk, deadline, RPC.txn, txnRequest(etcdRequest), txnAnswer, onEnd);
+        this.#call(bulk, deadline, RPC.txn, txnRequest(toTransaction(etcdRequest)), txnAnswer, onEnd);
         return;
       case 'range': {
         const { range, limit, revision, isPage } = etcdRequest;
@@ -205,11 +206,11 @@ export class EtcdLink {
 
   #watch(watch: number, range: KeyRange, nextRevision: number): void {
     const member = this.#members.current;
-    const request = { ...encodeKeyRange(range), startRevision: nextRevision };
+    const request = { ...encodeKeyRange(range), startRevision: nextRevision, prevKv: false };
     const cancel = watchEtcd(member.bulk, request, {
       onEvents: (events, revision) => {
         one.nextRevision = revision + 1;
-        this.#post({ kind: 'etcdEvents', watch, events: parseWatchEvents(events), revision });
+        this.#post({ kind: 'etcdEvents', watch, events: events.map(toBackendEvent), revision });
       },
       onEnd: (end) => {
         if (end.kind === 'interrupted') this.#onWatchBroken(watch, one);

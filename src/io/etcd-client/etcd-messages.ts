@@ -8,6 +8,7 @@ import type {
   RequestOp,
   ResponseOp,
   TxnRequest,
+  WatchCreateRequest,
 } from '../../gen/etcd-messages.ts';
 import type {
   KeyValue,
@@ -19,8 +20,10 @@ import type {
   StoreQuery,
   StoreTransaction,
 } from '../../model/kv.ts';
+import type { WatchRequest } from '../../model/store-request.ts';
 import type { MessageInit } from '../../wire/etcd/message-codec.ts';
 
+const FILTERS = { put: 'NOPUT', delete: 'NODELETE' } as const;
 const ORDERS = { ascend: 'ASCEND', descend: 'DESCEND' } as const;
 const TARGETS = {
   key: 'KEY',
@@ -44,6 +47,11 @@ export function rangeRequest(query: StoreQuery): MessageInit<RangeRequest> {
 
 export function txnRequest({ compares, success, failure }: StoreTransaction): MessageInit<TxnRequest> {
   return { compare: compares.map(toCompare), success: success.map(toRequestOp), failure: failure.map(toRequestOp) };
+}
+
+export function watchRequest(request: WatchRequest): MessageInit<WatchCreateRequest> {
+  const { key, rangeEnd, prevKv, startRevision, without = [] } = request;
+  return { key, rangeEnd, prevKv, startRevision, filters: without.map((kind) => FILTERS[kind]) };
 }
 
 function toRequestOp(operation: StoreOperation): MessageInit<RequestOp> {

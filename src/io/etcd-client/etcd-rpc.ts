@@ -1,9 +1,12 @@
 /** Sends a single call or watch request to a single etcd member, without retries. */
 import { type Call, type Client, type ClientDuplexStream, Metadata } from '@grpc/grpc-js';
-import { type Event, METHODS, type Messages, type Methods, type WatchCreateRequest } from '../../gen/etcd-messages.ts';
+import { METHODS, type Messages, type Methods } from '../../gen/etcd-messages.ts';
+import type { KvEvent } from '../../model/kv.ts';
+import type { WatchRequest } from '../../model/store-request.ts';
 import { readRangeResponse, readTxnResponse, readWatchResponse } from '../../wire/etcd/kv-responses.ts';
 import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import { classifyError, type EtcdFailure, NO_LEADER } from './etcd-failures.ts';
+import { toKvEvent, watchRequest } from './etcd-messages.ts';
 
 export type EtcdPath = keyof Methods;
 export type RequestFor<Path extends EtcdPath> = MessageInit<Messages[Methods[Path]['request']]>;
@@ -82,7 +85,7 @@ export interface WatchOptions {
    */
   readonly requiresLeader?: boolean;
   /** Called with each batch of events. `revision` is the revision of the newest event. */
-  readonly onEvents: (events: readonly Event[], revision: number) => void;
+  readonly onEvents: (events: readonly KvEvent[], revision: number) => void;
   /** Called at most once, when the watch terminates. No events are delivered afterward. */
   readonly onEnd: (end: WatchEnd) => void;
 }
@@ -92,7 +95,7 @@ export interface WatchOptions {
  */
 export function watchEtcd(
   client: Client,
-  createRequest: MessageInit<WatchCreateRequest>,
+  request: WatchRequest,
   { token, requiresLeader = false, onEvents, onEnd }: WatchOptions,
 ): () => void {
   const { encode, decode } = clientCodecFor(RPC.watch);
@@ -112,14 +115,14 @@ export function watchEtcd(
     if (canceled) end(classifyCancellation(compactRevision, cancelReason));
     else if (!isOver && events.length > 0)
       onEvents(
-        events,
+        events.map(toKvEvent),
         events.reduce((newest, { kv }) => Math.max(newest, kv?.modRevision ?? 0), 0),
       );
   });
   onStreamEnd(stream, (failure) =>
     end(failure.isRefused ? { kind: 'refused', reason: failure.reason } : { kind: 'interrupted', failure }),
   );
-  stream.write({ createRequest });
+  stream.write({ createRequest: watchRequest(request) });
   return cancel;
 }
 

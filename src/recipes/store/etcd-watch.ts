@@ -7,7 +7,6 @@ import type { EtcdMember } from '../../io/etcd-client/etcd-members.ts';
 import { type WatchEnd, watchEtcd } from '../../io/etcd-client/etcd-rpc.ts';
 import type { WatchRequest } from '../../model/store-request.ts';
 import { StoreRefusedError } from '../errors.ts';
-import { toKvEvent } from '../../io/etcd-client/etcd-messages.ts';
 import type { Caller, StoreWatchOutcome } from './store.ts';
 
 const RETRY_MS = 100;
@@ -74,14 +73,11 @@ export class EtcdWatch implements Caller {
   }
 
   #startStream(member: EtcdMember): void {
-    const { key, rangeEnd, prevKv, startRevision, without = [] } = this.#request;
-    const filters = without.map((kind) => (kind === 'put' ? ('NOPUT' as const) : ('NODELETE' as const)));
-    const request = { key, rangeEnd, prevKv, filters, startRevision };
-    this.#cancel = watchEtcd(member.bulk, request, {
+    this.#cancel = watchEtcd(member.bulk, this.#request, {
       token: this.#deps.token(),
       // This makes the endpoint cancel the watch if it is partitioned from the other members.
       requiresLeader: true,
-      onEvents: (events, revision) => this.#deps.onOutcome({ kind: 'events', revision, events: events.map(toKvEvent) }),
+      onEvents: (events, revision) => this.#deps.onOutcome({ kind: 'events', revision, events }),
       onEnd: (end) => this.#onStreamEnd(end),
     });
   }
