@@ -134,15 +134,8 @@ export function isOnMachine(address: string, host: Host = thisHost()): boolean {
   return typeof namedInterface(address, host) !== 'string';
 }
 
-/**
- * Returns the interface of the IPv4 default route with the lowest metric, or undefined if there is no default route.
- */
-export function defaultRouteInterface(routes: string): string | undefined {
-  return defaultRouteInterfaces(routes)[0];
-}
-
 /** Returns the interfaces of all default routes, lowest metric first. */
-function defaultRouteInterfaces(routes: string): string[] {
+export function defaultRouteInterfaces(routes: string): string[] {
   const RTF_UP = 1;
   const candidateRoutes = routes
     .split('\n')
@@ -160,7 +153,7 @@ function defaultRouteInterfaces(routes: string): string[] {
  * Parses `/proc/net/ipv6_route`, whose columns are destination, prefix length, source, prefix length, next hop, metric,
  * two counters, flags and interface.
  */
-function defaultRouteInterfaces6(routes: string): string[] {
+export function defaultRouteInterfaces6(routes: string): string[] {
   const RTF_UP = 1;
   const RTF_REJECT = 0x200;
   return routes

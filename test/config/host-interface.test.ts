@@ -9,7 +9,7 @@ import { describe, it } from 'node:test';
 import { withAddress } from '../../src/config/address-wait.ts';
 import {
   chooseInterface,
-  defaultRouteInterface,
+  defaultRouteInterfaces,
   type Host,
   settledAddresses,
   temporaryAddresses,
@@ -82,7 +82,7 @@ describe('the network interface', () => {
     assert.deepEqual(chosen('localhost'), ['lo', '127.0.0.1']);
     assert.deepEqual(chosen('::1'), ['lo', '::1']);
     assert.match(String(chosen('0.0.0.0')), /this machine has/);
-    assert.equal(defaultRouteInterface('garbage\n\nx'), undefined);
+    assert.deepEqual(defaultRouteInterfaces('garbage\n\nx'), []);
   });
 
   it('omits tentative IPv6 addresses, and lists temporary addresses after permanent ones', () => {

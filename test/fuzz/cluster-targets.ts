@@ -29,12 +29,7 @@ import { decodeRaftMessage } from '../../src/wire/raft/rpc.ts';
 import { decodeSegmentHeader, encodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../../src/wire/raft/segment.ts';
 import { decodeSnapshotFile, encodeSnapshotFile } from '../../src/wire/raft/snapshot-file.ts';
 import { readSnapshot, formatSnapshot } from '../../src/wire/serf/snapshot-file.ts';
-import {
-  decodeLeaseBatch,
-  decodeLeaseMessage,
-  encodeLeaseBatch,
-  type LeaseMessage,
-} from '../../src/wire/sharding/lease.ts';
+import { decodeLeaseMessage } from '../../src/wire/sharding/lease.ts';
 import { decodeShardCommand } from '../../src/wire/sharding/map-entry.ts';
 import { decodeMap, decodeMapImage, encodeMap } from '../../src/wire/sharding/map-image.ts';
 import { type FuzzTarget, REFUSED } from './harness.ts';
@@ -68,14 +63,6 @@ function inner(decode: () => unknown): unknown {
     if (error instanceof DecodeError) return REFUSED;
     throw error;
   }
-}
-
-/** Groups lease messages into batches of three. */
-function leaseBatches(leases: readonly Uint8Array[]): Uint8Array[] {
-  const messages = leases
-    .map(decodeLeaseMessage)
-    .filter((message): message is LeaseMessage => !(message instanceof DecodeError));
-  return messages.map((_, at) => encodeLeaseBatch(messages.slice(at, at + 3)));
 }
 
 /** Extracts the shard map commands from log commands. */
@@ -185,7 +172,6 @@ export function clusterTargets(): readonly FuzzTarget[] {
     { name: 'configuration', seeds: configurations, decode: (bytes) => inner(() => decodeConfiguration(bytes)) },
     { name: 'log command', seeds: commands, decode: (bytes) => inner(() => decodeCommand(bytes)) },
     { name: 'shard command', seeds: shardCommands, decode: (bytes) => normalizeResult(decodeShardCommand(bytes)) },
-    { name: 'lease batch', seeds: leaseBatches(leases), decode: (bytes) => normalizeResult(decodeLeaseBatch(bytes)) },
     { name: 'lease message', seeds: leases, decode: (bytes) => normalizeResult(decodeLeaseMessage(bytes)) },
     { name: 'state image', seeds: images, decode: (bytes) => normalizeResult(inOneTurn(readImage(bytes))) },
     { name: 'map image', seeds: maps, decode: (bytes) => normalizeResult(decodeMapImage(bytes)) },

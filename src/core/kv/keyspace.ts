@@ -421,22 +421,6 @@ export class Keyspace {
   }
 
   /**
-   * Visits the events from revision `from` onward until the budget is spent, without splitting a revision. Returns the
-   * first revision that was not visited.
-   */
-  visitEvents(from: Revision, budget: { left: number }, visit: (event: StoredEvent) => void): Revision {
-    let last: Revision = from;
-    for (let at = this.#events.positionOf(from); at < this.#events.size; at++) {
-      const event = new StoredEvent(this.#records, this.#events.at(at), this.#compacted);
-      if (budget.left <= 0 && event.revision !== last) return event.revision;
-      last = event.revision;
-      budget.left -= 1;
-      visit(event);
-    }
-    return Math.max(from, this.#revision + 1);
-  }
-
-  /**
    * Iterates over the events from revision `from` up to and including `last`. The caller must keep them with
    * {@link keepFrom} if the store can change in the meantime.
    */

@@ -78,10 +78,6 @@ export class Progress {
     this.lastHeardAt = healthyMs;
   }
 
-  get inFlightMessages(): number {
-    return this.#inFlight.length;
-  }
-
   /** Whether the peer has yet to acknowledge entries that were sent. */
   get isAwaiting(): boolean {
     return this.match + 1 < this.next;

@@ -92,10 +92,6 @@ export class MemberRecords {
     return this.#records.size;
   }
 
-  get bufferedIntents(): number {
-    return this.#intents.size;
-  }
-
   get(name: string): MemberRecord | undefined {
     return this.#records.get(name);
   }

@@ -94,10 +94,6 @@ export class PendingQueries {
     this.#random = random;
   }
 
-  get openCount(): number {
-    return this.#open.size;
-  }
-
   /**
    * Registers the query and returns the message that the caller must send. `lamportTime` is the current value of the
    * query clock.

@@ -329,11 +329,6 @@ export class Coordinator {
     return this.#isPlanDone && !this.#grants.hasChanged ? undefined : 'shards are about to move';
   }
 
-  /** Returns true if every loser in the pending map has released its shards or is gone (O-17, SO-5). */
-  mayCommit(now: number): boolean {
-    return this.#losers?.progress(now).state === 'released';
-  }
-
   /**
    * Retries an entry that has not been applied in time, on the assumption that it was rejected. If the log has
    * unapplied entries, the entry may be one of them, so it is not retried yet (O-22).

@@ -77,11 +77,6 @@ export class MapState {
     return since !== undefined && this.timeAt(atMs) - since < this.#settings.workerQuarantineMs;
   }
 
-  /** The number of quarantined worker IDs, including expired ones that have not been removed yet. */
-  get quarantinedCount(): number {
-    return this.#quarantined.size;
-  }
-
   /** The shard counts of the next map, or undefined before the first map. */
   get numbering(): Numbering | undefined {
     return this.#active === undefined ? undefined : numberingAfter(this.#active, this.#settings);

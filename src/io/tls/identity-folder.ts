@@ -65,11 +65,6 @@ export class IdentityFolder {
     return join(this.path, GOSSIP_KEYS);
   }
 
-  /** The path of the CA bundle, which other programs can use to verify the cluster's certificates. */
-  get authoritiesFile(): string {
-    return join(this.path, AUTHORITIES);
-  }
-
   /**
    * Reads the stored identity. Returns undefined if the node does not have one yet.
    * @throws {IdentityFolderError}

@@ -65,11 +65,6 @@ export class LeaderForwarder implements Disposable {
     return this.#forwarded;
   }
 
-  /** The address of the cached channel, or undefined if there is none. */
-  get connectedTo(): string | undefined {
-    return this.#channel?.address;
-  }
-
   /**
    * Resolves with the leader's response. Rejects with one of these errors:
    *

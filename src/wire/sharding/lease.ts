@@ -1,8 +1,5 @@
-/**
- * Defines and encodes the messages between the holder of a shard lease and the leader. See ownership.md section 2.
- * A voter uses relay batches to forward the messages of the non-voters that are connected to it (O-16).
- */
-import { assert, present } from '../../base/assert.ts';
+/** Defines and encodes the messages between the holder of a shard lease and the leader. See ownership.md section 2. */
+import { present } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isNodeId } from '../../model/ids.ts';
@@ -108,12 +105,6 @@ export const HELD_SHARDS_MAX = 8_192;
 
 export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease | LeaseHolds | LeaseStall;
 
-/**
- * The maximum number of messages in a relay batch. A larger batch would delay the other messages on its stream
- * (docs/internals/ownership.md section 2).
- */
-export const LEASE_BATCH_MAX = 512;
-
 /** These type numbers are append-only. */
 const RENEW = 1;
 const GRANT = 2;
@@ -147,27 +138,6 @@ export function decodeLeaseMessage(bytes: Uint8Array): LeaseMessage | DecodeErro
     const message = readLeaseMessage(reader);
     reader.end();
     return message;
-  });
-}
-
-/** Encodes a relay batch of at most {@link LEASE_BATCH_MAX} messages. */
-export function encodeLeaseBatch(messages: readonly LeaseMessage[]): Uint8Array {
-  assert(messages.length <= LEASE_BATCH_MAX, 'a lease batch must not exceed its limit');
-  const writer = new ByteWriter(8 + messages.length * 48).varint(messages.length);
-  for (const message of messages) writeLeaseMessage(writer, message);
-  return writer.finish();
-}
-
-export function decodeLeaseBatch(bytes: Uint8Array): LeaseMessage[] | DecodeError {
-  return tryDecode(() => {
-    const reader = new ByteReader(bytes);
-    const count = reader.varint();
-    if (count > LEASE_BATCH_MAX)
-      throw new DecodeError(`a lease batch has ${count} messages, but the limit is ${LEASE_BATCH_MAX}`);
-    const messages: LeaseMessage[] = [];
-    for (let i = 0; i < count; i++) messages.push(readLeaseMessage(reader));
-    reader.end();
-    return messages;
   });
 }
 

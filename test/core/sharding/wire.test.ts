@@ -5,14 +5,7 @@ import { DecodeError } from '../../../src/base/errors.ts';
 import type { LogIndex, NodeId, Term } from '../../../src/model/ids.ts';
 import { NO_STANDBY, type Owner } from '../../../src/model/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardSettings } from '../../../src/model/shard-settings.ts';
-import {
-  decodeLeaseBatch,
-  decodeLeaseMessage,
-  encodeLeaseBatch,
-  encodeLeaseMessage,
-  LEASE_BATCH_MAX,
-  type LeaseMessage,
-} from '../../../src/wire/sharding/lease.ts';
+import { decodeLeaseMessage, encodeLeaseMessage, type LeaseMessage } from '../../../src/wire/sharding/lease.ts';
 import {
   type BaseMap,
   decodeShardCommand,
@@ -192,8 +185,6 @@ function withoutTime({ atMs: _, ...columns }: MapColumns & { readonly atMs: numb
 function survives(bytes: Uint8Array): void {
   const message = decodeLeaseMessage(bytes);
   if (!(message instanceof DecodeError)) assert.deepEqual(decodeLeaseMessage(encodeLeaseMessage(message)), message);
-  const batch = decodeLeaseBatch(bytes);
-  if (!(batch instanceof DecodeError)) assert.deepEqual(decodeLeaseBatch(encodeLeaseBatch(batch)), batch);
   const command = decodeShardCommand(bytes);
   if (!(command instanceof DecodeError) && command.kind !== 'shardStale')
     assert.deepEqual(decodeShardCommand(encodeShardCommand(command)), command);
@@ -202,25 +193,12 @@ function survives(bytes: Uint8Array): void {
 }
 
 describe('sharding: the wire format', () => {
-  it('round-trips every lease message, both alone and in a relay batch', () => {
+  it('round-trips every lease message', () => {
     fc.assert(
       fc.property(leaseMessages, (message) =>
         assert.deepEqual(decodeLeaseMessage(encodeLeaseMessage(message)), message),
       ),
     );
-    fc.assert(
-      fc.property(fc.array(leaseMessages), (batch) =>
-        assert.deepEqual(decodeLeaseBatch(encodeLeaseBatch(batch)), batch),
-      ),
-    );
-  });
-
-  it('rejects a relay batch that exceeds its limit', () => {
-    const release = { kind: 'release', node: node('a'), boot: boot(1) } as const;
-    const most = encodeLeaseBatch(new Array(LEASE_BATCH_MAX).fill(release));
-    assert.ok(!(decodeLeaseBatch(most) instanceof DecodeError));
-    assert.throws(() => encodeLeaseBatch(new Array(LEASE_BATCH_MAX + 1).fill(release)));
-    assert.ok(decodeLeaseBatch(Uint8Array.from([0xff, 0xff, 0x03])) instanceof DecodeError);
   });
 
   it('round-trips every shard command', () => {

@@ -70,10 +70,6 @@ export class Holders {
     return holder?.boot === pair.boot ? holder : undefined;
   }
 
-  claimantOf(node: NodeId): Holder | undefined {
-    return this.#claimants.get(node);
-  }
-
   accepted(): Iterable<Holder> {
     return this.#accepted.values();
   }
