@@ -10,10 +10,9 @@ import { SystemClock } from '../io/system-clock.ts';
 import { identityIn } from '../io/tls/secure-names.ts';
 import { signerOf } from '../io/tls/authority-exchange.ts';
 import { NodeNotReachedError, fetchPresentedNode } from '../io/tls/presented-authority.ts';
-import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
+import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { certificateByToken, requestRenewedCertificate } from './certificate-request.ts';
-import { MANAGEMENT_PORT } from './client.ts';
-import { InvalidEndpointError } from './client-errors.ts';
+import { managementEndpoint } from './client.ts';
 
 const USER_SUBJECT = { nodeId: '', hosts: [], clusterName: '' };
 
@@ -36,7 +35,7 @@ export async function logIn(
   options: LoginOptions = {},
 ): Promise<Credential> {
   checkCall({ endpoint: addressCheck, token: text, options: signalOptions }, endpoint, token, options);
-  const at = parseManagementEndpoint(endpoint);
+  const at = managementEndpoint(endpoint);
   const { material, clusterName } = await certificateByToken(at, token, USER_SUBJECT, {
     ...options,
     now: new SystemClock().wall(),
@@ -91,7 +90,7 @@ export type SeenCluster =
 /** Finds the user's credential for the node at `endpoint`, without presenting any credential to it. */
 export async function findCredential(endpoint: string | Endpoint, options: LoginOptions = {}): Promise<SeenCluster> {
   try {
-    const { domain, chain } = await fetchPresentedNode(parseManagementEndpoint(endpoint), options.signal);
+    const { domain, chain } = await fetchPresentedNode(managementEndpoint(endpoint), options.signal);
     const { credentials } = readCredentials();
     const credential = credentials.find((one) => domain !== undefined && one.domain === domain);
     const authority = credential === undefined ? 'valid' : caStatus(credential, chain);
@@ -124,10 +123,4 @@ function caStatus(
   if (shown === own) return 'valid';
   if (chain.includes(authorities[own ?? -1] ?? '')) return 'exchanging';
   return shown !== undefined && own !== undefined && shown >= 0 && shown < own ? 'valid' : 'exchanged';
-}
-
-function parseManagementEndpoint(endpoint: string | Endpoint): Endpoint {
-  const parsed = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;
-  if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(invalidEndpointMessage(endpoint));
-  return parsed;
 }

@@ -1,8 +1,8 @@
 /** Lists the machine's addresses and chooses the one that a node uses. */
-import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
+import { readKernelFile } from '../io/platform/kernel-files.ts';
 import { isSelfAssigned, isZoned } from '../model/endpoint.ts';
 import { type InterfaceKind, interfaceKinds, kindOfName } from './interface-kinds.ts';
 import { defaultRouteAddresses } from '../io/platform/default-route.ts';
@@ -52,14 +52,14 @@ const RANK = { routed: 0, routed6: 1, card: 2, card6: 3, tunnel: 4, linkLocal: 5
 const [TEMPORARY, DUPLICATE, DEPRECATED, TENTATIVE] = [0x01, 0x08, 0x20, 0x40];
 
 export function thisHost(): Host {
-  const routes = readTextOrEmpty('/proc/net/route');
-  const inet6 = readTextOrEmpty('/proc/net/if_inet6');
+  const routes = readKernelFile('/proc/net/route');
+  const inet6 = readKernelFile('/proc/net/if_inet6');
   const interfaces = settledAddresses(networkInterfaces(), inet6);
   return {
     interfaces,
     temporary: temporaryAddresses(interfaces, inet6),
     routes,
-    routes6: readTextOrEmpty('/proc/net/ipv6_route'),
+    routes6: readKernelFile('/proc/net/ipv6_route'),
     routedAddresses: routes === '' ? defaultRouteAddresses() : [],
     kinds: interfaceKinds(),
     stateHome: stateDirectory(),
@@ -251,13 +251,4 @@ function toHexAddress(address: string): string {
   const groups = (text: string): string[] => (text === '' ? [] : text.split(':').map((part) => part.padStart(4, '0')));
   const [first, last] = [groups(head), groups(tail ?? '')];
   return [...first, ...new Array<string>(Math.max(0, 8 - first.length - last.length)).fill('0000'), ...last].join('');
-}
-
-function readTextOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'latin1');
-  } catch {
-    // This is not Linux, or /proc is not mounted.
-    return '';
-  }
 }

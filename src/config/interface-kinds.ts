@@ -1,5 +1,6 @@
 /** Classifies network interfaces using information from the kernel, or by name if that is unavailable. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
+import { readKernelFile } from '../io/platform/kernel-files.ts';
 
 /**
  * `card` means a physical interface. A `virtual` interface connects only to this host's containers or virtual machines,
@@ -40,8 +41,8 @@ function kindOf(sysfs: string, name: string): InterfaceKind {
   }
   const isTunnel =
     existsSync(`${interfacePath}/tun_flags`) ||
-    readTextOrEmpty(`${interfacePath}/uevent`).includes('DEVTYPE=wireguard') ||
-    TUNNEL_TYPES.has(Number(readTextOrEmpty(`${interfacePath}/type`)));
+    readKernelFile(`${interfacePath}/uevent`).includes('DEVTYPE=wireguard') ||
+    TUNNEL_TYPES.has(Number(readKernelFile(`${interfacePath}/type`)));
   return isTunnel ? 'tunnel' : kindOfName(name);
 }
 
@@ -50,7 +51,7 @@ function kindOf(sysfs: string, name: string): InterfaceKind {
  * bond or a VLAN.
  */
 function kindOfPort(sysfs: string, port: string): InterfaceKind {
-  const isBondOrVlan = /DEVTYPE=(?:bond|vlan)/.test(readTextOrEmpty(`${sysfs}/${port}/uevent`));
+  const isBondOrVlan = /DEVTYPE=(?:bond|vlan)/.test(readKernelFile(`${sysfs}/${port}/uevent`));
   return isBondOrVlan || existsSync(`${sysfs}/${port}/device`) ? 'card' : 'virtual';
 }
 
@@ -60,14 +61,5 @@ function listDirectory(folder: string): readonly string[] {
   } catch {
     // This is not Linux, or a container hides the directory.
     return [];
-  }
-}
-
-function readTextOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'latin1');
-  } catch {
-    // The interface has disappeared in the meantime.
-    return '';
   }
 }

@@ -1,8 +1,8 @@
 /** Derives the network links for mDNS from the current list of interfaces. */
-import { readFileSync } from 'node:fs';
 import { BlockList } from 'node:net';
 import { isIPv6Address } from '../../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
+import { readKernelFile } from '../../io/platform/kernel-files.ts';
 import { isLoopback, isSelfAssigned, isZoned } from '../../model/endpoint.ts';
 
 /** A node's address, and the interface that it belongs to. */
@@ -61,8 +61,8 @@ const FOREIGN_LINKS_MAX = 16;
 export function machineInterfaces(): MachineInterfaces {
   return {
     interfaces: networkInterfaces(),
-    unsettled: parseTentativeAddresses(readTextOrEmpty('/proc/net/if_inet6')),
-    inGroup: parseGroupInterfaces(readTextOrEmpty('/proc/net/igmp')),
+    unsettled: parseTentativeAddresses(readKernelFile('/proc/net/if_inet6')),
+    inGroup: parseGroupInterfaces(readKernelFile('/proc/net/igmp')),
   };
 }
 
@@ -208,13 +208,4 @@ function toSubnetList(entries: readonly NetworkInterfaceInfo[]): BlockList {
 /** Formats an IPv6 address in canonical form (RFC 5952). */
 function formatIPv6(groups: readonly string[]): string {
   return new URL(`http://[${groups.join(':')}]`).hostname.slice(1, -1);
-}
-
-function readTextOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'latin1');
-  } catch {
-    // The system is not Linux, or IPv6 is disabled.
-    return '';
-  }
 }

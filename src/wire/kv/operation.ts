@@ -2,15 +2,15 @@
 import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
-import type { KvCompare, KvMutation, KvOperation, KvRelation, KvTransaction, RangeQuery } from '../../model/kv.ts';
+import type { KvCompare, KvMutation, KvOperation, KvTransaction, RangeQuery } from '../../model/kv.ts';
 import { KV_KEY_BYTES_MAX, KV_REQUEST_BYTES_MAX, KV_TXN_PARTS_MAX } from './limits.ts';
+import { readList, RELATIONS } from './store-operation.ts';
 
 const PUT = 1;
 const DELETE = 2;
 const RANGE = 3;
 const TXN = 4;
 
-const RELATIONS: readonly KvRelation[] = ['equal', 'notEqual', 'less', 'greater'];
 const TARGETS: readonly KvCompare['target'][] = ['version', 'createRevision', 'modRevision', 'value'];
 
 const KEYS_ONLY = 1;
@@ -96,9 +96,9 @@ function writeTransaction(out: ByteWriter, { compares, success, failure }: KvTra
 }
 
 function readTransaction(reader: ByteReader): KvTransaction {
-  const compares = readList(reader, readCompare);
-  const success = readList(reader, (from) => readOperationOf(from.u8(), from));
-  const failure = readList(reader, (from) => readOperationOf(from.u8(), from));
+  const compares = readList(reader, KV_TXN_PARTS_MAX, () => readCompare(reader));
+  const success = readList(reader, KV_TXN_PARTS_MAX, () => readOperationOf(reader.u8(), reader));
+  const failure = readList(reader, KV_TXN_PARTS_MAX, () => readOperationOf(reader.u8(), reader));
   return { kind: 'txn', compares, success, failure };
 }
 
@@ -115,14 +115,6 @@ function readCompare(reader: ByteReader): KvCompare {
   const key = readKey(reader);
   if (target === 'value') return { key, relation, target, operand: reader.blob(KV_REQUEST_BYTES_MAX) };
   return { key, relation, target, operand: reader.varint() };
-}
-
-function readList<T>(reader: ByteReader, readOne: (reader: ByteReader) => T): T[] {
-  const count = reader.varint();
-  if (count > KV_TXN_PARTS_MAX) throw new DecodeError(`too many comparisons or operations in a transaction: ${count}`);
-  const parts: T[] = [];
-  for (let i = 0; i < count; i++) parts.push(readOne(reader));
-  return parts;
 }
 
 function readKey(reader: ByteReader): Uint8Array {

@@ -18,7 +18,7 @@ const TXN = 4;
 /** A transaction with a higher operation limit. It requires the `etcd-3.5` feature. */
 const LARGE_TXN = 5;
 
-const RELATIONS: readonly KvRelation[] = ['equal', 'notEqual', 'less', 'greater'];
+export const RELATIONS: readonly KvRelation[] = ['equal', 'notEqual', 'less', 'greater'];
 const COMPARE_TARGETS: readonly StoreCompare['target'][] = [
   'version',
   'createRevision',
@@ -164,7 +164,7 @@ function readCompare(reader: ByteReader): StoreCompare {
     : { key, rangeEnd, relation, target, operand: reader.f64() };
 }
 
-function readList<T>(reader: ByteReader, partsMax: number, readOne: () => T): T[] {
+export function readList<T>(reader: ByteReader, partsMax: number, readOne: () => T): T[] {
   const count = reader.varint();
   if (count > partsMax) throw new DecodeError(`too many comparisons or operations in a transaction: ${count}`);
   const parts: T[] = [];
