@@ -65,31 +65,6 @@ export const RAFT_PROFILES: Readonly<Record<RaftProfile, RaftConfig>> = {
   steady: STEADY_RAFT_CONFIG,
 };
 
-/** Returns all problems with the configuration, or an empty list if it is valid. */
-export function validateRaftConfig(config: RaftConfig): string[] {
-  const problems: string[] = [];
-  if (!(config.heartbeatMs >= 20)) problems.push(`heartbeatMs is ${config.heartbeatMs}; it must be at least 20`);
-  // Garbage collection pauses of 57 ms have been measured. With a timeout below 150 ms, such pauses alone would trigger
-  // elections.
-  if (!(config.electionMs >= 150)) problems.push(`electionMs is ${config.electionMs}; it must be at least 150`);
-  if (!(config.electionMs >= 5 * config.heartbeatMs)) {
-    problems.push(
-      `electionMs is ${config.electionMs}; it must be at least five times heartbeatMs (${config.heartbeatMs})`,
-    );
-  }
-  if (!(config.clockDrift >= 0 && config.clockDrift < 0.5)) {
-    problems.push(`clockDrift is ${config.clockDrift}; it must be at least 0 and below 0.5`);
-  }
-  for (const name of COUNTS) {
-    const value = config[name];
-    if (!(Number.isSafeInteger(value) && value >= 1))
-      problems.push(`${name} is ${value}; it must be a whole number above 0`);
-  }
-  if (!(config.snapshotTimeoutMs > 0))
-    problems.push(`snapshotTimeoutMs is ${config.snapshotTimeoutMs}; it must be above 0`);
-  return problems;
-}
-
 /**
  * Returns the leader lease duration, LL = E·(1 − d)/(1 + d). After a heartbeat round is acknowledged, the voters will
  * not vote for another node for this long, measured from when the round was sent (raft.md 7.2).
@@ -97,18 +72,3 @@ export function validateRaftConfig(config: RaftConfig): string[] {
 export function leaderLeaseMs(config: Pick<RaftConfig, 'electionMs' | 'clockDrift'>): number {
   return (config.electionMs * (1 - config.clockDrift)) / (1 + config.clockDrift);
 }
-
-const COUNTS = [
-  'appendBytesMax',
-  'appendEntriesMax',
-  'inflightMessagesMax',
-  'inflightBytesMax',
-  'commandBytesMax',
-  'uncommittedBytesMax',
-  'uncommittedEntriesMax',
-  'unappliedBytesMax',
-  'waitingRequestsMax',
-  'readRoundsMax',
-  'batchesInFlightMax',
-  'learnersMax',
-] as const satisfies readonly (keyof RaftConfig)[];

@@ -18,13 +18,4 @@ export class Metadata {
   all(name: string): string[] {
     return this.#fields.filter((field) => field.name === name).map(({ value }) => value);
   }
-
-  /**
-   * Returns all values of a header whose name ends in `-bin`. The values are base64 with or without padding, and one
-   * field can hold several, separated by commas.
-   */
-  allBytes(name: string): Uint8Array[] {
-    const texts = this.all(name).flatMap((value) => value.split(','));
-    return texts.map((text) => Uint8Array.from(Buffer.from(text.trim(), 'base64')));
-  }
 }

@@ -7,12 +7,7 @@ import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
 import { EMPTY_RECOVERED_LOG } from '../../../src/model/log.ts';
 import type { SnapshotMeta } from '../../../src/model/log.ts';
-import {
-  DEFAULT_RAFT_CONFIG,
-  STEADY_RAFT_CONFIG,
-  leaderLeaseMs,
-  validateRaftConfig,
-} from '../../../src/core/raft/config.ts';
+import { DEFAULT_RAFT_CONFIG, leaderLeaseMs } from '../../../src/core/raft/config.ts';
 import type { MemberStep } from '../../../src/core/raft/messages.ts';
 import {
   at,
@@ -383,20 +378,6 @@ describe('snapshots', () => {
 });
 
 describe('settings', () => {
-  it('P-11: all problems are reported together', () => {
-    assert.deepEqual(validateRaftConfig(DEFAULT_RAFT_CONFIG), []);
-    assert.deepEqual(validateRaftConfig(STEADY_RAFT_CONFIG), []);
-    const bad = {
-      ...DEFAULT_RAFT_CONFIG,
-      heartbeatMs: 10,
-      electionMs: 40,
-      clockDrift: 0.7,
-      inflightMessagesMax: 0,
-      snapshotTimeoutMs: 0,
-    };
-    assert.equal(validateRaftConfig(bad).length, 6);
-  });
-
   it('the minimum lease matches the value that the ownership rules assume', () => {
     assert.equal(Math.round(LEASE_MS), 240);
     assert.equal(member('n1'), N1);

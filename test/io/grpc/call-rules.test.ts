@@ -83,13 +83,12 @@ describe('a call', () => {
 
   it('exposes its metadata', () => {
     const client = FrameClient.open();
-    client.send(headers(1, CHAT, { token: 'a.1', 'x-bin': 'AAE,Ag==', hasleader: 'true' }));
+    client.send(headers(1, CHAT, { token: 'a.1', hasleader: 'true' }));
     const metadata = client.held[0]?.metadata;
     assert.deepEqual(
       [metadata?.get('token'), metadata?.all('hasleader'), metadata?.get('none')],
       ['a.1', ['true'], undefined],
     );
-    assert.deepEqual(metadata?.allBytes('x-bin'), [Uint8Array.of(0, 1), Uint8Array.of(2)]);
   });
 
   it('expires at its deadline, which the client may specify in any unit', () => {
