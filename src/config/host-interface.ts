@@ -1,8 +1,8 @@
 /** Lists the machine's addresses and chooses the one that a node uses. */
-import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
+import { readKernelFile } from '../io/platform/kernel-files.ts';
 import { isSelfAssigned, isZoned } from '../model/endpoint.ts';
 import { type InterfaceKind, interfaceKinds, kindOfName } from './interface-kinds.ts';
 import { defaultRouteAddresses } from '../io/platform/default-route.ts';
@@ -52,14 +52,14 @@ const RANK = { routed: 0, routed6: 1, card: 2, card6: 3, tunnel: 4, linkLocal: 5
 const [TEMPORARY, DUPLICATE, DEPRECATED, TENTATIVE] = [0x01, 0x08, 0x20, 0x40];
 
 export function thisHost(): Host {
-  const routes = readTextOrEmpty('/proc/net/route');
-  const inet6 = readTextOrEmpty('/proc/net/if_inet6');
+  const routes = readKernelFile('/proc/net/route');
+  const inet6 = readKernelFile('/proc/net/if_inet6');
   const interfaces = settledAddresses(networkInterfaces(), inet6);
   return {
     interfaces,
     temporary: temporaryAddresses(interfaces, inet6),
     routes,
-    routes6: readTextOrEmpty('/proc/net/ipv6_route'),
+    routes6: readKernelFile('/proc/net/ipv6_route'),
     routedAddresses: routes === '' ? defaultRouteAddresses() : [],
     kinds: interfaceKinds(),
     stateHome: stateDirectory(),
@@ -134,15 +134,8 @@ export function isOnMachine(address: string, host: Host = thisHost()): boolean {
   return typeof namedInterface(address, host) !== 'string';
 }
 
-/**
- * Returns the interface of the IPv4 default route with the lowest metric, or undefined if there is no default route.
- */
-export function defaultRouteInterface(routes: string): string | undefined {
-  return defaultRouteInterfaces(routes)[0];
-}
-
 /** Returns the interfaces of all default routes, lowest metric first. */
-function defaultRouteInterfaces(routes: string): string[] {
+export function defaultRouteInterfaces(routes: string): string[] {
   const RTF_UP = 1;
   const candidateRoutes = routes
     .split('\n')
@@ -160,7 +153,7 @@ function defaultRouteInterfaces(routes: string): string[] {
  * Parses `/proc/net/ipv6_route`, whose columns are destination, prefix length, source, prefix length, next hop, metric,
  * two counters, flags and interface.
  */
-function defaultRouteInterfaces6(routes: string): string[] {
+export function defaultRouteInterfaces6(routes: string): string[] {
   const RTF_UP = 1;
   const RTF_REJECT = 0x200;
   return routes
@@ -258,13 +251,4 @@ function toHexAddress(address: string): string {
   const groups = (text: string): string[] => (text === '' ? [] : text.split(':').map((part) => part.padStart(4, '0')));
   const [first, last] = [groups(head), groups(tail ?? '')];
   return [...first, ...new Array<string>(Math.max(0, 8 - first.length - last.length)).fill('0000'), ...last].join('');
-}
-
-function readTextOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'latin1');
-  } catch {
-    // This is not Linux, or /proc is not mounted.
-    return '';
-  }
 }

@@ -20,7 +20,7 @@ import { reading } from '../../src/recipes/store/store.ts';
 import { NO_LOG, openStoreTls } from '../../src/recipes/store/store-tls.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
-import { FakeEtcdMember } from '../io/transport/fake-etcd-member.ts';
+import { FakeEtcdMember } from '../io/etcd-client/fake-etcd-member.ts';
 import { serve } from '../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
 import { tempDir } from '../support/temp-dir.ts';
@@ -61,7 +61,7 @@ describe('a stream error that is not a gRPC status', () => {
   it('interrupts a watch, which can then be opened again', async (t) => {
     const opened = t.mock.method(client, 'makeBidiStreamRequest');
     const end = await new Promise<WatchEnd>((onEnd) => {
-      watchEtcd(client, { key: Buffer.from('a') }, { onEvents: () => undefined, onEnd });
+      watchEtcd(client, { ...reading('a'), startRevision: 0, prevKv: false }, { onEvents: () => undefined, onEnd });
       opened.mock.calls[0]?.result?.destroy(new Error('broken'));
     });
     assert.deepEqual(end, { kind: 'interrupted', failure: { ...FAILURE, reason: 'broken', isDoubtful: true } });
