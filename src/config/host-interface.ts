@@ -153,7 +153,7 @@ export function defaultRouteInterfaces(routes: string): string[] {
  * Parses `/proc/net/ipv6_route`, whose columns are destination, prefix length, source, prefix length, next hop, metric,
  * two counters, flags and interface.
  */
-export function defaultRouteInterfaces6(routes: string): string[] {
+function defaultRouteInterfaces6(routes: string): string[] {
   const RTF_UP = 1;
   const RTF_REJECT = 0x200;
   return routes
