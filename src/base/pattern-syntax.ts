@@ -196,7 +196,14 @@ class Parser {
       else sets.push(this.#bracketItem(flags));
     }
     this.#at += 1;
-    return (c) => sets.some((set) => set(c)) !== isNegated;
+    // A repetition tests the same class up to a thousand times for each character, so cache the last result.
+    let last = -1;
+    let isMember = false;
+    return (c) => {
+      if (c !== last) isMember = sets.some((set) => set(c)) !== isNegated;
+      last = c;
+      return isMember;
+    };
   }
 
   #bracketItem(flags: Flags): PatternSet {

@@ -70,6 +70,14 @@ describe('query filter patterns', () => {
     assert.ok(performance.now() - before < 2_000);
   });
 
+  it('evaluate a class once for each character, however often it is repeated', (t) => {
+    // Evaluating a case-insensitive class converts the character to a string.
+    const { mock } = t.mock.method(String, 'fromCodePoint');
+    const text = 'ab'.repeat(10);
+    assert.equal(matches('(?i)[^x]{990}', text), false);
+    assert.equal(mock.callCount(), text.length);
+  });
+
   it('agree with JavaScript regular expressions on their common syntax', () => {
     const atom = fc.constantFrom('a', 'b', '.', '[ab]', '[^a]', '\\d', '\\w', '^', '$', '\\b', '-');
     const { pattern } = fc.letrec<{ pattern: string }>((tie) => ({
